@@ -27,6 +27,7 @@ func autopilotGetCommand(a *command.App) *command.Command {
 		conf, err := client.Operator().AutopilotGetConfiguration(c.Query())
 		if err != nil {
 			c.Fail("Error querying Autopilot configuration: %s", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		c.Say("CleanupDeadServers = %v", conf.CleanupDeadServers)
@@ -58,6 +59,7 @@ func autopilotSetCommand(a *command.App) *command.Command {
 		conf, err := client.Operator().AutopilotGetConfiguration(q)
 		if err != nil {
 			c.Fail("Error querying Autopilot configuration: %s", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		c.Flags.Visit(func(f *flag.Flag) {
@@ -106,6 +108,7 @@ func autopilotStateCommand(a *command.App) *command.Command {
 		state, err := client.Operator().AutopilotState(c.Query())
 		if err != nil {
 			c.Fail("Error querying Autopilot state: %s", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		if *format == "json" {

@@ -30,6 +30,7 @@ func Commands() command.Set {
 		"operator raft transfer-leader": raftTransferLeaderCommand,
 		"operator usage":                operatorUsageCommand,
 		"operator usage instances":      usageInstancesCommand,
+		"operator wait-healthy":         waitHealthyCommand,
 		"snapshot":                      snapshotCommand,
 		"snapshot decode":               snapshotDecodeCommand,
 		"snapshot inspect":              snapshotInspectCommand,

@@ -34,17 +34,29 @@ func raftListPeersCommand(a *command.App) *command.Command {
 		conf, err := client.Operator().RaftGetConfiguration(c.Query())
 		if err != nil {
 			c.Fail("Error getting peers: Failed to retrieve raft configuration: %v", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		var leader uint64
+		hasLeader, stale := false, c.Query().AllowStale
 		for _, s := range conf.Servers {
 			if s.Leader {
-				leader = s.LastIndex
+				leader, hasLeader = s.LastIndex, true
 			}
+		}
+		var statuses map[string]string
+		if stale {
+			statuses = poolStatuses(client)
 		}
 		rows := [][]string{{"Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index", "Trails Leader By"}}
 		for _, s := range conf.Servers {
-			state, trails := "follower", "-"
+			state, index, trails := "follower", strconv.FormatUint(s.LastIndex, 10), "-"
+			if stale {
+				state = staleState(s, statuses[s.ID], hasLeader)
+			}
+			if !hasLeader && s.LastIndex == 0 {
+				index = "-" // only a leader knows the logs of others
+			}
 			switch {
 			case s.Leader:
 				state = "leader"
@@ -52,11 +64,13 @@ func raftListPeersCommand(a *command.App) *command.Command {
 				trails = commits(leader - s.LastIndex)
 			}
 			rows = append(rows, []string{
-				s.Node, s.ID, s.Address, state, strconv.FormatBool(s.Voter), cmp.Or(s.ProtocolVersion, "<=1"),
-				strconv.FormatUint(s.LastIndex, 10), trails,
+				s.Node, s.ID, s.Address, state, strconv.FormatBool(s.Voter), cmp.Or(s.ProtocolVersion, "<=1"), index, trails,
 			})
 		}
 		c.Table(rows)
+		if !hasLeader {
+			c.Fail("There is no leader; State is that of the gossip pool. docs/recovery.md has the next steps.")
+		}
 		return 0
 	})
 }
@@ -91,6 +105,7 @@ members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 		}
 		if err != nil {
 			c.Fail("Error removing peer: %v", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		c.Say("Removed peer with %s %q", kind, name)
@@ -109,6 +124,7 @@ func raftTransferLeaderCommand(a *command.App) *command.Command {
 		}
 		if err != nil {
 			c.Fail("Error transfering leadership: Failed to transfer leadership %v", err)
+			adviseNoLeader(c, err)
 			return 1
 		}
 		c.Say("Success")

@@ -1,0 +1,45 @@
+package operate
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// adviseNoLeader prints what to do next if err says that there is no leader.
+func adviseNoLeader(c *command.Command, err error) {
+	if strings.Contains(err.Error(), "No cluster leader") {
+		c.Fail(`Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/recovery.md has the next steps.`)
+	}
+}
+
+// memberStatus returns the name of a member's status in the gossip pool.
+func memberStatus(m *api.AgentMember) string {
+	return cmp.Or(map[int]string{1: "alive", 2: "leaving", 3: "left", 4: "failed"}[m.Status], "unknown")
+}
+
+// poolStatuses returns the status of the agent's gossip members by node ID. It returns nil if
+// they cannot be read, because the list of peers is useful without them.
+func poolStatuses(client *api.Client) map[string]string {
+	members, err := client.Agent().Members(false)
+	if err != nil {
+		return nil
+	}
+	statuses := map[string]string{}
+	for _, m := range members {
+		statuses[m.Tags["id"]] = memberStatus(m)
+	}
+	return statuses
+}
+
+// staleState returns the State column of list-peers -stale for a server that does not lead.
+// status is that in the gossip pool, or "".
+func staleState(s *api.RaftServer, status string, hasLeader bool) string {
+	if hasLeader && (status == "alive" || status == "" && s.Node != "(unknown)") {
+		return "follower"
+	}
+	return cmp.Or(status, "unknown")
+}
