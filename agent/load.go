@@ -28,7 +28,14 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err != nil {
 		return err
 	}
-	if err := r.removeOtherStates(states, plan, saved); err != nil {
+	all := slices.Concat(saved, plan.checks)
+	for _, s := range plan.services {
+		all = append(all, s.checks...)
+	}
+	if err := r.removeOtherStates(states, all); err != nil {
+		return err
+	}
+	if err := r.takeResults(states, all); err != nil {
 		return err
 	}
 	r.applySettings(set)
@@ -63,11 +70,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 }
 
 // removeOtherStates deletes the saved states of checks that are no longer TTL checks.
-func (r *registrar) removeOtherStates(states map[string]savedState, plan *setPlan, saved []*checkPlan) error {
-	all := slices.Concat(saved, plan.checks)
-	for _, s := range plan.services {
-		all = append(all, s.checks...)
-	}
+func (r *registrar) removeOtherStates(states map[string]savedState, all []*checkPlan) error {
 	for _, p := range all {
 		if _, ok := states[p.id]; ok && p.def != nil && p.def.Kind() != checks.KindTTL {
 			delete(states, p.id)

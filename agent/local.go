@@ -23,7 +23,7 @@ type Local struct {
 
 	mu       sync.Mutex // guards cancel and stopSync
 	cancel   context.CancelFunc
-	stopSync context.CancelFunc
+	stopSync context.CancelFunc // nil unless the synchronisation runs
 	wg       sync.WaitGroup
 }
 
@@ -81,15 +81,21 @@ func (l *Local) Open(ctx context.Context) error {
 }
 
 // Close stops the checks and the synchronisation. The catalog keeps the registrations,
-// for a restart of the agent.
+// and the disk the results of checks, for a restart of the agent.
 func (l *Local) Close() error {
 	l.mu.Lock()
-	cancel := l.cancel
+	cancel, registered := l.cancel, l.stopSync != nil
+	l.stopSync = nil
 	l.mu.Unlock()
 	cancel()
 	err := l.reg.runner.Close()
 	l.state.close()
 	l.wg.Wait()
+	if registered {
+		if err := l.reg.saveResults(); err != nil {
+			l.deps.Logger.Warn("Could not save the results of checks; after a restart they are critical until their first run", zap.Error(err))
+		}
+	}
 	return err
 }
 
@@ -98,6 +104,7 @@ func (l *Local) Close() error {
 func (l *Local) StopSync() {
 	l.mu.Lock()
 	stop := l.stopSync
+	l.stopSync = nil
 	l.mu.Unlock()
 	if stop != nil {
 		stop()

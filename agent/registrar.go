@@ -64,13 +64,16 @@ func (r *registrar) start(c change) error {
 	for _, p := range add {
 		// A TTL that started before a restart continues.
 		var left = p.def.TTL
-		if saved, ok := c.restored[p.id]; ok {
+		saved, restored := c.restored[p.id]
+		if restored {
 			left = ttlLeft(saved, p.def.TTL)
 		}
 		if err := r.runner.Add(p.id, p.def, left); err != nil {
 			return err
 		}
-		if c.restored == nil { // at the start of the agent the first runs are spread over the interval
+		// At the start of the agent the first runs are spread over the interval, unless
+		// there is an earlier result to verify.
+		if c.restored == nil || restored {
 			r.runner.RunNow(p.id)
 		}
 		if e, ok := r.state.check(p.id); ok && p.def.Kind() == checks.KindTTL && e.check.Status != catalog.Critical {

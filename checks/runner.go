@@ -254,7 +254,7 @@ func (r *Runner) run(c *check) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.removed {
+	if c.removed || c.ctx.Err() != nil { // a cancelled probe has no result
 		return
 	}
 	if status, ok := c.counts.apply(c.def, status); ok {
