@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/gossip"
+	"consul.internal/lan"
 	"consul.internal/server/leader"
 	"consul.internal/store"
 	"go.uber.org/zap"
@@ -63,7 +64,7 @@ func (c clusterView) Members() []leader.Member {
 	members := c.p.members()
 	out := make([]leader.Member, 0, len(members))
 	for _, m := range members {
-		lm := leader.Member{ID: m.ID, Name: m.Name, Address: m.Addr.String()}
+		lm := leader.Member{ID: m.ID, Name: m.Name, Address: m.Addr.String(), Restart: m.Tags[lan.TagRestart]}
 		switch m.Status {
 		case gossip.StatusAlive:
 			lm.Status = leader.Alive

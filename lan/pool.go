@@ -2,7 +2,10 @@ package lan
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strconv"
+	"time"
 
 	"consul.internal/internal/gossip"
 )
@@ -88,4 +91,14 @@ func (p *Pool) SetCluster(id string) error {
 	identity := p.cfg.Identity
 	identity.Cluster = id
 	return p.SetTags(identity.Tags())
+}
+
+// TagRestart is the tag of a member that is about to restart. Its value differs for each restart.
+const TagRestart = "restart"
+
+// AnnounceRestart sets TagRestart, and waits until the message is sent.
+func (p *Pool) AnnounceRestart() error {
+	tags := maps.Clone(p.Local().Tags)
+	tags[TagRestart] = strconv.FormatInt(time.Now().UnixMilli(), 10)
+	return p.SetTags(tags)
 }

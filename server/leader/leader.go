@@ -78,6 +78,8 @@ type Reconciler struct {
 	probing map[string]bool // suspects that are being probed
 	recheck map[string]bool // members to check again after retryPause
 	seen    map[string]bool // names of all members that the pool has had
+
+	restarts map[string]restartSeen // by name of the member
 }
 
 // Run reconciles at once, after each change and every minute until the leadership ends.
@@ -128,6 +130,7 @@ func (r *Reconciler) needsRecheck() bool {
 // error with one member does not delay the others; the first error is returned.
 func (r *Reconciler) Reconcile(ctx context.Context) error {
 	members := r.Members()
+	r.noteRestarts(members)
 	known := make(map[string]bool, len(members))
 	var first error
 	note := func(err error) {

@@ -150,8 +150,8 @@ func TestMembersInTheCatalog(t *testing.T) {
 		foreign := client("f", leader.Alive)
 		foreign.Server = &leader.ServerInfo{Port: 8300, Cluster: "another"}
 		r.ClusterID = func() string { return "ours" }
-		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false|raft foreign id-f|f passing", me, server, replica, foreign)
-		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false|f gone", me, server, replica)
+		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false|raft foreign id-f", me, server, replica, foreign)
+		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false", me, server, replica)
 		for _, w.refuse = range []error{fault.Conflict, fault.Unavailable} { // raft has time, and the catalog does not wait for it
 			early := client("e", leader.Alive)
 			early.Server = &leader.ServerInfo{Port: 8300}

@@ -33,6 +33,7 @@ type Member struct {
 	Address string
 	Status  Status
 	Server  *ServerInfo // nil for a client agent
+	Restart string      // identifies the restart that the member has announced; "" without one
 }
 
 // ServerInfo is what the pool knows about a server.
@@ -52,15 +53,21 @@ const (
 
 // member updates the catalog and raft's servers for a member that is alive or has left.
 func (r *Reconciler) member(ctx context.Context, m Member) error {
-	switch m.Status {
-	case Alive:
-		if err := r.join(ctx, m); err != nil {
-			return err
-		}
-		return r.alive(ctx, m, false)
-	default:
+	if m.Status != Alive {
 		return r.remove(ctx, m, "left")
 	}
+	if err := r.join(ctx, m); err != nil {
+		return err
+	}
+	if r.foreign(m) { // clients must not find it as the service "consul"
+		return r.deregister(ctx, m, "server of another raft cluster")
+	}
+	return r.alive(ctx, m, false)
+}
+
+// foreign reports whether a member is a server of another raft cluster.
+func (r *Reconciler) foreign(m Member) bool {
+	return m.Server != nil && m.Server.Cluster != "" && r.ClusterID != nil && r.ClusterID() != "" && m.Server.Cluster != r.ClusterID()
 }
 
 // join adds a server to the raft cluster as a non-voter. Autopilot promotes it when it has
@@ -69,9 +76,9 @@ func (r *Reconciler) join(ctx context.Context, m Member) error {
 	if m.Server == nil || r.Cluster == nil || m.ID == r.Self {
 		return nil
 	}
-	if theirs := m.Server.Cluster; theirs != "" && r.ClusterID != nil && r.ClusterID() != "" && theirs != r.ClusterID() {
+	if r.foreign(m) {
 		r.Log.Error("a server of another raft cluster is in the gossip pool of this datacenter and was not added: give it an empty data directory, or another datacenter",
-			zap.String("server", m.Name), zap.String("cluster", theirs))
+			zap.String("server", m.Name), zap.String("cluster", m.Server.Cluster))
 		return r.Cluster.RemoveForeign(ctx, m.ID)
 	}
 	err := r.Cluster.AddServer(ctx, m.ID, m.address(), false)
@@ -136,6 +143,10 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	if err != nil || node == nil || node.ID != m.ID || check != nil && check.Status == catalog.Critical {
 		return err // not registered, another node by that name, or already critical
 	}
+	if r.restarting(m) {
+		r.recheckSoon(m.Name)
+		return nil
+	}
 	if r.Reachable != nil && r.Reachable(ctx, m) {
 		r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing", zap.String("member", m.Name))
 		r.recheckSoon(m.Name)
@@ -163,6 +174,11 @@ func (r *Reconciler) remove(ctx context.Context, m Member, why string) error {
 			return err
 		}
 	}
+	return r.deregister(ctx, m, why)
+}
+
+// deregister removes a member from the catalog.
+func (r *Reconciler) deregister(ctx context.Context, m Member, why string) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil || node == nil || node.ID != m.ID || check == nil {
 		return err

@@ -64,7 +64,7 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		return
 	}
 	m, ok := r.aliveMember(name)
-	if !ok || m.ID == r.Self {
+	if !ok || m.ID == r.Self || r.restarting(m) {
 		return
 	}
 	node, check, err := r.lookup(ctx, m.Name)
