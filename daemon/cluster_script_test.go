@@ -145,6 +145,7 @@ func (s *script) say(line string) []string {
 //	start NAME...                   start agents, one after the other
 //	stop|leave|kill NAME...         SIGTERM without and with a leave, SIGKILL
 //	restart NAME...                 kill if it runs, and start
+//	announce NAME                   announce a restart, as SIGUSR2 does
 //	move NAME                       give a machine that is down a new address
 //	wipe NAME [id=N]                empty its data directory
 //	cut A B | cutoneway A B | isolate A | heal | loss 30% | delay 100ms
@@ -214,6 +215,9 @@ func (s *script) at(n *labNode, f []string) ([]string, error) {
 	switch f[0] {
 	case "lead":
 		return nil, s.lead(n)
+	case "announce":
+		n.d.AnnounceRestart(c.t.Context())
+		return nil, nil
 	case "members":
 		return c.members(n), nil
 	case "alive":

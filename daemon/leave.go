@@ -90,3 +90,25 @@ func (d *Daemon) linger(ctx context.Context, wait time.Duration) {
 	case <-d.done:
 	}
 }
+
+// handOverTimeout limits the hand-over of leadership before a restart. An election would
+// not take longer.
+const handOverTimeout = 2 * time.Second
+
+// AnnounceRestart tells the cluster that this agent closes and returns at once, so that
+// its services stay in the answers and its sessions valid. A leader hands over.
+func (d *Daemon) AnnounceRestart(ctx context.Context) {
+	if d.pools.Others() == 0 {
+		return
+	}
+	if err := d.pools.LAN().AnnounceRestart(); err != nil {
+		d.log.Warn("could not announce the restart; this agent's services may leave DNS until it is back", zap.Error(err))
+	}
+	if d.store != nil && d.store.IsLeader() && d.pools.MemberList().Servers() > 1 {
+		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+		defer cancel()
+		if err := d.store.Members().TransferLeadership(ctx, ""); err != nil {
+			d.log.Warn("could not hand over leadership before the restart; writes wait for an election", zap.Error(err))
+		}
+	}
+}

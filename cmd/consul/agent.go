@@ -38,7 +38,7 @@ machine. Both answer DNS and HTTP.
     $ consul agent -config-dir=/etc/consul.d
 
 SIGHUP reloads the configuration. SIGTERM and SIGINT stop the agent; a second one
-stops it at once.`)
+stops it at once. SIGUSR2 stops it for a restart: its services stay in DNS.`)
 	c.Flags = new(configs.Input).FlagSet() // for -h
 	c.Raw = func(args []string) int { return runAgent(a, args) }
 	return c
@@ -105,7 +105,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 		log.Warn(w)
 	}
 	signals := make(chan os.Signal, signalQueue)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
 	defer signal.Stop(signals)
 	wrotePID := false
 	p := &process{
@@ -119,7 +119,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 			wrotePID = true
 			return nil
 		},
-		reload: r.reload, leave: d.Leave, close: d.Close, done: d.Done(), err: d.Err,
+		reload: r.reload, leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
 		notify: systemdNotify, log: log.Logger,
 		leaveOnInterrupt: !settings.Leaving.SkipOnInterrupt, leaveOnTerminate: settings.Leaving.OnTerminate,
 	}

@@ -12,13 +12,14 @@ import (
 
 // process is the part of a running agent that the agent command controls.
 type process struct {
-	open   func(context.Context) error // returns when the agent is ready
-	reload func(context.Context) error // reads the configuration again
-	leave  func(context.Context) error // leaves the cluster
-	close  func() error
-	done   <-chan struct{} // closed when the agent must stop: after a leave or a fatal error
-	err    func() error    // returns the fatal error once done is closed; nil after a leave
-	notify func(state string)
+	open            func(context.Context) error // returns when the agent is ready
+	reload          func(context.Context) error // reads the configuration again
+	leave           func(context.Context) error // leaves the cluster
+	announceRestart func(context.Context)
+	close           func() error
+	done            <-chan struct{} // closed when the agent must stop: after a leave or a fatal error
+	err             func() error    // returns the fatal error once done is closed; nil after a leave
+	notify          func(state string)
 	// changed receives a value when a configuration file changes; nil disables reloads by
 	// file changes.
 	changed <-chan struct{}
@@ -26,6 +27,9 @@ type process struct {
 
 	leaveOnInterrupt, leaveOnTerminate bool
 }
+
+// restartSignal ends an agent that is started again at once. It never leaves the cluster.
+const restartSignal = syscall.SIGUSR2
 
 // errForced is returned when a second signal interrupts the shutdown.
 var errForced = errors.New("the agent was ended by a second signal before it had shut down")
@@ -124,6 +128,9 @@ func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Sig
 		case opened != nil: // not ready: it has not joined a cluster
 			cancel()
 			<-opened // the error is the cancellation
+		case sig == restartSignal:
+			p.log.Info("Stopping for a restart; services stay registered") // the package's after-install.sh looks for this text
+			p.announceRestart(ctx)
 		case graceful:
 			p.log.Info("Gracefully shutting down agent...")
 			err = p.leave(ctx)

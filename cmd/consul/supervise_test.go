@@ -47,11 +47,12 @@ func (f *fakeAgent) process() *process {
 			}
 			return nil
 		},
-		close:  func() error { f.calls = append(f.calls, "close"); return nil },
-		done:   f.done,
-		err:    func() error { return f.doneErr },
-		notify: func(s string) { f.calls = append(f.calls, s) },
-		log:    zap.NewNop(),
+		announceRestart: func(context.Context) { f.calls = append(f.calls, "announce") },
+		close:           func() error { f.calls = append(f.calls, "close"); return nil },
+		done:            f.done,
+		err:             func() error { return f.doneErr },
+		notify:          func(s string) { f.calls = append(f.calls, s) },
+		log:             zap.NewNop(),
 	}
 }
 
@@ -75,6 +76,7 @@ func TestSupervise(t *testing.T) {
 		{name: "client interrupted", interrupt: true, signals: []at{{time.Second, os.Interrupt}}, code: 0, calls: "open READY=1 STOPPING=1 leave close"},
 		{name: "server terminated", signals: []at{{time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 STOPPING=1 close"},
 		{name: "client terminated", terminate: true, signals: []at{{time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 STOPPING=1 leave close"},
+		{name: "client restarted", terminate: true, signals: []at{{time.Second, syscall.SIGUSR2}}, code: 0, calls: "open READY=1 STOPPING=1 announce close"},
 		{name: "left over the API", ends: true, code: 0, calls: "open READY=1 STOPPING=1 close"},
 		{name: "cannot go on", agent: fakeAgent{doneErr: errors.New("corrupt log")}, ends: true, code: 1, calls: "open READY=1 STOPPING=1 close"},
 		{name: "does not start", agent: fakeAgent{openErr: errors.New("port taken")}, code: 1, err: "port taken", calls: "open close"},

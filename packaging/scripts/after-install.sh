@@ -27,6 +27,17 @@ for file in /etc/consul.d /etc/consul.d/*.hcl /etc/consul.d/*.json; do
 	fi
 done
 
+# restart UNIT restarts a running agent. Release 0.1.0 ignores the unit's restart signal,
+# so that systemd would kill it after a minute. Its binary lacks the signal's log line.
+restart() {
+	pid=$(systemctl show --property=MainPID --value "$1")
+	if [ "${pid:-0}" != 0 ] && ! grep -qaF 'Stopping for a restart' "/proc/$pid/exe"; then
+		systemctl stop "$1" && systemctl start "$1"
+	else
+		systemctl try-restart "$1"
+	fi
+}
+
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	if [ -n "$upgrade" ]; then
@@ -35,7 +46,7 @@ if [ -d /run/systemd/system ]; then
 		# ready; servers of one datacenter on several machines are upgraded likewise.
 		instances=$(systemctl list-units --plain --no-legend --state=active,activating,reloading 'consul@*.service' | cut -d ' ' -f 1)
 		for unit in consul.service $instances; do
-			systemctl try-restart "$unit" || echo "$unit did not restart: see journalctl -u $unit" >&2
+			restart "$unit" || echo "$unit did not restart: see journalctl -u $unit" >&2
 		done
 	fi
 fi

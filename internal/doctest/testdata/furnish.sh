@@ -5,7 +5,7 @@ furnish() {
 	[ -d "$home/etc" ] || cp -a /etc "$home/etc"
 	install -d -m 0700 "$home/lib/consul"
 	mkdir -p "$home/etc/consul.d"
-	# Clients leave when they are restarted, and would answer on for five seconds;
+	# Clients leave when they are stopped, and would answer on for five seconds;
 	# a new server would have no vote for ten.
 	cat >"$home/etc/consul.d/quick.hcl" <<-HCL
 		performance { leave_drain_time = "0s" }
