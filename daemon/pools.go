@@ -64,6 +64,10 @@ type pools struct {
 	events  *events.Ring  // user events
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
+
+	refreshing sync.Mutex      // serializes refresh, and guards the fields below
+	chooser    *clusterChooser // nil on servers
+	foreign    map[string]bool // IDs of the servers of other clusters
 }
 
 // newPools returns pools that are not open yet.
@@ -83,7 +87,13 @@ func (p *pools) Open(ctx context.Context) (err error) {
 			err = errors.Join(err, p.Close())
 		}
 	}()
-	pool, err := lan.New(lanConfig(p.cfg, p.nodeID), lan.Deps{
+	cfg := lanConfig(p.cfg, p.nodeID)
+	if p.cfg.Server.Enabled {
+		cfg.Identity.Cluster = p.deps.ClusterID()
+	} else {
+		p.chooser = newClusterChooser(p.cfg.Paths.DataDir, p.log)
+	}
+	pool, err := lan.New(cfg, lan.Deps{
 		Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: configs.SystemHost().Expand,
 	})
 	if err != nil {
@@ -179,13 +189,16 @@ func (p *pools) run(ctx context.Context, pool *lan.Pool) {
 
 // refresh passes the present members to the other parts.
 func (p *pools) refresh() {
+	p.refreshing.Lock()
+	defer p.refreshing.Unlock()
+	servers := p.lan.Load().Servers()
 	now := map[string]lan.Server{}
-	var route []federation.Server
-	for _, sv := range p.lan.Load().Servers() {
-		if sv.Status == gossip.StatusAlive {
-			route = append(route, federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter})
-		}
+	for _, sv := range servers {
 		now[sv.ID] = sv
+	}
+	var route []federation.Server
+	for _, sv := range p.withoutForeign(servers) {
+		route = append(route, federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter})
 	}
 	before := *p.servers.Swap(&now)
 	p.deps.Tell.Servers(append(route, p.remoteServers()...))
@@ -208,6 +221,11 @@ func (p *pools) refresh() {
 	if found {
 		p.deps.Tell.NewServer()
 	}
+	p.notifyLeader()
+}
+
+// notifyLeader makes this server compare the catalog with the members, if it leads.
+func (p *pools) notifyLeader() {
 	select {
 	case p.changed <- struct{}{}:
 	default: // a notice is already waiting

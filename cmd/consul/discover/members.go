@@ -49,6 +49,7 @@ func membersCommand(a *command.App) *command.Command {
 			return noMembers
 		}
 		c.Table(rows)
+		c.WarnOfClusters(client)
 		return 0
 	}
 	return c

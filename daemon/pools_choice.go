@@ -1,0 +1,148 @@
+package daemon
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"time"
+
+	"consul.internal/internal/durable"
+	"consul.internal/internal/gossip"
+	"consul.internal/lan"
+	"go.uber.org/zap"
+)
+
+// clusterChoice is the raft cluster that a client agent uses. By mistake, a gossip pool
+// can have the servers of several.
+type clusterChoice struct {
+	ID      string
+	Servers []string // names of its servers, including failed ones
+	Foreign []string // IDs of the clusters that were alive at the same time
+}
+
+// maxRemembered limits each list of a clusterChoice.
+const maxRemembered = 64
+
+// next returns the choice for the present servers of the pool.
+//
+// The agent stays with its cluster. While none of its servers is alive, a cluster that
+// is new to the agent replaces it, as after a total loss. A foreign one does so only when
+// all servers have left or joined it, so that an outage sends no writes there.
+func (c clusterChoice) next(servers []lan.Server) clusterChoice {
+	c.Servers, c.Foreign = slices.Clone(c.Servers), slices.Clone(c.Foreign)
+	alive := map[string]int{} // servers by cluster
+	for _, sv := range servers {
+		if sv.Cluster != "" && sv.Status == gossip.StatusAlive {
+			alive[sv.Cluster]++
+		}
+		switch {
+		case sv.Status == gossip.StatusLeft, sv.Cluster != "" && sv.Cluster != c.ID:
+			c.Servers = slices.DeleteFunc(c.Servers, func(name string) bool { return name == sv.Name })
+		case sv.Cluster != "":
+			c.Servers = remember(c.Servers, sv.Name)
+		}
+	}
+	largestFirst := func(a, b string) int { return cmp.Or(alive[b]-alive[a], cmp.Compare(a, b)) }
+	for _, id := range slices.SortedFunc(maps.Keys(alive), largestFirst) {
+		switch {
+		case id == c.ID:
+		case alive[c.ID] > 0:
+			c.Foreign = remember(c.Foreign, id)
+		case len(c.Servers) == 0 || !slices.Contains(c.Foreign, id):
+			return clusterChoice{ID: id}.next(servers)
+		}
+	}
+	return c
+}
+
+// remember adds s to a list, which loses its oldest entry when it is full.
+func remember(list []string, s string) []string {
+	if slices.Contains(list, s) {
+		return list
+	}
+	return append(list[max(0, len(list)+1-maxRemembered):], s)
+}
+
+// choiceSettles is how long a new choice can be revised: members become known one by one.
+const choiceSettles = 2 * time.Second
+
+// clusterChooser keeps the clusterChoice of a client agent, also across restarts.
+type clusterChooser struct {
+	path    string // "" saves nothing
+	log     *zap.Logger
+	current clusterChoice
+	before  clusterChoice // the choice before the last change of the cluster
+	changed time.Time
+}
+
+// newClusterChooser loads the choice from a data directory, which may be "".
+func newClusterChooser(dataDir string, log *zap.Logger) *clusterChooser {
+	c := &clusterChooser{log: log}
+	if dataDir == "" {
+		return c
+	}
+	c.path = filepath.Join(dataDir, "cluster.json")
+	data, err := os.ReadFile(c.path)
+	if err == nil {
+		err = json.Unmarshal(data, &c.current)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("could not read which raft cluster this agent uses; it chooses the largest one in the gossip pool", zap.String("file", c.path), zap.Error(err))
+	}
+	return c
+}
+
+// choose returns the ID of the cluster to use, or "" if no server has one yet.
+func (c *clusterChooser) choose(servers []lan.Server) string {
+	was := c.current
+	c.current = was.next(servers)
+	if time.Since(c.changed) < choiceSettles {
+		if revised := c.before.next(servers); revised.ID != "" {
+			c.current = revised
+		}
+	} else if c.current.ID != was.ID {
+		c.before, c.changed = was, time.Now()
+	}
+	if was.ID != "" && was.ID != c.current.ID {
+		c.log.Info("this agent now uses the servers of another raft cluster", zap.String("was", was.ID), zap.String("is", c.current.ID))
+	}
+	if c.path != "" && !reflect.DeepEqual(was, c.current) {
+		data, _ := json.Marshal(c.current) // strings cannot fail
+		if err := durable.WriteFile(c.path, data); err != nil {
+			c.log.Warn("could not save which raft cluster this agent uses; it chooses again at its next start", zap.String("file", c.path), zap.Error(err))
+		}
+	}
+	return c.current.ID
+}
+
+// withoutForeign returns the living servers that do not belong to another cluster than
+// this agent. It logs each of the others once. p.refreshing is held.
+func (p *pools) withoutForeign(servers []lan.Server) (usable []lan.Server) {
+	var own string
+	if p.cfg.Server.Enabled {
+		own = p.deps.ClusterID()
+	} else {
+		own = p.chooser.choose(servers)
+	}
+	foreign := map[string]bool{}
+	for _, sv := range servers {
+		switch {
+		case sv.Status != gossip.StatusAlive:
+		case own == "" || sv.Cluster == "" || sv.Cluster == own:
+			usable = append(usable, sv)
+		default:
+			if foreign[sv.ID] = true; !p.foreign[sv.ID] {
+				p.log.Warn(`a server of another raft cluster is in the gossip pool, and this agent does not use it; see "Two clusters in one pool" in docs/cluster.md`,
+					zap.String("server", sv.Name), zap.String("cluster", sv.Cluster), zap.String("own_cluster", own))
+			}
+		}
+	}
+	p.foreign = foreign
+	return usable
+}
