@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/agent"
 	"consul.internal/agent/tokens"
-	"consul.internal/catalog"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/transfer"
@@ -211,7 +210,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	raftConfig.NodeID = d.nodeID
 	var err error
 	d.store, err = store.New(raftConfig, store.Deps{
-		Logger: log, Transport: transport.New(layer, log), Feed: func(b catalog.Batch) { d.feedTransfers(b) },
+		Logger: log, Transport: transport.New(layer, log), Feed: d.applyBatch,
 		Address: func(id store.ServerID) (string, bool) { return cluster.Address(string(id)) },
 		Pool:    cluster.Candidates, Peers: peers{d}, Forget: cluster.Forget, Metrics: d.opts.Metrics,
 		Demote: func(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
@@ -311,7 +310,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 		return err
 	}
 	d.publish()
-	deps := agent.Deps{Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable}
+	deps := agent.Deps{Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable, ClusterSize: d.pools.Size}
 	if d.store != nil {
 		deps.HasLeader = func() bool { return d.store.LeaderID() != "" }
 		deps.Shown = d.store.WaitIndex

@@ -19,9 +19,13 @@ func (d *Daemon) openTransfers() (err error) {
 	return err
 }
 
-// feedTransfers passes changes of the state to the DNS answers first and then to the
+// applyBatch passes changes of the state to the DNS answers first and then to the
 // zone transfers, which must not be ahead of them.
-func (d *Daemon) feedTransfers(b catalog.Batch) {
+func (d *Daemon) applyBatch(b catalog.Batch) {
 	d.views.feed.Apply(b)
 	d.transfers.Apply(b)
+	if b.Reset { // a snapshot lacks the members and services that are newer
+		d.local.SyncNow()
+		d.pools.notifyLeader()
+	}
 }

@@ -99,6 +99,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	deps := view.MirrorDeps{Source: viewSource{d.router}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused()}
+	deps.Replaced = func() { d.local.SyncNow() }
 	if disk != nil {
 		deps.Saved = disk
 	}

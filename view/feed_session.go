@@ -61,7 +61,10 @@ func (s *feedSession) Send(a Ask) error {
 	}
 	if err != nil {
 		why := endWithoutFilter(err)
-		why.Subject, why.Seq = a.Subject, a.Seq
+		if a.Subject != probeSubject() && !s.canAnswer(a.From) {
+			why = Event{End: EndUnavailable} // the token may be in the part of the log that is missing here
+		}
+		why.Subject, why.Seq, why.Token = a.Subject, a.Seq, f.life
 		return s.end(why)
 	}
 	if len(s.subscriptions) >= f.cfg.Subjects {
@@ -73,7 +76,7 @@ func (s *feedSession) Send(a Ask) error {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
 	}
 	f.subscriptions[a.Subject][sub] = struct{}{}
-	if !s.canAnswer(sub) {
+	if !s.canAnswer(sub.from) {
 		s.wait(sub)
 	} else {
 		s.markChanged(sub)
@@ -92,14 +95,14 @@ func (s *feedSession) filterOf(a Ask) (filter Filter, rights uint64, err error) 
 	return filter, rights, err
 }
 
-// canAnswer reports whether this server has everything that the subscriber has.
-func (s *feedSession) canAnswer(sub *feedSubscription) bool {
+// canAnswer reports whether this server has everything up to a subscriber's position.
+func (s *feedSession) canAnswer(from Token) bool {
 	f := s.feed
 	now := f.marker.done
 	if f.deps.Applied != nil && f.marker.oldest() == nil {
 		now.Index = max(now.Index, f.deps.Applied())
 	}
-	return f.dir.Ready() && f.life != Token{} && !now.before(sub.from)
+	return f.dir.Ready() && f.life != Token{} && !now.before(from)
 }
 
 func (s *feedSession) wait(sub *feedSubscription) {
@@ -203,7 +206,7 @@ func (s *feedSession) retry(now time.Time) {
 	}
 	for _, sub := range slices.Clone(s.waiting) {
 		switch {
-		case s.canAnswer(sub):
+		case s.canAnswer(sub.from):
 			s.waiting = slices.DeleteFunc(s.waiting, func(o *feedSubscription) bool { return o == sub })
 			s.markChanged(sub)
 		case !now.Before(sub.deadline):

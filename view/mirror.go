@@ -72,6 +72,9 @@ type MirrorDeps struct {
 	// mirror's token. It returns the error that callers get. It must not call the
 	// mirror. Without it, callers get err.
 	Refused func(datacenter string, err error) error
+	// Replaced is called when the servers are a new cluster, or have restored a
+	// snapshot. It must not block or call the mirror. Optional.
+	Replaced func()
 }
 
 // Mirror has the names of one datacenter that callers have looked up. It subscribes to
@@ -93,6 +96,7 @@ type Mirror struct {
 	pending       map[*entry]struct{} // entries without a first answer
 	index         nameIndex
 	reach         reach
+	history       history
 	floor         Token  // highest position of any server; a server that is behind it must not answer for a new name
 	last          *value // latest confirmation by a server; nil before the first
 	open          bool

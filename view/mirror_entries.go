@@ -26,7 +26,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return e.value.Load(), nil
 		}
 	}
-	if m.index.lacks(hash, m.entries[s], m.cfg.StaleAfter) {
+	if m.index.lacks(hash, m.entries[s], m.cfg.StaleAfter) && !m.awaitsRestore(m.entries[s]) {
 		now := time.Now()
 		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) {
 			m.dropAbsent(s)
@@ -392,6 +392,7 @@ func (m *Mirror) sweep() {
 		case now := <-t.C:
 			m.mu.Lock()
 			m.sweepPending(now)
+			m.sweepKept(now)
 			if now.Sub(idle) >= m.cfg.Idle/8 { // exact enough for Idle
 				idle = now
 				m.sweepIdle(now)

@@ -45,6 +45,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stats.Events++
+	m.noteHistory(e.Token)
 	asOf := time.Now().Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
 		m.handleHeartbeat(session, e.Token, e.LeaderAge, asOf)
@@ -84,6 +85,10 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		m.conn.resubscribe(m.index.entry)
 	}
 	now := old.next(whole, session, asOf)
+	if now.absent() && m.awaitsRestore(en) {
+		m.keep(en)
+		return nil, nil
+	}
 	return m.setValue(en, old, now), nil
 }
 
@@ -121,6 +126,10 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 			m.index.refused = why.Refused == RefusedToken
 			m.loseIndex()
 			return nil
+		}
+		if why.Refused == RefusedToken && m.inherited(e) {
+			m.keep(e) // a new cluster lacks the token, but has not revoked it
+			return err
 		}
 		e.seq = 0 // the server has ended the subscription
 		m.remove(e, err)

@@ -1,0 +1,120 @@
+package view_test
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"consul.internal/view"
+)
+
+// emptyCluster returns a server of a new cluster, which has only its own node.
+func emptyCluster() *server {
+	s := newServer()
+	s.cluster, s.epoch = "c2", 0
+	s.apply(3, setNode("s1", "10.0.0.1"))
+	return s
+}
+
+// replace makes s the only server, and waits until older answers are stale.
+func (n *network) replace(s *server) {
+	n.count(func() { n.servers = []*server{s} })
+	n.drop()
+	time.Sleep(5 * time.Second)
+}
+
+// TestNamesOutliveTheirCluster checks that known names stay stale, instead of absent,
+// from the loss of all servers until a snapshot is restored into a new cluster.
+func TestNamesOutliveTheirCluster(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		lost, next := newServer(), emptyCluster()
+		lost.apply(50, set("a", "w", "web", ""), set("a", "d", "db", ""), set("a", "g", "gone", ""))
+		net, path := newNetwork(lost), filepath.Join(t.TempDir(), "views")
+		var replaced atomic.Int32
+		m := newMirror(t, net, func(_ *view.MirrorConfig, d *view.MirrorDeps) {
+			d.Saved, d.Replaced = newSaved(t, path), func() { replaced.Add(1) }
+		})
+		for _, name := range []string{"web", "db", "gone"} {
+			say(m, t, name)
+		}
+		net.replace(next)
+		want(t, "in the empty cluster", say(m, t, "web"), "web: a/w stale")
+		restarted := newMirror(t, net, func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Saved = newSaved(t, path) })
+		time.Sleep(time.Second)
+		want(t, "after a restart", say(restarted, t, "web"), "web: a/w stale")
+
+		next.apply(4, set("b", "d", "db", ""))
+		time.Sleep(30 * time.Minute) // the subscriptions end meanwhile
+		want(t, "registered again", say(m, t, "db"), "db: b/d")
+		want(t, "half an hour later", say(m, t, "web"), "web: a/w stale")
+
+		next.restore(9, set("x", "w", "web", ""))
+		time.Sleep(time.Second)
+		want(t, "restored", say(m, t, "web"), "web: x/w")
+		want(t, "its agent may still register it", say(m, t, "gone"), "gone: a/g stale")
+		time.Sleep(11 * time.Second)
+		want(t, "neither restored nor registered", say(m, t, "gone"), "absent")
+		if n := replaced.Load(); n != 2 {
+			t.Errorf("Replaced was called %d times, want one call for the cluster and one for the restore", n)
+		}
+	})
+}
+
+// TestNewClusterWithoutRestore checks that names and indexes of a lost cluster do not
+// count forever.
+func TestNewClusterWithoutRestore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		lost := newServer()
+		lost.apply(50, set("a", "w", "web", ""))
+		net := newNetwork(lost)
+		m := newMirror(t, net)
+		say(m, t, "web")
+		if err := m.WaitIndex(t.Context(), 50); err != nil {
+			t.Fatal(err)
+		}
+		net.replace(emptyCluster())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := m.WaitIndex(ctx, 20); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("waiting for an index that only the lost cluster had: %v", err)
+		}
+		time.Sleep(59 * time.Minute)
+		want(t, "within the hour", say(m, t, "web"), "web: a/w stale")
+		time.Sleep(2 * time.Minute)
+		want(t, "after it", say(m, t, "web"), "absent")
+	})
+}
+
+// TestNewClusterLacksToken checks that known names stay while a new cluster does not
+// know the token, and that the own cluster can still revoke it.
+func TestNewClusterLacksToken(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		lost := newServer()
+		lost.apply(50, set("a", "d", "db", ""))
+		net := newNetwork(lost)
+		m := newMirror(t, net, func(c *view.MirrorConfig, _ *view.MirrorDeps) { c.Secret = "dns" })
+		say(m, t, "db")
+		r := &rights{names: map[string]string{}}
+		unformed := view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{LeaderAge: func() time.Duration { return time.Hour }, FilterFor: r.judge}, view.NewDirectory())
+		net.replace(&server{feed: unformed})
+		want(t, "at a server without a cluster", say(m, t, "db"), "db: a/d stale")
+
+		next := filteredFeed(r)
+		net.replace(&server{feed: next})
+		time.Sleep(time.Minute)
+		want(t, "token unknown", say(m, t, "db"), "db: a/d stale")
+		r.rule("dns", "all")
+		time.Sleep(2 * time.Second)
+		want(t, "token restored", say(m, t, "db"), "db: n1/db1")
+
+		r.rule("dns", "")
+		next.Reauthorize(t.Context())
+		time.Sleep(time.Second)
+		if _, _, err := m.Service(t.Context(), "", "db"); !errors.Is(err, view.ErrNoToken) {
+			t.Errorf("token deleted: %v", err)
+		}
+	})
+}
