@@ -111,6 +111,7 @@ func autopilotStateCommand(a *command.App) *command.Command {
 			adviseNoLeader(c, err)
 			return 1
 		}
+		defer c.WarnOfClusters(client)
 		if *format == "json" {
 			return c.JSON(state, "    ")
 		}

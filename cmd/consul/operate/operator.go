@@ -37,6 +37,7 @@ func raftListPeersCommand(a *command.App) *command.Command {
 			adviseNoLeader(c, err)
 			return 1
 		}
+		defer c.WarnOfClusters(client)
 		var leader uint64
 		hasLeader, stale := false, c.Query().AllowStale
 		for _, s := range conf.Servers {
