@@ -13,3 +13,4 @@ echo 'Kind = "service-resolver" Name = "web" Redirect { Service = "www" }' | con
 SH
 on old "$W/fill.sh"
 ready
+echo 5f0c1d52-7a0b-4d1c-9c33-0d7e2b8a5f10 >"$HOME/old.token"
