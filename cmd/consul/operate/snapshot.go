@@ -123,31 +123,3 @@ func saveSnapshot(archive io.Reader, file string) error {
 	}
 	return nil
 }
-
-func snapshotRestoreCommand(a *command.App) *command.Command {
-	c := a.New("consul snapshot restore [options] FILE", "Restores the servers' state from a file",
-		"Replaces the servers' state by that of a snapshot. All changes since the snapshot was\nsaved are lost.").WithClient(true)
-	c.Do = func(args []string) int {
-		file, ok := c.FileArgument(args)
-		if !ok {
-			return 1
-		}
-		client, ok := c.Open()
-		if !ok {
-			return 1
-		}
-		f, err := os.Open(file)
-		if err != nil {
-			c.Fail("Error opening snapshot file: %s", err)
-			return 1
-		}
-		defer func() { _ = f.Close() }() // only read from
-		if err := client.Snapshot().Restore(c.Write(), f); err != nil {
-			c.Fail("Error restoring snapshot: %s", err)
-			return 1
-		}
-		c.Say("Restored snapshot")
-		return 0
-	}
-	return c
-}
