@@ -30,6 +30,7 @@ type file struct {
 	Server                *bool             `hcl:"server" doc:"run as a server"`
 	Bootstrap             *bool             `hcl:"bootstrap" doc:"let this server alone start the cluster"`
 	BootstrapExpect       *int              `hcl:"bootstrap_expect" doc:"number of servers that start the cluster together"`
+	Restore               *string           `hcl:"restore" doc:"archive of consul snapshot save with which a new cluster begins; ignored by a server that has data or joins a cluster"`
 	ReadReplica           *bool             `hcl:"read_replica,non_voting_server" doc:"server without a vote"`
 	ServerRejoinAgeMax    *time.Duration    `hcl:"server_rejoin_age_max" doc:"longest absence after which a server may come back"`
 	RaftProtocol          *int              `hcl:"raft_protocol" doc:"version of the raft protocol; 3 is the only one"`

@@ -91,6 +91,7 @@ func flagDefs() []flagDef {
 		{"read-replica", "read_replica", boolFlag, "Server without a vote."},
 		{"recursor", "recursors", listFlag, "DNS server for names outside of the domain. May be repeated."},
 		{"rejoin", "rejoin_after_leave", boolFlag, "Join the former cluster again after a leave."},
+		{"restore", "restore", textFlag, "Archive of consul snapshot save with which a new cluster begins. Never replaces existing data."},
 		{"retry-interval", "retry_interval", textFlag, "Pause between attempts to join."},
 		{"retry-interval-wan", "retry_interval_wan", textFlag, "Pause between attempts to join over the WAN."},
 		{"retry-join", "retry_join", listFlag, "Agent to join, tried until one answers. May be repeated."},

@@ -232,6 +232,9 @@ func (r *resolver) raft(s *Settings) store.Config {
 		c.DataDir = s.Paths.DataDir
 	}
 	c.Bootstrap, c.Expect = s.Server.Bootstrap || r.dev, s.Server.BootstrapExpect
+	if c.Restore = value(f.Restore); c.Restore != "" && !s.Server.Enabled {
+		r.errorf("restore", "'restore' requires 'server = true': give the archive to a server of the new cluster")
+	}
 	c.Multiplier, c.SnapshotInterval = value(f.Performance.RaftMultiplier), value(f.RaftSnapshotInterval)
 	c.SnapshotThreshold, c.TrailingLogs = uint64(value(f.RaftSnapshotThreshold)), uint64(value(f.RaftTrailingLogs))
 	switch version := value(f.RaftProtocol); version {

@@ -121,6 +121,9 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if len(settings.Addresses.DNSTLS) > 0 && !d.tls.HTTPS.Incoming() {
 		return nil, errors.New("ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
+	if err := settings.Raft.CheckRestore(); err != nil {
+		return nil, err
+	}
 	// The data directory is written to from here on.
 	if d.nodeID, err = loadNodeID(settings); err != nil {
 		return nil, fmt.Errorf("failed to setup node ID: %w", err)

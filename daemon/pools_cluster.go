@@ -53,7 +53,7 @@ func (c clusterView) Candidates() []store.Candidate {
 	for _, sv := range servers {
 		out = append(out, store.Candidate{
 			ID: sv.ID, Name: sv.Name, Address: sv.Addr.String(), Expect: sv.Expect, Version: sv.Build, Status: sv.Status.String(), ClusterID: sv.Cluster, NonVoter: sv.NonVoter,
-			Level: uint16(min(max(sv.Level, 0), math.MaxUint16)),
+			Level: uint16(min(max(sv.Level, 0), math.MaxUint16)), Restore: sv.Restore,
 		})
 	}
 	return out

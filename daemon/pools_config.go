@@ -27,7 +27,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 	cfg := lan.DefaultConfig()
 	cfg.Identity = lan.Identity{
 		Name: s.Node.Name, ID: nodeID, Datacenter: s.Node.Datacenter, Build: version.Build(),
-		Server: s.Server.Enabled, ServerPort: s.Ports.Server, Bootstrap: s.Server.Bootstrap, Expect: s.Server.BootstrapExpect,
+		Server: s.Server.Enabled, ServerPort: s.Ports.Server, Bootstrap: s.Server.Bootstrap, Expect: s.Server.BootstrapExpect, Restore: s.Raft.Restore != "",
 		ReadReplica: s.Server.ReadReplica, Reconnect: s.Gossip.AdvertiseReconnect,
 	}
 	if s.Server.Enabled {

@@ -62,6 +62,8 @@ type PledgeRequest struct {
 	Target
 	Ballot Ballot
 	Pledge *Pledge
+	// Archive is the SHA-256 of the archive that the cluster begins with; "" for an empty cluster.
+	Archive string
 }
 
 // PledgeReply reports whether the promise or pledge was made. It is then on disk.

@@ -77,11 +77,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err := s.VerifyLeader(ctx); err != nil {
 		return err
 	}
-	dir := "" // prefer the data directory, because the system's temporary directory may be in memory
-	if s.disk != nil {
-		dir = s.disk.dir
-	}
-	saved, err := snapfile.Open(r, dir)
+	saved, err := snapfile.Open(r, s.tempDir())
 	if err != nil {
 		return err
 	}
@@ -96,26 +92,13 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 		return fault.With(fault.Invalid, err)
 	}
 	index = max(index, n.LastIndex()) // raft uses a higher index for the restore
-	tx, was, now := fresh.Begin(index), fresh.Cluster(), s.state.Cluster()
+	was, now := fresh.Cluster(), s.state.Cluster()
 	was.ID, was.Expect, was.Epoch = now.ID, now.Expect, max(now.Epoch, was.Epoch)+1
-	tx.ReplaceCluster(was)
-	tx.Commit()
-	out, err := tempFile(dir)
+	out, size, err := s.writeImage(fresh, was, index)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = out.Close() }() // temporary; errors do not matter
-	buffered := bufio.NewWriterSize(out, restoreBuffer)
-	if err := cmp.Or(s.fsm.WriteImage(buffered, fresh.Snapshot(), index), buffered.Flush()); err != nil {
-		return err
-	}
-	size, err := out.Seek(0, io.SeekCurrent)
-	if err == nil {
-		_, err = out.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
 	wait := restoreTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline))
@@ -125,6 +108,37 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 		return s.classify(err)
 	}
 	return nil
+}
+
+// writeImage gives st the cluster record c, and encodes it as a snapshot at index. It returns a
+// temporary file, positioned at its beginning.
+func (s *Store) writeImage(st *state.State, c state.Cluster, index uint64) (out *os.File, size int64, err error) {
+	tx := st.Begin(index)
+	tx.ReplaceCluster(c)
+	tx.Commit()
+	if out, err = tempFile(s.tempDir()); err != nil {
+		return nil, 0, err
+	}
+	buffered := bufio.NewWriterSize(out, restoreBuffer)
+	if err = cmp.Or(s.fsm.WriteImage(buffered, st.Snapshot(), index), buffered.Flush()); err == nil {
+		size, err = out.Seek(0, io.SeekCurrent)
+	}
+	if err == nil {
+		_, err = out.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, 0, errors.Join(err, out.Close())
+	}
+	return out, size, nil
+}
+
+// tempDir returns the directory for large temporary files. It prefers the data directory, because
+// that of the system may be in memory.
+func (s *Store) tempDir() string {
+	if s.disk == nil {
+		return ""
+	}
+	return s.disk.dir
 }
 
 // tempFile creates a file and removes its name, so that it disappears when it is closed.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-uuid"
@@ -50,7 +51,8 @@ const (
 // Bootstrapper bootstraps a cluster together with other servers, by the rules in pledge.go.
 type Bootstrapper struct {
 	s    *Store
-	path string // of the pledge file; "" in memory
+	path string               // of the pledge file; "" in memory
+	seed atomic.Pointer[seed] // the archive to bootstrap from; nil without one, and after the bootstrap
 
 	lock       chan struct{} // held while the promise is checked, changed or acted upon
 	promise    promise
@@ -110,6 +112,21 @@ func (f *Bootstrapper) ClusterID() string {
 	return f.clusterID
 }
 
+// isPledged reports whether this server is one of those that bootstrap their cluster.
+func (f *Bootstrapper) isPledged() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.clusterID != ""
+}
+
+// seedSum returns the checksum of this server's archive, or "".
+func (f *Bootstrapper) seedSum() string {
+	if archive := f.seed.Load(); archive != nil {
+		return archive.sum
+	}
+	return ""
+}
+
 func (f *Bootstrapper) acquire(ctx context.Context) error {
 	select {
 	case f.lock <- struct{}{}:
@@ -149,6 +166,9 @@ func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.
 	free, err := f.isUnused(n)
 	if err != nil {
 		return nil, err
+	}
+	if sum := f.seedSum(); free && sum != "" && sum != in.Archive {
+		return &rpc.PledgeReply{Promised: f.promise.Promised, Reason: "it restores another archive: give -restore to one server only, or the same file to all"}, nil
 	}
 	next, reply := f.promise.answer(in, free)
 	if reply.Granted {
@@ -216,6 +236,9 @@ func (f *Bootstrapper) run(on raftDeps) {
 			continue // a repair is in progress
 		}
 		if n.LastIndex() > 0 {
+			if f.seed.Swap(nil) != nil && !f.isPledged() {
+				f.s.ignoreSeed("this server has joined an existing cluster")
+			}
 			f.watchOrphan(ctx, n, on)
 			return
 		}
@@ -258,7 +281,7 @@ func (f *Bootstrapper) attempt(ctx context.Context, n *node, p plan) (why string
 	if err != nil {
 		return "", err
 	}
-	promises := f.askAll(ctx, p.ask, &rpc.PledgeRequest{Ballot: ballot})
+	promises := f.askAll(ctx, p.ask, &rpc.PledgeRequest{Ballot: ballot, Archive: f.seedSum()})
 	promises[self] = mine
 	if ok, why := checkPromises(p, promises); !ok {
 		return why, nil
@@ -269,7 +292,7 @@ func (f *Bootstrapper) attempt(ctx context.Context, n *node, p plan) (why string
 	} else if pledge.ClusterID, err = uuid.GenerateUUID(); err != nil {
 		return "", err
 	}
-	in := &rpc.PledgeRequest{Ballot: ballot, Pledge: pledge}
+	in := &rpc.PledgeRequest{Ballot: ballot, Pledge: pledge, Archive: f.seedSum()}
 	if r, err := f.Answer(ctx, in); err != nil || !r.Granted {
 		return "another attempt has replaced this one", err
 	}
@@ -341,6 +364,18 @@ func (f *Bootstrapper) askServer(ctx context.Context, id string, in *rpc.PledgeR
 	return nil, err
 }
 
+// initRaft gives raft its first configuration, with the state of the archive if there is one.
+func (f *Bootstrapper) initRaft(ctx context.Context, n *node, clusterID string, c raft.Configuration) error {
+	if archive := f.seed.Load(); archive != nil {
+		return f.s.installSeed(n, archive, clusterID, c)
+	}
+	// raft refuses to bootstrap with a term. One without an entry or a vote is left by an interrupted attempt.
+	if err := n.stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
+		return err
+	}
+	return f.s.await(ctx, n.BootstrapCluster(c))
+}
+
 // bootstrap starts the cluster once all servers have pledged themselves.
 func (f *Bootstrapper) bootstrap(ctx context.Context, n *node, p *rpc.Pledge) (string, error) {
 	if err := f.acquire(ctx); err != nil {
@@ -358,11 +393,7 @@ func (f *Bootstrapper) bootstrap(ctx context.Context, n *node, p *rpc.Pledge) (s
 	for _, m := range p.Set {
 		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.Address)})
 	}
-	// raft refuses to bootstrap with a term. One without an entry or a vote is left by an interrupted attempt.
-	if err := n.stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
-		return "", err
-	}
-	if err := f.s.await(ctx, n.BootstrapCluster(c)); err != nil {
+	if err := f.initRaft(ctx, n, p.ClusterID, c); err != nil {
 		return "", fmt.Errorf("could not bootstrap the cluster: %w", err)
 	}
 	f.s.logger.Info("bootstrapped a cluster", zap.String("cluster", p.ClusterID), zap.Int("servers", len(p.Set)))

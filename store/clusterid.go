@@ -51,11 +51,12 @@ func (f raftDeps) withDisk(d *disk) raftDeps {
 
 // initCluster returns the cluster's ID, or "" if it is not known yet. If mint is set and the
 // log is empty (last is 0), it creates an ID and bootstraps raft with this server alone.
-// inState is the ID in the replicated state, or "".
+// inState is the ID in the replicated state, or "". If seeded is set, installSeed does the
+// bootstrap later.
 //
 // An interruption at any point is resumed at the next start: the ID is on disk before raft is
 // bootstrapped, and a term without an entry or a vote is left by an interrupted bootstrap.
-func (f raftDeps) initCluster(inState string, mint bool, last uint64) (string, error) {
+func (f raftDeps) initCluster(inState string, mint, seeded bool, last uint64) (string, error) {
 	id, err := f.resolveClusterID(inState, mint)
 	if err != nil || !mint || last > 0 {
 		return id, err
@@ -67,16 +68,22 @@ func (f raftDeps) initCluster(inState string, mint bool, last uint64) (string, e
 	if vote > 0 {
 		return "", &disklog.Damage{Path: f.disk.dir, What: fmt.Sprintf("this server has voted in term %d, but its log is empty", vote)}
 	}
+	if seeded {
+		return id, nil
+	}
 	if err := f.stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
 		return "", err
 	}
-	err = raft.BootstrapCluster(f.rc, f.logs, f.stable, f.snaps, f.transport, raft.Configuration{Servers: []raft.Server{{
-		Suffrage: raft.Voter, ID: f.rc.LocalID, Address: f.transport.LocalAddr(),
-	}}})
+	err = raft.BootstrapCluster(f.rc, f.logs, f.stable, f.snaps, f.transport, f.alone())
 	if err != nil {
 		return "", fmt.Errorf("could not bootstrap the cluster: %w", err)
 	}
 	return id, nil
+}
+
+// alone returns the configuration in which this server is the only one.
+func (f raftDeps) alone() raft.Configuration {
+	return raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: f.rc.LocalID, Address: f.transport.LocalAddr()}}}
 }
 
 // resolveClusterID returns the ID from the state or the file, and writes the file if it is

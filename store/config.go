@@ -19,6 +19,9 @@ type Config struct {
 	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect).
 	// With 0 this server waits until a leader adds it, unless Bootstrap is set.
 	Expect int
+	// Restore is the path of an archive. A cluster that this server bootstraps begins with its
+	// state (see seed.go); optional.
+	Restore string
 	// Multiplier scales raft's timeouts (performance.raft_multiplier); 1 allows for round trips
 	// of up to 200 ms between servers.
 	Multiplier int

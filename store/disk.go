@@ -30,6 +30,7 @@ type disk struct {
 	closing     <-chan struct{}
 	faults      func(op string) error
 	metrics     *metrics.Registry
+	truncated   func(first, last uint64)
 
 	lock  *durable.Lock
 	mark  *disklog.Mark // closed with the log
@@ -56,7 +57,7 @@ func (d *disk) open(ctx context.Context) (r replayed, err error) {
 	}
 	d.mark = m
 	if d.log, err = disklog.OpenLog(disklog.Config{
-		Dir: filepath.Join(d.dir, "wal"), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate, Logger: d.logger, Run: d.run, Faults: d.faults, Metrics: d.metrics,
+		Dir: filepath.Join(d.dir, "wal"), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate, Logger: d.logger, Run: d.run, Faults: d.faults, Metrics: d.metrics, Truncated: d.truncated,
 	}); err != nil {
 		d.log = nil
 		return r, errors.Join(err, m.Close())

@@ -9,7 +9,8 @@
 // gossip pool, and raft's configuration only has the last known ones, so all servers may
 // restart with new addresses. A cluster is bootstrapped by a single server (Config.Bootstrap),
 // or by the expected number of servers together (Config.Expect, Bootstrapper, with the rules in
-// pledge.go). The leader adds later servers (Members), and Autopilot promotes them.
+// pledge.go), empty or from an archive (seed.go). The leader adds later servers (Members), and
+// Autopilot promotes them.
 //
 // Files below <data_dir>/raft:
 //
@@ -20,7 +21,7 @@
 //	mark          the highest index that was acknowledged (disklog.Mark)
 //	wal/          the log's segments (hashicorp/raft-wal) and their meta file
 //	snapshots/    one file for each snapshot
-//	peers.json    written by an operator to replace the list of servers, used once
+//	peers.json    written by Recovery or an operator to replace the list of servers, used once
 //
 // Everything that is read is verified: each log entry, the meta file, each chunk of a snapshot.
 // Damaged data are never used and never repaired silently. A single server does not open, or

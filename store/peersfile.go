@@ -23,6 +23,9 @@ import (
 const (
 	peersFile = "peers.json"
 	peersInfo = "peers.info"
+	// recoveryTerms is the number of terms that a recovery skips. Lost servers that return may hold
+	// elections of their own, and raft takes entries with equal index and term for equal.
+	recoveryTerms = 1000
 )
 
 // peersText is the content of peers.info, the instructions for peers.json.
@@ -31,9 +34,10 @@ const peersText = `How to recover a cluster that has permanently lost the majori
 If a majority of the servers can be started again, start them. Nothing else is
 needed, even if their addresses have changed.
 
-If a majority is lost: stop all remaining servers, write the file peers.json
-into this directory on each of them, with the same content, and start them. The
-file lists the remaining servers, with one object for each:
+If a majority is lost: stop all remaining servers, run "consul operator raft
+recover" on each of them, and start them. The command writes the file peers.json
+into this directory. It can also be written by hand, with the same content on
+each server. It lists the remaining servers, with one object for each:
 
 [
   {"id": "<node ID of the server>", "address": "<IP>:<server port>", "non_voter": false}
@@ -73,6 +77,13 @@ func (d *disk) recoverPeers(f raftDeps, known replayed) (replayed, error) {
 	if d.fsm.Stopped() != nil {
 		return known, d.fsm.Stopped()
 	}
+	term, err := f.stable.GetUint64([]byte("CurrentTerm")) // key used by raft
+	if err == nil {
+		err = f.stable.SetUint64([]byte("CurrentTerm"), term+recoveryTerms)
+	}
+	if err != nil {
+		return known, err
+	}
 	if err := durable.Remove(path); err != nil {
 		return known, err
 	}
@@ -89,8 +100,9 @@ func writeOnce(path string, content []byte) error {
 	return durable.WriteFile(path, content)
 }
 
-// peer is a server in peers.json.
-type peer struct {
+// Peer is a server in peers.json.
+type Peer struct {
+	Name     string `json:"-"` // "" if unknown
 	ID       string `json:"id"`
 	Address  string `json:"address"`
 	NonVoter bool   `json:"non_voter"`
@@ -101,7 +113,7 @@ type peer struct {
 func parsePeers(raw []byte, known raft.Configuration, self raft.Server) (raft.Configuration, error) {
 	var c raft.Configuration
 	var addresses []string
-	var peers []peer
+	var peers []Peer
 	if err := json.Unmarshal(raw, &addresses); err == nil {
 		for _, a := range addresses {
 			id := ""
@@ -114,7 +126,7 @@ func parsePeers(raw []byte, known raft.Configuration, self raft.Server) (raft.Co
 			if id == "" {
 				return c, fmt.Errorf(`the ID of the server with address %s is unknown: replace the address by {"id": ..., "address": %q}`, a, a)
 			}
-			peers = append(peers, peer{ID: id, Address: a})
+			peers = append(peers, Peer{ID: id, Address: a})
 		}
 	} else {
 		dec := json.NewDecoder(bytes.NewReader(raw))
@@ -159,6 +171,8 @@ type savedMembers struct {
 	Self      string `json:",omitempty"`
 	ClusterID string
 	Servers   []raft.Server
+	// Names has the last known node names, for Recovery.
+	Names map[raft.ServerID]string `json:",omitempty"`
 }
 
 const (
@@ -167,6 +181,8 @@ const (
 	// membersInterval is how often the file is updated. Only operators change the members of a
 	// cluster.
 	membersInterval = 5 * time.Second
+	// firstMembersInterval applies until the file exists.
+	firstMembersInterval = 500 * time.Millisecond
 )
 
 // readSavedMembers returns the saved members; found is false if the file is missing or damaged.
@@ -176,27 +192,45 @@ func readSavedMembers(dir string) (m savedMembers, found bool) {
 }
 
 // saveMembers keeps the file up to date until the store closes or raft is replaced.
-func (s *Store) saveMembers(gone <-chan struct{}) {
-	tick := time.NewTicker(membersInterval)
-	defer tick.Stop()
+func (s *Store) saveMembers(n *node) {
 	last, _ := readSavedMembers(s.disk.dir)
 	for {
-		if _, servers, err := s.Members().Servers(s.ctx); err == nil && len(servers) > 0 {
-			now := savedMembers{Self: s.cfg.NodeID, ClusterID: cmp.Or(s.ClusterID(), last.ClusterID), Servers: servers}
-			if !reflect.DeepEqual(now, last) {
-				if err := disklog.WriteSealed(filepath.Join(s.disk.dir, membersFile), membersMagic, now); err != nil {
-					s.logger.Warn("could not save the list of servers", zap.String("directory", s.disk.dir), zap.Error(err))
-				} else {
-					last = now
-				}
-			}
+		last = s.updateMembers(n, last)
+		pause := membersInterval
+		if len(last.Servers) == 0 {
+			pause = firstMembersInterval
 		}
 		select {
-		case <-tick.C:
-		case <-gone:
+		case <-time.After(pause):
+		case <-n.gone:
 			return
 		case <-s.ctx.Done():
+			s.updateMembers(n, last) // for Recovery
 			return
 		}
 	}
+}
+
+// updateMembers writes the file if the members differ from last, and returns its content.
+func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
+	f := n.GetConfiguration() // never blocks
+	if f.Error() != nil || len(f.Configuration().Servers) == 0 {
+		return last
+	}
+	names := map[raft.ServerID]string{}
+	for _, c := range s.deps.pool() {
+		names[raft.ServerID(c.ID)] = c.Name
+	}
+	now := savedMembers{Self: s.cfg.NodeID, ClusterID: cmp.Or(s.ClusterID(), last.ClusterID), Servers: f.Configuration().Servers, Names: map[raft.ServerID]string{}}
+	for _, sv := range now.Servers {
+		now.Names[sv.ID] = cmp.Or(names[sv.ID], last.Names[sv.ID])
+	}
+	if reflect.DeepEqual(now, last) {
+		return last
+	}
+	if err := disklog.WriteSealed(filepath.Join(s.disk.dir, membersFile), membersMagic, now); err != nil {
+		s.logger.Warn("could not save the list of servers", zap.String("directory", s.disk.dir), zap.Error(err))
+		return last
+	}
+	return now
 }

@@ -15,7 +15,8 @@ import (
 // bootstrap_expect set. It asks every server in the gossip pool for a promise under a ballot
 // that is higher than any it knows. If no server belongs to a cluster, it asks the expected
 // number of servers to pledge themselves to one cluster ID and one set of members. When all
-// have done so, it bootstraps raft with that set, which then elects it.
+// have done so, it bootstraps raft with that set, which then elects it. Servers with an archive
+// (seed.go) take precedence as coordinator, and refuse a coordinator without the same one.
 //
 // One set of servers never forms two clusters:
 //
@@ -46,6 +47,8 @@ type Candidate struct {
 	Status string
 	// NonVoter servers never vote (read_replica).
 	NonVoter bool
+	// Restore reports that the server was started with an archive to bootstrap from.
+	Restore bool
 }
 
 // promise is what a server with an empty log has committed itself to.
@@ -112,7 +115,7 @@ func planBootstrap(self string, expect int, seen []Candidate) (p plan, why strin
 	}
 	// Servers with bootstrap_expect come first: the others were not configured for a bootstrap.
 	slices.SortStableFunc(able, func(a, b Candidate) int {
-		return cmp.Compare(btoi(a.Expect == 0), btoi(b.Expect == 0))
+		return cmp.Or(cmp.Compare(btoi(a.Expect == 0), btoi(b.Expect == 0)), cmp.Compare(btoi(b.Restore), btoi(a.Restore)))
 	})
 	if able[0].ID != self {
 		return plan{}, fmt.Sprintf("server %s coordinates the bootstrap", able[0].Name)

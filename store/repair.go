@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -174,7 +175,7 @@ func (d *disk) wipe() error {
 }
 
 // DemoteDamaged answers, on the leader, a damaged server that wants to give up its vote. It
-// permits one repair at a time, because the cluster cannot spare a second voter meanwhile.
+// demotes one voter at a time, because the cluster cannot spare a second one meanwhile.
 func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
@@ -189,18 +190,17 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 	if in.ID == m.s.cfg.NodeID {
 		return nil, fault.Newf(fault.Conflict, "server %s leads the cluster, but another server with the same ID asks to give up its vote: two servers must not share a node ID", in.ID)
 	}
-	voter, voters := false, 0
+	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == in.ID && sv.Suffrage == raft.Voter }) {
+		return &rpc.RaftDemoteReply{Granted: true}, nil // it has no vote to lose
+	}
+	voters := 0
 	for _, sv := range servers {
 		switch {
 		case sv.Suffrage == raft.Voter:
 			voters++
-			voter = voter || string(sv.ID) == in.ID
-		case string(sv.ID) != in.ID && !m.s.deps.isNonVoter(string(sv.ID)):
+		case !m.s.deps.isNonVoter(string(sv.ID)):
 			return refuse("server %s is still catching up; only one server is repaired at a time", sv.ID)
 		}
-	}
-	if !voter {
-		return &rpc.RaftDemoteReply{Granted: true}, nil
 	}
 	h, err := m.s.autopilot.Health()
 	if err != nil {

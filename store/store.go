@@ -121,6 +121,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	if s.fsm, err = fsm.New(s.state, s.fail); err != nil {
 		return nil, err
 	}
+	s.fsm.OnRewind(s.warnDropped)
 	s.leadership.init(s)
 	s.lease = newLease(s)
 	s.bootstrapper, s.autopilot, s.comparer = newBootstrapper(s), newAutopilot(s), newComparer(s)
@@ -168,7 +169,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
 		return s.start(f, replayed{})
 	}
-	s.disk = &disk{dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state, logger: s.logger, gate: s.gate, run: s.tasks.run, closing: s.ctx.Done(), faults: s.cfg.faults, metrics: s.deps.Metrics}
+	s.disk = &disk{dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state, logger: s.logger, gate: s.gate, run: s.tasks.run, closing: s.ctx.Done(), faults: s.cfg.faults, metrics: s.deps.Metrics, truncated: s.onTruncated}
 	known, err := s.disk.open(ctx)
 	if err == nil {
 		err = s.bootstrapper.load(s.disk.dir)
@@ -205,7 +206,14 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 			s.cfg.Bootstrap, s.cfg.Expect = false, 0
 		}
 	}
-	id, err := f.initCluster(s.state.Cluster().ID, s.cfg.Bootstrap, known.last)
+	archive, err := s.openSeed(known.last)
+	if err != nil {
+		return err
+	}
+	if s.cfg.Expect > 1 {
+		s.bootstrapper.seed.Store(archive)
+	}
+	id, err := f.initCluster(s.state.Cluster().ID, s.cfg.Bootstrap, archive != nil, known.last)
 	if err != nil {
 		return err
 	}
@@ -234,6 +242,11 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 	}
 	n := &node{r, f.stable, f.snaps, d, f, make(chan struct{})}
 	s.node.Store(n)
+	if archive != nil && s.cfg.Bootstrap {
+		if err := s.installSeed(n, archive, id, f.alone()); err != nil {
+			return err
+		}
+	}
 	d.Open()
 	observations := make(chan raft.Observation, 16) // leader changes; a lost one would only cost a log line
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
@@ -256,7 +269,7 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 		s.tasks.run(func() { s.takeSnapshots(n, known.resumeAt.snap.Index) })
 	}
 	if s.disk != nil && s.deps.Pool != nil {
-		s.tasks.run(func() { s.saveMembers(n.gone) })
+		s.tasks.run(func() { s.saveMembers(n) })
 	}
 	return nil
 }

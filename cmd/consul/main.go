@@ -36,6 +36,8 @@ func commands() command.Set {
 		"manual":   manualCommand,
 		"validate": validateCommand,
 		"version":  versionCommand,
+
+		"operator raft recover": raftRecoverCommand,
 	}
 	return command.Join(own, access.Commands(), discover.Commands(), doctor.Commands(), keys.Commands(), operate.Commands())
 }

@@ -35,6 +35,7 @@ type Identity struct {
 	ServerPort  int  // port for calls and raft
 	Bootstrap   bool
 	Expect      int
+	Restore     bool   // has an archive to bootstrap from
 	ReadReplica bool   // never votes
 	Level       int    // highest supported level of log commands; 0 means unknown
 	Cluster     string // ID of the raft cluster; "" before the bootstrap
@@ -97,6 +98,9 @@ func (i Identity) Tags() map[string]string {
 	if i.Expect > 0 {
 		tags["expect"] = strconv.Itoa(i.Expect)
 	}
+	if i.Restore {
+		tags["restore"] = "1"
+	}
 	if i.ReadReplica {
 		tags["read_replica"] = "1"
 	}
@@ -124,6 +128,7 @@ type ServerMember struct {
 	Addr       netip.AddrPort // address for calls and raft
 	Expect     int
 	Bootstrap  bool
+	Restore    bool
 	NonVoter   bool
 	Build      string
 	RaftVsn    int
@@ -150,7 +155,7 @@ func ParseServer(m Member) (ServerMember, error) {
 	}
 	s := ServerMember{
 		ID: m.ID, Name: m.Name, Datacenter: m.Tags["dc"], Segment: m.Tags["segment"], Build: m.Tags["build"], Status: m.Status, Cluster: m.Tags["cluster"],
-		Bootstrap: m.Tags["bootstrap"] == "1", NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
+		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1", NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
 	}
 	if !validID.MatchString(s.ID) || !validDC.MatchString(s.Datacenter) || len(s.Datacenter) > maxDatacenter || !m.Addr.IsValid() {
 		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address", m.Name)

@@ -363,6 +363,15 @@ func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 	}
 }
 
+// Discard starts the repair of a state that is known to be wrong from index on.
+func (c *Comparer) Discard(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.deps.Repair != nil && !c.repairing {
+		c.repairing = c.deps.Run(func() { c.repair(index) })
+	}
+}
+
 // repair discards this server's state and copies that of the others.
 func (c *Comparer) repair(index uint64) {
 	err := c.deps.Repair(index)

@@ -70,6 +70,8 @@ type Config struct {
 	Run func(func()) bool
 	// Metrics receives the figures of raft-wal; optional.
 	Metrics *metrics.Registry
+	// Truncated is called when raft has deleted committed entries from the end of the log; optional.
+	Truncated func(first, last uint64)
 	// Faults is called before each write with its kind, and may return an error; optional, for
 	// tests.
 	Faults func(op string) error
@@ -443,6 +445,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		return w.DeleteRange(first, last)
 	})
 	l.truncated = err == nil
+	if committed := l.committed(); err == nil && first > begin && first <= committed && l.cfg.Truncated != nil {
+		l.cfg.Truncated(first, committed)
+	}
 	return err
 }
 

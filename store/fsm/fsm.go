@@ -28,6 +28,8 @@ type FSM struct {
 	trimmer     trimmer
 	// checkpoint is the function of OnCheckpoint; optional.
 	checkpoint func(index uint64, c Checkpoint, snap *state.Snapshot)
+	// rewound is the function of OnRewind; optional.
+	rewound func(first, last uint64)
 
 	feedHeldUntil uint64 // index up to which the feed is held; 0 if it is not
 	stopped       error  // why the FSM has stopped
@@ -208,6 +210,10 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{image: f.image, snap: f.state.Snapshot(), applied: f.applied.Load()}, nil
 }
 
+// OnRewind sets a function that receives the range of applied entries that a snapshot has undone.
+// It must be called before raft runs.
+func (f *FSM) OnRewind(rewound func(first, last uint64)) { f.rewound = rewound }
+
 // Restore implements raft.FSM. It changes the state only after the whole snapshot was read and
 // verified.
 func (f *FSM) Restore(r io.ReadCloser) error {
@@ -215,7 +221,9 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
-	f.applied.Store(index)
+	if was := f.applied.Swap(index); was > index && f.rewound != nil {
+		f.rewound(index+1, was)
+	}
 	f.releaseFeed()
 	f.progress.advance(index)
 	return nil

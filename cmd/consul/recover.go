@@ -1,0 +1,110 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/store"
+)
+
+// raftRecoverCommand is not in package operate, because it works on a server's files.
+func raftRecoverCommand(a *command.App) *command.Command {
+	c := a.New("consul operator raft recover [options]", "Recovers a cluster that has lost most of its servers",
+		`Makes the remaining servers the only voters, after a majority is lost for good. Writes
+that only the lost servers had are lost. If a majority can be started, start it instead.
+
+Stop all remaining servers, run the command on each of them, and start them. It shows
+the present and the new list of servers, and asks.
+
+    $ consul operator raft recover -data-dir=/var/lib/consul
+    $ consul operator raft recover -data-dir=/var/lib/consul -keep=server-1 -keep=server-2`)
+	dir := c.Flags.String("data-dir", "", "Data directory of the stopped server. Required.")
+	var keep command.List
+	c.Flags.Var(&keep, "keep", "Name, ID or address (IP:port) of a remaining server, this one included. May be repeated. Default: only this server.")
+	yes := c.Flags.Bool("yes", false, "Do not ask.")
+	dry := c.Flags.Bool("dry-run", false, "Show the lists and change nothing.")
+	c.Do = func(args []string) int {
+		if !c.NoArguments(args) {
+			return 1
+		}
+		if *dir == "" {
+			return c.UsageError("Missing -data-dir")
+		}
+		fail := func(err error) int {
+			c.Fail("Error recovering the cluster: %s", err)
+			return 1
+		}
+		r, err := store.OpenRecovery(*dir)
+		if err != nil {
+			return fail(err)
+		}
+		defer func() { _ = r.Close() }() // only read from
+		printPeers(c, "Present servers:", r.Servers)
+		next, err := remainingPeers(r, keep)
+		if err != nil {
+			return fail(err)
+		}
+		printPeers(c, "New servers:", next)
+		switch {
+		case *dry:
+			c.Say("Dry run: nothing was changed")
+			return 0
+		case !*yes && !c.Confirm("Are all servers that the new list leaves out lost for good?"):
+			return 1
+		}
+		if err := r.Write(next); err != nil {
+			return fail(err)
+		}
+		c.Say("Wrote %s. It takes effect at the next start; to cancel, delete it.", r.Path())
+		if len(next) > 1 {
+			c.Say("Run the same command on the other servers of the new list, then start all of them.")
+		}
+		c.Say("Empty the data directory of every server that is left out before it starts again.")
+		return 0
+	}
+	return c
+}
+
+// remainingPeers returns the servers that keep names, as voters and in their present order.
+func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
+	if !slices.ContainsFunc(r.Servers, func(p store.Peer) bool { return p.ID == r.Self }) {
+		return nil, fmt.Errorf("this server, %s, has left the cluster: recover one of the present servers, or follow raft/peers.info", r.Self)
+	}
+	kept := map[string]bool{r.Self: len(keep) == 0}
+	for _, name := range keep {
+		matches := 0
+		for _, p := range r.Servers {
+			if name != "" && (name == p.ID || name == p.Name || name == p.Address) {
+				kept[p.ID] = true
+				matches++
+			}
+		}
+		if matches != 1 {
+			return nil, fmt.Errorf("-keep=%s matches %d of the present servers: give the ID of one", name, matches)
+		}
+	}
+	if !kept[r.Self] {
+		return nil, fmt.Errorf("-keep leaves out this server, %s: add it, or run the command on a remaining server", r.Self)
+	}
+	var next []store.Peer
+	for _, p := range r.Servers {
+		if kept[p.ID] {
+			p.NonVoter = false
+			next = append(next, p)
+		}
+	}
+	return next, nil
+}
+
+func printPeers(c *command.Command, title string, peers []store.Peer) {
+	rows := [][]string{{"Node", "ID", "Address", "Voter"}}
+	for _, p := range peers {
+		rows = append(rows, []string{cmp.Or(p.Name, "(unknown)"), p.ID, p.Address, strconv.FormatBool(!p.NonVoter)})
+	}
+	c.Say("%s", title)
+	c.Table(rows)
+	c.Say("")
+}

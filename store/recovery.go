@@ -1,0 +1,104 @@
+package store
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/hashicorp/raft"
+
+	"consul.internal/internal/durable"
+	"consul.internal/store/disklog"
+)
+
+// Recovery writes peers.json for a stopped server. It does not open the log, so that root
+// leaves no file behind that the server cannot read.
+type Recovery struct {
+	// Self is the node ID of the stopped server.
+	Self string
+	// Servers are the members of the cluster as the server last saved them.
+	Servers []Peer
+
+	dir  string
+	lock *os.File
+}
+
+// OpenRecovery reads the members from a server's data directory. The server cannot start until
+// Close.
+func OpenRecovery(dataDir string) (*Recovery, error) {
+	dir := filepath.Join(dataDir, "raft")
+	lock, err := os.Open(filepath.Join(dir, "lock")) // durable.LockDir would create it
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%s has no raft data: name the data_dir of a server", dataDir)
+	case err != nil:
+		return nil, fmt.Errorf("%w: name the data_dir of a server, as root or as the agent's user", err)
+	}
+	r := &Recovery{dir: dir, lock: lock}
+	if err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		err = fmt.Errorf("the server of %s is running: stop it first", dataDir)
+	}
+	if err == nil {
+		err = r.readMembers()
+	}
+	if err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+func (r *Recovery) readMembers() error {
+	var m savedMembers
+	if err := disklog.ReadSealed(filepath.Join(r.dir, membersFile), membersMagic, &m); err != nil {
+		return fmt.Errorf("could not read the list of servers: %w. If this server was part of a cluster, start and stop it once, which writes the list again", err)
+	}
+	if r.Self = m.Self; r.Self == "" { // written by a release without this field
+		id, err := os.ReadFile(filepath.Join(filepath.Dir(r.dir), "node-id"))
+		if err != nil {
+			return err
+		}
+		r.Self = strings.TrimSpace(string(id))
+	}
+	for _, sv := range m.Servers {
+		r.Servers = append(r.Servers, Peer{ID: string(sv.ID), Name: m.Names[sv.ID], Address: string(sv.Address), NonVoter: sv.Suffrage != raft.Voter})
+	}
+	return nil
+}
+
+// Path returns the path of peers.json.
+func (r *Recovery) Path() string { return filepath.Join(r.dir, peersFile) }
+
+// Write makes servers the members of the cluster from the server's next start on.
+func (r *Recovery) Write(servers []Peer) error {
+	raw, err := json.MarshalIndent(servers, "", "  ")
+	if err != nil {
+		return err
+	}
+	if _, err := parsePeers(raw, raft.Configuration{}, raft.Server{ID: raft.ServerID(r.Self)}); err != nil {
+		return err
+	}
+	info, err := r.lock.Stat()
+	if err != nil {
+		return err
+	}
+	tmp, err := os.CreateTemp(r.dir, peersFile+".*.tmp") // mode 0600
+	if err != nil {
+		return err
+	}
+	_, err = tmp.Write(append(raw, '\n'))
+	if owner := info.Sys().(*syscall.Stat_t); err == nil && int(owner.Uid) != os.Geteuid() {
+		err = tmp.Chown(int(owner.Uid), int(owner.Gid))
+	}
+	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
+		return errors.Join(err, os.Remove(tmp.Name()))
+	}
+	return durable.Rename(tmp.Name(), r.Path())
+}
+
+// Close lets the server start again.
+func (r *Recovery) Close() error { return r.lock.Close() }

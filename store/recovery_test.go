@@ -1,0 +1,67 @@
+package store
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestRecoveryAndReturn recovers a cluster on one of three servers. The two others return, write
+// among themselves, and then meet it.
+func TestRecoveryAndReturn(t *testing.T) {
+	if raced {
+		t.Skip("servers change their addresses; see TestNewAddresses")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, t.TempDir())
+		logs := l.observe()
+		for _, id := range []string{"a", "b", "c"} {
+			l.add(id, 3, false)
+			l.start(id)
+		}
+		l.settled(3, time.Minute)
+		noError(t, l.write(1))
+		time.Sleep(time.Second)
+		dir := l.nodes["a"].cfg.DataDir
+		if _, err := OpenRecovery(dir); err == nil || !strings.Contains(err.Error(), "is running") {
+			t.Fatalf("running server: %v", err)
+		}
+		for _, id := range l.ids() {
+			l.stop(id)
+		}
+		l.start("b")
+		l.start("c")
+		l.settled(3, time.Minute)
+		noError(t, l.write(2))
+		time.Sleep(time.Second)
+		l.stop("b")
+		l.stop("c")
+
+		r, err := OpenRecovery(dir)
+		noError(t, err)
+		if r.Self != "a" || len(r.Servers) != 3 || r.Servers[2].Name != "c" {
+			t.Fatalf("%+v", r)
+		}
+		noError(t, r.Write(r.Servers[:1]))
+		noError(t, r.Close())
+		l.start("a")
+		l.settled(1, time.Minute)
+		noError(t, l.write(3))
+
+		l.start("b")
+		l.start("c")
+		time.Sleep(5 * time.Second)
+		l.settled(3, time.Minute)
+		for _, id := range l.ids() {
+			l.has(id, 1)
+			l.has(id, 3)
+			if _, ok := l.get(id).State().Node("n2"); ok {
+				t.Errorf("%s still has the dropped write", id)
+			}
+		}
+		if n := logs.FilterMessageSnippet("drops committed").Len(); n != 2 {
+			t.Errorf("%d warnings, want one of each returned server", n)
+		}
+	})
+}
