@@ -3,6 +3,7 @@ package dnsserver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"strings"
 
@@ -110,12 +111,35 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 	if tokenRefused(a.Err) {
 		out.Note = "No answer: " + a.Err.Error()
 	}
+	if name.Kind == zone.Query {
+		traceQuery(ctx, z, name, qtype, from, r, &a, out)
+	}
 	if name.Kind != zone.Service || w.FirstService == nil {
 		return
 	}
 	for _, i := range w.FirstService.Instances[:min(len(w.FirstService.Instances), MaxExplained)] {
 		e := ExplainedOf(i)
 		e.Given, e.Reason = z.Verdict(ctx, name, qtype, w.FirstService, i, r, &a)
+		out.Instances = append(out.Instances, e)
+	}
+}
+
+// traceQuery adds the result of a prepared query to out. whole is r before it was shortened.
+func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
+	instances, datacenter, err := z.Prepared(ctx, name, from)
+	switch {
+	case errors.Is(err, fault.NotFound):
+		out.Note = `No answer: no prepared query or template has this name; see "consul query list"`
+	case err != nil:
+		out.Note = "No answer: " + err.Error()
+	}
+	name.Datacenter = datacenter
+	for _, i := range instances[:min(len(instances), MaxExplained)] {
+		e := ExplainedOf(i)
+		e.Given, e.Reason = z.CandidateVerdict(ctx, name, qtype, i, r, whole)
+		if !catalog.EqualFold(datacenter, out.Datacenter) {
+			e.Reason += " (failover to " + datacenter + ")"
+		}
 		out.Instances = append(out.Instances, e)
 	}
 }

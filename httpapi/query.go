@@ -40,12 +40,13 @@ func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 		return edge.List(out.Queries), nil
 	}
 	in := &rpc.QueryApplyRequest{Target: edge.Target(r), Op: rpc.QueryCreate, Query: new(query.Query)}
-	if err := edge.Decode(r, in.Query); err != nil {
+	var body queryBody
+	if err := body.decode(r, in.Query); err != nil {
 		return nil, err
 	}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.QueryApply, in)
 	if err != nil {
-		return nil, edge.Remote(err)
+		return nil, edge.Remote(body.explain(err))
 	}
 	return struct{ ID string }{out.ID}, nil
 }
@@ -70,15 +71,16 @@ func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) 
 		return edge.List(out.Queries), nil
 	}
 	in := &rpc.QueryApplyRequest{Target: edge.Target(r), Op: rpc.QueryDelete, Query: new(query.Query)}
+	var body queryBody
 	if r.Method == http.MethodPut {
 		in.Op = rpc.QueryUpdate
-		if err := edge.Decode(r, in.Query); err != nil {
+		if err := body.decode(r, in.Query); err != nil {
 			return nil, err
 		}
 	}
 	in.Query.ID = id // the path takes precedence over the body
 	_, err = rpc.Call(r.Context(), s.deps.Caller, rpc.QueryApply, in)
-	return nil, edge.Remote(err)
+	return nil, edge.Remote(body.explain(err))
 }
 
 // request returns the parameters for executing a query.

@@ -11,14 +11,14 @@ import (
 
 // Query is a prepared query.
 type Query struct {
-	ID   string `json:"ID"`
-	Name string `json:"Name"`
+	ID   string `json:"ID" hcl:"ID"`
+	Name string `json:"Name" hcl:"Name"`
 	// Session is the ID of a session. The query is deleted when the session ends. Optional.
-	Session  string   `json:"Session"`
-	Token    string   `json:"Token"`
-	Template Template `json:"Template"`
-	Service  Service  `json:"Service"`
-	DNS      DNS      `json:"DNS"`
+	Session  string   `json:"Session" hcl:"Session"`
+	Token    string   `json:"Token" hcl:"Token"`
+	Template Template `json:"Template" hcl:"Template"`
+	Service  Service  `json:"Service" hcl:"Service"`
+	DNS      DNS      `json:"DNS" hcl:"DNS"`
 
 	CreateIndex uint64 `json:"CreateIndex"`
 	ModifyIndex uint64 `json:"ModifyIndex"`
@@ -26,9 +26,9 @@ type Query struct {
 
 // Template makes a query match all names that begin with its own.
 type Template struct {
-	Type            string `json:"Type"` // PrefixMatch, or "" if the query is not a template
-	Regexp          string `json:"Regexp"`
-	RemoveEmptyTags bool   `json:"RemoveEmptyTags"`
+	Type            string `json:"Type" hcl:"Type"` // PrefixMatch, or "" if the query is not a template
+	Regexp          string `json:"Regexp" hcl:"Regexp"`
+	RemoveEmptyTags bool   `json:"RemoveEmptyTags" hcl:"RemoveEmptyTags"`
 }
 
 // PrefixMatch is the only type of templates.
@@ -36,22 +36,22 @@ const PrefixMatch = "name_prefix_match"
 
 // DNS has the settings for DNS answers.
 type DNS struct {
-	TTL string `json:"TTL"` // duration; "" means the TTL in the agent's configuration
+	TTL string `json:"TTL" hcl:"TTL"` // duration; "" means the TTL in the agent's configuration
 }
 
 // Service selects instances. In a template its texts can have variables.
 type Service struct {
-	Service        string            `json:"Service"`
-	SamenessGroup  string            `json:"SamenessGroup,omitempty"` // stored without effect
-	Failover       Failover          `json:"Failover"`
-	OnlyPassing    bool              `json:"OnlyPassing"`    // exclude instances in state warning
-	IgnoreCheckIDs []string          `json:"IgnoreCheckIDs"` // checks to ignore
-	Near           string            `json:"Near"`           // sort by distance from this node; or NearAgent or NearIP
-	Tags           []string          `json:"Tags"`           // required tags, or excluded ones if they begin with "!"
-	NodeMeta       map[string]string `json:"NodeMeta"`
-	ServiceMeta    map[string]string `json:"ServiceMeta"`
-	Connect        bool              `json:"Connect"`    // return instances that support the mesh instead
-	IncludeAll     bool              `json:"IncludeAll"` // stored without effect
+	Service        string            `json:"Service" hcl:"Service"`
+	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // stored without effect
+	Failover       Failover          `json:"Failover" hcl:"Failover"`
+	OnlyPassing    bool              `json:"OnlyPassing" hcl:"OnlyPassing"`       // exclude instances in state warning
+	IgnoreCheckIDs []string          `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore
+	Near           string            `json:"Near" hcl:"Near"`                     // sort by distance from this node; or NearAgent or NearIP
+	Tags           []string          `json:"Tags" hcl:"Tags"`                     // required tags, or excluded ones if they begin with "!"
+	NodeMeta       map[string]string `json:"NodeMeta" hcl:"NodeMeta"`
+	ServiceMeta    map[string]string `json:"ServiceMeta" hcl:"ServiceMeta"`
+	Connect        bool              `json:"Connect" hcl:"Connect"`       // return instances that support the mesh instead
+	IncludeAll     bool              `json:"IncludeAll" hcl:"IncludeAll"` // stored without effect
 }
 
 // Special values of Service.Near.
@@ -62,16 +62,16 @@ const (
 
 // Failover says where to look if the datacenter has no matching instance.
 type Failover struct {
-	NearestN            int      `json:"NearestN"`            // first this number of datacenters, the nearest first
-	SkipLocalDatacenter bool     `json:"SkipLocalDatacenter"` // stored without effect
-	Datacenters         []string `json:"Datacenters"`         // then these datacenters
-	Targets             []Target `json:"Targets"`             // alternative to NearestN and Datacenters
+	NearestN            int      `json:"NearestN" hcl:"NearestN"`                       // first this number of datacenters, the nearest first
+	SkipLocalDatacenter bool     `json:"SkipLocalDatacenter" hcl:"SkipLocalDatacenter"` // stored without effect
+	Datacenters         []string `json:"Datacenters" hcl:"Datacenters"`                 // then these datacenters
+	Targets             []Target `json:"Targets" hcl:"Targets"`                         // alternative to NearestN and Datacenters
 }
 
 // Target is a failover target.
 type Target struct {
-	Peer       string `json:"Peer"` // ignored: targets with a peer are skipped, as there is no cluster peering
-	Datacenter string `json:"Datacenter"`
+	Peer       string `json:"Peer" hcl:"Peer"` // ignored: targets with a peer are skipped, as there is no cluster peering
+	Datacenter string `json:"Datacenter" hcl:"Datacenter"`
 }
 
 // IsTemplate reports whether the query is a template.

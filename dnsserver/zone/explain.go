@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/miekg/dns"
 
 	"consul.internal/catalog"
+	"consul.internal/internal/fault"
 	"consul.internal/view"
 )
 
@@ -84,6 +86,23 @@ func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16, svc *view.S
 	if why := z.Excluded(name, svc, i); why != "" {
 		return false, why
 	}
+	return z.CandidateVerdict(ctx, name, qtype, i, r, whole)
+}
+
+// Prepared returns the result of the prepared query that a name selects.
+func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (instances []*catalog.Instance, datacenter string, err error) {
+	if z.opt.Execute == nil {
+		return nil, "", fault.NotFound
+	}
+	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
+	if err != nil {
+		return nil, "", err
+	}
+	return res.Instances, catalog.Fold(res.Datacenter), nil
+}
+
+// CandidateVerdict is Verdict for an instance that is known to be a candidate.
+func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {

@@ -25,9 +25,16 @@ const hiddenTimeout = 2 * time.Second
 const hiddenReason = "the DNS token of this agent (acl.tokens.dns, or else default) may not read its service or its node"
 
 // ExplainWithHidden returns the explanation of an answer. It adds the instances that the
-// agent's DNS token may not read, if the request's token may read them.
+// agent's DNS token may not read or that a prepared query leaves out, if the request's token
+// may read them.
 func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype string) (*dnsserver.Explanation, error) {
 	e, err := dns.Explain(r.Context(), name, qtype, clientAddr(r))
+	if err == nil && e.Kind == "query" && e.By == "zone" && e.Note == "" {
+		if err := explainQuery(r, b, e); err != nil {
+			e.Note = "Could not find out which instances the query leaves out: " + edge.TextOf(r, err)
+		}
+		return e, nil
+	}
 	if err != nil || e.Kind != "service" || e.By != "zone" || e.Note != "" || !b.Settings().ACLs {
 		return e, err
 	}
@@ -43,17 +50,22 @@ func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype
 		e.Note = "Could not find out which instances the ACLs hide: " + edge.TextOf(r, err)
 		return e, nil
 	}
+	addMissing(e, out.Instances, func(*catalog.Instance) string { return hiddenReason })
+	return e, nil
+}
+
+// addMissing adds the instances that an explanation lacks, as not given.
+func addMissing(e *dnsserver.Explanation, all []*catalog.Instance, reason func(*catalog.Instance) string) {
 	known := map[[2]string]bool{}
 	for _, i := range e.Instances {
 		known[[2]string{catalog.Fold(i.Node), i.ID}] = true
 	}
-	for _, i := range out.Instances {
+	for _, i := range all {
 		if known[[2]string{catalog.Fold(i.Node.Name), i.Service.ID}] || len(e.Instances) >= dnsserver.MaxExplained {
 			continue
 		}
 		x := dnsserver.ExplainedOf(i)
-		x.Reason = hiddenReason
+		x.Reason = reason(i)
 		e.Instances = append(e.Instances, x)
 	}
-	return e, nil
 }

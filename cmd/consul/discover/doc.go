@@ -1,5 +1,5 @@
 // Package discover has the commands for service discovery: the catalog, the agent's own
-// services and their maintenance, members, and round-trip times.
+// services and their maintenance, prepared queries, members, and round-trip times.
 package discover
 
 import "consul.internal/cmd/consul/command"
@@ -15,6 +15,13 @@ func Commands() command.Set {
 		"info":                infoCommand,
 		"maint":               maintCommand,
 		"members":             membersCommand,
+		"query":               queryCommand,
+		"query create":        queryCreateCommand,
+		"query delete":        queryDeleteCommand,
+		"query execute":       queryExecuteCommand,
+		"query list":          queryListCommand,
+		"query read":          queryReadCommand,
+		"query update":        queryUpdateCommand,
 		"rtt":                 rttCommand,
 		"services":            servicesCommand,
 		"services deregister": servicesDeregisterCommand,

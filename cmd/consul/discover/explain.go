@@ -36,6 +36,7 @@ it used, with age and source; and the answer as dig prints it. The type is A by 
 
     $ consul explain web.service.consul
     $ consul explain web.service.dc2.consul SRV
+    $ consul explain web.query.consul
 
 With -top it lists the names that clients queried most in the last 10 to 20 minutes.
 

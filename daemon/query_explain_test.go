@@ -1,0 +1,52 @@
+package daemon_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/dnsserver"
+)
+
+// TestQueryExplained checks the reasons for the answer to a prepared query, and for the refusal
+// of a misspelt one.
+func TestQueryExplained(t *testing.T) {
+	n := start(t, freeAddr(t), "-dev")
+	n.external(t, "n1", "web", api.HealthPassing, "a")
+	n.external(t, "n2", "web", api.HealthWarning, "a")
+	n.external(t, "n3", "web", api.HealthCritical, "a")
+	n.external(t, "n4", "web", api.HealthPassing, "b")
+	n.external(t, "n5", "web", api.HealthPassing, "c")
+	id, _, err := n.client.PreparedQuery().Create(&api.PreparedQueryDefinition{
+		Name: "q", Service: api.ServiceQuery{Service: "web", Tags: []string{"!b", "a"}, OnlyPassing: true},
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, reasons := range map[string][]string{
+		"q":     {"true it is healthy", "has OnlyPassing", "is critical", `false it has the tag "b"`, `false it does not have the tag "a"`, "Instances in dc1: 5"},
+		"other": {"no prepared query"},
+	} {
+		var e dnsserver.Explanation
+		if _, err := n.client.Raw().Query("/v1/internal/dns/explain/"+name+".query.consul/SRV", &e, nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range reasons {
+			if got := fmt.Sprint(e.Instances, e.Note); strings.Count(got, want) != 1 {
+				t.Errorf("%s: want %q once in %s", name, want, got)
+			}
+		}
+	}
+	for body, want := range map[string]string{
+		`{"Servce":{"Service":"web"}}`:                `to query: unknown field "Servce"`,
+		`{"Service":{"servce":"web"}}`:                `to query: unknown field "servce"`,
+		`{"Session":"","Service":{"ServiceMeta":{}}}`: "to query)",
+	} {
+		if _, err := n.client.Raw().Write("/v1/query/"+id, json.RawMessage(body), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", body, err)
+		}
+	}
+}

@@ -1,0 +1,46 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/hclconf"
+	"consul.internal/query"
+)
+
+// queryBody is the JSON of a prepared query. As in Consul, unknown fields are ignored.
+type queryBody struct{ raw json.RawMessage }
+
+// decode reads the body of a request into q.
+func (b *queryBody) decode(r *http.Request, q *query.Query) error {
+	if err := edge.Decode(r, &b.raw); err != nil {
+		return err
+	}
+	return edge.DecodeFailed(json.Unmarshal(b.raw, q))
+}
+
+// explain adds a misspelt "Service" to the error about an invalid query.
+func (b *queryBody) explain(err error) error {
+	if !errors.Is(err, fault.Invalid) {
+		return err
+	}
+	raw := b.raw
+	for range 2 { // Service and Service.Service
+		var fields map[string]json.RawMessage
+		_ = json.Unmarshal(raw, &fields) // anything but an object has no fields
+		for _, key := range slices.Sorted(maps.Keys(fields)) {
+			if strings.EqualFold(key, "Service") {
+				raw = fields[key]
+			} else if len(key) < len("ServiceMeta") && hclconf.Nearest(strings.ToLower(key), []string{"service", "session"}) == "service" {
+				return fault.Newf(fault.Invalid, "%w: unknown field %q; the nearest is \"Service\"", err, key)
+			}
+		}
+	}
+	return err
+}
