@@ -114,10 +114,10 @@ func TestUnderAndAny(t *testing.T) {
 			t.Errorf("all below %q: %v", prefix, got)
 		}
 	}
-	if !a.Any(acl.Service, acl.Write) || a.Any(acl.Node, acl.Read) || !a.Any(acl.Key, acl.Read) {
+	if !a.Any(acl.Service, "", acl.Write) || a.Any(acl.Node, "", acl.Read) || !a.Any(acl.Key, "", acl.Read) {
 		t.Error("what there can be")
 	}
-	if b := acl.NewAuthorizer(rules(t, ""), acl.Options{DefaultAllow: true}); !b.Any(acl.Node, acl.Write) || !b.Under(acl.Node, "", acl.Write) {
+	if b := acl.NewAuthorizer(rules(t, ""), acl.Options{DefaultAllow: true}); !b.Any(acl.Node, "", acl.Write) || !b.Under(acl.Node, "", acl.Write) {
 		t.Error("a default that allows")
 	}
 }

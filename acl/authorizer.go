@@ -12,6 +12,7 @@ type Authorizer struct {
 	rules         *Rules
 	lengths       [resources][]int // lengths of the prefixes in rules, the longest first
 	keyListPolicy bool             // listing keys requires List instead of Read
+	strict        *Authorizer      // the same rules with the default policy deny; nil unless it is allow
 }
 
 // Everything returns an Authorizer that allows everything.
@@ -29,9 +30,6 @@ type Options struct {
 func NewAuthorizer(rules *Rules, o Options) *Authorizer {
 	rules = rules.folded()
 	a := &Authorizer{defaultAccess: Deny, rules: rules, keyListPolicy: o.KeyListPolicy}
-	if o.DefaultAllow {
-		a.defaultAccess = Write
-	}
 	for i := range resources {
 		for p := range rules.names[i].prefix {
 			if !slices.Contains(a.lengths[i], len(p)) {
@@ -40,7 +38,20 @@ func NewAuthorizer(rules *Rules, o Options) *Authorizer {
 		}
 		slices.SortFunc(a.lengths[i], func(x, y int) int { return y - x })
 	}
-	return a
+	return a.WithDefault(o.DefaultAllow)
+}
+
+// WithDefault returns an Authorizer with the same rules and the given default policy.
+func (a *Authorizer) WithDefault(allow bool) *Authorizer {
+	switch {
+	case a.unguarded, allow == (a.strict != nil):
+		return a
+	case !allow:
+		return a.strict
+	}
+	open := *a
+	open.defaultAccess, open.strict = Write, a
+	return &open
 }
 
 // Allowed reports whether access to a resource is allowed. The name is "" for resources without
@@ -75,14 +86,15 @@ func (a *Authorizer) Under(r Resource, prefix string, want Access) bool {
 	return true
 }
 
-// Any reports whether access may be allowed to at least one name of the resource.
-func (a *Authorizer) Any(r Resource, want Access) bool {
-	if a.unguarded || enough(a.byPrefix(r, ""), want) {
+// Any reports whether access may be allowed to at least one name with a prefix.
+func (a *Authorizer) Any(r Resource, prefix string, want Access) bool {
+	prefix = r.fold(prefix)
+	if a.unguarded || enough(a.byPrefix(r, prefix), want) {
 		return true
 	}
 	for _, m := range []map[string]Access{a.rules.names[r].exact, a.rules.names[r].prefix} {
-		for _, given := range m {
-			if enough(given, want) {
+		for name, given := range m {
+			if strings.HasPrefix(name, prefix) && enough(given, want) {
 				return true
 			}
 		}
@@ -130,3 +142,6 @@ func (a *Authorizer) byPrefix(r Resource, name string) Access {
 	}
 	return a.defaultAccess
 }
+
+// DefaultAllow reports whether the default policy is allow.
+func (a *Authorizer) DefaultAllow() bool { return a.defaultAccess == Write }

@@ -14,6 +14,15 @@ type Principal struct {
 	Rules    string     // fingerprint of the rules; "" without access control
 
 	resolved *Resolved // the servers' reply; nil if it comes from the down policy
+	dryRun   *dryRun   // optional; see DryRun
+}
+
+// Policies returns the policies of a principal from a Resolver; none if the down policy applies.
+func (b *Principal) Policies() []*Policy {
+	if b.resolved == nil {
+		return nil
+	}
+	return b.resolved.Policies
 }
 
 // Unguarded returns the principal of all requests without access control.

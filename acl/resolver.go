@@ -62,6 +62,7 @@ type Resolver struct {
 	wg     sync.WaitGroup
 
 	mu       sync.Mutex
+	allow    bool // the present default policy; cfg has that of the start
 	closed   bool
 	failedAt time.Time               // time of the last failed request; zero after a success
 	tokens   map[string]*cachedToken // by secret
@@ -90,13 +91,25 @@ func NewResolver(cfg ResolverConfig, ask Ask) (*Resolver, error) {
 	default:
 		return nil, fmt.Errorf("unknown acl.down_policy %q: use allow, deny, extend-cache or async-cache", cfg.DownPolicy)
 	}
-	r := &Resolver{cfg: cfg, fetch: ask, tokens: map[string]*cachedToken{}, unknown: map[string]time.Time{}, lookups: map[string]*lookup{}}
+	r := &Resolver{cfg: cfg, allow: cfg.DefaultAllow, fetch: ask, tokens: map[string]*cachedToken{}, unknown: map[string]time.Time{}, lookups: map[string]*lookup{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
 
 // TTL returns the lifetime of cached results.
 func (r *Resolver) TTL() time.Duration { return r.cfg.TTL }
+
+// SetDefault changes the default policy. Cached tokens stay, since no server may be reachable.
+func (r *Resolver) SetDefault(allow bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.allow = allow
+	for secret, old := range r.tokens {
+		next := *old.principal
+		next.Authorizer = next.WithDefault(allow)
+		r.tokens[secret] = &cachedToken{&next, old.at}
+	}
+}
 
 // Close cancels requests to the servers. It can be called more than once.
 func (r *Resolver) Close() error {
@@ -203,6 +216,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 	now := time.Now()
 	switch {
 	case err == nil:
+		fresh.Authorizer = fresh.WithDefault(r.allow)
 		r.failedAt = time.Time{}
 		delete(r.unknown, secret)
 		evict(r.tokens, func(old *cachedToken) bool { return old.principal.Expired(now) })
@@ -246,7 +260,7 @@ func (r *Resolver) fallback(secret string) *Principal {
 	case r.cfg.DownPolicy == DownAllow:
 		return &Principal{Authorizer: Everything(), Accessor: AnonymousID, Rules: "everything"}
 	case extend:
-		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options), Accessor: AnonymousID, Rules: "by default"}
+		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: "by default"}
 	}
 	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: "nothing"}
 }

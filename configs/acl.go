@@ -27,7 +27,7 @@ func (r *resolver) acl() ACL {
 
 type aclFile struct {
 	Enabled                *bool          `hcl:"enabled" doc:"turn access control on"`
-	DefaultPolicy          *string        `hcl:"default_policy" doc:"allow or deny where no rule fits"`
+	DefaultPolicy          *string        `hcl:"default_policy" reload:"yes" doc:"allow or deny where no rule fits"`
 	DownPolicy             *string        `hcl:"down_policy" doc:"allow, deny, extend-cache or async-cache while servers cannot be reached"`
 	PolicyTTL              *time.Duration `hcl:"policy_ttl" doc:"how long a policy is remembered"`
 	RoleTTL                *time.Duration `hcl:"role_ttl" doc:"how long a role is remembered"`

@@ -107,14 +107,32 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 type guard struct {
 	tokens   *tokens.Store
 	recovery *acl.Principal // of the recovery token, which servers need not know
-	others   edge.Guard
+	dryRun   *dryRun
+	others   interface {
+		edge.Guard
+		SetDefault(allow bool)
+	}
 }
 
 func (g *guard) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
 	if secret != "" && g.tokens.IsRecovery(secret) {
 		return g.recovery, nil
 	}
-	return g.others.Principal(ctx, secret)
+	who, err := g.others.Principal(ctx, secret)
+	if err != nil || !who.DefaultAllow() {
+		return who, err
+	}
+	return who.DryRun(func(p acl.Permission) { g.dryRun.report(ctx, who.Accessor, p) }), nil
+}
+
+// setDefaultPolicy applies acl.default_policy. A configuration without ACLs changes nothing:
+// they stay on until the restart, and a lost file must not open the cluster.
+func (d *Daemon) setDefaultPolicy(s *configs.Settings) {
+	if g, ok := d.guard.(*guard); ok && s.ACL.Enabled {
+		allow := s.ACL.DefaultPolicy == "allow"
+		g.others.SetDefault(allow)
+		d.dryRun.on.Store(allow)
+	}
 }
 
 // openGuard creates the guard if ACLs are enabled.
@@ -127,10 +145,11 @@ func (d *Daemon) openGuard() error {
 	if err != nil {
 		return fmt.Errorf("acl.tokens.agent_recovery: %w", err)
 	}
-	g := &guard{tokens: d.tokens, recovery: &acl.Principal{
+	g := &guard{tokens: d.tokens, dryRun: d.dryRun, recovery: &acl.Principal{
 		Authorizer: acl.NewAuthorizer(rules, acl.Options{}), Accessor: "agent-recovery:" + s.Node.Name,
 	}}
 	d.guard = g
+	d.dryRun.on.Store(s.ACL.DefaultPolicy == "allow")
 	if d.srv != nil {
 		g.others = d.srv
 		return nil
@@ -163,6 +182,7 @@ func (d *Daemon) dnsTokenChanged() {
 		d.views.names.SetSecret(secret)
 	}
 	d.views.all.SetSecret(secret)
+	d.views.all.Reauthorize(context.Background()) // subscriptions to the index of names outlive SetSecret
 	d.views.queries.Forget(d.tokenOwner(secret))
 }
 

@@ -82,6 +82,7 @@ type access struct {
 	tokens  *tokens.Store   // the agent's own
 	watcher *tokens.Watcher // of the agent's own tokens
 	guard   edge.Guard      // nil without access control
+	dryRun  *dryRun
 	callLimits
 }
 
@@ -135,6 +136,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	for _, w := range d.tls.Warnings() {
 		d.log.Warn(w)
 	}
+	d.dryRun = &dryRun{log: d.log.Named("acl"), metrics: opts.Metrics}
 	d.callLimits = d.newCallLimits()
 	d.pools = d.newPools()
 	return d, nil
@@ -160,6 +162,9 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	}()
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d.cancel = cancel
+	if d.settings.ACL.Enabled {
+		life = rpc.WithOrigin(life, rpc.Origin{Node: d.settings.Node.Name})
+	}
 	if err := d.openMux(life); err != nil {
 		return err
 	}
@@ -184,6 +189,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	}
 	if d.settings.ACL.Enabled {
 		d.wg.Go(func() { watchTokens(life, d) })
+		d.wg.Go(func() { d.reportDuties(life) })
 	}
 	d.wg.Go(func() { saveLastSeen(life, lastSeenPath(d.settings), d.log) })
 	if !d.settings.Server.Enabled {
@@ -231,6 +237,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
 	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
 	cfg := s.Operations
+	cfg.ACL.WouldDeny = d.dryRun.report
 	cfg.ACL.TakeReset = func() uint64 { return d.takeReset() }
 	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
 	primary, err := d.primaryTokens()
@@ -327,6 +334,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	d.tokens.Changed(func() {
 		d.dnsTokenChanged()
 		d.watcher.Check()
+		d.watch.token.update(d.tokens.Default)
 	})
 	return d.openGuard()
 }
@@ -394,7 +402,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
 		Caller: d.caller, Local: d.local, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
-		Guard: d.guard, Tokens: d.tokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
+		Guard: d.guard, Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
 	if d.dns != nil { // a nil *Server in the interface would not be nil
 		deps.DNS = dnsserver.NewDirect(d.dns)

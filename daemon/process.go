@@ -135,6 +135,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	}
 	d.opts.Metrics.SetFilter(metricsFilter(next))
 	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
+	d.setDefaultPolicy(next)
 	d.local.SyncNow() // new tokens may permit what was refused
 	d.views.all.SetMaxStale(next.DNS.MaxStale)
 	d.latest = next

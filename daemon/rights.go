@@ -24,7 +24,11 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 // watchRights applies changes of ACLs to this server's DNS answers, its zone transfers
 // and the names that it pushes, until ctx ends.
 func watchRights(ctx context.Context, d *Daemon, own *view.Local) {
-	d.srv.WatchACLs(ctx, d.views.feed.Reauthorize, func(ctx context.Context) {
+	reauthorize := func(ctx context.Context) {
+		d.views.feed.Reauthorize(ctx)
+		d.views.all.Reauthorize(ctx)
+	}
+	d.srv.WatchACLs(ctx, reauthorize, func(ctx context.Context) {
 		filter, err := d.srv.NameFilter(ctx, d.tokens.DNS())
 		if errors.Is(err, fault.Denied) {
 			err = d.dnsRefused()(d.settings.Node.Datacenter, view.ErrNoToken)

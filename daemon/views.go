@@ -81,7 +81,6 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 		Aging(d.store.LastContact, view.DefaultMirrorConfig("").StaleAfter)
 	if d.settings.ACL.Enabled {
 		own = own.Filtered()
-		d.wg.Go(func() { watchRights(ctx, d, own) })
 	}
 	disk, err := v.openDisk(ctx, d)
 	if err != nil {
@@ -89,7 +88,13 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	}
 	limits := view.DefaultBudgetConfig()
 	limits.Subscriptions, limits.Names = serverFollows, serverFollows
-	return v.openRemote(d, own, view.NewBudget(limits), disk)
+	if err := v.openRemote(d, own, view.NewBudget(limits), disk); err != nil {
+		return err
+	}
+	if d.settings.ACL.Enabled {
+		d.wg.Go(func() { watchRights(ctx, d, own) })
+	}
+	return nil
 }
 
 // openClient creates the views of a client: subscribed names, saved on disk.
@@ -147,7 +152,7 @@ func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, 
 			c := view.RemoteMirrorConfig(dc)
 			c.Secret, c.CheckSecret, c.Heartbeat = d.tokens.DNS(), d.settings.ACL.Enabled, heartbeat(server)
 			if server {
-				c.Pending, c.RetryMax = serverPending, serverRetry
+				c.Pending, c.RetryMax, c.MayShare = serverPending, serverRetry, d.srv.MayShare
 			}
 			return c
 		},

@@ -10,6 +10,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/internal/remoteexec"
 	"consul.internal/internal/watch"
+	"consul.internal/rpc"
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
 )
@@ -30,6 +31,38 @@ type watches struct {
 
 	mu      sync.Mutex // guards the fields below; running watches only read client and log
 	running []*running
+
+	token defaultToken
+}
+
+// defaultToken tells watches when the agent's default token changes.
+type defaultToken struct {
+	mu     sync.Mutex
+	secret string
+	life   context.Context
+	end    context.CancelFunc
+}
+
+// current returns a context that ends with the next change.
+func (t *defaultToken) current() context.Context {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.life
+}
+
+// update reads the token, and starts a new context if it has changed.
+func (t *defaultToken) update(read func() string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	secret := read()
+	if t.life != nil {
+		if secret == t.secret {
+			return
+		}
+		t.end()
+	}
+	t.secret = secret
+	t.life, t.end = context.WithCancel(context.Background())
 }
 
 // running is one active watch.
@@ -47,6 +80,10 @@ func (w *watches) open(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	w.log = d.log.Named("watch")
+	w.token.update(d.tokens.Default)
+	if d.settings.ACL.Enabled {
+		ctx = rpc.WithOrigin(ctx, rpc.Origin{Node: d.settings.Node.Name, Request: "watch"})
+	}
 	w.life, w.cancel = context.WithCancel(ctx)
 	d.onClose("watches", func() error {
 		w.cancel()
@@ -106,6 +143,8 @@ func (w *watches) set(wanted []configs.Watch) {
 func (w *watches) follow(ctx context.Context, one configs.Watch) {
 	log := w.log.With(zap.String("type", one.Query.Type))
 	_ = watch.Follow(ctx, w.client, one.Query, watch.Calls{
+		CheckRights: true,
+		Token:       w.token.current,
 		Changed: func(ctx context.Context, index uint64, value any) error {
 			if watch.NoEvents(value) {
 				return nil

@@ -185,7 +185,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			edge.Plain(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
 			return
 		}
-		if r.Method != http.MethodGet && rt.Path != dns.QueryPath && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
+		if r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != lacksPath && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
 			edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
 			return
 		}
@@ -198,6 +198,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		if s.deps.Tokens != nil {
 			r = edge.WithToken(r, s.deps.Tokens.Default())
 		}
+		r = s.withOrigin(r)
 		v, err := rt.Handle(w, r)
 		if err != nil {
 			s.fail(w, r, err)

@@ -76,6 +76,8 @@ func (s *Server) routes() []edge.Route {
 		edge.On("/v1/operator/raft/peer", opr.raftPeer, http.MethodDelete),
 		edge.On("/v1/operator/raft/transfer-leader", opr.raftTransferLeader, http.MethodPost),
 		edge.Get("/v1/operator/usage", opr.usage),
+		edge.Get("/v1/internal/acl/agent", grd.agentRead(agt.reviewTokens)),
+		edge.Put(lacksPath, agt.lacks),
 		edge.Get("/v1/internal/dns/explain", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/explain/", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top", grd.agentRead(dns.Top(s.deps.DNS))),

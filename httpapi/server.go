@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/agent"
 	"consul.internal/agent/tokens"
 	"consul.internal/httpapi/dns"
@@ -45,6 +46,8 @@ type Deps struct {
 	Guard edge.Guard
 	// Tokens are the agent's own tokens. Optional.
 	Tokens *tokens.Store
+	// ReviewTokens checks the rights of these tokens. Optional.
+	ReviewTokens func(context.Context) (*acl.Review, error)
 	// Snapshots saves and restores the servers' state; nil disables /v1/snapshot.
 	Snapshots Snapshots
 	// Events are the user events that this agent has received. Optional.
@@ -191,14 +194,17 @@ func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err err
 func (s *Server) Addrs() []net.Addr { return slices.Clone(s.addrs) }
 
 // Reload applies a new configuration. The routes and the settings of access control do
-// not change.
+// not change, except for the default policy.
 func (s *Server) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
 	start := s.config()
 	cfg.UI, cfg.Pages, cfg.Metrics, cfg.EnableDebug = start.UI, start.Pages, start.Metrics, start.EnableDebug
-	cfg.ACLs, cfg.ACLDefaultPolicy, cfg.ACLDownPolicy = start.ACLs, start.ACLDefaultPolicy, start.ACLDownPolicy
+	if cfg.ACLs != start.ACLs {
+		cfg.ACLDefaultPolicy = start.ACLDefaultPolicy
+	}
+	cfg.ACLs, cfg.ACLDownPolicy = start.ACLs, start.ACLDownPolicy
 	s.cfg.Store(&cfg)
 	s.limiter.SetLimits(connLimits(&cfg))
 	return nil

@@ -12,6 +12,7 @@ import (
 var (
 	ACLBootstrap    = Method[ACLBootstrapRequest, ACLTokenReply]{Name: "ACL.Bootstrap"}
 	ACLResolve      = Method[ACLResolveRequest, ACLResolveReply]{Name: "ACL.Resolve", Idempotent: true}
+	ACLLacks        = Method[ACLLacksRequest, ACLLacksReply]{Name: "ACL.Lacks", Idempotent: true}
 	ACLReplication  = Method[ACLReplicationRequest, ACLReplicationReply]{Name: "ACL.Replication", Idempotent: true}
 	ACLPermitted    = Method[ACLPermittedRequest, Empty]{Name: "ACL.Permitted", Idempotent: true}
 	ACLTokenSet     = Method[ACLTokenSetRequest, ACLTokenReply]{Name: "ACL.TokenSet"}
@@ -53,6 +54,18 @@ type ACLResolveRequest struct {
 
 // ACLResolveReply has the rules of a token.
 type ACLResolveReply struct{ acl.Resolved }
+
+// ACLLacksRequest asks which permissions the target's token does not have.
+type ACLLacksRequest struct {
+	ReadOptions
+	Permissions []acl.Permission
+}
+
+// ACLLacksReply has the permissions that a token lacks.
+type ACLLacksReply struct {
+	ReadMeta
+	Permissions []acl.Permission
+}
 
 // ACLReplicationRequest asks for the status of the replication from the primary datacenter.
 type ACLReplicationRequest struct{ Target }

@@ -89,6 +89,7 @@ func All() Contract {
 		ConfigList.Operation(),
 		ACLBootstrap.Operation(),
 		ACLResolve.Operation(),
+		ACLLacks.Operation(),
 		ACLReplication.Operation(),
 		ACLPermitted.Operation(),
 		ACLTokenSet.Operation(),

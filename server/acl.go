@@ -15,8 +15,10 @@ import (
 
 // ACL configures access control.
 type ACL struct {
-	Enabled       bool
-	DefaultAllow  bool   // permit what no rule covers
+	Enabled      bool
+	DefaultAllow bool // permit what no rule covers, until SetDefault
+	// WouldDeny receives what a request may do only by DefaultAllow; optional.
+	WouldDeny     func(ctx context.Context, accessor string, p acl.Permission)
 	KeyListPolicy bool   // listing keys needs the "list" permission
 	DownPolicy    string // only shown
 	// InitialManagement is the secret of a management token to create; optional.
@@ -44,6 +46,7 @@ type aclOps struct{ *Server }
 func handleACLs(s *Server, a aclOps) {
 	handle(s, rpc.ACLBootstrap, a.bootstrap)
 	handle(s, rpc.ACLResolve, a.resolve)
+	handle(s, rpc.ACLLacks, a.lacks)
 	handle(s, rpc.ACLReplication, a.replication)
 	handle(s, rpc.ACLPermitted, a.permitted)
 	handle(s, rpc.ACLTokenSet, a.setToken)

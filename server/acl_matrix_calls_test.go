@@ -502,6 +502,9 @@ func aclCalls() map[string]call {
 		}),
 		"ACL.Resolve":     plain(rpc.ACLResolve, func(_ *matrix, s string) *rpc.ACLResolveRequest { return &rpc.ACLResolveRequest{Target: by(s)} }),
 		"ACL.Replication": plain(rpc.ACLReplication, func(_ *matrix, s string) *rpc.ACLReplicationRequest { return &rpc.ACLReplicationRequest{Target: by(s)} }),
+		"ACL.Lacks": plain(rpc.ACLLacks, func(_ *matrix, s string) *rpc.ACLLacksRequest {
+			return &rpc.ACLLacksRequest{ReadOptions: rpc.ReadOptions{Target: by(s)}}
+		}),
 		"ACL.Permitted": plain(rpc.ACLPermitted, func(_ *matrix, s string) *rpc.ACLPermittedRequest {
 			return &rpc.ACLPermittedRequest{Target: by(s), Resource: acl.Operator, Access: acl.Write}
 		}),

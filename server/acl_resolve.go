@@ -2,11 +2,14 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"github.com/hashicorp/go-memdb"
 )
 
 // resolve returns the rules of a token to an agent or a server of another datacenter. Any
@@ -39,6 +42,21 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 	return &rpc.ACLResolveReply{Resolved: acl.Resolved{
 		Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: token.Grants(now).Policies,
 	}}, nil
+}
+
+// lacks returns the permissions that the request's token does not have. It is a read, so that
+// the server which answers the caller's other reads applies its default policy. The reply
+// depends on rules alone and does not reveal which names exist.
+func (s aclOps) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
+	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
+		return nil, fault.Newf(fault.Invalid, "the request must have at most %d permissions, each with a known resource, access and scope", acl.MaxQuestion)
+	}
+	out := new(rpc.ACLLacksReply)
+	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		out.Permissions = v.Lacks(in.Permissions...)
+		return 0, nil
+	})
+	return out, err
 }
 
 // primaryTimeout bounds the resolution of a token at the primary datacenter: an

@@ -88,7 +88,7 @@ func (s kvOps) get(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.EntriesRepl
 func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
 	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
-		if err := v.Need(acl.Key, in.Prefix, acl.List); s.cfg.ACL.KeyListPolicy && err != nil {
+		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
 		index, out.Entries = s.store.State().Keys().List(ws, in.Prefix)
@@ -101,7 +101,7 @@ func (s kvOps) list(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesRe
 func (s kvOps) names(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNamesReply, error) {
 	out := new(rpc.KeyNamesReply)
 	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
-		if err := v.Need(acl.Key, in.Prefix, acl.List); s.cfg.ACL.KeyListPolicy && err != nil {
+		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
 		all := s.store.State().Keys()

@@ -65,7 +65,7 @@ func New(cfg Config, deps Deps) *Server {
 	cfg.SessionTTLMin = cmp.Or(cfg.SessionTTLMin, kv.MinTTL)
 	s := &Server{cfg: cfg, deps: deps, store: deps.Store, handlers: map[string]handler{}, streams: map[string]streamHandler{}}
 	s.Authorizer = authz.New(authz.Config{
-		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement,
+		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy},
 	}, deps.Store, deps.Primary)
 	s.registerHandlers()
@@ -259,10 +259,13 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	}
 	wait := waiter{max: s.maxWait(opts)}
 	defer wait.stop()
+	policy := s.DefaultChanged()
 	for {
 		ws := memdb.NewWatchSet()
+		otherPolicy := policy != s.DefaultChanged() // the result may differ at the same index
 		if s.cfg.ACL.Enabled {
 			s.store.State().ACLs(ws).Stamp() // a change of ACLs wakes the query
+			ws.Add(policy)
 		}
 		restored := s.store.State().Restored()
 		index, err := run(ws)
@@ -281,7 +284,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		}
 		confirmed = anyServer
 		meta.Index = max(index, restored, 1)
-		if opts.MinIndex == 0 || meta.Index > opts.MinIndex {
+		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy {
 			break
 		}
 		if wait.wait(ctx, ws) {

@@ -20,15 +20,18 @@ import (
 // MirrorConfig has the token, intervals and limits of a Mirror.
 type MirrorConfig struct {
 	Datacenter  string
-	Secret      string        // the ACL token of all subscriptions
-	CheckSecret bool          // a Relay serves only subscribers with the same token
-	Wait        time.Duration // how long a lookup waits for a name that is not known yet
-	Heartbeat   time.Duration // interval of the servers' heartbeats
-	StaleAfter  time.Duration // age at which an answer counts as stale
-	Idle        time.Duration // how long an unused name keeps its subscription
-	Pending     int           // maximum number of names that wait for their first answer
-	RetryMax    time.Duration // maximum pause between two sessions
-	Connect     time.Duration // timeout for opening a session
+	Secret      string // the ACL token of all subscriptions
+	CheckSecret bool   // a Relay serves only subscribers with the same token, or by MayShare
+	// MayShare reports whether names that were read with the token own may be relayed to a
+	// subscriber with another one. Its errors are those of a FilterFunc. Optional.
+	MayShare   func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
+	Wait       time.Duration // how long a lookup waits for a name that is not known yet
+	Heartbeat  time.Duration // interval of the servers' heartbeats
+	StaleAfter time.Duration // age at which an answer counts as stale
+	Idle       time.Duration // how long an unused name keeps its subscription
+	Pending    int           // maximum number of names that wait for their first answer
+	RetryMax   time.Duration // maximum pause between two sessions
+	Connect    time.Duration // timeout for opening a session
 	// Confirm is the number of lookups per second that ask a server although the name
 	// index lacks the name, which may be new. 0 disables them.
 	Confirm int
@@ -99,6 +102,7 @@ type Mirror struct {
 	history       history
 	floor         Token  // highest position of any server; a server that is behind it must not answer for a new name
 	last          *value // latest confirmation by a server; nil before the first
+	rightsVersion uint64 // number of calls of Relay.Reauthorize
 	open          bool
 	opened        bool
 	stats         MirrorStats

@@ -12,7 +12,7 @@ var ErrNoToken = refusal("the token for DNS queries (acl.tokens.dns, else acl.to
 
 // ErrOtherToken is the error for names of a remote datacenter if the servers subscribe
 // to them with another token. It is an ErrNoRights.
-var ErrOtherToken = refusal("the servers subscribe to this datacenter's names with another token: set the same acl.tokens.dns on all agents")
+var ErrOtherToken = refusal("the servers subscribe to this datacenter's names with another token: set the same acl.tokens.dns on all agents, or run consul acl agent-token at each")
 
 // Refused reports whether an error is caused by the agent's token.
 func Refused(err error) bool { return errors.Is(err, ErrNoToken) || errors.Is(err, ErrOtherToken) }

@@ -62,6 +62,7 @@ func (r *Relay) subscribe(ctx context.Context, direct bool, wake func()) (*relay
 type relaySubscription struct {
 	subscription
 	session     *relaySession
+	secret      string
 	entry       *entry // nil for the name index
 	unconfirmed bool   // answered, but not confirmed since the mirror has a new session
 	last        *value

@@ -29,6 +29,10 @@ func (s *relaySession) Send(a Ask) error {
 	m := s.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	var refusal *Event
+	if !a.Stop {
+		refusal = m.refusal(s.ctx, a.Secret)
+	}
 	if _, open := m.relaySessions[s]; !open {
 		return s.cause()
 	}
@@ -41,13 +45,14 @@ func (s *relaySession) Send(a Ask) error {
 	if a.Stop {
 		return nil
 	}
-	if m.cfg.CheckSecret && a.Secret != m.cfg.Secret {
-		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndDenied, Refused: RefusedOther})
+	if refusal != nil {
+		refusal.Subject, refusal.Seq = a.Subject, a.Seq
+		return s.end(*refusal)
 	}
 	if len(s.subscriptions) >= s.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &relaySubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s}
+	sub := &relaySubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret}
 	if a.Subject.Kind == KindIndex {
 		if !m.index.entry.subscribed.Load() {
 			return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})

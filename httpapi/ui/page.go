@@ -74,7 +74,7 @@ func (c *call) redirect(to string) (any, error) {
 // allowed reports whether the user's token has access to a resource.
 func (c *call) allowed(what acl.Resource, name string, want acl.Access) bool {
 	who, err := c.Principal(c.r)
-	return err == nil && who.Allowed(what, name, want)
+	return err == nil && who.Authorizer.Allowed(what, name, want) // without the dry run: nothing is done
 }
 
 // page is the result of a loader.

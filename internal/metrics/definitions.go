@@ -47,6 +47,7 @@ var definitions = append(replications(), []Definition{
 	{ACLTokenClone, "timer", "ms", "", "How long copies of tokens took."},
 	{ACLTokenDelete, "timer", "ms", "", "How long deletions of tokens took."},
 	{ACLTokenUpsert, "timer", "ms", "", "How long writes of tokens took."},
+	{ACLWouldDeny, "counter", "requests", "permission", "Requests that the default policy deny would refuse or filter, while it is allow."},
 	{TLSExpiry, "gauge", "s", "listener", "Time until this agent's certificate ends, by its part of the tls block."},
 	{APIHTTP, "timer", "ms", "method,path", "How long HTTP requests took, by method and path; blocking queries include their wait."},
 	{AuditDropped, "counter", "lines", "", "Lines of the audit log that could not be written fast enough."},

@@ -16,6 +16,7 @@ const (
 	ACLTokenClone        = "acl.token.clone"
 	ACLTokenDelete       = "acl.token.delete"
 	ACLTokenUpsert       = "acl.token.upsert"
+	ACLWouldDeny         = "acl.would_deny"
 	TLSExpiry            = "agent.tls.cert.expiry"
 	APIHTTP              = "api.http"
 	AuditDropped         = "audit.dropped"

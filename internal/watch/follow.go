@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"reflect"
 	"time"
@@ -26,6 +27,11 @@ type Calls struct {
 	// Failed receives the error of a query and the pause before the next attempt. An
 	// error ends the watch; optional.
 	Failed func(err error, again time.Duration) error
+	// CheckRights passes a CutError to Failed instead of an answer that ACLs have cut to Changed.
+	CheckRights bool
+	// Token returns a context that ends when the client's token changes; optional. The query
+	// is then repeated at once.
+	Token func() context.Context
 }
 
 // NoEvents reports whether value is an empty list of events. Handlers are not called
@@ -38,38 +44,83 @@ func NoEvents(value any) bool {
 // Follow repeats the query until ctx ends, or a callback returns an error, which it
 // returns.
 func Follow(ctx context.Context, client *api.Client, q Query, calls Calls) error {
-	var index uint64
-	var last any
-	retry, first := firstRetry, true
+	f := &follower{client: client, query: q, calls: calls, retry: firstRetry, token: context.Background()}
 	for ctx.Err() == nil {
-		before := index
-		value, now, err := q.fetch(ctx, client, before)
-		if ctx.Err() != nil {
-			break
-		}
-		if err != nil {
-			pause := retry/2 + rand.N(retry/2) // jitter
-			if calls.Failed != nil {
-				if err := calls.Failed(err, pause); err != nil {
-					return err
-				}
-			}
-			sleep.For(ctx, pause)
-			retry = min(2*retry, lastRetry)
-			continue
-		}
-		retry = firstRetry
-		same := now == before
-		if index = max(now, 1); now < before && q.Type != "event" { // those of events are in no order
-			index = 0 // the servers' state is another one: ask for all of it
-		}
-		if !first && (same || reflect.DeepEqual(last, value)) {
-			continue
-		}
-		first, last = false, value
-		if err := calls.Changed(ctx, index, value); err != nil {
+		if err := f.step(ctx); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// follower is the state of Follow.
+type follower struct {
+	client *api.Client
+	query  Query
+	calls  Calls
+
+	token  context.Context // see Calls.Token
+	index  uint64
+	last   any  // the last value for Changed
+	called bool // Changed was called
+	cut    bool // the last answer was cut by ACLs
+	retry  time.Duration
+}
+
+// step performs one query, and calls Changed or waits after a failure.
+func (f *follower) step(life context.Context) error {
+	events := f.query.Type == "event" // their indexes are in no order, and 0 would repeat them
+	if f.calls.Token != nil {
+		if token := f.calls.Token(); token != f.token {
+			f.token, f.retry = token, firstRetry
+			if !events {
+				f.index = 0 // another token may see other items at the same index
+			}
+		}
+	}
+	ctx, cancel := context.WithCancel(life)
+	defer cancel()
+	defer context.AfterFunc(f.token, cancel)()
+
+	before := f.index
+	value, now, err := f.query.fetch(ctx, f.client, before)
+	unchanged := f.called && (events && now == before || reflect.DeepEqual(f.last, value))
+	if err == nil && f.calls.CheckRights {
+		err = f.query.checkRights(ctx, f.client, f.last, value)
+	}
+	if ctx.Err() != nil || f.token.Err() != nil {
+		return nil
+	}
+	if _, cut := errors.AsType[*CutError](err); cut && !events {
+		f.cut, f.index = true, 0 // rights may return without a new index
+	}
+	if err != nil {
+		return f.fail(ctx, err)
+	}
+	if f.cut {
+		f.cut = false
+		return nil // the rights may have returned only after the answer was read
+	}
+	f.retry = firstRetry
+	if f.index = max(now, 1); now < before && !events {
+		f.index = 0 // the servers' state is another one: ask for all of it
+	}
+	if unchanged {
+		return nil
+	}
+	f.called, f.last = true, value
+	return f.calls.Changed(life, f.index, value)
+}
+
+// fail reports an error and waits, with backoff.
+func (f *follower) fail(ctx context.Context, err error) error {
+	pause := f.retry/2 + rand.N(f.retry/2) // jitter
+	if f.calls.Failed != nil {
+		if err := f.calls.Failed(err, pause); err != nil {
+			return err
+		}
+	}
+	sleep.For(ctx, pause)
+	f.retry = min(2*f.retry, lastRetry)
 	return nil
 }

@@ -16,6 +16,9 @@ const hopHeader = "consul-hop"
 // datacenterHeader has the datacenter of a stream.
 const datacenterHeader = "consul-datacenter"
 
+// originHeader has the three fields of rpc.Origin. The suffix permits any bytes.
+const originHeader = "consul-origin-bin"
+
 // MaxHop is the number of the last hop: its server must not forward the call. The
 // longest path is a server of the client's datacenter, a relay, a server of the remote
 // datacenter, and the leader there.
@@ -41,6 +44,9 @@ func outgoing(ctx context.Context) context.Context {
 	if dc := rpc.DatacenterFrom(ctx); dc != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, datacenterHeader, dc)
 	}
+	if o := rpc.OriginFrom(ctx); o.Node != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, originHeader, o.Node, originHeader, o.Address, originHeader, o.Request)
+	}
 	return ctx
 }
 
@@ -55,6 +61,9 @@ func incoming(ctx context.Context) context.Context {
 	}
 	if dc := metadata.ValueFromIncomingContext(ctx, datacenterHeader); len(dc) > 0 {
 		ctx = rpc.ToDatacenter(ctx, dc[0])
+	}
+	if o := metadata.ValueFromIncomingContext(ctx, originHeader); len(o) >= 3 {
+		ctx = rpc.WithOrigin(ctx, rpc.Origin{Node: o[0], Address: o[1], Request: o[2]})
 	}
 	values := metadata.ValueFromIncomingContext(ctx, hopHeader)
 	if len(values) == 0 {

@@ -3,6 +3,7 @@ package authz
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/acl"
@@ -35,6 +36,8 @@ type Config struct {
 	Datacenter string
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
+	// WouldDeny receives what a request may do only by the default policy allow; optional.
+	WouldDeny func(ctx context.Context, accessor string, p acl.Permission)
 }
 
 // Authorizer resolves tokens to rules, by the current state.
@@ -43,13 +46,17 @@ type Authorizer struct {
 	store        *store.Store
 	primary      *acl.Resolver // optional; nil if the state has all tokens
 	cache        identityCache
+	remote       identityCache // rules in remote datacenters, by their fingerprint
+	policy       atomic.Pointer[defaultPolicy]
 	unrestricted *acl.Principal // used without ACLs; never changed
 }
 
 // New returns an Authorizer. primary resolves the tokens that the state does not have; it may
 // be nil.
 func New(cfg Config, s *store.Store, primary *acl.Resolver) *Authorizer {
-	return &Authorizer{cfg: cfg, store: s, primary: primary, unrestricted: acl.Unguarded()}
+	r := &Authorizer{cfg: cfg, store: s, primary: primary, unrestricted: acl.Unguarded()}
+	r.policy.Store(&defaultPolicy{cfg.DefaultAllow, make(chan struct{})})
+	return r
 }
 
 // Identity is a token with its rules.
@@ -57,20 +64,30 @@ type Identity struct {
 	Token *acl.Token
 	Auth  *acl.Authorizer
 	Rules string // fingerprint of the rules of Auth
+
+	policies []*acl.Policy // of all datacenters
 }
 
 func (b *Identity) principal() *acl.Principal {
 	return &acl.Principal{Authorizer: b.Auth, Accessor: b.Token.AccessorID, Ends: b.Token.ExpirationTime, Rules: b.Rules}
 }
 
+// version identifies everything that rights depend on.
+type version struct {
+	acls   state.ACLStamp
+	policy *defaultPolicy
+}
+
+func (r *Authorizer) version(now state.ACLs) version { return version{now.Stamp(), r.policy.Load()} }
+
 // identityCache has the identities that were resolved from one version of the ACLs.
 type identityCache struct {
 	mu         sync.Mutex
-	stamp      state.ACLStamp
+	stamp      version
 	identities map[string]*Identity // by secret
 }
 
-func (c *identityCache) get(stamp state.ACLStamp, secret string) *Identity {
+func (c *identityCache) get(stamp version, secret string) *Identity {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stamp != stamp {
@@ -79,7 +96,7 @@ func (c *identityCache) get(stamp state.ACLStamp, secret string) *Identity {
 	return c.identities[secret]
 }
 
-func (c *identityCache) put(stamp state.ACLStamp, secret string, b *Identity) {
+func (c *identityCache) put(stamp version, secret string, b *Identity) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if stamp != c.stamp || c.identities == nil {
@@ -102,14 +119,14 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		secret = acl.AnonymousSecret
 	}
 	now := r.store.State().ACLs(nil)
-	stamp := now.Stamp()
+	stamp := r.version(now)
 	b := r.cache.get(stamp, secret)
 	if b == nil {
 		token := now.TokenBySecret(secret)
 		if token == nil && secret == r.cfg.Initial && r.primary == nil && now.Bootstrapped() == 0 {
 			r.awaitBootstrap(ctx)
 			now = r.store.State().ACLs(nil)
-			stamp, token = now.Stamp(), now.TokenBySecret(secret)
+			stamp, token = r.version(now), now.TokenBySecret(secret)
 		}
 		switch {
 		case token == nil && r.primary != nil:
@@ -126,7 +143,7 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		if err != nil {
 			return nil, fault.Newf(fault.Denied, "could not evaluate the rules of the token with AccessorID '%s': %w", token.AccessorID, err)
 		}
-		b = &Identity{token, auth, grants.Fingerprint(r.cfg.Datacenter)}
+		b = &Identity{token, auth.WithDefault(stamp.policy.allow), grants.Fingerprint(r.cfg.Datacenter), grants.Policies}
 		r.cache.put(stamp, secret, b)
 	}
 	if b.Token.Expired(time.Now()) {
@@ -156,7 +173,7 @@ func (r *Authorizer) authenticateAtPrimary(secret string) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Identity{&acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}, b.Authorizer, b.Rules}, nil
+	return &Identity{&acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}, b.Authorizer, b.Rules, b.Policies()}, nil
 }
 
 // Principal returns the principal of a secret, for the DNS and HTTP servers of this agent.
@@ -185,7 +202,11 @@ func (r *Authorizer) Filter(ctx context.Context, t rpc.Target) (*Filter, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &Filter{Principal: b.principal()}, nil
+	who := b.principal()
+	if r.cfg.WouldDeny != nil && who.DefaultAllow() {
+		who = who.DryRun(func(p acl.Permission) { r.cfg.WouldDeny(ctx, b.Token.AccessorID, p) })
+	}
+	return &Filter{Principal: who}, nil
 }
 
 // Authorize returns an error if the target's token lacks a permission.
@@ -245,12 +266,13 @@ func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.
 	if !r.cfg.Enabled {
 		return
 	}
-	var last state.ACLStamp
+	var last version
 	lastExpired, changedAt := -1, time.Now()
 	for ctx.Err() == nil {
 		ws := memdb.NewWatchSet()
 		now := r.store.State().ACLs(ws)
-		stamp, expired := now.Stamp(), len(now.Expired(time.Now(), maxExpired))
+		stamp, expired := r.version(now), len(now.Expired(time.Now(), maxExpired))
+		ws.Add(stamp.policy.replaced)
 		_ = now.TokenIndex() // watched: a new token may be the one that this agent waits for
 		// Changes of tokens at the primary are not in the log, so they are resolved again after their TTL.
 		stale := r.primary != nil && time.Since(changedAt) >= max(r.primary.TTL(), expiryCheck)

@@ -132,7 +132,9 @@ func (v ChangeAuthorizer) needOwner(node, serviceID string) error {
 // remove everything on a node, because its agent may have lost the token that registered a
 // service.
 func (v ChangeAuthorizer) Deregister(d *catalog.Deregistration) error {
-	if v.Allowed(acl.Node, CanonicalNode(v.State, d.Node), acl.Write) {
+	// The default policy comes last, so that the dry run reports what deny would refuse.
+	node := CanonicalNode(v.State, d.Node)
+	if v.WithDefault(false).Allowed(acl.Node, node, acl.Write) {
 		return nil
 	}
 	id := d.ServiceID
@@ -141,7 +143,10 @@ func (v ChangeAuthorizer) Deregister(d *catalog.Deregistration) error {
 			id = c.ServiceID
 		}
 	}
-	return v.needOwner(d.Node, id)
+	if err := v.needOwner(d.Node, id); err != nil && !v.Allowed(acl.Node, node, acl.Write) {
+		return err
+	}
+	return nil
 }
 
 // Key returns an error if an operation on a key or a tree of keys is not permitted.
@@ -153,16 +158,21 @@ func (v ChangeAuthorizer) Key(op *kv.KeyOp) error {
 		}
 		return fault.Newf(fault.Denied, "%s", acl.Refusal(v.Accessor, acl.Key, op.Key, acl.Write))
 	case kv.GetTree:
-		if !v.KeyListPolicy {
-			return nil // the result is filtered
-		}
-		return v.Need(acl.Key, op.Key, acl.List)
+		return v.List(op.Key)
 	}
 	want := acl.Read
 	if op.Verb.Changes() {
 		want = acl.Write
 	}
 	return v.Need(acl.Key, op.Key, want)
+}
+
+// List returns an error if the keys with a prefix may not be listed.
+func (v ChangeAuthorizer) List(prefix string) error {
+	if !v.KeyListPolicy {
+		return nil // the result is filtered
+	}
+	return v.Need(acl.Key, prefix, acl.List)
 }
 
 // Ops returns the permitted operations of a transaction and the errors of the others. Reads

@@ -1,19 +1,68 @@
 package authz
 
 import (
+	"context"
+
 	"consul.internal/acl"
+	"consul.internal/internal/fault"
 	"consul.internal/view"
 )
 
 // nameFilter returns which service and node names an authorizer permits to read. rules is the
 // fingerprint of its rules.
 func nameFilter(a *acl.Authorizer, rules string) view.Filter {
-	if a.Under(acl.Service, "", acl.Read) && a.Under(acl.Node, "", acl.Read) {
+	if readsAll(a) {
 		return view.Filter{Rules: "all"}
+	}
+	if a.DefaultAllow() {
+		rules += " allow"
 	}
 	return view.Filter{
 		Service: func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) },
 		Node:    func(name string) bool { return a.Allowed(acl.Node, name, acl.Read) },
 		Rules:   rules,
 	}
+}
+
+func readsAll(a *acl.Authorizer) bool {
+	return a.Under(acl.Service, "", acl.Read) && a.Under(acl.Node, "", acl.Read)
+}
+
+// MayShare reports whether names of a remote datacenter that were read with the secret own may
+// be passed on to a subscriber with another one. Both tokens must read all names there: the
+// subscriber's so that it gets nothing forbidden, and own so that no name seems to be missing.
+// The remote default policy is not known here, so the subscriber needs rules.
+func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {
+	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
+	if err != nil && r.primary == nil && r.store.State().ACLs(nil).Bootstrapped() == 0 {
+		return false, fault.Newf(fault.Unavailable, "this server has no tokens yet")
+	}
+	if !ok {
+		return false, err
+	}
+	ok, err = r.readsAllIn(ctx, datacenter, own, r.policy.Load().allow)
+	if fault.Of(err) == fault.Denied {
+		return false, nil // the subscriber's token is valid
+	}
+	return ok, err
+}
+
+// readsAllIn reports whether a secret may read all services and nodes of a remote datacenter.
+func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, defaultAllow bool) (bool, error) {
+	b, err := r.Authenticate(ctx, secret)
+	if err != nil || b.Token.Local {
+		return false, err
+	}
+	grants := acl.Grants{Policies: b.policies}
+	rules := grants.Fingerprint(datacenter)
+	there := r.remote.get(version{}, rules) // an entry depends on its key alone
+	if there == nil {
+		auth, err := grants.Authorizer(datacenter, acl.Options{})
+		if err != nil {
+			return false, fault.With(fault.Denied, err)
+		}
+		there = &Identity{Auth: auth}
+		r.remote.put(version{}, rules, there)
+	}
+	return readsAll(there.Auth.WithDefault(defaultAllow)), nil
 }

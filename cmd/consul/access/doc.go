@@ -8,6 +8,7 @@ import "consul.internal/cmd/consul/command"
 func Commands() command.Set {
 	return command.Set{
 		"acl":                          parent("acl", "Manages tokens, policies, roles and logins"),
+		"acl agent-token":              agentTokenCommand,
 		"acl auth-method":              parent("acl auth-method", "Manages auth methods"),
 		"acl auth-method create":       methodCreate,
 		"acl auth-method delete":       methodDelete,

@@ -98,6 +98,7 @@ func handle(ctx context.Context, c *command.Command, client *api.Client, q watch
 	program := &watch.Program{Args: args, Out: c.Out, Err: c.Err}
 	began := false
 	err := watch.Follow(ctx, client, q, watch.Calls{
+		CheckRights: true,
 		Changed: func(ctx context.Context, index uint64, value any) error {
 			began = true
 			if watch.NoEvents(value) {

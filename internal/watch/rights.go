@@ -1,0 +1,122 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// CutError reports an answer that is incomplete because of the token's rights.
+type CutError struct{ Lacks acl.Permission }
+
+func (e *CutError) Error() string {
+	return fmt.Sprintf("ACLs cut the answer, so the handler is not called: the token lacks %s. "+
+		"Give the watch a token with this permission (its own, or the agent's default token), or restart the watch to accept fewer items", e.Lacks)
+}
+
+// checkRights returns a CutError if the token may no longer read an item of the last answer, or
+// may read nothing that the query asks for.
+//
+// The header X-Consul-Results-Filtered-By-ACLs cannot decide this: the anonymous token does not
+// get it, and a token that is meant to see only a part always does.
+func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value any) error {
+	if events, _ := value.([]*api.UserEvent); len(events) > 0 {
+		return nil // new events do not replace earlier ones
+	}
+	var doubted []acl.Permission
+	now := shown(value)
+	for p := range shown(last) {
+		if !now[p] {
+			doubted = append(doubted, p)
+		}
+	}
+	if len(doubted) == 0 && len(now) > 0 {
+		return nil
+	}
+	opts := (&api.WriteOptions{Datacenter: q.Datacenter, Token: q.Token}).WithContext(ctx)
+	for part := range slices.Chunk(append(q.needs(), doubted...), acl.MaxQuestion) {
+		var lacks []acl.Permission
+		_, err := client.Raw().Write("/v1/internal/acl/lacks", acl.Question{Permissions: part, Stale: q.Stale}, &lacks, opts)
+		switch {
+		case unsupported(err):
+			return nil
+		case err != nil:
+			return fmt.Errorf("could not check whether ACLs cut the answer: %w", err)
+		case len(lacks) > 0 && lacks[0].Valid():
+			return &CutError{lacks[0]}
+		}
+	}
+	return nil
+}
+
+// unsupported reports whether asking again cannot help: agent or server are of an earlier
+// release, or the endpoint is blocked. The watch must go on working then.
+func unsupported(err error) bool {
+	status, ok := errors.AsType[api.StatusError](err)
+	return ok && status.Code < http.StatusInternalServerError && status.Code != http.StatusTooManyRequests && !strings.Contains(status.Body, "ACL not found")
+}
+
+func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
+	return acl.Permission{Resource: r, Name: name, Access: acl.Read, Scope: scope}
+}
+
+// needs returns the permissions without which the answer is always empty.
+func (q *Query) needs() []acl.Permission {
+	anyNode := read(acl.Node, "", acl.AnyName)
+	switch {
+	case q.Type == "key": // refused, not filtered
+		return nil
+	case q.Type == "keyprefix":
+		return []acl.Permission{read(acl.Key, strings.TrimPrefix(q.Prefix, "/"), acl.AnyName)}
+	case q.Type == "event" && q.Name == "":
+		return []acl.Permission{read(acl.Event, "", acl.AnyName)}
+	case q.Type == "event":
+		return []acl.Permission{read(acl.Event, q.Name, acl.OneName)}
+	case q.Type == "services":
+		return []acl.Permission{read(acl.Service, "", acl.AnyName), anyNode}
+	case q.Service != "":
+		return []acl.Permission{read(acl.Service, q.Service, acl.OneName), anyNode}
+	}
+	return []acl.Permission{anyNode}
+}
+
+// shown returns the permissions that the items of an answer have required.
+func shown(value any) map[acl.Permission]bool {
+	out := map[acl.Permission]bool{}
+	add := func(r acl.Resource, name string) {
+		if name != "" {
+			out[read(r, name, acl.OneName)] = true
+		}
+	}
+	switch items := value.(type) {
+	case api.KVPairs:
+		for _, pair := range items {
+			add(acl.Key, pair.Key)
+		}
+	case map[string][]string:
+		for name := range items {
+			add(acl.Service, name)
+		}
+	case []*api.Node:
+		for _, n := range items {
+			add(acl.Node, n.Node)
+		}
+	case []*api.ServiceEntry:
+		for _, e := range items {
+			add(acl.Node, e.Node.Node)
+		}
+	case api.HealthChecks:
+		for _, c := range items {
+			add(acl.Node, c.Node)
+			add(acl.Service, c.ServiceName)
+		}
+	}
+	return out
+}

@@ -1,0 +1,57 @@
+package view
+
+import "context"
+
+// refusal returns the event that ends the relayed subscriptions with a token, or nil if the
+// token is admitted. mu is held; it is released while the token is resolved.
+func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
+	for m.cfg.CheckSecret && secret != m.cfg.Secret {
+		other := &Event{End: EndDenied, Refused: RefusedOther}
+		if m.cfg.MayShare == nil {
+			return other
+		}
+		own, rights := m.cfg.Secret, m.rightsVersion
+		m.mu.Unlock()
+		ok, err := m.cfg.MayShare(ctx, m.cfg.Datacenter, own, secret)
+		m.mu.Lock()
+		switch {
+		case own != m.cfg.Secret || rights != m.rightsVersion: // changed meanwhile
+		case err != nil:
+			return new(endWithoutFilter(err))
+		case !ok:
+			return other
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+// Reauthorize ends the subscriptions whose tokens are no longer admitted. Call it when rights
+// have changed.
+func (r *Relay) Reauthorize(ctx context.Context) {
+	m := r.m
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.rightsVersion++
+	bySecret := map[string][]*relaySubscription{}
+	for s := range m.relaySessions {
+		for _, sub := range s.subscriptions {
+			bySecret[sub.secret] = append(bySecret[sub.secret], sub)
+		}
+	}
+	for secret, all := range bySecret {
+		why := m.refusal(ctx, secret)
+		if why == nil {
+			continue
+		}
+		for _, sub := range all {
+			if s := sub.session; s.subscriptions[sub.subject] == sub {
+				s.drop(sub)
+				why.Subject, why.Seq = sub.subject, sub.seq
+				s.ends = append(s.ends, *why) // never more than there were subscriptions
+				s.wake()
+			}
+		}
+	}
+}
