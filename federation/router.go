@@ -212,32 +212,44 @@ func (s single) Call(ctx context.Context, method string, in, out any) error {
 	return c.Call(remote.WithHop(ctx, remote.MaxHop), method, in, out)
 }
 
-// Reachable reports whether any server of the agent's datacenter answers before ctx is done. It
-// pings all of them concurrently.
+// Reachable reports whether any server of the agent's datacenter answers before ctx is done.
 func (r *Router) Reachable(ctx context.Context) bool {
-	if r.deps.Local != nil {
-		return true
-	}
+	return r.deps.Local != nil || r.firstToAnswer(ctx, r.ownServers().candidates()) >= 0
+}
+
+// firstToAnswer pings servers concurrently. It returns the index of the first one that answers
+// before ctx is done, or -1.
+func (r *Router) firstToAnswer(ctx context.Context, servers []Server) int {
 	ctx, cancel := context.WithCancel(ctx)
-	servers := r.ownServers().candidates()
-	answers := make(chan bool, len(servers))
+	answers := make(chan int, len(servers))
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	for _, sv := range servers {
-		c, err := r.pool.get(sv)
-		if err != nil {
-			answers <- false
-			continue
-		}
-		wg.Go(func() { answers <- c.Ping(ctx) == nil })
+	for i, sv := range servers {
+		wg.Go(func() {
+			if c, err := r.pool.get(sv); err != nil || c.Ping(ctx) != nil {
+				i = -1
+			}
+			answers <- i
+		})
 	}
 	for range servers {
-		if <-answers {
-			return true
+		if i := <-answers; i >= 0 {
+			return i
 		}
 	}
-	return false
+	return -1
+}
+
+// answeringFirst moves a server that answers to the front. Servers fail together, and each
+// silent one would delay a call by its time limit.
+func (r *Router) answeringFirst(ctx context.Context, set *serverSet, servers []Server) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if i := r.firstToAnswer(ctx, servers); i > 0 {
+		servers[0], servers[i] = servers[i], servers[0]
+		set.prefer(servers[0].ID)
+	}
 }
 
 // round tries each possible server once. It returns the first result, or the last error.
@@ -267,15 +279,19 @@ func (r *Router) round(ctx context.Context, t *task) error {
 	if len(others) == 0 && r.deps.Local == nil {
 		return t.stop(fault.Newf(fault.NoLeader, "No known Consul servers"))
 	}
-	for _, sv := range others {
+	for i, sv := range others {
 		if sv.ID == asked {
 			continue
 		}
 		if ctx.Err() != nil {
 			break
 		}
+		began := time.Now()
 		if err = r.ask(ctx, set, sv, t); !t.retryable(err) {
 			break
+		}
+		if rest := others[i+1:]; len(rest) > 1 && !t.blocking && remote.Lost(err) && time.Since(began) >= firstTry {
+			r.answeringFirst(ctx, set, rest)
 		}
 	}
 	return err

@@ -453,3 +453,21 @@ func TestStream(t *testing.T) {
 		}
 	})
 }
+
+// TestSeveralSilentServers checks that a call waits for one silent server at most. The order of
+// the servers is random, so it is tried many times.
+func TestSeveralSilentServers(t *testing.T) {
+	for range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 5)
+			defer c.close(t)
+			for i := 2; i < 5; i++ {
+				c.net.Isolate(addr(i))
+			}
+			start := time.Now()
+			if _, err := rpc.Call(t.Context(), c.client, get, &query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}}); err != nil || time.Since(start) > 1100*time.Millisecond {
+				t.Errorf("%v after %v", err, time.Since(start))
+			}
+		})
+	}
+}

@@ -11,7 +11,7 @@ import (
 // serverSet has the servers of a datacenter in the order in which they are tried. The order is
 // random at first.
 type serverSet struct {
-	remote bool // state a remote datacenter: the nearest server is first, and a failed one is tried again after a successful ping
+	remote bool // of a remote datacenter: the nearest server is first, and a failed one is tried again after a successful ping
 
 	mu     sync.Mutex
 	order  []Server
@@ -22,7 +22,7 @@ func newServerSet(away bool) *serverSet {
 	return &serverSet{remote: away, failed: map[string]time.Time{}}
 }
 
-// serversOf replaces the servers. Servers that stay keep their position, new ones get a random one.
+// set replaces the servers. Servers that stay keep their position, new ones get a random one.
 // It returns the servers that are new or have another address.
 func (s *serverSet) set(servers []Server) (fresh []Server) {
 	s.mu.Lock()

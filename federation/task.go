@@ -122,7 +122,7 @@ func (t *task) note(err error) error {
 	return err
 }
 
-// cancel marks an error as final.
+// stop marks an error as final.
 func (t *task) stop(err error) error {
 	t.final = true
 	return err
