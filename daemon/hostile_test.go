@@ -48,7 +48,14 @@ const attackVariable = "HOSTILE_TEST_ATTACK"
 func TestMain(m *testing.M) {
 	spec := os.Getenv(attackVariable)
 	if spec == "" {
-		os.Exit(m.Run())
+		var err error
+		if buildDir, err = os.MkdirTemp("", "daemon-test"); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(2)
+		}
+		defer os.RemoveAll(buildDir)
+		m.Run()
+		return
 	}
 	var kind, n int
 	var a loadClients

@@ -17,10 +17,13 @@ import (
 	"github.com/miekg/dns"
 )
 
-// build compiles the consul binary.
+// buildDir is the directory of the binary, which all tests share. TestMain creates it.
+var buildDir string
+
+// build compiles the consul binary, unless an earlier test has done so.
 func build(t testing.TB) string {
 	t.Helper()
-	bin := filepath.Join(t.TempDir(), "consul")
+	bin := filepath.Join(buildDir, "consul")
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "consul.internal/cmd/consul").CombinedOutput()
 	if err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
