@@ -25,6 +25,10 @@ const (
 	// transportTimeout bounds a call to another server; raft extends it by the size of a
 	// snapshot.
 	transportTimeout = 10 * time.Second
+	// pipelineStall is how long a message may wait for room in a pipeline before that is closed;
+	// raft then continues with single calls. After a rejection raft stops reading the answers, so a
+	// full pipeline would block the replication to that follower forever.
+	pipelineStall = 2 * time.Second
 )
 
 // Layer opens and accepts raft's connections. Dial sends the node ID of the wanted server, so
@@ -228,7 +232,16 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 			return
 		}
 		d.received(call)
-		handle(call)
+		// raft answers before handle returns, or never if it has shut down. The connection outlives
+		// a raft that is replaced, and the leader would wait for transportTimeout.
+		answer := make(chan raft.RPCResponse, 1)
+		handle(raft.RPC{Command: call.Command, RespChan: answer})
+		select {
+		case r := <-answer:
+			call.Respond(r.Response, r.Error)
+		default:
+			respondError(call, raft.ErrRaftShutdown)
+		}
 	})
 }
 
@@ -350,6 +363,8 @@ func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.Append
 	if p.guard.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
 	}
+	stalled := time.AfterFunc(pipelineStall, func() { _ = p.AppendPipeline.Close() }) // has no errors
+	defer stalled.Stop()
 	return p.AppendPipeline.AppendEntries(in, out)
 }
 

@@ -1,0 +1,38 @@
+package transport
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+
+	"consul.internal/store/disklog"
+)
+
+func TestStalledPipelineIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := pipeline{&fullPipeline{closed: make(chan struct{})}, NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
+		if _, err := p.AppendEntries(nil, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
+			t.Error(err)
+		}
+	})
+}
+
+// heartbeats exposes the handler of heartbeats.
+type heartbeats struct {
+	raft.Transport
+	handle func(raft.RPC)
+}
+
+func (h *heartbeats) SetHeartbeatHandler(handle func(raft.RPC)) { h.handle = handle }
+
+func TestHeartbeatToStoppedRaftIsAnswered(t *testing.T) {
+	wire, answer := new(heartbeats), make(chan raft.RPCResponse, 1)
+	NewGuard(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop())}).SetHeartbeatHandler(func(raft.RPC) {})
+	wire.handle(raft.RPC{Command: &raft.AppendEntriesRequest{}, RespChan: answer})
+	if len(answer) != 1 || (<-answer).Error == nil {
+		t.Error("the leader gets no error")
+	}
+}
