@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,10 +105,7 @@ type observer struct {
 
 func (o observer) observe(ctx context.Context) observation {
 	q := new(api.QueryOptions).WithContext(ctx)
-	var members []*api.AgentMember
-	if _, err := o.client.Raw().Query("/v1/agent/members", &members, q); err != nil { // Agent.Members takes no context
-		return failedObservation("the agent does not answer", err)
-	}
+	// The leader comes first: it needs no token, and servers without data refuse every token.
 	switch leader, err := o.client.Status().LeaderWithQueryOptions(q); {
 	case err != nil:
 		return failedObservation("the agent reaches no leader", err)
@@ -117,6 +115,10 @@ func (o observer) observe(ctx context.Context) observation {
 	state, err := o.client.Operator().AutopilotState(q)
 	if err != nil {
 		return failedObservation("could not read the health of the servers", err)
+	}
+	var members []*api.AgentMember
+	if _, err := o.client.Raw().Query("/v1/agent/members", &members, q); err != nil { // Agent.Members takes no context
+		return failedObservation("could not read the members", err)
 	}
 	if len(members) == 0 { // an agent is a member of its own pool
 		return observation{missing: []string{"the token may read no member: it lacks node:read"}, denied: true}
@@ -137,6 +139,9 @@ func failedObservation(what string, err error) observation {
 	var status api.StatusError
 	if errors.As(err, &status) && status.Code == http.StatusForbidden {
 		return observation{missing: []string{status.Body}, denied: true}
+	}
+	if e, ok := errors.AsType[*url.Error](err); ok && !e.Timeout() {
+		what, err = "the agent does not answer", e.Err
 	}
 	return observation{missing: []string{what + ": " + err.Error()}}
 }

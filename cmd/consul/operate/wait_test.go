@@ -78,6 +78,27 @@ func TestObserve(t *testing.T) {
 	}
 }
 
+// TestObserveStartingAgent checks that neither a closed port nor a token that a server does not
+// know yet ends the wait.
+func TestObserveStartingAgent(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/status/leader" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		_, _ = w.Write([]byte(`""`))
+	}))
+	client, err := api.NewClient(&api.Config{Address: s.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"there is no leader", "the agent does not answer"} {
+		if got := (observer{client: client}).observe(t.Context()); got.denied || !strings.HasPrefix(got.missing[0], want) {
+			t.Errorf("%+v, want %q", got, want)
+		}
+		s.Close()
+	}
+}
+
 func TestWithoutLeader(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "No cluster leader", http.StatusInternalServerError)
