@@ -248,6 +248,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	if err := s.checkDatacenter(opts.Target); err != nil {
 		return err
 	}
+	if s.store.AwaitsRestore() {
+		return fault.Newf(fault.NoLeader, "No cluster leader")
+	}
 	anyServer := opts.Cached || opts.Consistency == rpc.Stale &&
 		(opts.MaxStale == 0 || s.store.LastContact() <= opts.MaxStale)
 	confirmed := anyServer

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -67,6 +68,12 @@ func (c Config) CheckRestore() error {
 	}
 	_, err := readSeed(c.Restore)
 	return err
+}
+
+// AwaitsRestore reports whether this server has no data yet while a server of its gossip pool has an
+// archive. Its empty state must not answer even stale reads then.
+func (s *Store) AwaitsRestore() bool {
+	return s.Index() == 0 && slices.ContainsFunc(s.deps.pool(), func(c Candidate) bool { return c.Restore })
 }
 
 // openSeed returns the archive to bootstrap from, or nil if this server needs none. last is the

@@ -51,6 +51,10 @@ func TestClosePipelines(t *testing.T) {
 		default:
 		}
 		d.ClosePipelines()
+		synctest.Wait()
+		if len(sent) == 0 {
+			t.Error("the sender is still blocked")
+		}
 		if err := <-sent; err == nil {
 			t.Error("sent")
 		}
