@@ -25,6 +25,8 @@ const (
 // refused. With TLS 1.3 a client sends its request before the server has judged its
 // certificate. If the connection were closed at once, the request would be answered by
 // a reset, and many clients would report that instead of the alert.
+//
+// With a configuration of Protocol.Server, the connections are subject to CloseRefused.
 func NewListener(l net.Listener, cfg *tls.Config) net.Listener {
 	return &listener{Listener: l, cfg: watched(cfg)}
 }
@@ -39,7 +41,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(&conn{Conn: c}, l.cfg), nil
+	return tls.Server(&conn{Conn: &Conn{Conn: c}}, l.cfg), nil
 }
 
 // watched returns a configuration that notifies a conn when its handshake begins and
@@ -77,13 +79,10 @@ func watched(cfg *tls.Config) *tls.Config {
 
 // conn is a connection below TLS.
 type conn struct {
-	net.Conn
+	*Conn
 	judging atomic.Bool // the handshake has begun, and the client is not accepted yet
 	refused atomic.Bool // the client was sent an alert instead
 }
-
-// NetConn returns the connection below.
-func (c *conn) NetConn() net.Conn { return c.Conn }
 
 // Write holds a refusal back until the client has sent its first request, where it may do
 // so. HTTP/2 clients drop the reason of a connection that ends before.

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,9 @@ func (s *Settings) Warnings() []string {
 type Protocol struct {
 	kind kind
 	now  atomic.Pointer[current]
+
+	mu    sync.Mutex
+	conns map[*Conn]struct{} // admitted and not closed
 }
 
 type current struct {
@@ -115,7 +119,7 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 	return &tls.Config{
 		// GetConfigForClient returns the configuration that is used.
 		MinVersion: tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			l := d.load()
 			if l.cert == nil {
 				return nil, fault.Newf(fault.Invalid, "no TLS connection is possible until cert_file and key_file are set in %s", d.kind.block)
@@ -134,6 +138,10 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 				c.ClientAuth = tls.RequireAndVerifyClientCert
 			case d.kind.asks && l.roots != nil:
 				c.ClientAuth = tls.RequestClientCert
+			}
+			if below, ok := hello.Conn.(*conn); ok {
+				below.begin(d, l)
+				c.VerifyConnection = func(cs tls.ConnectionState) error { return below.Admit(Peer{TLS: &cs}) }
 			}
 			return c, nil
 		},
@@ -160,12 +168,7 @@ func (d *Protocol) Client(serverName string) *tls.Config {
 		// the name is optional.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			l := d.load()
-			name := serverName
-			if d.kind.anyName && !l.part.VerifyServerHostname {
-				name = ""
-			}
-			return l.verify(raw(cs), name, x509.ExtKeyUsageServerAuth, time.Now())
+			return d.load().verifyDialed(d.kind, cs, serverName, time.Now())
 		},
 	}
 }
@@ -191,8 +194,19 @@ func (d *Protocol) Service() *tls.Config {
 // server.DATACENTER.DOMAIN. Clients have certificates of the same authority, and must
 // not speak raft.
 func (d *Protocol) RequireServer(cs tls.ConnectionState) error {
-	l := d.load()
-	return l.verify(raw(cs), l.cfg.serverName(l.cfg.Datacenter), x509.ExtKeyUsageClientAuth, time.Now())
+	return d.load().verifyServer(cs, time.Now())
+}
+
+func (l *current) verifyServer(cs tls.ConnectionState, now time.Time) error {
+	return l.verify(raw(cs), l.cfg.serverName(l.cfg.Datacenter), x509.ExtKeyUsageClientAuth, now)
+}
+
+// verifyDialed checks the peer of an outgoing connection.
+func (l *current) verifyDialed(k kind, cs tls.ConnectionState, name string, now time.Time) error {
+	if k.anyName && !l.part.VerifyServerHostname {
+		name = ""
+	}
+	return l.verify(raw(cs), name, x509.ExtKeyUsageServerAuth, now)
 }
 
 func raw(cs tls.ConnectionState) [][]byte {

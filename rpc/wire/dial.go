@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/tlsx"
 )
 
 // DialCalls opens a connection for calls to a server of the own datacenter.
@@ -46,10 +47,11 @@ func (m *Mux) dial(ctx context.Context, datacenter, addr string, greet func(net.
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
 	defer stop()
-	c, err := m.deps.Network.Dial(ctx, addr)
+	raw, err := m.deps.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, fault.With(fault.Unavailable, err)
 	}
+	c := m.deps.TLS.Track(raw)
 	out, err := m.secure(ctx, c, datacenter, greet)
 	if err != nil {
 		_ = c.Close() // err is more useful
@@ -58,17 +60,20 @@ func (m *Mux) dial(ctx context.Context, datacenter, addr string, greet func(net.
 	return out, nil
 }
 
-func (m *Mux) secure(ctx context.Context, c net.Conn, datacenter string, greet func(net.Conn) error) (net.Conn, error) {
+func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet func(net.Conn) error) (net.Conn, error) {
 	// Interrupt blocked reads and writes when ctx ends.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	out := c
+	out, peer := net.Conn(c), tlsx.Peer{Dialed: m.deps.TLS.ServerName(datacenter)}
 	if d := m.deps.TLS; d.Outgoing() {
-		t := tls.Client(c, d.Client(d.ServerName(datacenter)))
+		t := tls.Client(c, d.Client(peer.Dialed))
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, fault.Newf(fault.Unavailable, "TLS handshake: %w", err)
 		}
-		out = t
+		out, peer.TLS = t, new(t.ConnectionState())
+	}
+	if err := c.Admit(peer); err != nil {
+		return nil, fault.Newf(fault.Unavailable, "the TLS settings were reloaded meanwhile: %v", err)
 	}
 	if err := greet(out); err != nil {
 		if cause := ctx.Err(); cause != nil {

@@ -177,7 +177,8 @@ func (m *Mux) accept(l net.Listener) {
 }
 
 // serve identifies a connection and delivers it, or closes it.
-func (m *Mux) serve(c net.Conn) {
+func (m *Mux) serve(raw net.Conn) {
+	c := m.deps.TLS.Track(raw)
 	if !m.track(c) {
 		_ = c.Close()
 		return
@@ -185,6 +186,13 @@ func (m *Mux) serve(c net.Conn) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.HandshakeTimeout)
 	defer cancel()
 	out, to, err := m.identify(ctx, c)
+	if err == nil {
+		peer := tlsx.Peer{Server: to == m.raft.listener}
+		if t, ok := out.(*tls.Conn); ok {
+			peer.TLS = new(t.ConnectionState())
+		}
+		err = c.Admit(peer)
+	}
 	if err == nil {
 		err = out.SetDeadline(time.Time{})
 	}

@@ -181,3 +181,85 @@ func TestReloadKeepsStreams(t *testing.T) {
 		t.Errorf("a new connection has the certificate of %q", got)
 	}
 }
+
+// TestReloadClosesRefused checks that after a reload of either end, exactly those connections go
+// on that could be opened again.
+func TestReloadClosesRefused(t *testing.T) {
+	p := pki{t, t.TempDir()}
+	ca, caFile := p.authority("ca")
+	_, otherFile := p.authority("other")
+	plain := p.cert(ca, "server", tlsx.Server, "dc1", -time.Hour, time.Hour)
+	unnamed := p.cert(ca, "client", tlsx.Client, "dc1", -time.Hour, time.Hour)
+	plain.CAFile, unnamed.CAFile = caFile, caFile
+	secure := plain
+	secure.VerifyOutgoing = true
+	const all = "calls names raft"
+	for _, tt := range []struct {
+		name           string
+		server, client tlsx.Part
+		change         func(server, client *tlsx.Part)
+		kept           string
+	}{
+		{"verify_incoming, plain", plain, plain, func(s, _ *tlsx.Part) { s.VerifyIncoming = true }, ""},
+		{"verify_incoming, TLS", plain, secure, func(s, _ *tlsx.Part) { s.VerifyIncoming = true }, all},
+		{"verify_incoming of the dialer", plain, plain, func(_, c *tlsx.Part) { c.VerifyIncoming = true }, all},
+		{"verify_outgoing", tlsx.Part{}, plain, func(_, c *tlsx.Part) { c.VerifyOutgoing = true }, ""},
+		{"verify_outgoing of the listener", plain, plain, func(s, _ *tlsx.Part) { s.VerifyOutgoing = true }, all},
+		{"verify_outgoing off", plain, secure, func(_, c *tlsx.Part) { *c = tlsx.Part{} }, all},
+		{"right name", plain, secure, func(_, c *tlsx.Part) { c.VerifyServerHostname = true }, all},
+		{"wrong name", unnamed, secure, func(_, c *tlsx.Part) { c.VerifyServerHostname = true }, ""},
+		{"CA added", plain, secure, func(s, c *tlsx.Part) { s.CAPath, c.CAPath = p.dir, p.dir }, all},
+		{"CA removed at the dialer", plain, secure, func(_, c *tlsx.Part) { c.CAFile = otherFile }, ""},
+		{"CA removed", plain, secure, func(s, _ *tlsx.Part) { s.CAFile = otherFile }, "calls names"},
+		{"CA removed, verify_incoming", plain, secure, func(s, _ *tlsx.Part) { s.CAFile, s.VerifyIncoming = otherFile, true }, ""},
+		{"certificate removed", plain, secure, func(s, _ *tlsx.Part) { s.CertFile, s.KeyFile = "", "" }, ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			cfg := func(part tlsx.Part) tlsx.Config {
+				return tlsx.Config{Datacenter: "dc1", Domain: "consul", InternalRPC: part}
+			}
+			s, serr := tlsx.New(cfg(tt.server))
+			c, cerr := tlsx.New(cfg(tt.client))
+			if err := errors.Join(serr, cerr); err != nil {
+				t.Fatal(err)
+			}
+			server := open(t, wire.DefaultConfig(), wire.Deps{TLS: s.InternalRPC, NodeID: "one"})
+			echo(t, server.Calls())
+			echo(t, server.Names())
+			echo(t, server.Raft())
+			m, addr := dialer(t, wire.Deps{TLS: c.InternalRPC}), server.Addr().String()
+			dial := func() (conns [3]net.Conn) { // nil if refused
+				conns[0], _ = m.DialCalls(testContext(t), addr)
+				conns[1], _ = m.DialNamesIn(testContext(t), "", addr)
+				conns[2], _ = m.Raft().Dial(testContext(t), addr, "one")
+				return conns
+			}
+			expect := func(what string, conns [3]net.Conn, want string) {
+				var working []string
+				for i, c := range conns {
+					if c == nil {
+						continue
+					}
+					t.Cleanup(func() { _ = c.Close() })
+					if speak(c) == nil {
+						working = append(working, strings.Fields(all)[i])
+					}
+				}
+				if got := strings.Join(working, " "); got != want {
+					t.Errorf("%s: %q work, want %q", what, got, want)
+				}
+			}
+			old := dial()
+			expect("before the reload", old, all)
+			tt.change(&tt.server, &tt.client)
+			if err := errors.Join(s.Reload(cfg(tt.server)), c.Reload(cfg(tt.client))); err != nil {
+				t.Fatal(err)
+			}
+			s.CloseRefused()
+			c.CloseRefused()
+			expect("old connections", old, tt.kept)
+			expect("new connections", dial(), tt.kept)
+		})
+	}
+}

@@ -1,0 +1,178 @@
+package tlsx
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"maps"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/internal/fault"
+)
+
+// Peer describes the other end of a connection.
+type Peer struct {
+	TLS    *tls.ConnectionState // nil for plain text
+	Dialed string               // server name of an outgoing connection; "" for an incoming one
+	Server bool                 // the peer of an incoming TLS connection must pass RequireServer
+}
+
+// Conn is a connection, below TLS if it has any, that CloseRefused can close.
+type Conn struct {
+	net.Conn
+	owner   atomic.Pointer[Protocol]
+	checked atomic.Pointer[current] // the last settings that permitted the connection
+	closed  atomic.Bool
+	spared  atomic.Int32 // calls of Spare that are not released yet
+
+	peer   Peer
+	opened time.Time
+}
+
+// Track wraps a new connection. Call it before the settings are consulted for the
+// connection, and Admit when they have permitted it.
+func (d *Protocol) Track(c net.Conn) *Conn {
+	out := &Conn{Conn: c}
+	out.begin(d, d.load())
+	return out
+}
+
+func (c *Conn) begin(d *Protocol, l *current) {
+	c.owner.Store(d)
+	c.checked.Store(l)
+}
+
+// Admit subjects the connection to CloseRefused until it is closed. It returns an error
+// if a Reload since Track refuses the peer.
+func (c *Conn) Admit(peer Peer) error {
+	d := c.owner.Load()
+	if d == nil {
+		return nil
+	}
+	c.peer, c.opened = peer, time.Now()
+	d.mu.Lock()
+	if d.conns == nil {
+		d.conns = map[*Conn]struct{}{}
+	}
+	if !c.closed.Load() {
+		d.conns[c] = struct{}{}
+	}
+	d.mu.Unlock()
+	return c.check()
+}
+
+// NetConn returns the connection below.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
+// Close closes the connection. Further calls do nothing.
+func (c *Conn) Close() error {
+	if c.closed.Swap(true) {
+		return nil
+	}
+	if d := c.owner.Load(); d != nil {
+		d.mu.Lock()
+		delete(d.conns, c)
+		d.mu.Unlock()
+	}
+	return c.Conn.Close()
+}
+
+// CloseRefused closes the connections that the present settings would neither accept nor
+// open. It returns their number by reason.
+func (s *Settings) CloseRefused() map[string]int {
+	closed := map[string]int{}
+	for _, d := range []*Protocol{s.InternalRPC, s.HTTPS, s.GRPC} {
+		d.mu.Lock()
+		conns := slices.Collect(maps.Keys(d.conns))
+		d.mu.Unlock()
+		for _, c := range conns {
+			if err := c.check(); err != nil && c.spared.Load() == 0 {
+				_ = c.Close() // its user gets an error from the next read or write
+				closed[d.kind.block+": "+err.Error()]++
+			}
+		}
+	}
+	return closed
+}
+
+// answerDelay is the time for sending a last answer over a spared connection.
+const answerDelay = 2 * time.Second
+
+// Spare exempts a connection of NewListener from CloseRefused, so that the request for a
+// reload gets its answer. If the settings refuse the connection at release, it is closed
+// shortly afterwards. Other connections are ignored.
+func Spare(secure net.Conn) (release func()) {
+	var c *conn
+	if t, ok := secure.(*tls.Conn); ok {
+		c, _ = t.NetConn().(*conn)
+	}
+	if c == nil || c.owner.Load() == nil {
+		return func() {}
+	}
+	c.spared.Add(1)
+	return func() {
+		if c.spared.Add(-1); c.check() != nil {
+			time.AfterFunc(answerDelay, func() { _ = c.Close() })
+		}
+	}
+}
+
+// check returns why the present settings refuse the connection.
+func (c *Conn) check() error {
+	d := c.owner.Load()
+	l := d.load()
+	// Most reloads change no rule, and verifying thousands of certificates takes seconds.
+	if !l.sameRules(c.checked.Load()) {
+		// A certificate that has expired since the handshake is no reason: a reload must
+		// not cut the connections on which a cluster with expired certificates still runs.
+		if err := l.permit(d.kind, c.peer, c.opened); err != nil && l.permit(d.kind, c.peer, time.Now()) != nil {
+			return err
+		}
+	}
+	c.checked.Store(l)
+	return nil
+}
+
+// sameRules reports whether two settings permit the same peers.
+func (l *current) sameRules(o *current) bool {
+	return l == o || l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
+		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
+		l.part.VerifyServerHostname == o.part.VerifyServerHostname
+}
+
+// permit applies the rules of a handshake to an established connection.
+func (l *current) permit(k kind, p Peer, now time.Time) error {
+	outgoing := p.Dialed != ""
+	switch {
+	case outgoing && !l.part.VerifyOutgoing:
+		return nil // even plain text would do
+	case p.TLS == nil && outgoing:
+		return fault.Newf(fault.Denied, "verify_outgoing requires TLS")
+	case p.TLS == nil && l.part.VerifyIncoming:
+		return fault.Newf(fault.Denied, "verify_incoming requires TLS")
+	case p.TLS == nil:
+		return nil
+	case p.TLS.Version < l.min:
+		return fault.Newf(fault.Denied, "%s is below tls_min_version", tls.VersionName(p.TLS.Version))
+	case p.TLS.Version < tls.VersionTLS13 && !l.hasSuite(p.TLS.CipherSuite):
+		return fault.Newf(fault.Denied, "%s is not in tls_cipher_suites", tls.CipherSuiteName(p.TLS.CipherSuite))
+	case outgoing:
+		return l.verifyDialed(k, *p.TLS, p.Dialed, now)
+	case l.cert == nil:
+		return fault.Newf(fault.Denied, "TLS needs cert_file and key_file")
+	case p.Server:
+		return l.verifyServer(*p.TLS, now)
+	case l.part.VerifyIncoming:
+		return l.verify(raw(*p.TLS), "", x509.ExtKeyUsageClientAuth, now)
+	}
+	return nil
+}
+
+func (l *current) hasSuite(id uint16) bool {
+	if len(l.suites) > 0 {
+		return slices.Contains(l.suites, id)
+	}
+	return slices.ContainsFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.ID == id })
+}
