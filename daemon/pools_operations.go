@@ -24,6 +24,11 @@ func (p *pools) Operations() poolOperations { return poolOperations{p} }
 
 // Keyring implements server.Pools.
 func (o poolOperations) Keyring(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
+	if in.Op == rpc.KeyringRemove {
+		if refusal := o.checkRemoval(ctx, in); refusal != nil {
+			return refusal
+		}
+	}
 	op := map[rpc.KeyringOp]gossip.KeyOp{
 		rpc.KeyringList: gossip.ListKeys, rpc.KeyringInstall: gossip.InstallKey, rpc.KeyringUse: gossip.UseKey, rpc.KeyringRemove: gossip.RemoveKey,
 	}[in.Op]
@@ -44,6 +49,24 @@ func (o poolOperations) Keyring(ctx context.Context, in *rpc.KeyringRequest) []r
 		ask(pool, false)
 	}
 	return out
+}
+
+// checkRemoval returns the answer of the first pool that still needs the key, or nil.
+func (o poolOperations) checkRemoval(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
+	answer := rpc.KeyringPool{Datacenter: o.p.cfg.Node.Datacenter}
+	var err error
+	if pool := o.p.lan.Load(); pool != nil {
+		answer.Messages, err = pool.CheckRemoval(ctx, in.Key, in.RelayFactor)
+	}
+	if w := o.p.wan.Load(); err == nil && w != nil && !in.LocalOnly {
+		answer.WAN = true
+		answer.Messages, err = w.CheckRemoval(ctx, in.Key, in.RelayFactor)
+	}
+	if err == nil {
+		return nil
+	}
+	answer.Error = err.Error()
+	return []rpc.KeyringPool{answer}
 }
 
 // keyed is a pool that has gossip keys.

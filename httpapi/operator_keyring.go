@@ -45,7 +45,9 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	if !in.LocalOnly {
+	// A key that this datacenter still needs stays in the others too.
+	refused := in.Op == rpc.KeyringRemove && keyringErrors(out.Pools) != nil
+	if !in.LocalOnly && !refused {
 		more, err := s.remoteKeyrings(r.Context(), in)
 		if err != nil {
 			return nil, edge.Remote(err)

@@ -51,8 +51,6 @@ type Encryption struct {
 }
 
 // Config configures the agent's membership in one pool.
-
-// Config of one pool.
 type Config struct {
 	Name             string         // unique in the pool
 	NodeID           string         // owns the name and never changes

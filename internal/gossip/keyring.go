@@ -108,6 +108,9 @@ type keyring struct {
 	path string
 	mu   sync.Mutex // held while the file is written
 	kept [][]byte   // content of the file
+
+	configured []byte   // the first key of the configuration; optional
+	used       []string // see usedSuffix
 }
 
 // openKeyring returns the keys of the file, or the configured ones if there is none. It returns nil
@@ -124,6 +127,9 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 		}
 		k.path = ""
 	}
+	if len(wanted) > 0 {
+		k.configured = wanted[0]
+	}
 	keys := wanted
 	if k.path != "" {
 		stored, err := k.read()
@@ -132,9 +138,16 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 		}
 		if len(stored) > 0 {
 			keys = stored
-			if len(wanted) > 0 && !bytes.Equal(wanted[0], stored[0]) {
-				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; change keys with \"consul keyring\"",
-					zap.String("file", k.path))
+			if err := k.readUsed(); err != nil {
+				return nil, err
+			}
+			switch {
+			case k.configured == nil || bytes.Equal(k.configured, stored[0]):
+			case k.fallback() != nil:
+				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; it is tried if the keys of the file join nobody", zap.String("file", k.path))
+			default:
+				log.Warn("the configured gossip key is not in use, because the keyring file has replaced it; set encrypt to the key that \"consul keyring -list-primary\" shows in the pool. "+
+					"If encrypt has that key already, stop this agent, delete the file and start it", zap.String("file", k.path))
 			}
 		}
 	}
@@ -191,9 +204,9 @@ func (k *keyring) save() error {
 	keys := k.GetKeys()
 	if slices.EqualFunc(keys, k.kept, bytes.Equal) {
 		if _, err := os.Stat(k.path + nextSuffix); err == nil {
-			return durable.Remove(k.path + nextSuffix)
+			return errors.Join(durable.Remove(k.path+nextSuffix), k.markUsed(keys[0]))
 		}
-		return nil
+		return k.markUsed(keys[0])
 	}
 	kept := make([][]byte, len(keys))
 	for i, key := range keys {
@@ -203,7 +216,7 @@ func (k *keyring) save() error {
 		return err
 	}
 	k.kept = kept
-	return nil
+	return k.markUsed(kept[0])
 }
 
 func (k *keyring) write(keys [][]byte) error {

@@ -19,6 +19,8 @@ type KeyResult struct {
 	Unanswered  []string       // nodes that did not answer in time
 	Keys        map[string]int // by key: how many nodes have it
 	PrimaryKeys map[string]int // by key: how many nodes encrypt with it
+
+	primary map[string]string // by node: the key that it encrypts with
 }
 
 // keyTimeout is the minimum time limit for the responses. With 30 % packet loss the request reaches
@@ -40,7 +42,7 @@ const (
 // error unless all succeeded; the result is valid in any case. Each response is also sent through
 // relay other members.
 func (p *Pool) Keyring(ctx context.Context, op KeyOp, key string, relay uint8) (KeyResult, error) {
-	res := KeyResult{Messages: map[string]string{}, Keys: map[string]int{}, PrimaryKeys: map[string]int{}}
+	res := KeyResult{Messages: map[string]string{}, Keys: map[string]int{}, PrimaryKeys: map[string]int{}, primary: map[string]string{}}
 	var raw []byte
 	if op != ListKeys {
 		var err error
@@ -90,6 +92,46 @@ func (p *Pool) Keyring(ctx context.Context, op KeyOp, key string, relay uint8) (
 	return res.finish(missing)
 }
 
+// EncryptsWith reports whether key is this member's primary key.
+func (p *Pool) EncryptsWith(key string) bool {
+	return p.keys != nil && EncodeKey(p.keys.GetPrimaryKey()) == key
+}
+
+// CheckRemoval returns an error if removing a key could lock a member out: each member that has not
+// left must confirm that it encrypts with the primary key. The map has the reason and the remedy
+// for each member that does not. Removals that fail or change nothing anyway pass.
+func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[string]string, error) {
+	raw, err := ParseKey(key)
+	if err != nil || p.keys == nil {
+		return nil, nil // Keyring reports both
+	}
+	key = EncodeKey(raw)
+	list, err := p.Keyring(ctx, ListKeys, "", relay)
+	if err != nil && (list.NumResp == 0 || ctx.Err() != nil) {
+		return nil, err
+	}
+	if err == nil && (list.Keys[key] == 0 && len(list.Messages) == 0 || list.PrimaryKeys[key] == list.NumNodes) {
+		return nil, nil // a message says that a list was truncated
+	}
+	const absent = `start it with the new key in encrypt, or give it up with "consul force-leave %s"`
+	members := map[string]string{}
+	for _, m := range p.Members() {
+		switch primary := list.primary[m.Name]; {
+		case m.Status == StatusLeft:
+		case m.Status == StatusFailed:
+			members[m.Name] = fmt.Sprintf("has failed; "+absent, m.Name)
+		case primary == "":
+			members[m.Name] = fmt.Sprintf("did not report a key; try again, "+absent, m.Name)
+		case primary == key || !p.EncryptsWith(key) && !p.EncryptsWith(primary):
+			members[m.Name] = `encrypts with another key; repeat "consul keyring -install" and "-use" with the new key`
+		}
+	}
+	if len(members) == 0 {
+		return nil, nil
+	}
+	return members, fault.Newf(fault.Conflict, "the key was not removed, because these members may lack the new primary key")
+}
+
 func (r *KeyResult) add(a serf.NodeResponse) {
 	r.NumResp++
 	var response struct {
@@ -114,6 +156,7 @@ func (r *KeyResult) add(a serf.NodeResponse) {
 	}
 	if response.PrimaryKey != "" {
 		r.PrimaryKeys[response.PrimaryKey]++
+		r.primary[a.From] = response.PrimaryKey
 	}
 }
 

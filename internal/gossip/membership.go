@@ -35,6 +35,9 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	done := make(chan result, 1)
 	if !p.run(func() {
 		n, err := p.serfJoin(there, ignoreOld)
+		if n == 0 && errors.Is(joinError(err), fault.Denied) && p.adoptConfiguredKey(ctx, there) {
+			n, err = p.serfJoin(there, ignoreOld)
+		}
 		done <- result{n, err}
 	}) {
 		return 0, errClosed
@@ -113,7 +116,8 @@ func joinError(err error) error {
 	}
 	text := err.Error()
 	for _, c := range []struct{ sign, means string }{
-		{"No installed keys could decrypt", "the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt)"},
+		{"No installed keys could decrypt", "the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt); " +
+			`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it`},
 		{"encryption is configured but remote state is not encrypted", "this agent has a gossip key (-encrypt) and the other has none"},
 		{"remote state is encrypted and encryption is not configured", "the other agent has a gossip key (-encrypt) and this one has none"},
 		{"EOF", closedByPeer},

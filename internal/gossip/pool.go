@@ -134,6 +134,9 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.transport.probeUnanswered, p.transport.streamTimeout = p.prober.probeUnanswered, p.cfg.Timers.StreamTimeout
 	p.transport.living, p.transport.pace = p.filter.living, p.filter.pace
 	conf := p.serfConfig()
+	if p.transport.verifier, err = newVerifier(p.cfg, p.keys, conf.Logger); err != nil {
+		return err
+	}
 	// memberFilter resolves name conflicts. Serf would hold a vote, and shut down if it loses.
 	if p.serf, err = serf.Create(conf); err != nil {
 		return fault.With(fault.Unavailable, fmt.Errorf("start gossip: %w", err))
@@ -169,7 +172,7 @@ func (p *Pool) serfConfig() *serf.Config {
 	ml.PushPullInterval, ml.ProbeInterval, ml.ProbeTimeout = t.PushPullInterval, t.ProbeInterval, t.ProbeTimeout
 	ml.AwarenessMaxMultiplier = t.AwarenessMax
 	ml.GossipInterval, ml.GossipNodes, ml.GossipToTheDeadTime = t.GossipInterval, t.GossipNodes, t.GossipToTheDead
-	ml.GossipVerifyIncoming, ml.GossipVerifyOutgoing = p.cfg.Encryption.VerifyIncoming, p.cfg.Encryption.VerifyOutgoing
+	ml.GossipVerifyIncoming, ml.GossipVerifyOutgoing = false, true // see verifier
 	// Messages are small. Compression would cost more than it saves.
 	ml.EnableCompression = false
 	// memberFilter checks each member that takes the name of a dead one, so memberlist does not wait.

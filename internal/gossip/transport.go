@@ -49,8 +49,9 @@ type transport struct {
 	streamTimeout   time.Duration
 	// living reports whether a member is alive. memberlist opens streams with streamTimeout to
 	// living members only for its regular exchange of states, which pace can postpone.
-	living func(name string) bool
-	pace   *pace
+	living   func(name string) bool
+	pace     *pace
+	verifier *verifier
 
 	packetCh chan *memberlist.Packet
 	streamCh chan net.Conn
@@ -143,7 +144,7 @@ func (t *transport) accept() {
 			}
 			continue
 		}
-		c = t.track(&limitedConn{Conn: c, left: maxStream})
+		c = t.track(t.verifier.accepted(&limitedConn{Conn: c, left: maxStream}))
 		select {
 		case t.streamCh <- c:
 		case <-t.ctx.Done():
@@ -170,7 +171,11 @@ func (t *transport) receive() {
 		if n == 0 || n > maxPacket {
 			continue
 		}
-		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: now}
+		packet, ok := t.verifier.received(append([]byte(nil), buf[:n]...), from)
+		if !ok {
+			continue
+		}
+		p := &memberlist.Packet{Buf: packet, From: from, Timestamp: now}
 		select {
 		case t.packetCh <- p:
 		case <-t.ctx.Done():
@@ -197,6 +202,9 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	}
 	if t.ctx.Err() != nil {
 		return time.Time{}, errEnded // memberlist still sends a few messages during its shutdown
+	}
+	if b, err = t.verifier.sending(b); err != nil {
+		return time.Time{}, err
 	}
 	_, err = t.packets.WriteTo(b, net.UDPAddrFromAddrPort(addr))
 	return time.Now(), err
@@ -237,7 +245,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if exchange {
 		t.pace.exchangeStarted()
 	}
-	return t.track(c), nil
+	return t.track(t.verifier.dialed(c)), nil
 }
 
 // Shutdown implements memberlist.Transport.

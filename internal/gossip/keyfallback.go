@@ -1,0 +1,142 @@
+package gossip
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+
+	"consul.internal/internal/durable"
+	"github.com/hashicorp/memberlist"
+	"github.com/hashicorp/serf/serf"
+	"go.uber.org/zap"
+)
+
+const (
+	// usedSuffix is the suffix of the file with the fingerprints of all keys that this agent has
+	// encrypted with. They distinguish a configured key that is outdated from one that is new.
+	usedSuffix = ".used"
+	// maxUsed bounds that file: a new key each day for ten years.
+	maxUsed = 4096
+	// Types of memberlist's messages.
+	pingMessage, ackMessage = 0, 2
+)
+
+func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key))[:16] }
+
+// readUsed reads the fingerprints. A keyring of an earlier version has none. Its configured key may
+// have been removed, and so counts as used.
+func (k *keyring) readUsed() error {
+	data, err := os.ReadFile(k.path + usedSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("keyring file: %w", err)
+	}
+	if k.used = strings.Fields(string(data)); len(k.used) == 0 && k.configured != nil {
+		return k.markUsed(k.configured)
+	}
+	return nil
+}
+
+// markUsed saves the fingerprint of a key. The caller holds k.mu, or has not shared k yet.
+func (k *keyring) markUsed(key []byte) error {
+	if slices.Contains(k.used, fingerprint(key)) {
+		return nil
+	}
+	used := append(k.used[max(0, len(k.used)-maxUsed+1):], fingerprint(key))
+	if err := durable.WriteFile(k.path+usedSuffix, []byte(strings.Join(used, "\n")+"\n")); err != nil {
+		return fmt.Errorf("keyring file: %w", err)
+	}
+	k.used = used
+	return nil
+}
+
+// fallback returns the configured key, or nil if this agent has ever encrypted with it.
+func (k *keyring) fallback() []byte {
+	if k == nil || k.path == "" {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.Contains(k.used, fingerprint(k.configured)) {
+		return nil
+	}
+	return k.configured
+}
+
+// replace makes key the only key.
+func (k *keyring) replace(key []byte) error {
+	errs := []error{k.AddKey(key), k.UseKey(key)}
+	// From the end: RemoveKey moves the later keys within a slice that others read.
+	for _, old := range slices.Backward(k.GetKeys()[1:]) {
+		errs = append(errs, k.RemoveKey(old))
+	}
+	return errors.Join(errs...)
+}
+
+// adoptConfiguredKey replaces the keyring by the configured key if this agent has missed a change
+// of keys: it is in no working pool, and an agent at addrs encrypts with that key. Until then no
+// message with that key is accepted.
+func (p *Pool) adoptConfiguredKey(ctx context.Context, addrs []string) bool {
+	key := p.keys.fallback()
+	if key == nil || p.working() {
+		return false
+	}
+	i := slices.IndexFunc(addrs, func(addr string) bool { return p.answersWith(ctx, addr, key) })
+	if i < 0 || p.working() {
+		return false
+	}
+	if err := p.keys.replace(key); err != nil {
+		p.log.Error("could not replace the gossip keys by the key of encrypt", zap.Error(err))
+		return false
+	}
+	p.saveKeys()
+	p.log.Warn("replaced the saved gossip keys by the key of encrypt, because the pool has changed to that key",
+		zap.String("file", p.keys.path), zap.String("confirmed_by", addrs[i]))
+	return true
+}
+
+// working reports whether the pool has several living members, with a server among them. Client
+// agents that have missed the same change of keys may have joined each other.
+func (p *Pool) working() bool {
+	return !p.alone() && slices.ContainsFunc(p.serfMembers(), func(m serf.Member) bool {
+		return m.Status == serf.StatusAlive && m.Tags["role"] == RoleServer
+	})
+}
+
+// answersWith reports whether the agent at addr accepts a ping with key, and encrypts its answer
+// with it.
+func (p *Pool) answersWith(ctx context.Context, addr string, key []byte) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*p.cfg.Timers.DialTimeout)
+	defer cancel()
+	defer context.AfterFunc(p.ctx, cancel)()
+	var ping, ack struct{ SeqNo uint32 }
+	ping.SeqNo = rand.Uint32()
+	msg, err := encode(pingMessage, ping)
+	if err == nil {
+		msg, err = encryptFrame(key, msg, p.cfg.Label)
+	}
+	if err != nil {
+		return false
+	}
+	c, err := p.network.Dial(ctx, addr)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	if memberlist.AddLabelHeaderToStream(c, p.cfg.Label) != nil {
+		return false
+	}
+	if _, err := c.Write(msg); err != nil {
+		return false
+	}
+	frame, _ := io.ReadAll(io.LimitReader(c, maxPacket)) // an incomplete frame fails to decrypt
+	msg, err = decryptFrame([][]byte{key}, frame, p.cfg.Label)
+	return err == nil && len(msg) > 0 && msg[0] == ackMessage && decode(msg[1:], &ack) && ack == ping
+}
