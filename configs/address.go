@@ -2,6 +2,7 @@ package configs
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -149,6 +150,17 @@ func (r *locator) exists(key string, a netip.Addr) {
 	r.network(key, "%s: no network interface of this machine has the address %s; it has %s", key, a, choices(r.local()))
 }
 
+// listenable warns consul validate of listeners at addresses that no interface has. At the
+// start the kernel decides, which may permit them (ip_nonlocal_bind).
+func (r *locator) listenable(key string, addrs []netip.AddrPort) {
+	if !r.checkOnly {
+		return
+	}
+	for _, at := range addrs {
+		r.exists(r.first(key, "client_addr"), at.Addr())
+	}
+}
+
 // carrierNAT is the shared address space of RFC 6598, private in practice.
 var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
@@ -222,6 +234,9 @@ func (r *locator) addresses(p Ports) Addresses {
 		a.HTTPSockets = nil
 	}
 	a.HTTPS = withPort(r.orClient("addresses.https", f.Addresses.HTTPS, a.Client, &[]string{}), p.HTTPS)
+	r.listenable("addresses.dns", slices.Concat(a.DNS, a.DNSTLS))
+	r.listenable("addresses.http", a.HTTP)
+	r.listenable("addresses.https", a.HTTPS)
 	r.orClient("addresses.grpc", f.Addresses.GRPC, nil, &[]string{})
 	r.orClient("addresses.grpc_tls", f.Addresses.GRPCTLS, nil, &[]string{})
 	a.SocketUser, a.SocketGroup, a.SocketMode = value(f.UnixSockets.User), value(f.UnixSockets.Group), value(f.UnixSockets.Mode)

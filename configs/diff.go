@@ -40,6 +40,18 @@ func Diff(old, new *Settings) (changed, needRestart []string) {
 	return changed, needRestart
 }
 
+// Applied returns the keys with another value that take effect by a reload.
+func Applied(old, new *Settings) []string {
+	changed, _ := Diff(old, new)
+	var applied []string
+	for _, k := range Keys() {
+		if k.Built && k.Reload && !strings.HasPrefix(k.Doc, "no effect") && slices.Contains(changed, k.Name) {
+			applied = append(applied, k.Name)
+		}
+	}
+	return applied
+}
+
 // compare calls add for every key with another value. It skips services, checks and
 // watches, whose positions in files may differ.
 func compare(path string, a, b reflect.Value, add func(string)) {

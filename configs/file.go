@@ -35,9 +35,9 @@ type file struct {
 	ServerRejoinAgeMax    *time.Duration    `hcl:"server_rejoin_age_max" doc:"longest absence after which a server may come back"`
 	RaftProtocol          *int              `hcl:"raft_protocol" doc:"version of the raft protocol; 3 is the only one"`
 	Protocol              *int              `hcl:"protocol" doc:"version of the gossip protocol; 2 or 3"`
-	RaftSnapshotThreshold *int              `hcl:"raft_snapshot_threshold" reload:"yes" doc:"log entries after which a snapshot is taken"`
-	RaftSnapshotInterval  *time.Duration    `hcl:"raft_snapshot_interval" reload:"yes" doc:"how often to check whether a snapshot is due"`
-	RaftTrailingLogs      *int              `hcl:"raft_trailing_logs" reload:"yes" doc:"log entries kept behind a snapshot"`
+	RaftSnapshotThreshold *int              `hcl:"raft_snapshot_threshold" doc:"log entries after which a snapshot is taken"`
+	RaftSnapshotInterval  *time.Duration    `hcl:"raft_snapshot_interval" doc:"how often to check whether a snapshot is due"`
+	RaftTrailingLogs      *int              `hcl:"raft_trailing_logs" doc:"log entries kept behind a snapshot"`
 	RaftLogStore          raftLogStoreFile  `hcl:"raft_logstore" later:"never" doc:"no effect: there is one log store, and it checks what it reads"`
 	Performance           performanceFile   `hcl:"performance" doc:"timing of raft and of leaving"`
 	Limits                limitsFile        `hcl:"limits" doc:"limits on requests and connections"`
@@ -77,8 +77,8 @@ type file struct {
 	EnableScriptChecks      *bool                `hcl:"enable_script_checks" doc:"allow script checks, also such as come over HTTP: a remote shell without ACLs"`
 	EnableLocalScriptChecks *bool                `hcl:"enable_local_script_checks" doc:"allow script checks of configuration files only"`
 	EnableAgentTLSForChecks *bool                `hcl:"enable_agent_tls_for_checks" doc:"checks over TLS present the certificate of tls.internal_rpc (or tls.defaults) and trust its authorities"`
-	CheckUpdateInterval     *time.Duration       `hcl:"check_update_interval" reload:"yes" doc:"how often a new output is sent to the servers while the state is unchanged"`
-	CheckOutputMaxSize      *int                 `hcl:"check_output_max_size" reload:"yes" doc:"bytes of check output that are kept"`
+	CheckUpdateInterval     *time.Duration       `hcl:"check_update_interval" doc:"how often a new output is sent to the servers while the state is unchanged"`
+	CheckOutputMaxSize      *int                 `hcl:"check_output_max_size" doc:"bytes of check output that are kept"`
 	DiscardCheckOutput      *bool                `hcl:"discard_check_output" reload:"yes" doc:"keep no check output at all"`
 
 	// Joining and leaving.
@@ -95,8 +95,8 @@ type file struct {
 	ReconnectTimeoutWAN  *time.Duration    `hcl:"reconnect_timeout_wan" doc:"how long a failed server of another datacenter is remembered"`
 	AdvertiseReconnect   *time.Duration    `hcl:"advertise_reconnect_timeout" doc:"client: how long other agents remember this node after it failed, instead of their reconnect_timeout"`
 	EncryptKey           *string           `hcl:"encrypt" doc:"gossip key, base64 of 16, 24 or 32 bytes"`
-	EncryptVerifyIn      *bool             `hcl:"encrypt_verify_incoming" doc:"refuse unencrypted gossip"`
-	EncryptVerifyOut     *bool             `hcl:"encrypt_verify_outgoing" doc:"send encrypted gossip only"`
+	EncryptVerifyIn      *bool             `hcl:"encrypt_verify_incoming" reload:"yes" doc:"refuse unencrypted gossip"`
+	EncryptVerifyOut     *bool             `hcl:"encrypt_verify_outgoing" reload:"yes" doc:"send encrypted gossip only"`
 	DisableKeyringFile   *bool             `hcl:"disable_keyring_file" doc:"keep gossip keys in memory only"`
 	GossipLAN            gossipFile        `hcl:"gossip_lan" doc:"timing of gossip inside the datacenter"`
 	GossipWAN            gossipFile        `hcl:"gossip_wan" doc:"timing of gossip between datacenters"`

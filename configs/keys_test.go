@@ -127,7 +127,7 @@ func TestSamples(t *testing.T) {
 	if got := strings.Join(ids, " "); got != "web/web-1 web/web-2 web/web-3 db/" {
 		t.Errorf("services %s", got)
 	}
-	if len(warnings) != 1 || !strings.HasPrefix(warnings[0], "bootstrap_expect = 1") {
+	if len(warnings) != 0 {
 		t.Errorf("warnings %q", warnings)
 	}
 }

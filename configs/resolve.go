@@ -120,7 +120,9 @@ func (r *resolver) server() Server {
 	case s.Bootstrap:
 		r.warnf("", "bootstrap = true: do not enable unless necessary")
 	case expect == 1:
-		r.warnf("", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own")
+		if len(f.RetryJoin) > 0 { // a single server needs no warning
+			r.warnf("", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; if retry_join names other servers, set bootstrap_expect to the number of servers")
+		}
 		s.Bootstrap, s.BootstrapExpect = true, 0
 	case expect == 2:
 		r.warnf("", "bootstrap_expect = 2: a cluster of 2 servers stops when either of them fails; use 3")

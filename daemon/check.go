@@ -14,7 +14,7 @@ import (
 func Check(s *configs.Settings) error {
 	const id = "00000000-0000-4000-8000-000000000000" // the real one may not exist yet
 	agent := agentConfig(s, id)
-	errs := []error{checkPools(s, id), agent.Validate()}
+	errs := []error{checkPools(s, id), agent.Validate(), checkDNSCertificate(s)}
 	if s.Server.Enabled {
 		raft := s.Raft
 		raft.NodeID = id
@@ -29,9 +29,23 @@ func Check(s *configs.Settings) error {
 	return s.Place(errors.Join(errs...))
 }
 
+func checkDNSCertificate(s *configs.Settings) error {
+	if len(s.Addresses.DNSTLS) > 0 && s.TLS.HTTPS.CertFile == "" {
+		return errors.New("ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
+	}
+	return nil
+}
+
+func httpsWarnings(s *configs.Settings) []string {
+	if len(s.Addresses.HTTPS) > 0 && s.TLS.HTTPS.CertFile == "" {
+		return []string{"ports.https is open but refuses every connection, because it has no certificate: set cert_file and key_file in tls.https or tls.defaults, and reload"}
+	}
+	return nil
+}
+
 // CheckFiles does for consul validate what New does for the agent. Files may be meant
-// for another machine, so what only this machine lacks is returned as here.
-func CheckFiles(s *configs.Settings) (here, err error) {
+// for another machine, so what only this machine lacks is a warning.
+func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 	c := *s
 	a, local := &c.Addresses, netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	for _, at := range []*netip.Addr{&a.Bind, &a.AdvertiseLAN, &a.AdvertiseWAN} {
@@ -52,7 +66,7 @@ func CheckFiles(s *configs.Settings) (here, err error) {
 	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	err = s.Place(err)
 	if missing {
-		return err, nil
+		return append(httpsWarnings(s), err.Error()+" (checked on this machine)"), nil
 	}
-	return nil, err
+	return httpsWarnings(s), err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/agent"
@@ -53,9 +54,9 @@ type Daemon struct {
 	log    *zap.Logger
 	nodeID string
 
-	settings *configs.Settings // from the start; they define the agent's identity
-	mu       sync.Mutex        // guards latest, and serializes reloads
-	latest   *configs.Settings // from the last reload
+	settings *configs.Settings                // from the start; they define the agent's identity
+	mu       sync.Mutex                       // serializes reloads
+	latest   atomic.Pointer[configs.Settings] // from the last reload
 
 	access
 	mux    *wire.Mux
@@ -103,9 +104,10 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		opts.Metrics = metrics.New(MetricsConfig(settings))
 	}
 	d := &Daemon{
-		opts: opts, log: opts.Logger, settings: settings, latest: settings,
+		opts: opts, log: opts.Logger, settings: settings,
 		shutdown: shutdown{done: make(chan struct{}), left: make(chan struct{}), cancel: func() {}},
 	}
+	d.latest.Store(settings)
 	err := checkAbsence(settings, time.Now())
 	if err != nil {
 		return nil, err
@@ -115,12 +117,6 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	}
 	if d.tls, err = tlsx.New(tlsConfig(settings)); err != nil {
 		return nil, settings.Place(err)
-	}
-	if len(settings.Addresses.HTTPS) > 0 && !d.tls.HTTPS.Incoming() {
-		d.log.Warn("ports.https is open but refuses every connection, because it has no certificate: set cert_file and key_file in tls.https or tls.defaults, and reload")
-	}
-	if len(settings.Addresses.DNSTLS) > 0 && !d.tls.HTTPS.Incoming() {
-		return nil, errors.New("ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	if err := settings.Raft.CheckRestore(); err != nil {
 		return nil, err
@@ -133,7 +129,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		return nil, err
 	}
 	d.watcher = tokens.NewWatcher(d.tokens, d.askToken(), d.log)
-	for _, w := range d.tls.Warnings() {
+	for _, w := range append(httpsWarnings(settings), d.tls.Warnings()...) {
 		d.log.Warn(w)
 	}
 	d.dryRun = &dryRun{log: d.log.Named("acl"), metrics: opts.Metrics}

@@ -3,9 +3,11 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
 )
 
@@ -14,9 +16,15 @@ type Process interface {
 	// Self returns the answer of /v1/agent/self.
 	Self() Self
 	// Reload reads the configuration again and applies it.
-	Reload(ctx context.Context) error
+	Reload(ctx context.Context) (Reloaded, error)
 	// Leave makes the agent leave the cluster and ends the process.
 	Leave(ctx context.Context) error
+}
+
+// Reloaded is the answer of /v1/agent/reload.
+type Reloaded struct {
+	Changed     []string // configuration keys whose new values have taken effect
+	NeedRestart []string // keys whose new values take effect at the next start
 }
 
 // Self is the answer of /v1/agent/self.
@@ -40,11 +48,19 @@ func (s agentAPI) version(http.ResponseWriter, *http.Request) (any, error) {
 	return struct{ SHA, BuildDate, HumanVersion, FIPS string }{version.Revision, version.BuildDate, version.Version, ""}, nil
 }
 
+// reload has an empty answer, as in Consul, unless the client asks for JSON.
 func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
-	if err := s.deps.Process.Reload(r.Context()); err != nil {
+	if k := trackedConnOf(r); k != nil {
+		defer tlsx.Spare(k.conn)()
+	}
+	result, err := s.deps.Process.Reload(r.Context())
+	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	return nil, nil
+	if !strings.Contains(r.Header.Get("Accept"), "application/json") {
+		return nil, nil
+	}
+	return result, nil
 }
 
 func (s agentAPI) leave(_ http.ResponseWriter, r *http.Request) (any, error) {

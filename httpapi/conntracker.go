@@ -20,6 +20,7 @@ type connTracker struct {
 
 // trackedConn is one connection.
 type trackedConn struct {
+	conn    net.Conn
 	limited *connlimit.Conn
 	cancel  context.CancelCauseFunc
 
@@ -33,7 +34,7 @@ func (l *connTracker) add(ctx context.Context, c net.Conn) (context.Context, *tr
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k := &trackedConn{limited: connlimit.ConnOf(c), cancel: cancel, closing: l.closing}
+	k := &trackedConn{conn: c, limited: connlimit.ConnOf(c), cancel: cancel, closing: l.closing}
 	if l.conns == nil {
 		l.conns = map[net.Conn]*trackedConn{}
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"io"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -15,24 +17,35 @@ const gossipKeyBytes = 32
 
 func reloadCommand(a *command.App) *command.Command {
 	c := a.New("consul reload [options]", "Reloads the agent's configuration",
-		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. If the files have a mistake, it is printed and nothing changes.").WithClient(false)
-	return agentAction(c, (*api.Agent).Reload, "Error reloading: %s", "Configuration reload triggered")
+		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. Prints the keys that have changed, and those that need a restart.\nIf the files have a mistake, it is printed and nothing changes.").WithClient(false)
+	return c.DoWithClient(func(client *api.Client) int {
+		var result struct{ Changed, NeedRestart []string }
+		client.AddHeader("Accept", "application/json")
+		// A bare io.EOF is the empty answer of an older agent; a wrapped one is a lost connection.
+		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
+			c.Fail("Error reloading: %s", err)
+			return 1
+		}
+		c.Say("Configuration reload triggered")
+		if len(result.Changed) > 0 {
+			c.Say("Changed: %s", strings.Join(result.Changed, ", "))
+		}
+		if len(result.NeedRestart) > 0 {
+			c.Say("Needs a restart of the agent: %s", strings.Join(result.NeedRestart, ", "))
+		}
+		return 0
+	})
 }
 
 func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
 		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as left and not as failed, and its process ends.").WithClient(false)
-	return agentAction(c, (*api.Agent).Leave, "Error leaving: %s", "Graceful leave complete")
-}
-
-// agentAction makes c call the agent and print done, or failed with the error.
-func agentAction(c *command.Command, call func(*api.Agent) error, failed, done string) *command.Command {
 	return c.DoWithClient(func(client *api.Client) int {
-		if err := call(client.Agent()); err != nil {
-			c.Fail(failed, err)
+		if err := client.Agent().Leave(); err != nil {
+			c.Fail("Error leaving: %s", err)
 			return 1
 		}
-		c.Say("%s", done)
+		c.Say("Graceful leave complete")
 		return 0
 	})
 }

@@ -262,6 +262,18 @@ func TestReloadCommandShowsTheMistake(t *testing.T) {
 	if code, out, _ := execute(t, "reload", "-http-addr="+c.addr); code != 0 || out != "Configuration reload triggered\n" {
 		t.Errorf("reload: exit %d, %q", code, out)
 	}
+	for _, step := range []struct{ text, want string }{
+		{`node_meta { a = "b" } retry_max = 3`, "Changed: node_meta\nNeeds a restart of the agent: retry_max\n"},
+		{`node_meta { a = "b" } retry_max = 3`, "Needs a restart of the agent: retry_max\n"},
+		{`acl { default_policy = "deny" } encrypt_verify_incoming = false tls { grpc { verify_incoming = false } }`, "Changed: node_meta\n"},
+	} {
+		if err := os.WriteFile(file, []byte(step.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if code, out, _ := execute(t, "reload", "-http-addr="+c.addr); code != 0 || out != "Configuration reload triggered\n"+step.want {
+			t.Errorf("reload of %s: exit %d, %q", step.text, code, out)
+		}
+	}
 	if err := os.WriteFile(file, []byte("serivce { name = \"x\" }\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

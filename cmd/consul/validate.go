@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/daemon"
@@ -10,7 +8,7 @@ import (
 
 func validateCommand(a *command.App) *command.Command {
 	c := a.New("consul validate [options] FILE_OR_DIRECTORY...", "Checks configuration files",
-		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. Mistakes are printed with file, line and column.\nExit code 0: the configuration is valid; 1: it is not.")
+		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. Mistakes are printed with file, line and column. Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
 	format := c.Flags.String("config-format", "", "Format of files without the extension .hcl or .json: hcl or json.")
 	c.Do = func(args []string) int {
@@ -20,11 +18,9 @@ func validateCommand(a *command.App) *command.Command {
 		}
 		settings, warnings, err := configs.Validate(args, *format, configs.SystemHost())
 		if err == nil {
-			var here error
-			here, err = daemon.CheckFiles(settings)
-			if here != nil {
-				warnings = append(warnings, fmt.Sprintf("%v (checked on this machine)", here))
-			}
+			var more []string
+			more, err = daemon.CheckFiles(settings)
+			warnings = append(warnings, more...)
 		}
 		if err != nil {
 			c.Fail("Config validation failed: %v", err)

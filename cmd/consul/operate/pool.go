@@ -77,7 +77,9 @@ one, use it, and remove the old one:
     $ consul keyring -use="$NEW"
     $ consul keyring -remove="$OLD"
 
-The command changes all members of all pools, and fails if one of them fails.`).WithClient(false)
+The command changes all members of all pools, and fails if one of them fails. A key is
+not removed while a member, even a failed one, may lack the new key. Afterwards, write
+the new key into encrypt in the configuration of all agents.`).WithClient(false)
 	list := c.Flags.Bool("list", false, "List the keys that members have.")
 	listPrimary := c.Flags.Bool("list-primary", false, "List the keys that members encrypt with.")
 	install := c.Flags.String("install", "", "Add this key on all members.")

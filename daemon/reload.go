@@ -1,0 +1,124 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"consul.internal/configs"
+	"consul.internal/httpapi"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/tlsx"
+	"go.uber.org/zap"
+)
+
+func (p process) Reload(ctx context.Context) (httpapi.Reloaded, error) {
+	if p.d.opts.Reload == nil {
+		return httpapi.Reloaded{}, fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded")
+	}
+	before := p.d.latest.Load()
+	if err := p.d.opts.Reload(ctx); err != nil {
+		return httpapi.Reloaded{}, err
+	}
+	return p.d.changes(before, p.d.latest.Load()), nil
+}
+
+// Reload applies the settings that can change without a restart, and logs those that
+// cannot. It validates everything before it changes anything. The agent's identity and
+// its listeners stay as they were at the start.
+func (d *Daemon) Reload(next *configs.Settings) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	httpCfg := next.HTTP
+	dnsOn, httpOn := len(next.DNS.Addrs) > 0 && d.dns != nil, httpCfg.On() && d.http != nil
+	if dnsOn {
+		if err := next.DNS.Validate(); err != nil {
+			return fmt.Errorf("could not reload dns_config: %w", err)
+		}
+	}
+	if httpOn {
+		httpCfg.NodeName, httpCfg.Datacenter = d.settings.Node.Name, d.settings.Node.Datacenter
+		if err := httpCfg.Validate(); err != nil {
+			return fmt.Errorf("could not reload http_config: %w", err)
+		}
+	}
+	secured := d.withSecurityOf(next)
+	_, err := tlsx.New(tlsConfig(secured))
+	if err = errors.Join(err, checkDNSCertificate(secured)); err != nil {
+		return fmt.Errorf("could not reload the tls block: %w", err)
+	}
+	if err := d.local.Reload(&next.Agent.Set); err != nil {
+		return fmt.Errorf("could not reload services and checks: %w", err)
+	}
+	errs := []error{d.tls.Reload(tlsConfig(secured))}
+	for reason, n := range d.tls.CloseRefused() {
+		d.log.Info("Closed connections that the new TLS settings refuse", zap.Int("connections", n), zap.String("reason", reason))
+	}
+	d.pools.setVerify(&next.Gossip)
+	for _, w := range append(httpsWarnings(secured), d.tls.Warnings()...) {
+		d.log.Warn(w)
+	}
+	if dnsOn {
+		errs = append(errs, d.dns.Reload(next.DNS))
+	}
+	if httpOn {
+		errs = append(errs, d.http.Reload(httpCfg))
+	}
+	d.callLimits.reload(&next.Limits)
+	d.mux.SetLimit(next.Limits.RPCMaxConnsPerClient)
+	d.router.SetCallTimeout(next.Limits.RPCClientTimeout)
+	errs = append(errs, d.watch.Reload(next))
+	d.opts.Metrics.SetFilter(metricsFilter(next))
+	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
+	d.setDefaultPolicy(next)
+	d.local.SyncNow() // new tokens may permit what was refused
+	d.views.all.SetMaxStale(next.DNS.MaxStale)
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("the configuration was reloaded only in part; correct it and reload again: %w", err)
+	}
+	result := d.changes(d.latest.Swap(next), next)
+	if len(result.NeedRestart) > 0 {
+		d.log.Warn("these settings changed but need a restart to take effect", zap.Strings("keys", result.NeedRestart))
+	}
+	d.log.Info("Configuration reloaded", zap.Strings("changed", result.Changed))
+	return nil
+}
+
+// withSecurityOf returns the settings of the start, with those of TLS and gossip encryption
+// that a reload takes from next. The names in certificates stay those of the start.
+func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
+	s := *d.settings
+	s.TLS.InternalRPC, s.TLS.HTTPS = next.TLS.InternalRPC, next.TLS.HTTPS
+	s.Gossip.VerifyIncoming, s.Gossip.VerifyOutgoing = next.Gossip.VerifyIncoming, next.Gossip.VerifyOutgoing
+	return &s
+}
+
+// changes returns the keys that a reload from before to next applies, and those that wait
+// for a restart since any reload.
+func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
+	changed := configs.Applied(before, next)
+	_, restart := configs.Diff(d.settings, next)
+	if !d.settings.ACL.Enabled { // neither tokens nor the default policy are in use
+		changed = slices.DeleteFunc(changed, func(key string) bool { return strings.HasPrefix(key, "acl.") })
+	}
+	switch pool := d.pools.LAN(); {
+	case pool == nil:
+	case pool.Keys() == 0: // the switches do nothing without a key
+		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "encrypt_verify_incoming" || key == "encrypt_verify_outgoing" })
+	case pool.EncryptsWith(next.Gossip.Key): // the file has caught up with consul keyring
+		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "encrypt" })
+	}
+	return httpapi.Reloaded{Changed: append([]string{}, changed...), NeedRestart: append([]string{}, restart...)}
+}
+
+// setVerify applies encrypt_verify_incoming and encrypt_verify_outgoing.
+func (p *pools) setVerify(g *configs.Gossip) {
+	if pool := p.LAN(); pool != nil {
+		pool.SetVerify(g.VerifyIncoming, g.VerifyOutgoing)
+	}
+	if pool := p.WAN(); pool != nil {
+		pool.SetVerify(g.VerifyIncoming, g.VerifyOutgoing)
+	}
+}

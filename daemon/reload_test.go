@@ -1,0 +1,106 @@
+package daemon_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/internal/tlsx"
+	"github.com/miekg/dns"
+)
+
+// TestReloadClosesHTTPSAndDNS checks that verify_incoming ends the connections of clients
+// without a certificate, after the answer to the request for the reload.
+func TestReloadClosesHTTPSAndDNS(t *testing.T) {
+	dir, addr := t.TempDir(), freeAddr(t)
+	ca, caPEM := authority(t)
+	mint(t, dir, ca, tlsx.Server, "dc1", addr)
+	text := fmt.Sprintf(`ports { https = 8501 dns_tls = 8853 } tls { defaults { ca_file = %q cert_file = %q key_file = %q } }`,
+		write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
+	file := write(t, filepath.Join(dir, "more.hcl"), "")
+	n := start(t, addr, "-dev", "-hcl="+text, "-config-file="+file)
+	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
+	cfg.RootCAs.AppendCertsFromPEM(caPEM)
+	resolver := &dns.Client{Net: "tcp-tls", TLSConfig: cfg, Timeout: 30 * time.Second}
+	dot, err := resolver.Dial(addr + ":8853")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dot.Close()
+	query := func() error {
+		_, _, err := resolver.ExchangeWithConn(new(dns.Msg).SetQuestion("consul.", dns.TypeSOA), dot)
+		return err
+	}
+	one, other := &http.Transport{TLSClientConfig: cfg.Clone(), ForceAttemptHTTP2: true}, &http.Transport{TLSClientConfig: cfg.Clone()}
+	defer one.CloseIdleConnections()
+	defer other.CloseIdleConnections()
+	request := func(by *http.Transport, method, path string) (string, error) {
+		r, err := http.NewRequestWithContext(t.Context(), method, "https://"+addr+":8501/v1/"+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Accept", "application/json")
+		answer, err := by.RoundTrip(r)
+		if err != nil {
+			return "", err
+		}
+		defer answer.Body.Close()
+		body, err := io.ReadAll(answer.Body)
+		return strings.Join(strings.Fields(string(body)), ""), err
+	}
+	_, err = request(other, "GET", "status/leader")
+	if err = errors.Join(err, query()); err != nil {
+		t.Fatal(err)
+	}
+	write(t, file, `tls { https { verify_incoming = true } } raft_trailing_logs = 7`)
+	if got, err := request(one, "PUT", "agent/reload"); err != nil || got != `{"Changed":["tls.https.verify_incoming"],"NeedRestart":["raft_trailing_logs"]}` {
+		t.Errorf("the answer is %s, %v", got, err)
+	}
+	if _, err := request(other, "GET", "status/leader"); err == nil {
+		t.Error("HTTPS still answers")
+	}
+	if err := query(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("DNS over TLS: %v", err)
+	}
+	n.await(t, "the end of the reload's own connection", func() bool {
+		_, err := request(one, "GET", "status/leader")
+		return err != nil
+	})
+}
+
+// TestReloadGossipEncryption checks that the switches reach both pools, and that a key is not
+// removed while a member lacks the new one.
+func TestReloadGossipEncryption(t *testing.T) {
+	const old, next = "AAECAwQFBgcICQoLDA0ODw==", "HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8="
+	file := write(t, filepath.Join(t.TempDir(), "gossip.hcl"), "")
+	n := start(t, freeAddr(t), "-dev", "-encrypt="+old, "-config-file="+file)
+	client := launchPlain(t, freeAddr(t), "-node=plain", "-data-dir="+t.TempDir())
+	remote := launchPlain(t, freeAddr(t), "-dev", "-node=remote", "-datacenter=dc2")
+	agent, operator := n.client.Agent(), n.client.Operator()
+	if err := errors.Join(operator.KeyringInstall(next, nil), operator.KeyringUse(next, nil)); err != nil {
+		t.Fatal(err)
+	}
+	for _, verify := range []bool{false, true, false} {
+		write(t, file, fmt.Sprintf("encrypt_verify_incoming = %v encrypt_verify_outgoing = %[1]v", verify))
+		if err := agent.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		if lan, wan := agent.Join(client.addr, false), agent.Join(remote.addr, true); (lan != nil) != verify || (wan != nil) != verify {
+			t.Errorf("joining agents without a key, verify = %v: LAN %v, WAN %v", verify, lan, wan)
+		}
+		if self, err := agent.Self(); err != nil || self["DebugConfig"]["GossipVerifyIncoming"] != verify {
+			t.Errorf("/v1/agent/self does not show verify = %v: %v", verify, err)
+		}
+	}
+	if err := operator.KeyringRemove(old, nil); err == nil || !strings.Contains(err.Error(), "not removed") || !strings.Contains(err.Error(), "force-leave plain") {
+		t.Errorf("removing the old key: %v", err)
+	}
+}
