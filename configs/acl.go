@@ -37,7 +37,7 @@ type aclFile struct {
 	EnableTokenReplication *bool          `hcl:"enable_token_replication" doc:"copy tokens from the primary datacenter"`
 	MSPDisableBootstrap    *bool          `hcl:"msp_disable_bootstrap" later:"enterprise" doc:"no bootstrap"`
 	Tokens                 struct {
-		InitialManagement *string           `hcl:"initial_management,master" doc:"token with all rights, made when the cluster starts"`
+		InitialManagement *string           `hcl:"initial_management,master" reload:"no" doc:"token with all rights, made when the cluster starts"`
 		AgentRecovery     *string           `hcl:"agent_recovery,agent_master" doc:"token for this agent when servers cannot be reached"`
 		Agent             *string           `hcl:"agent" doc:"token of the agent's own requests"`
 		Default           *string           `hcl:"default" doc:"token of requests that bring none"`

@@ -40,7 +40,7 @@ func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Ke
 		}
 		k := Key{
 			Name: path + names[0], Other: names[1:], Type: hclconf.TypeName(sf.Type), Doc: sf.Tag.Get("doc"),
-			Reload: outer.Reload || sf.Tag.Get("reload") == "yes", Built: outer.Built, Part: outer.Part,
+			Reload: outer.Reload && sf.Tag.Get("reload") != "no" || sf.Tag.Get("reload") == "yes", Built: outer.Built, Part: outer.Part,
 		}
 		if later := sf.Tag.Get("later"); later != "" {
 			k.Built, k.Part = false, later
