@@ -2,8 +2,13 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/acl"
 )
 
 // TestAgentToken checks consul acl agent-token at an agent that denies by default, with names
@@ -31,6 +36,30 @@ func TestAgentToken(t *testing.T) {
 		}
 		return out + errs
 	}
+	client, err := api.NewClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused := func(want string) { // the faults of consul doctor
+		t.Helper()
+		var review acl.Review
+		_, err := client.Raw().Query("/v1/internal/acl/agent", &review, nil)
+		var got []string
+		for _, duty := range review.Duties {
+			if duty.Refused {
+				got = append(got, duty.What)
+			}
+		}
+		if err != nil || strings.Join(got, ", ") != want {
+			t.Errorf("refused: %q, %v; want %s", got, err, want)
+		}
+	}
+	refused(`the agent's node, DNS, service "Web", service "own", check "disk"`)
+	for _, bad := range [][]acl.Permission{{{Resource: 200, Access: acl.Read}}, slices.Repeat([]acl.Permission{{Access: acl.Read}}, acl.MaxQuestion+1)} {
+		if _, err := client.Raw().Write("/v1/internal/acl/lacks", acl.Question{Permissions: bad}, nil, nil); err == nil || !strings.Contains(err.Error(), "400") {
+			t.Errorf("%d permissions like %d: %v", len(bad), bad[0].Resource, err)
+		}
+	}
 	run("acl agent-token", 1, "Expected 1 argument")
 	run("acl agent-token other", 1, `This is the agent of "N.example"`, "-http-addr")
 	run("acl agent-token -token=anonymous N.example", 1, "Permission denied")
@@ -39,6 +68,7 @@ func TestAgentToken(t *testing.T) {
 		t.Errorf("%d warnings:\n%s", n, first)
 	}
 	run("acl agent-token N.example", 0, first)
+	refused(`service "own"`)
 	until(t, "Web", "catalog", "services")
 	until(t, "disk", "watch", "-type=checks")
 

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,6 +27,10 @@ const (
 	maxMultiplier = 10
 	// httpTimeout bounds a request to another server.
 	httpTimeout = 2 * time.Second
+	// wanProbeInterval is the default of gossip_wan.probe_interval.
+	wanProbeInterval = 2 * time.Second
+	// minProbeWait and maxProbeWait bound the wait for the first probe from a remote datacenter.
+	minProbeWait, maxProbeWait = 15 * time.Second, time.Minute
 )
 
 // Values of AgentMember.Status.
@@ -98,7 +103,7 @@ func (p *examination) clockDifference(ctx context.Context, client *http.Client, 
 // roundTrips compares the round-trip times between the servers, which gossip has
 // measured, with raft's timers.
 func (p *examination) roundTrips(ctx context.Context) {
-	if p.self == nil || len(p.servers()) == 0 {
+	if !p.hasLeader || len(p.servers()) == 0 {
 		return
 	}
 	entries, _, err := p.client.Coordinate().Nodes(new(api.QueryOptions).WithContext(ctx))
@@ -145,12 +150,15 @@ func (p *examination) datacenters(ctx context.Context) {
 			remote[dc] = append(remote[dc], m)
 		}
 	}
+	// A server probes one member in each interval, and a new one within two rounds.
+	rounds := 2 * time.Duration(len(p.wan)) * cmp.Or(p.Gossip.WAN.ProbeInterval, wanProbeInterval)
+	deadline := p.now().Add(min(max(rounds, minProbeWait), maxProbeWait))
 	for _, dc := range slices.Sorted(maps.Keys(remote)) {
 		before := len(p.found)
 		for _, m := range remote[dc] {
 			p.dialServer(ctx, m)
 		}
-		p.checkReturnPath(ctx, dc)
+		p.checkReturnPath(ctx, dc, deadline)
 		if len(p.found) == before {
 			p.ok("wan", "the connection with %s works in both directions (%d servers)", dc, len(remote[dc]))
 		}
@@ -175,22 +183,22 @@ func (p *examination) dialServer(ctx context.Context, m *api.AgentMember) {
 
 // checkReturnPath checks whether the servers of dc have measured the round-trip time to
 // this server. They can only do so if this server answers their probes.
-func (p *examination) checkReturnPath(ctx context.Context, dc string) {
-	var seen []api.CoordinateDatacenterMap
-	q := &api.QueryOptions{Datacenter: dc}
-	if _, err := p.client.Raw().Query("/v1/coordinate/datacenters", &seen, q.WithContext(ctx)); err != nil {
+func (p *examination) checkReturnPath(ctx context.Context, dc string, deadline time.Time) {
+	var err error
+	decided := p.await(ctx, deadline, func() bool {
+		var seen []api.CoordinateDatacenterMap
+		_, err = p.client.Raw().Query("/v1/coordinate/datacenters", &seen, (&api.QueryOptions{Datacenter: dc}).WithContext(ctx))
+		return err != nil || slices.ContainsFunc(seen, func(d api.CoordinateDatacenterMap) bool {
+			return d.Datacenter == p.Node.Datacenter && slices.ContainsFunc(d.Coordinates, func(e api.CoordinateEntry) bool {
+				return e.Node == p.Node.Name || e.Node == p.Node.Name+"."+p.Node.Datacenter
+			})
+		})
+	})
+	if err != nil {
 		p.fault("wan", "check the servers there; consul members -wan shows their status", "%s does not answer: %v", dc, err)
-		return
 	}
-	for _, d := range seen {
-		if d.Datacenter != p.Node.Datacenter {
-			continue
-		}
-		for _, e := range d.Coordinates {
-			if e.Node == p.Node.Name || e.Node == p.Node.Name+"."+p.Node.Datacenter {
-				return
-			}
-		}
+	if decided {
+		return
 	}
 	p.fault("wan", fmt.Sprintf("allow TCP and UDP from there to %s port %d, and TCP to port %d; behind address translation set advertise_addr_wan", p.Addresses.AdvertiseWAN, p.Ports.SerfWAN, p.Ports.Server),
 		"the servers of %s do not reach this server: they have no round-trip time for it", dc)
@@ -201,15 +209,36 @@ func (p *examination) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultPolicy == "allow" {
-			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place`, "requests without a token have all rights")
+			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/acl.md`, "requests without a token have all rights")
 		}
 	} else {
-		p.advise("acl", `acl { enabled = true default_policy = "deny" } on all agents, then: consul acl bootstrap`, "off: everybody who can connect to the agent can read and change everything")
+		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/acl.md has the steps for a running cluster`, "off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
 	if _, err := os.Stat(ring); p.Gossip.Key != "" || p.Paths.DataDir != "" && err == nil {
-		p.ok("gossip", "is encrypted")
+		p.gossipVerification()
 		return
 	}
 	p.advise("gossip", "encrypt = \"...\" with a key of: consul keygen, the same on all agents; docs/cluster.md describes how to do it without an interruption", "is not encrypted: everybody who can connect to its port can join")
+}
+
+// gossipVerification reports settings that permit plain gossip in spite of a key, in the files
+// or in the running agent.
+func (p *examination) gossipVerification() {
+	before := len(p.found)
+	for _, s := range []struct {
+		key, running, effect string
+		on                   bool
+	}{
+		{"encrypt_verify_outgoing", "GossipVerifyOutgoing", "this agent sends plain text", p.Gossip.VerifyOutgoing},
+		{"encrypt_verify_incoming", "GossipVerifyIncoming", "this agent accepts messages from anybody without the key", p.Gossip.VerifyIncoming},
+	} {
+		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || known && !running {
+			p.fault("gossip", "once all agents have the key, remove "+s.key+` and run consul reload, in the order of "Encrypting gossip" in docs/cluster.md`,
+				"%s is false: %s", s.key, s.effect)
+		}
+	}
+	if len(p.found) == before {
+		p.ok("gossip", "is encrypted")
+	}
 }

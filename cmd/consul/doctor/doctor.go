@@ -2,9 +2,11 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
-	"slices"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -18,8 +20,10 @@ const (
 	// packageConfig and packageData are the directories of the packaged systemd unit.
 	packageConfig = "/etc/consul.d"
 	packageData   = "/var/lib/consul"
+	// agentTimeout bounds the first request. An agent may wait 10 s for its servers to check the token.
+	agentTimeout = 20 * time.Second
 	// examinationTimeout bounds the whole examination.
-	examinationTimeout = 30 * time.Second
+	examinationTimeout = 2 * time.Minute
 )
 
 // Level is the severity of a finding.
@@ -47,9 +51,9 @@ func Commands() command.Set {
 
 func doctorCommand(a *command.App, m machine) *command.Command {
 	c := a.New("consul doctor [options]", "Finds problems of this machine's agent",
-		`Checks the configuration, the machine and, if it runs, the agent: ports,
-addresses, clock, limits, addresses to join, data directory, certificates, DNS
-forwarding, other datacenters, and round-trip times between servers. Each line
+		`Checks the configuration, the machine and, if it runs, the agent: leader, tokens,
+ports, addresses, clock, limits, addresses to join, data directory, certificates,
+DNS forwarding, other datacenters, and round-trip times between servers. Each line
 starts with ok, advice or fault, with the remedy below. Nothing is changed.
 
     $ consul doctor -config-dir=/etc/consul.d
@@ -95,10 +99,14 @@ type examination struct {
 	*configs.Settings
 	machine
 	client  *api.Client
-	self    map[string]map[string]any // nil if no agent answers
+	self    map[string]map[string]any // nil unless the configuration's agent describes itself
 	members []*api.AgentMember
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
+
+	answers   bool // an agent answers, if only with a refusal
+	noServer  bool // it reaches no server
+	hasLeader bool
 }
 
 func (p *examination) ok(check, format string, args ...any) {
@@ -133,7 +141,7 @@ func examine(ctx context.Context, c *command.Command, m machine, in *configs.Inp
 		return nil, false
 	}
 	for _, look := range []func(context.Context){
-		p.agent, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.certificates, p.localResolver, p.remoteClocks, p.roundTrips, p.datacenters, p.protections,
+		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.certificates, p.localResolver, p.remoteClocks, p.roundTrips, p.datacenters, p.protections, p.tokens,
 	} {
 		look(ctx)
 	}
@@ -176,20 +184,34 @@ func (p *examination) connect(c *command.Command) bool {
 // agent reads the agent's configuration and members. It is no fault if no agent runs,
 // because doctor can be used before the first start.
 func (p *examination) agent(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
 	q := new(api.QueryOptions).WithContext(ctx)
 	var self map[string]map[string]any
 	if _, err := p.client.Raw().Query("/v1/agent/self", &self, q); err != nil {
 		if strings.Contains(err.Error(), "connection refused") || strings.Contains(err.Error(), "no such file") {
 			p.ok("agent", "no agent runs here; the checks that need one are skipped")
+		} else if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusForbidden {
+			p.answers = true
+			p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); an agent without servers accepts only acl.tokens.agent_recovery",
+				"the agent refuses to describe itself, so some checks are skipped: %v", err)
 		} else {
-			p.fault("agent", "with ACLs set a token that has agent:read (-token or CONSUL_HTTP_TOKEN); otherwise read its log (journalctl -u consul)",
+			p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)",
 				"the agent does not answer: %v", err)
 		}
 		return
 	}
 	name, _ := self["Config"]["NodeName"].(string)
-	if dc, _ := self["Config"]["Datacenter"].(string); name != p.Node.Name || dc != p.Node.Datacenter {
-		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir to its configuration; if the files have changed, restart the agent",
+	dc, _ := self["Config"]["Datacenter"].(string)
+	p.answers = true
+	switch {
+	case name == p.Node.Name && dc == p.Node.Datacenter:
+	case p.ownsData(self):
+		p.advise("agent", "if flags such as -node set them, write node_name and datacenter into the files; otherwise the next restart changes them",
+			"the agent runs as %s in %s, but the files alone make it %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
+		p.Node.Name, p.Node.Datacenter = name, dc
+	default:
+		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir and -data-dir to its own; if the files have changed, restart the agent",
 			"the agent that answers is %s in %s, but the configuration is for %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		return
 	}
@@ -202,11 +224,12 @@ func (p *examination) agent(ctx context.Context) {
 	if err != nil {
 		p.fault("agent", "read its log (journalctl -u consul)", "could not read the agent's members: %v", err)
 	}
-	for _, m := range slices.Concat(p.members, p.wan) {
-		if m.Status == memberFailed {
-			p.advise("agent", "check that machine; if it will not return: consul force-leave "+m.Name, "member %s at %s has failed", m.Name, m.Addr)
-		}
-	}
+}
+
+// ownsData reports whether the examined data directory has the node ID of the agent that answers.
+func (p *examination) ownsData(self map[string]map[string]any) bool {
+	id, err := os.ReadFile(filepath.Join(p.Paths.DataDir, "node-id"))
+	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))
 }
 
 // report prints the findings and returns the exit code.

@@ -47,6 +47,7 @@ func owned(addr string) bool {
 func newWard(t *testing.T) *ward {
 	w := &ward{t: t, dir: filepath.Join(t.TempDir(), "data")}
 	root := t.TempDir()
+	var slept time.Duration
 	w.m = machine{
 		host: configs.Host{
 			Hostname:   func() (string, error) { return "n1", nil },
@@ -66,7 +67,8 @@ func newWard(t *testing.T) *ward {
 		synced: func() (bool, error) { return true, nil },
 		files:  func(int) (uint64, error) { return 65536, nil },
 		room:   func(string) (room, error) { return room{bytes: 100 << 30, files: 1 << 20}, nil },
-		root:   root, now: time.Now,
+		root:   root, now: func() time.Time { return time.Now().Add(slept) },
+		sleep: func(d time.Duration) { slept += d },
 	}
 	if err := os.Mkdir(w.dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -158,7 +160,9 @@ func (w *ward) running() {
 		return fmt.Sprintf(`{"Node":%q,"Coord":{"Vec":[%g,0,0,0,0,0,0,0],"Error":0.1,"Adjustment":0,"Height":0.00001}}`, node, ms/1000)
 	}
 	w.agent = map[string]string{
-		"/v1/agent/self": `{"Config":{"NodeName":"n1","Datacenter":"dc1"}}`,
+		"/v1/status/leader":      `"10.0.0.5:8300"`,
+		"/v1/internal/acl/agent": `{"Node":"n1","Duties":[{"What":"DNS","Kind":"dns","Accessor":"a"}]}`,
+		"/v1/agent/self":         `{"Config":{"NodeName":"n1","Datacenter":"dc1"}}`,
 		"/v1/agent/members": "[" + strings.Join([]string{member("n1", "10.0.0.5", "dc1", 8301, 1), member("n2", "127.0.0.1", "dc1", 8301, 1),
 			member("far.dc2", "192.0.2.1", "dc2", 8302, 1)}, ",") + "]",
 		"/v1/coordinate/nodes":       "[" + at("n1", 0) + "," + at("n2", 3) + "]",

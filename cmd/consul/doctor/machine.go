@@ -32,6 +32,7 @@ type machine struct {
 	room   func(path string) (room, error) // free space at path
 	root   string                          // directory that contains /etc and /run
 	now    func() time.Time
+	sleep  func(time.Duration)
 }
 
 // room is the free space of a file system: bytes and files.
@@ -43,7 +44,7 @@ func systemMachine() machine {
 		lookup: func(ctx context.Context, name string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
-		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now,
+		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep,
 	}
 }
 

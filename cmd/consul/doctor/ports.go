@@ -57,7 +57,7 @@ func (p *examination) ports(context.Context) {
 			p.fault("ports", "restart the agent if the configuration has changed; otherwise read its log", "the agent runs, but nothing listens at %s (%s)", where, d.name)
 		case err == nil:
 			free++
-		case errors.Is(err, syscall.EADDRINUSE) && p.self != nil:
+		case errors.Is(err, syscall.EADDRINUSE) && p.answers:
 			held++
 		case errors.Is(err, syscall.EADDRINUSE):
 			p.fault("ports", "find the program with: ss -lnp 'sport = :"+strconv.Itoa(int(d.at.Port()))+"' and stop it, or give the agent another port with "+d.key,
@@ -73,7 +73,9 @@ func (p *examination) ports(context.Context) {
 	if free > 0 {
 		p.ok("ports", "%d are free", free)
 	}
-	if held > 0 {
+	if held > 0 && p.self == nil {
+		p.advise("ports", "mend the fault of the check \"agent\", and run consul doctor again", "%d are in use, probably by the consul agent that answers", held)
+	} else if held > 0 {
 		p.ok("ports", "the agent listens at all %d", held)
 	}
 }
@@ -129,6 +131,15 @@ func hostOf(s string) string {
 	return strings.Trim(s, "[]")
 }
 
+// portOf returns the port of an address to join, or usual if it has none.
+func portOf(s string, usual int) uint16 {
+	_, text, _ := net.SplitHostPort(s) // "" without a port
+	if port, err := strconv.ParseUint(text, 10, 16); err == nil {
+		return uint16(port)
+	}
+	return uint16(usual)
+}
+
 // joining checks retry_join and retry_join_wan.
 func (p *examination) joining(ctx context.Context) {
 	p.joinAddresses(ctx, "retry_join", p.Joining.LAN, p.Addresses.AdvertiseLAN)
@@ -153,6 +164,7 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 	}
 	seen := map[netip.Addr]bool{}
 	others, unknown := 0, 0
+	var targets []netip.AddrPort
 	for _, text := range list {
 		if strings.Contains(text, "provider=") {
 			unknown++
@@ -178,10 +190,12 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 					others++
 				}
 				seen[a] = true
+				targets = append(targets, netip.AddrPortFrom(a, portOf(one, p.Ports.SerfLAN)))
 			}
 		}
 	}
 	switch {
+	case key == "retry_join" && p.isolation(ctx, targets):
 	case others > 1 || unknown > 0 && others > 0:
 		p.ok("joining", "%s has %d other addresses", key, others)
 	case others == 1:

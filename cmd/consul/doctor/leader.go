@@ -1,0 +1,144 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// electionTime is how long a cluster may be without a leader before that is a fault.
+const electionTime = 3 * time.Second
+
+// await calls done once a second until it returns true or the deadline has passed.
+func (p *examination) await(ctx context.Context, deadline time.Time, done func() bool) bool {
+	for !done() {
+		if ctx.Err() != nil || !p.now().Before(deadline) {
+			return false
+		}
+		p.sleep(time.Second)
+	}
+	return true
+}
+
+// leader checks whether there is a leader, which needs no token. A fault becomes the first
+// finding, because it explains most others.
+func (p *examination) leader(ctx context.Context) {
+	if !p.answers {
+		return
+	}
+	q := new(api.QueryOptions).WithContext(ctx)
+	var leader string
+	var err error
+	p.hasLeader = p.await(ctx, p.now().Add(electionTime), func() bool {
+		leader, err = p.client.Status().LeaderWithQueryOptions(q)
+		return leader != ""
+	})
+	if p.hasLeader {
+		p.ok("leader", "%s", leader)
+		return
+	}
+	text, cure := "none", `start the missing servers; if most are lost for good, see "Most servers are lost" in docs/recovery.md. Delete no data directory`
+	if err != nil {
+		p.noServer = true
+		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
+		cure = `start the servers (docs/recovery.md); if they run, see the lines on joining below, and allow TCP to their ports.server`
+	} else if peers, err := p.client.Status().PeersWithQueryOptions(q); err == nil && len(peers) == 0 {
+		text = "none; the cluster has not formed yet"
+		if p.Server.BootstrapExpect > 0 && p.members != nil {
+			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
+		}
+		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; see "Forming" in docs/cluster.md, or docs/recovery.md if it has run before`
+	} else if err == nil {
+		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
+		text = fmt.Sprintf("none; %d of %d servers can be reached", len(peers)-len(silent), len(peers))
+		if len(silent) > 0 {
+			text += ", not " + strings.Join(silent, ", ")
+		}
+		if 2*len(silent) < len(peers) {
+			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/recovery.md`
+		}
+	}
+	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
+}
+
+// membership reports failed members, and servers of several raft clusters.
+func (p *examination) membership(context.Context) {
+	for _, m := range slices.Concat(p.members, p.wan) {
+		if m.Status != memberFailed {
+			continue
+		}
+		cure := "check that machine"
+		if p.hasLeader { // otherwise the member may be needed for a majority
+			cure += "; if it will not return: consul force-leave " + m.Name
+		}
+		p.advise("agent", cure, "member %s at %s has failed", m.Name, m.Addr)
+	}
+	if all := command.Clusters(p.members); len(all) > 1 {
+		p.fault("cluster", `keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/cluster.md`,
+			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
+	}
+}
+
+// alone reports whether the agent runs and has no other living member. It uses the agent's
+// counts, because ACLs may filter the list of members. An agent without servers cannot check
+// tokens, and may refuse both.
+func (p *examination) alone() bool {
+	stats, ok := p.self["Stats"]["serf_lan"].(map[string]any)
+	if !ok {
+		return p.noServer
+	}
+	count := func(name string) int {
+		n, _ := strconv.Atoi(fmt.Sprint(stats[name])) // a missing count is 0
+		return n
+	}
+	return count("members")-count("failed")-count("left") == 1
+}
+
+// isolation explains why an agent has joined none of the addresses of retry_join. It reports
+// whether it found a fault.
+func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) bool {
+	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool {
+		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
+			a.Addr() == p.Addresses.Bind || p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
+	})
+	if len(targets) == 0 || !p.alone() {
+		return false
+	}
+	open := p.reachableOf(ctx, targets)
+	switch {
+	case len(open) > 0:
+		p.fault("joining", `most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster.md`,
+			"this agent has joined nobody, although the gossip port is open at %s", open[0])
+	case !p.hasLeader:
+		p.fault("joining", `start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster.md`,
+			"this agent is alone, and no address of retry_join can be reached: %v", targets)
+	default: // the first server of a cluster that will grow
+		return false
+	}
+	return true
+}
+
+// reachableOf returns the addresses that accept connections. It tries all at once, since dead
+// machines take dialTimeout each.
+func (p *examination) reachableOf(ctx context.Context, addrs []netip.AddrPort) []netip.AddrPort {
+	open := make([]netip.AddrPort, len(addrs))
+	var wg sync.WaitGroup
+	for i, a := range addrs {
+		wg.Go(func() {
+			if p.dial(ctx, a.String()) == nil {
+				open[i] = a
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(open, func(a netip.AddrPort) bool { return !a.IsValid() })
+}

@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/acl"
+)
+
+// tokens checks whether the agent's own tokens can do their work.
+func (p *examination) tokens(ctx context.Context) {
+	if p.self == nil || !p.ACL.Enabled || p.noServer {
+		return
+	}
+	var review acl.Review
+	if _, err := p.client.Raw().Query("/v1/internal/acl/agent", &review, new(api.QueryOptions).WithContext(ctx)); err != nil {
+		switch status, _ := errors.AsType[api.StatusError](err); status.Code {
+		case http.StatusNotFound:
+			p.advise("tokens", "restart the agent with this release", "not checked: the agent runs an earlier release")
+		case http.StatusUnauthorized:
+			p.fault("acl", "restart the agent; see docs/acl.md", "enabled in the configuration, but not in the running agent")
+		default:
+			p.fault("tokens", "enable ACLs on all servers, and check that they run; see docs/acl.md", "could not check the agent's tokens: %v", err)
+		}
+		return
+	}
+	if review.DefaultAllow != (p.ACL.DefaultPolicy == "allow") {
+		p.fault("acl", "run: consul reload; see docs/acl.md", "default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
+	}
+	before := len(p.found)
+	for _, duty := range review.Duties {
+		cure := duty.Remedy(review.Node) + `; see "Tokens of the agent" in docs/acl.md`
+		switch {
+		case duty.Refused:
+			p.fault("tokens", cure, "%s", duty.Problem())
+		case len(duty.Lacks) > 0 && review.DefaultAllow:
+			p.advise("tokens", cure, "not ready for default_policy deny: %s", duty.Problem())
+		case len(duty.Lacks) > 0:
+			p.advise("tokens", "unless that is intended, "+cure, "%s", duty.Problem())
+		}
+	}
+	if len(p.found) == before {
+		p.ok("tokens", "the agent's tokens can do their work")
+	}
+}
