@@ -89,6 +89,9 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	if _, meta, err := anonymous.Catalog().Nodes(nil); err != nil || meta.DefaultACLPolicy != "deny" {
 		t.Errorf("the header of the default policy: %+v, %v", meta, err)
 	}
+	if got := good(server.client.Agent().Self())(t)["DebugConfig"]["ACLDefaultPolicy"]; got != "deny" {
+		t.Errorf("/v1/agent/self shows the default policy %v", got)
+	}
 	register("n2")
 	clientLog("ACLs cut the answer", "service:read")
 	good(client.client.Agent().UpdateDefaultACLToken(rootToken, nil))(t)

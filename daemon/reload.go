@@ -86,12 +86,15 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	return nil
 }
 
-// withSecurityOf returns the settings of the start, with those of TLS and gossip encryption
+// withSecurityOf returns the settings of the start, with those of TLS, gossip encryption and ACLs
 // that a reload takes from next. The names in certificates stay those of the start.
 func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
 	s := *d.settings
 	s.TLS.InternalRPC, s.TLS.HTTPS = next.TLS.InternalRPC, next.TLS.HTTPS
 	s.Gossip.VerifyIncoming, s.Gossip.VerifyOutgoing = next.Gossip.VerifyIncoming, next.Gossip.VerifyOutgoing
+	if s.ACL.Enabled && next.ACL.Enabled {
+		s.ACL.DefaultPolicy, s.HTTP.ACLDefaultPolicy = next.ACL.DefaultPolicy, next.ACL.DefaultPolicy
+	}
 	return &s
 }
 
@@ -102,6 +105,8 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	_, restart := configs.Diff(d.settings, next)
 	if !d.settings.ACL.Enabled { // neither tokens nor the default policy are in use
 		changed = slices.DeleteFunc(changed, func(key string) bool { return strings.HasPrefix(key, "acl.") })
+	} else if !next.ACL.Enabled { // see setDefaultPolicy
+		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "acl.default_policy" })
 	}
 	switch pool := d.pools.LAN(); {
 	case pool == nil:
