@@ -172,6 +172,10 @@ func (s queryOps) explain(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 // execute returns the instances of a query in this datacenter or, if there are none, in the
 // first failover datacenter that has some.
 func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
+	if in.Brief && s.store.Index() == 0 {
+		// DNS asks a server without data. "Query not found" would replace a stale answer by NXDOMAIN.
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+	}
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query
 	as := in.Target
