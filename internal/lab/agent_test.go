@@ -129,6 +129,9 @@ func (a *agent) do(ctx context.Context, method, path string, body any) ([]byte, 
 	if err != nil {
 		return nil, nil, err
 	}
+	if token := a.lab.token.Load(); token != nil {
+		req.Header.Set("X-Consul-Token", *token)
+	}
 	resp, err := a.http.Do(req)
 	if err != nil {
 		return nil, nil, err

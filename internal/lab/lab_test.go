@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,7 @@ type lab struct {
 	rand    *rand.Rand
 	servers []*agent
 	clients []*agent
+	token   atomic.Pointer[string] // ACL token of all HTTP requests; optional
 }
 
 // need skips the test unless -cluster is set.
