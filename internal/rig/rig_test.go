@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -164,6 +165,28 @@ func TestRun(t *testing.T) {
 	}
 	if _, err := h.DialContext(t.Context(), "tcp", "localhost:1"); err == nil {
 		t.Error("DialContext accepts a name")
+	}
+}
+
+// TestCloseBesideOtherNamespace checks that a rig closes although the mount namespace of
+// another program has a copy of one of its disks.
+func TestCloseBesideOtherNamespace(t *testing.T) {
+	r := ForTest(t, testConfig(t))
+	h, err := r.Host("one")
+	if err == nil {
+		_, err = h.Disk(16)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := exec.CommandContext(t.Context(), "sleep", "600")
+	other.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	if err := other.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = other.Wait() }) // the end of the context has killed it
+	if err := r.Close(); err != nil {
+		t.Error(err)
 	}
 }
 
