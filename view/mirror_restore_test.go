@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/view"
@@ -29,7 +30,7 @@ func (n *network) replace(s *server) {
 // TestNamesOutliveTheirCluster checks that known names stay stale, instead of absent,
 // from the loss of all servers until a snapshot is restored into a new cluster.
 func TestNamesOutliveTheirCluster(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		lost, next := newServer(), emptyCluster()
 		lost.apply(50, set("a", "w", "web", ""), set("a", "d", "db", ""), set("a", "g", "gone", ""))
 		net, path := newNetwork(lost), filepath.Join(t.TempDir(), "views")
@@ -66,7 +67,7 @@ func TestNamesOutliveTheirCluster(t *testing.T) {
 // TestNewClusterWithoutRestore checks that names and indexes of a lost cluster do not
 // count forever.
 func TestNewClusterWithoutRestore(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		lost := newServer()
 		lost.apply(50, set("a", "w", "web", ""))
 		net := newNetwork(lost)
@@ -91,7 +92,7 @@ func TestNewClusterWithoutRestore(t *testing.T) {
 // TestNewClusterLacksToken checks that known names stay while a new cluster does not
 // know the token, and that the own cluster can still revoke it.
 func TestNewClusterLacksToken(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		lost := newServer()
 		lost.apply(50, set("a", "d", "db", ""))
 		net := newNetwork(lost)

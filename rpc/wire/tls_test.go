@@ -145,7 +145,8 @@ func TestTLSThatIsNotThere(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsStreams checks that new certificates only affect new connections.
+// TestReloadKeepsStreams checks that new certificates only affect new connections,
+// until CloseRefused is called.
 func TestReloadKeepsStreams(t *testing.T) {
 	p := pki{t, t.TempDir()}
 	ca, caFile := p.authority("ca")
@@ -170,6 +171,9 @@ func TestReloadKeepsStreams(t *testing.T) {
 		return c
 	}
 	before := dial()
+	if err := speak(before); err != nil { // the server has admitted it
+		t.Fatal(err)
+	}
 	if err := s.Reload(cfg(next, "b", nextFile)); err != nil {
 		t.Fatal(err)
 	}
