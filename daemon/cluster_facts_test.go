@@ -87,6 +87,9 @@ func (c *cluster) peers(n *labNode) []string {
 		}
 		lines = append(lines, s.Node+" "+what)
 	}
+	for _, name := range out.Foreign {
+		lines = append(lines, name+" foreign")
+	}
 	slices.Sort(lines)
 	return lines
 }

@@ -156,6 +156,8 @@ type RaftServer struct {
 type RaftConfigurationReply struct {
 	Servers []*RaftServer
 	Index   uint64 // of the log entry that last changed them
+	// Foreign has the names of the living servers in the gossip pool that belong to another cluster.
+	Foreign []string `json:",omitempty"`
 }
 
 // RaftPeerRequest selects a server by ID or address. If both are empty the leader chooses one.

@@ -40,10 +40,14 @@ func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply
 	}
 	leader := m.s.LeaderID()
 	names := map[string]string{}
+	out := &rpc.RaftConfigurationReply{Index: index}
 	for _, c := range m.s.deps.pool() {
 		names[c.ID] = c.Name
+		if c.Status == "alive" && m.s.isForeign(c.ClusterID) {
+			out.Foreign = append(out.Foreign, c.Name)
+		}
 	}
-	out := &rpc.RaftConfigurationReply{Index: index}
+	slices.Sort(out.Foreign)
 	for _, sv := range servers {
 		node, known := names[string(sv.ID)]
 		if !known {
@@ -119,7 +123,7 @@ func (m Members) checkForeign(ctx context.Context, id string) error {
 	case err != nil:
 		return fault.Newf(fault.Unavailable, "could not ask server %s for its cluster: %w", id, err)
 	case m.s.isForeign(r.ClusterID):
-		return fault.Newf(fault.Conflict, "server %s was not added to this cluster, because it belongs to cluster %s", id, r.ClusterID)
+		return fault.Newf(fault.Conflict, "server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
 	}
 	return nil
 }
