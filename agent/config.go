@@ -123,7 +123,7 @@ func (c *Config) Validate() error {
 	case c.NodeName == "":
 		return errors.New("node_name must not be empty")
 	case c.Address == "":
-		return errors.New("the advertised address of the node must not be empty")
+		return errors.New("the advertised address of the node must not be empty: set advertise_addr or bind_addr")
 	case c.CheckUpdateInterval < 0:
 		return errors.New("check_update_interval must not be negative")
 	case c.CheckOutputMaxSize < 0:

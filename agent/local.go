@@ -33,7 +33,7 @@ func New(cfg Config, deps Deps) (*Local, error) {
 		return nil, err
 	}
 	if deps.Caller == nil {
-		return nil, errors.New("agent: Deps.Caller is required")
+		return nil, errors.New("bug: agent: Deps.Caller is required")
 	}
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	l := &Local{cfg: cfg, deps: deps, syncer: newSyncer(cfg, deps), cancel: func() {}}
@@ -127,7 +127,7 @@ func (l *Local) reap(ctx context.Context) {
 		}
 		for service, check := range l.state.overdue(time.Now()) {
 			if err := l.reapService(service); err != nil {
-				l.deps.Logger.Warn("Could not deregister a service that has been critical for too long",
+				l.deps.Logger.Warn("Could not deregister a service that has been critical for too long; retrying",
 					zap.String("service", service), zap.String("check", check), zap.Error(err))
 				continue
 			}

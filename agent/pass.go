@@ -196,7 +196,7 @@ func (s *Syncer) waitDNS(ctx context.Context, index uint64) {
 	s.passes.mu.Lock()
 	defer s.passes.mu.Unlock()
 	if s.passes.dnsBehind = err != nil; err != nil && !blind {
-		s.deps.Logger.Warn("DNS at this agent is behind the servers: it does not show the registrations yet that they have accepted up to this index", zap.Uint64("index", index), zap.Error(err))
+		s.deps.Logger.Warn("DNS at this agent does not show the latest registrations yet; it will when its server has caught up", zap.Uint64("index", index), zap.Error(err))
 	}
 }
 

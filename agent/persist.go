@@ -178,7 +178,7 @@ func decodeSavedService(data []byte) (*servicePlan, error) {
 		return nil, err
 	}
 	if s.Service == nil {
-		return nil, errors.New("the file contains no service")
+		return nil, errors.New("the file of a persisted service contains no service")
 	}
 	svc := s.Service
 	def := definition.Service{
@@ -213,7 +213,7 @@ func decodeSavedCheck(cfg *Config, data []byte) (*checkPlan, error) {
 	}
 	d := s.Definition
 	if d.ID == "" {
-		return nil, errors.New("the check in the file has no ID")
+		return nil, errors.New("the file of a persisted check has no ID")
 	}
 	switch {
 	case definition.IsMaintenance(d.ID):
@@ -320,11 +320,11 @@ func (f *files) loadFile(path string, e fs.DirEntry, read reader) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return errors.New("it is a directory, link or device instead of a regular file")
+		return errors.New("the persisted registration is a directory, link or device instead of a regular file")
 	case info.Size() == 0:
-		return errors.New("the file is empty")
+		return errors.New("the file is empty instead of holding a persisted registration")
 	case info.Size() > maxFileSize:
-		return fmt.Errorf("the file is larger than %d bytes", maxFileSize)
+		return fmt.Errorf("the file is larger than %d bytes, the limit of a persisted registration", maxFileSize)
 	}
 	data, err := readBounded(path)
 	if err != nil {
@@ -351,7 +351,7 @@ func readBounded(path string) ([]byte, error) {
 	defer f.Close() //nolint:errcheck // nothing was written
 	data, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	if err == nil && len(data) > maxFileSize {
-		err = fmt.Errorf("the file is larger than %d bytes", maxFileSize)
+		err = fmt.Errorf("the file is larger than %d bytes, the limit of a persisted registration", maxFileSize)
 	}
 	return data, err
 }

@@ -66,7 +66,7 @@ func (l *Local) rollBack(before, after previous, cause error) {
 		return
 	}
 	if err := errors.Join(l.reg.restore(before, after), l.reg.files.queue.flush()); err != nil {
-		l.deps.Logger.Error("The servers refused a registration, and the previous one could not be restored",
+		l.deps.Logger.Error("The servers refused a registration, and the previous one could not be restored; register it again",
 			zap.String("service", before.serviceID), zap.Strings("checks", ids), zap.NamedError("cause", cause), zap.Error(err))
 	}
 }

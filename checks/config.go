@@ -42,7 +42,7 @@ type Config struct {
 // Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	if c.OutputMaxSize < 0 || c.MaxProbes < 0 || c.MaxScripts < 0 {
-		return errors.New("checks: Config.OutputMaxSize, MaxProbes and MaxScripts must not be negative")
+		return errors.New("bug: checks: Config.OutputMaxSize, MaxProbes and MaxScripts must not be negative")
 	}
 	return nil
 }

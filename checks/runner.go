@@ -42,7 +42,7 @@ func New(cfg Config, deps Deps) (*Runner, error) {
 		return nil, err
 	}
 	if deps.Sink == nil {
-		return nil, errors.New("checks: Deps.Sink is required")
+		return nil, errors.New("bug: checks: Deps.Sink is required")
 	}
 	cfg, deps = cfg.withDefaults(), deps.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -158,7 +158,7 @@ func (r *Runner) prepare(c *check) error {
 	case KindTTL:
 	case KindAlias:
 		if r.deps.Follow == nil {
-			return fmt.Errorf("alias check %q cannot run: Deps.Follow is not set", c.id)
+			return fmt.Errorf("bug: alias check %q cannot run: Deps.Follow is not set", c.id)
 		}
 	case KindHTTP:
 		c.probe = httpProbe(d, r.clients.get(d), c.maxSize)

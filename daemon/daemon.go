@@ -98,7 +98,7 @@ const (
 // New returns an agent for settings that package configs has validated. Open starts it.
 func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if opts.Logger == nil {
-		return nil, errors.New("daemon: Options.Logger is required")
+		return nil, errors.New("bug: daemon: Options.Logger is required")
 	}
 	if opts.Metrics == nil {
 		opts.Metrics = metrics.New(MetricsConfig(settings))

@@ -154,7 +154,7 @@ func (p *pools) announceCluster(ctx context.Context, pool *lan.Pool) {
 	for ctx.Err() == nil {
 		if id := p.deps.ClusterID(); id != "" {
 			if err := pool.SetCluster(id); err != nil {
-				p.log.Warn("could not announce the ID of the raft cluster to the other servers", zap.Error(err))
+				p.log.Warn("could not announce the ID of the raft cluster to the other servers; restart this server if new ones do not join", zap.Error(err))
 			}
 			return
 		}

@@ -16,7 +16,7 @@ import (
 
 func (p process) Reload(ctx context.Context) (httpapi.Reloaded, error) {
 	if p.d.opts.Reload == nil {
-		return httpapi.Reloaded{}, fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded")
+		return httpapi.Reloaded{}, fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded: restart it instead")
 	}
 	before := p.d.latest.Load()
 	if err := p.d.opts.Reload(ctx); err != nil {

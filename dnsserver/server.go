@@ -108,7 +108,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		return nil, err
 	}
 	if deps.Source == nil || deps.Logger == nil {
-		return nil, fault.Newf(fault.Invalid, "dnsserver: Deps.Source and Deps.Logger are required")
+		return nil, fault.Newf(fault.Invalid, "bug: dnsserver: Deps.Source and Deps.Logger are required")
 	}
 	recursor, err := recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Dial: deps.Dial})
 	if err != nil {

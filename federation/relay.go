@@ -22,7 +22,7 @@ type relay struct{ r *Router }
 func (h relay) Call(ctx context.Context, method string, in, out any) error {
 	local := h.r.deps.Local
 	if local == nil {
-		return fault.Newf(fault.NotFound, "unknown operation %q", method)
+		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", method)
 	}
 	if dc := rpc.DatacenterOf(in); h.r.isRemote(dc) {
 		return h.r.forwardRemote(ctx, dc, method, in, out)
@@ -65,7 +65,7 @@ func (h relay) forward(ctx context.Context, id, method string, in, out any) erro
 // Converse handles a stream locally or forwards it.
 func (h relay) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	if h.r.deps.Local == nil {
-		return fault.Newf(fault.NotFound, "unknown stream %q", name)
+		return fault.Newf(fault.NotFound, "unknown stream %q: this server may run an older version than the caller", name)
 	}
 	if begin, there := h.target(ctx, name); there {
 		return forwardStream(ctx, c, begin)

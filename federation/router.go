@@ -47,7 +47,7 @@ var _ interface {
 // rebalancing and the pings.
 func New(cfg Config, deps Deps) (*Router, error) {
 	if deps.Logger == nil {
-		return nil, errors.New("federation: Deps.Logger is required")
+		return nil, errors.New("bug: federation: Deps.Logger is required")
 	}
 	if deps.Contract == nil {
 		deps.Contract = rpc.All()
@@ -326,7 +326,7 @@ func (r *Router) askLeader(ctx context.Context, set *serverSet, sv Server, t *ta
 	return r.ask(led, set, sv, t)
 }
 
-var errOtherLeader = errors.New("there is another leader")
+var errOtherLeader = errors.New("the call to the leader was cancelled, because another server was elected meanwhile")
 
 // whileLeads returns a context that is canceled when the local server no longer considers id
 // the leader. The first check is after leaderLook, which most calls do not reach.

@@ -223,7 +223,7 @@ func (s *Server) Close(ctx context.Context) error {
 	for _, one := range s.http {
 		err := one.Shutdown(ctx)
 		if errors.Is(err, context.DeadlineExceeded) {
-			s.log.Warn("some HTTP requests did not finish in time and were aborted")
+			s.log.Warn("some HTTP requests were still running when the agent shut down, and were aborted")
 			err = one.Close()
 		}
 		errs = append(errs, err)

@@ -42,7 +42,7 @@ func (p *PipeEnd) Recv(into any) error {
 	case v := <-p.in:
 		from, to := reflect.Indirect(reflect.ValueOf(v)), reflect.ValueOf(into).Elem()
 		if from.Type() != to.Type() {
-			return fault.Newf(fault.Invalid, "got %s where %s was expected", from.Type(), to.Type())
+			return fault.Newf(fault.Invalid, "bug: a stream got a message of type %s where %s was expected", from.Type(), to.Type())
 		}
 		to.Set(from)
 		return nil

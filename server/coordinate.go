@@ -90,7 +90,7 @@ func (s *Server) WriteCoordinates(ctx context.Context) {
 func (s *Server) flushCoordinates(ctx context.Context) error {
 	updates, dropped := s.coordinates.take()
 	if dropped > 0 {
-		s.deps.Log.Warn("Discarded coordinate updates: too many at once", zap.Int("number_discarded", dropped))
+		s.deps.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again", zap.Int("number_discarded", dropped))
 	}
 	// Skip unchanged coordinates: most nodes do not move.
 	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool { return coordinateUnchanged(s.store.State(), c) })

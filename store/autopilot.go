@@ -130,7 +130,7 @@ func (a *Autopilot) currentState() (*autopilot.State, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ap == nil {
-		return nil, fault.Newf(fault.Unavailable, "autopilot is still starting on this leader")
+		return nil, fault.Newf(fault.Unavailable, "autopilot is still starting on this leader; try again in a few seconds")
 	}
 	return a.ap.GetState(), nil
 }

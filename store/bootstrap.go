@@ -202,7 +202,7 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 		}
 		defer f.release()
 		if n.LastIndex() == 0 && !f.promise.mayVote(candidate) {
-			call.Respond(nil, fmt.Errorf("this server's log is empty and it is not pledged to bootstrap a cluster with server %s", candidate))
+			call.Respond(nil, fmt.Errorf("this server does not bootstrap a cluster with server %s: its log is empty, and it is not pledged to do so", candidate))
 			return
 		}
 		answer := make(chan raft.RPCResponse, 1)

@@ -31,7 +31,7 @@ func newComparer(s *Store) *checkpoint.Comparer {
 		},
 		Ask: func(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
 			if s.deps.Peers == nil {
-				return nil, errors.New("store: Deps.Peers is not set")
+				return nil, errors.New("bug: store: Deps.Peers is not set")
 			}
 			return s.deps.Peers.Sum(ctx, id, in)
 		},

@@ -76,7 +76,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var errs []error
 	if c.NodeID == "" {
-		errs = append(errs, errors.New("store: Config.NodeID is required"))
+		errs = append(errs, errors.New("bug: store: Config.NodeID is required"))
 	}
 	if c.Expect < 0 || c.Expect > maxBootstrapServers {
 		errs = append(errs, fmt.Errorf("bootstrap_expect is %d: must be 0 to %d", c.Expect, maxBootstrapServers))

@@ -158,7 +158,7 @@ func (l *leadership) serve(ctx context.Context) {
 // has to write. It returns false if the leadership ended before.
 func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	warn := time.AfterFunc(barrierWarning, func() {
-		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied", zap.Duration("for", barrierWarning))
+		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied; check its disk and its connections to the other servers", zap.Duration("for", barrierWarning))
 	})
 	defer warn.Stop()
 	n := l.s.node.Load()

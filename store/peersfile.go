@@ -132,10 +132,10 @@ func parsePeers(raw []byte, known raft.Configuration, self raft.Server) (raft.Co
 		dec := json.NewDecoder(bytes.NewReader(raw))
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(&peers); err != nil {
-			return c, fmt.Errorf("the file is not a list of servers: %w", err)
+			return c, fmt.Errorf("peers.json is not a list of servers: %w", err)
 		}
 		if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-			return c, errors.New("unexpected data after the list of servers")
+			return c, errors.New("unexpected data after the list of servers in peers.json: remove it")
 		}
 	}
 	ids, addrs, voters := map[string]bool{}, map[string]bool{}, 0

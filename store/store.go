@@ -104,10 +104,10 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		return nil, err
 	}
 	if deps.Transport == nil || deps.Logger == nil {
-		return nil, errors.New("store: Deps.Transport and Deps.Logger are required")
+		return nil, errors.New("bug: store: Deps.Transport and Deps.Logger are required")
 	}
 	if cfg.Expect > 1 && (deps.Pool == nil || deps.Peers == nil) {
-		return nil, errors.New("store: Deps.Pool and Deps.Peers are required if several servers are expected")
+		return nil, errors.New("bug: store: Deps.Pool and Deps.Peers are required if several servers are expected")
 	}
 	if cfg.segmentSize == 0 {
 		cfg.segmentSize = segmentSize

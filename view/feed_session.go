@@ -51,7 +51,7 @@ func (s *feedSession) Send(a Ask) error {
 		return s.cause()
 	}
 	if !a.Subject.valid() {
-		return fault.Newf(fault.Invalid, "%.100q is not a valid subscription", a.Subject.String())
+		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
 	}
 	if old := s.subscriptions[a.Subject]; old != nil {
 		s.drop(old)
@@ -383,7 +383,7 @@ func (s *feedSession) cause() error {
 	return errSessionClosed
 }
 
-var errSessionClosed = errors.New("the session is closed")
+var errSessionClosed = errors.New("the agent's session of subscriptions is closed")
 
 // Done implements Subscriber.
 func (s *feedSession) Done() <-chan struct{} { return s.ended }

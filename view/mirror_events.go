@@ -77,7 +77,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	old := en.value.Load()
 	if old == nil && whole.Token.before(m.floor) || old != nil && whole.Token.before(old.resume()) {
 		m.stats.Dropped++
-		return nil, fault.Newf(fault.Unavailable, "the server has an older state of %s than this agent", e.Subject)
+		return nil, fault.Newf(fault.Unavailable, "the server has an older state of %s than this agent, which tries another server", e.Subject)
 	}
 	m.floor.raise(whole.Token)
 	if m.index.refused { // the token is valid now
@@ -144,9 +144,9 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 			e.wake()
 			break
 		}
-		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more subscriptions of this agent"))
+		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more subscriptions of this agent; try the query again later"))
 	default:
-		return fault.Newf(fault.Unavailable, "the server cannot serve %s now: %s", e.subject, why.End)
+		return fault.Newf(fault.Unavailable, "the server cannot serve %s now (%s); this agent tries another server", e.subject, why.End)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	weight := 8 * (len(e.Added) + len(e.Removed))
 	for _, c := range e.Changes {
 		if !sound(c) || !belongs(c, e.Subject) {
-			return nil, fault.Newf(fault.Invalid, "the server sent an invalid change of %s", e.Subject)
+			return nil, fault.Newf(fault.Invalid, "the server sent an invalid change of %s; this agent tries another server", e.Subject)
 		}
 		weight += weigh(c)
 	}
@@ -177,7 +177,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		return nil, nil
 	}
 	if en.weight += weight; en.weight > limit {
-		return nil, fault.Newf(fault.Invalid, "%s is too large for this agent's memory budget", e.Subject)
+		return nil, fault.Newf(fault.Invalid, "%s is too large for this agent's memory budget for names: reduce its instances or their metadata", e.Subject)
 	}
 	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
 	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)
@@ -210,12 +210,12 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 	x := &m.index
 	if x.absent != nil && e.Token.before(x.absent.resume()) {
 		m.stats.Dropped++
-		return fault.Newf(fault.Unavailable, "the server has an older index of names than this agent")
+		return fault.Newf(fault.Unavailable, "the server has an older list of service and node names than this agent, which tries another server")
 	}
 	if e.Reset {
 		x.hashes = newNameSet()
 	} else if x.absent == nil {
-		return fault.Newf(fault.Invalid, "the server sent changes of an index of names that this agent does not have")
+		return fault.Newf(fault.Invalid, "the server sent changes to the list of service and node names before the list; this agent connects again")
 	}
 	for _, h := range e.Added {
 		x.hashes.add(h)

@@ -61,8 +61,8 @@ const (
 )
 
 var (
-	errSilent  = fault.Newf(fault.Unavailable, "the server has been silent for three heartbeats or more")
-	errConnect = fault.Newf(fault.Unavailable, "no server opened the session in time")
+	errSilent  = fault.Newf(fault.Unavailable, "the server has been silent for three heartbeats or more; this agent tries another one")
+	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's subscriptions in time; retrying")
 )
 
 // run opens one session after the other until Close.

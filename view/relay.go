@@ -19,7 +19,7 @@ func NewRelay(m *Mirror, cfg FeedConfig) *Relay { return &Relay{m, cfg} }
 
 // errNotDirect prevents loops: two relays that subscribe to each other would get no
 // changes.
-var errNotDirect = fault.Newf(fault.Unavailable, "this server is not connected to that datacenter itself")
+var errNotDirect = fault.Newf(fault.Unavailable, "this server cannot pass on names of the remote datacenter, because it is not connected to it; use another server")
 
 // Session opens a session whose Recv blocks. With direct, it lasts only while the
 // mirror's own session is with a server of the datacenter and not with another relay.

@@ -37,7 +37,7 @@ func (s *relaySession) Send(a Ask) error {
 		return s.cause()
 	}
 	if !a.Subject.valid() {
-		return fault.Newf(fault.Invalid, "%.100q is not a valid subscription", a.Subject.String())
+		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
 	}
 	if old := s.subscriptions[a.Subject]; old != nil {
 		s.drop(old)
@@ -61,7 +61,7 @@ func (s *relaySession) Send(a Ask) error {
 		e, err := m.want(a.Subject)
 		if err == nil && !e.reserved {
 			m.settle(e)
-			err = fault.Newf(fault.RateLimited, "this server has no subscriptions left")
+			err = fault.Newf(fault.RateLimited, "this server has no subscriptions left for names of other datacenters; use another server")
 		}
 		if err != nil {
 			return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})

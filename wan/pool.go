@@ -123,7 +123,7 @@ func (p *Pool) broadcast() {
 		err = p.UserEvent(notice, payload, true)
 	}
 	if err != nil {
-		p.deps.Logger.Warn("could not send the list of removed datacenters to the other servers", zap.Error(err))
+		p.deps.Logger.Warn("could not send the list of removed datacenters to the other servers; repeat \"consul federation forget\" if they still list one", zap.Error(err))
 	}
 }
 
@@ -134,7 +134,7 @@ func (p *Pool) receive(payload []byte) {
 	}
 	fresh, err := p.removed.merge(marks, p.cfg.Identity.Datacenter)
 	if err != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters", zap.Error(err))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(err))
 	}
 	for _, dc := range fresh {
 		if !p.isAlive(dc) {
@@ -145,7 +145,7 @@ func (p *Pool) receive(payload []byte) {
 		// not removed.
 		p.deps.Logger.Warn("a removed datacenter has living servers again and stays in the pool", zap.String("datacenter", dc))
 		if err := p.removed.set(dc, false); err != nil {
-			p.deps.Logger.Error("could not save the list of removed datacenters", zap.Error(err))
+			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(err))
 		}
 		p.broadcast()
 	}
@@ -165,7 +165,7 @@ func (p *Pool) expel(dc string) {
 		}
 		p.deps.Logger.Info("removing a server of a removed datacenter", zap.String("server", m.Name))
 		if err := p.AgentPool.ForceLeave(m.Name, true); err != nil {
-			p.deps.Logger.Warn("could not remove a server from the WAN pool", zap.String("server", m.Name), zap.Error(err))
+			p.deps.Logger.Warn("could not remove a server from the WAN pool; use consul force-leave -wan", zap.String("server", m.Name), zap.Error(err))
 		}
 	}
 }
@@ -189,7 +189,7 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 		return nil // already removed, or about to be
 	}
 	if !known {
-		return fault.Newf(fault.NotFound, "no datacenter %q is known", dc)
+		return fault.Newf(fault.NotFound, "no datacenter %q is known: \"consul catalog datacenters\" lists them", dc)
 	}
 	if err := p.removed.set(dc, true); err != nil {
 		return err
@@ -252,7 +252,7 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	n, err := p.AgentPool.Join(ctx, items)
 	back, serr := p.removed.endJoin()
 	if serr != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters", zap.Error(serr))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(serr))
 	}
 	if len(back) > 0 {
 		p.deps.Logger.Info("removed datacenters have joined again", zap.Strings("datacenters", back))

@@ -91,7 +91,7 @@ func newRemote(c *Config) (*remote, error) {
 		},
 		CheckRedirect: func(r *http.Request, via []*http.Request) error {
 			if len(via) > maxRedirects {
-				return fmt.Errorf("the server of the JWT keys redirected more than %d times", maxRedirects)
+				return fmt.Errorf("the server of the JWT keys redirected more than %d times: set JWKSURL or OIDCDiscoveryURL to the final address", maxRedirects)
 			}
 			if via[0].URL.Scheme == "https" && r.URL.Scheme != "https" {
 				return fmt.Errorf("the server of the JWT keys redirected from https to %s, which is not encrypted", r.URL)
@@ -114,17 +114,17 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s returned status %s instead of 200", url, resp.Status)
+		return fmt.Errorf("the server of the JWT keys at %s returned status %s instead of 200: check JWKSURL or OIDCDiscoveryURL", url, resp.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument+1))
 	switch {
 	case err != nil:
 		return err
 	case len(text) > maxDocument:
-		return fmt.Errorf("%s returned more than %d bytes", url, maxDocument)
+		return fmt.Errorf("the server of the JWT keys at %s returned more than %d bytes: check JWKSURL or OIDCDiscoveryURL", url, maxDocument)
 	}
 	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("could not decode the reply of %s: %w", url, err)
+		return fmt.Errorf("could not decode the reply of the server of the JWT keys at %s: %w", url, err)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (r *remote) fetch(ctx context.Context) error {
 		}
 	}
 	if len(keys) == 0 {
-		return fmt.Errorf("%s returned no valid public key", url)
+		return fmt.Errorf("%s returned no valid public key to verify JWTs with: check JWKSURL or OIDCDiscoveryURL", url)
 	}
 	r.keys.Store(&keySet{keys, r.lastFetch})
 	return nil

@@ -86,7 +86,7 @@ func (r *Reviewer) Sample() *acl.Proven {
 func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error) {
 	switch {
 	case token == "":
-		return nil, errors.New("missing service account token")
+		return nil, errors.New("missing service account token: give it as the bearer token of the login")
 	case len(token) > maxToken:
 		return nil, fmt.Errorf("the service account token is longer than %d bytes", maxToken)
 	case !isJWT(token):
@@ -169,7 +169,7 @@ func (r *Reviewer) complete(ctx context.Context, a *acl.ServiceAccount) error {
 	}
 	m := found.Metadata
 	if m.Namespace != a.Namespace || m.Name != a.Name || m.UID != a.UID {
-		return fmt.Errorf("the service account %s/%s has changed since its token was issued", a.Namespace, a.Name)
+		return fmt.Errorf("the service account %s/%s has changed since its token was issued: log in with a new token", a.Namespace, a.Name)
 	}
 	if name := m.Annotations[nameAnnotation]; name != "" {
 		a.Name = name

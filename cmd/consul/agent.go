@@ -56,7 +56,7 @@ func runAgent(a *command.App, args []string) int {
 }
 
 // errUsage is returned when the flag package has already printed the mistake.
-var errUsage = errors.New("the command line has an invalid flag")
+var errUsage = errors.New("the command line has an invalid flag: \"consul agent -h\" lists the valid ones")
 
 // load reads the flags in args and the configuration files that they name.
 func load(a *command.App, args []string) (*configs.Settings, []string, error) {

@@ -107,7 +107,7 @@ func (p *process) follow(ctx context.Context, cancel context.CancelFunc, wg *syn
 
 func (p *process) reloadEnded(err error) {
 	if err != nil {
-		p.log.Error("Reload failed; the agent keeps its previous configuration", zap.Error(err))
+		p.log.Error("Reload failed; the agent keeps its previous configuration, unless the error says otherwise", zap.Error(err))
 	}
 }
 

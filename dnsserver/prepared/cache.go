@@ -24,7 +24,7 @@ type Answer struct {
 
 // ErrRefused is wrapped by errors of a Fetch whose ACL token is not valid or no longer is. The
 // cached result is then dropped.
-var ErrRefused = errors.New("the servers do not accept the ACL token of the prepared query")
+var ErrRefused = errors.New("the servers do not accept the ACL token of the prepared query: update the query with a valid Token")
 
 // Fetch executes a prepared query. If after is not 0, it is a blocking query that returns when
 // the index of the result exceeds after, or after a timeout.

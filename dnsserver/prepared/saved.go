@@ -160,10 +160,10 @@ func readFile(path string) ([]saved, error) {
 // decode decodes the content of the file.
 func decode(data []byte) ([]saved, error) {
 	if len(data) < fileHead || !bytes.HasPrefix(data, []byte(fileMagic)) {
-		return nil, fault.Newf(fault.Invalid, "the file has no cached query results in the format of this version")
+		return nil, fault.Newf(fault.Invalid, "the file has no cached query results in the format of this version; it is replaced by new results")
 	}
 	if binary.LittleEndian.Uint32(data[len(fileMagic):]) != checksum(data[fileHead:]) {
-		return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged: its checksum is wrong")
+		return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")
 	}
 	dec, err := cbor.DecOptions{DefaultMapType: reflect.TypeFor[map[string]any]()}.DecMode()
 	if err != nil {
@@ -180,7 +180,7 @@ func decode(data []byte) ([]saved, error) {
 			}
 			for _, check := range i.Checks {
 				if check == nil {
-					return nil, fault.Newf(fault.Invalid, "the file of cached query results has an instance with an empty check")
+					return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged (an instance has an empty check): it is replaced by new results")
 				}
 			}
 		}

@@ -86,9 +86,9 @@ type Answer struct {
 
 // Errors of a Recursor.
 var (
-	ErrOff  = fault.Newf(fault.NotFound, "no recursors are configured")
-	ErrLoop = fault.Newf(fault.Conflict, "loop: a recursor sent this agent's query back")
-	ErrBusy = fault.Newf(fault.RateLimited, "too many DNS queries are waiting for recursors")
+	ErrOff  = fault.Newf(fault.NotFound, "no recursors are configured: set recursors to resolve names outside this agent's domain")
+	ErrLoop = fault.Newf(fault.Conflict, "loop: a recursor sent this agent's query back; remove resolvers that forward to this agent from recursors")
+	ErrBusy = fault.Newf(fault.RateLimited, "too many DNS queries are waiting for recursors: check that they answer")
 
 	errClosed = errors.New("the DNS query was not sent to a recursor: the agent is shutting down")
 )
@@ -99,7 +99,7 @@ func New(cfg Config, deps Deps) (*Recursor, error) {
 		return nil, err
 	}
 	if deps.Logger == nil {
-		return nil, fault.Newf(fault.Invalid, "recurse: Deps.Logger is required")
+		return nil, fault.Newf(fault.Invalid, "bug: recurse: Deps.Logger is required")
 	}
 	if deps.Dial == nil {
 		deps.Dial = new(net.Dialer).DialContext

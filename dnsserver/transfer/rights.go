@@ -21,7 +21,7 @@ func newRights(filter view.Filter, err error) *rights {
 	return r
 }
 
-var errRightsChanged = errors.New("the zone transfer was stopped, because the rights of the agent's DNS token have changed")
+var errRightsChanged = errors.New("the zone transfer was stopped, because the rights of the agent's DNS token have changed; the secondary must request it again")
 
 // SetRights sets the rights of a guarded Server. After an error, no transfers are allowed.
 // Transfers in progress are aborted, because they may have names that are no longer visible.

@@ -92,7 +92,7 @@ func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.
 	switch {
 	case err != nil:
 		s.count.broken.Add(1)
-		log.Warn("a zone transfer to a secondary DNS server failed before its end", zap.Error(err))
+		log.Warn("a zone transfer to a secondary DNS server failed before its end; the secondary must request it again", zap.Error(err))
 	case incremental:
 		s.count.incremental.Add(1)
 		log.Debug("sent the changes of the DNS zone to a secondary")

@@ -80,7 +80,7 @@ type run struct {
 // New returns a Server that does nothing until Configure is called.
 func New(deps Deps) (*Server, error) {
 	if deps.Logger == nil || deps.Snapshot == nil || deps.Ready == nil || deps.Index == nil {
-		return nil, fault.Newf(fault.Invalid, "transfer: Deps.Logger, Snapshot, Ready and Index are required")
+		return nil, fault.Newf(fault.Invalid, "bug: transfer: Deps.Logger, Snapshot, Ready and Index are required")
 	}
 	if deps.Dial == nil {
 		deps.Dial = dial

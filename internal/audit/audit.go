@@ -67,7 +67,7 @@ func Open(sinks []Sink, deps Deps) (*Log, error) {
 			if deps.Dropped != nil {
 				deps.Dropped(dropped)
 			}
-			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
+			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough; put it on a faster disk", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
 			line, _ := json.Marshal(lost{time.Now(), "audit", dropped}) // plain values always encode
 			return append(line, '\n')
 		}))

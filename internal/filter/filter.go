@@ -305,7 +305,7 @@ var operators = map[grammar.MatchOperator]string{
 // length of the part before it and elem the type of the items.
 func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 	if len(path) == 0 {
-		return 0, nil, fmt.Errorf("the filter has an empty selector")
+		return 0, nil, fmt.Errorf("the filter has an empty selector: name a field, as in Service.Port == 80")
 	}
 	t, rest := s.root, path
 	if bound, ok := s.names[path[0]]; ok {

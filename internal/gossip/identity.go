@@ -158,11 +158,11 @@ func ParseServer(m Member) (ServerMember, error) {
 		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1", NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
 	}
 	if !validID.MatchString(s.ID) || !validDC.MatchString(s.Datacenter) || len(s.Datacenter) > maxDatacenter || !m.Addr.IsValid() {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address", m.Name)
+		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address in its gossip tags, so it is ignored", m.Name)
 	}
 	port, err := number(m.Tags, "port", 1, 65535)
 	if err != nil || port == 0 {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid port", m.Name)
+		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid port in its gossip tags, so it is ignored", m.Name)
 	}
 	s.Addr = netip.AddrPortFrom(m.Addr, uint16(port))
 	var errs [4]error
@@ -193,7 +193,7 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("tag %s has the invalid value %.20q", name, text)
+		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q", name, text)
 	}
 	return n, nil
 }
@@ -207,7 +207,7 @@ func (i Identity) Check(m Member) error {
 		return fault.Newf(fault.Denied, "Member '%s' part of wrong segment '%.64s' (expected '%s')", m.Name, segment, i.Segment)
 	}
 	if !validID.MatchString(m.ID) {
-		return fault.Newf(fault.Denied, "Member '%s' has no node ID", m.Name)
+		return fault.Newf(fault.Denied, "Member '%s' has no node ID, so it may not join the gossip pool", m.Name)
 	}
 	switch m.Tags["role"] {
 	case RoleClient:
@@ -216,7 +216,7 @@ func (i Identity) Check(m Member) error {
 		_, err := ParseServer(m)
 		return err
 	}
-	return fault.Newf(fault.Denied, "Member '%s' is neither server nor client", m.Name)
+	return fault.Newf(fault.Denied, "Member '%s' is neither server nor client, so it may not join the gossip pool", m.Name)
 }
 
 // ReadAgent parses the tags of a member.

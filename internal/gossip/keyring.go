@@ -64,11 +64,11 @@ func ReadKeyring(path string) ([][]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keyring file: %w", err)
+		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxKeyringFile+1))
 	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, fmt.Errorf("keyring file: %w", err)
+		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	keys, err := decodeKeyring(data)
 	if err != nil {
@@ -79,17 +79,17 @@ func ReadKeyring(path string) ([][]byte, error) {
 
 func decodeKeyring(data []byte) ([][]byte, error) {
 	if len(data) > maxKeyringFile {
-		return nil, fmt.Errorf("it is larger than %d bytes", maxKeyringFile)
+		return nil, fmt.Errorf("the keyring is larger than %d bytes", maxKeyringFile)
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return nil, errors.New("it is empty")
+		return nil, errors.New("the keyring is empty")
 	}
 	var texts []string
 	if err := json.Unmarshal(data, &texts); err != nil {
-		return nil, fmt.Errorf("it is damaged: %w", err)
+		return nil, fmt.Errorf("the keyring is damaged: %w", err)
 	}
 	if len(texts) == 0 {
-		return nil, errors.New("it has no keys")
+		return nil, errors.New("the keyring has no keys")
 	}
 	return parseKeys(texts)
 }
@@ -178,7 +178,7 @@ func (k *keyring) read() ([][]byte, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // written by an earlier version or by an operator
 	case err != nil:
-		return nil, fmt.Errorf("keyring file: %w", err)
+		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
 	case strings.TrimSpace(string(sum)) != keySum(keys):
 		return nil, fault.Newf(fault.Invalid, "keyring file %s was changed or damaged since this agent wrote it; restore it from another agent of the pool, or, if the change was intended, remove %s", k.path, k.path+sumSuffix)
 	}
@@ -225,21 +225,21 @@ func (k *keyring) write(keys [][]byte) error {
 		return err
 	}
 	if err := durable.MkdirAll(filepath.Dir(k.path)); err != nil {
-		return fmt.Errorf("keyring file: %w", err)
+		return fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	// Keys without a checksum are accepted. The checksum is therefore removed first and written
 	// last, so that a crash in between does no harm.
 	if err := durable.Remove(k.path + sumSuffix); err != nil {
-		return fmt.Errorf("keyring file: %w", err)
+		return fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	if err := durable.WriteFile(k.path, data); err != nil {
-		return fmt.Errorf("keyring file: %w", err)
+		return fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	if err := durable.WriteFile(k.path+sumSuffix, []byte(keySum(keys)+"\n")); err != nil {
-		return fmt.Errorf("keyring file: %w", err)
+		return fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	if err := durable.Remove(k.path + nextSuffix); err != nil {
-		return fmt.Errorf("keyring file: %w", err)
+		return fmt.Errorf("could not use the gossip keyring file: %w", err)
 	}
 	return nil
 }

@@ -91,10 +91,10 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 		return nil
 	}
 	if old == nil && len(f.byName) >= f.max {
-		return fault.Newf(fault.RateLimited, "the pool has %d members, which is the limit; no others are admitted", f.max)
+		return fault.Newf(fault.RateLimited, "the gossip pool has %d members, which is the limit; put further machines into another datacenter", f.max)
 	}
 	if old != nil && old.id == m.ID && start < old.start && old.addr != addr {
-		return fault.Newf(fault.Conflict, "the message about %s at %s is older than its move to %s", n.Name, addr, old.addr)
+		return fault.Newf(fault.Conflict, "ignored a gossip message about member %s at %s, which is older than its move to %s", n.Name, addr, old.addr)
 	}
 	if other := f.byName[f.byID[m.ID]]; other != nil && f.byID[m.ID] != n.Name && other.status == StatusAlive && other.addr != addr {
 		err := fault.Newf(fault.Conflict, "member %q at %s has the node ID %s of member %q at %s; each node needs its own (remove the file node-id from the newer one's data directory)",
@@ -133,7 +133,7 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 	case tags == nil || m.ID == "":
 		return m, 0, fault.Newf(fault.Invalid, "member %q at %s has no node ID in its tags", n.Name, m.AddrPort())
 	case !m.Addr.IsValid() || m.Addr.IsUnspecified() || m.Addr.IsMulticast() || m.Port == 0:
-		return m, 0, fault.Newf(fault.Invalid, "member %q has no usable address", n.Name)
+		return m, 0, fault.Newf(fault.Invalid, "member %q has no usable address: set its advertise_addr", n.Name)
 	}
 	if f.check != nil {
 		if err := f.check(m); err != nil {

@@ -22,7 +22,7 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 		return 0, err
 	}
 	if len(addrs) == 0 {
-		return 0, fault.Newf(fault.Invalid, "no address to join")
+		return 0, fault.Newf(fault.Invalid, "no address to join: give the address of a running agent")
 	}
 	there, errs := p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout)
 	if len(there) == 0 {

@@ -38,7 +38,7 @@ const (
 	minQueueDepth = 4096
 )
 
-var errClosed = fault.Newf(fault.Unavailable, "the gossip pool is closed")
+var errClosed = fault.Newf(fault.Unavailable, "the gossip pool is closed: this agent is starting or shutting down")
 
 // Pool is the agent's membership in one pool.
 type Pool struct {
@@ -111,7 +111,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.mu.Lock()
 	if p.opened || p.closed {
 		p.mu.Unlock()
-		return errors.New("gossip: the pool was opened before")
+		return errors.New("bug: the gossip pool was opened twice")
 	}
 	p.opened = true
 	p.mu.Unlock()
@@ -139,7 +139,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	}
 	// memberFilter resolves name conflicts. Serf would hold a vote, and shut down if it loses.
 	if p.serf, err = serf.Create(conf); err != nil {
-		return fault.With(fault.Unavailable, fmt.Errorf("start gossip: %w", err))
+		return fault.With(fault.Unavailable, fmt.Errorf("could not start the gossip pool: %w", err))
 	}
 	ml := p.serf.Memberlist()
 	if err = p.filter.pace.control(ml, conf.MetricLabels); err != nil {

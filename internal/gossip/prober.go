@@ -117,7 +117,7 @@ func (p *Pool) Ping(ctx context.Context, name string) (time.Duration, error) {
 		case rtt := <-answered:
 			return rtt, nil
 		case <-ctx.Done():
-			return 0, fault.Newf(fault.Unavailable, "%s does not answer at %s: %w", name, m.AddrPort(), context.Cause(ctx))
+			return 0, fault.Newf(fault.Unavailable, "member %s does not answer a probe at %s: %w", name, m.AddrPort(), context.Cause(ctx))
 		case <-p.ctx.Done():
 			return 0, errClosed
 		case <-tick.C:

@@ -90,7 +90,7 @@ func (r Resolver) one(ctx context.Context, item string) ([]netip.AddrPort, error
 	names := []string{item}
 	if strings.Contains(item, "{{") {
 		if r.Expand == nil {
-			return nil, fault.Newf(fault.Invalid, "templates such as %.40q cannot be used here", item)
+			return nil, fault.Newf(fault.Invalid, "templates such as %.40q cannot be used as this address to join: write HOST or HOST:PORT", item)
 		}
 		text, err := r.Expand(item)
 		if err != nil {

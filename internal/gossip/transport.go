@@ -30,10 +30,10 @@ const (
 
 // errEnded is returned to memberlist after Shutdown. It is not a network error, so that a running
 // probe ends at once.
-var errEnded = errors.New("gossip transport has ended")
+var errEnded = errors.New("the gossip message was not sent: this agent is shutting down")
 
 // errPostponed is returned to memberlist for an exchange of states that is not due.
-var errPostponed = errors.New("the exchange of states is postponed")
+var errPostponed = errors.New("this full exchange of gossip states is skipped to save traffic; a later one follows")
 
 // transport carries memberlist's messages over a Network. Until start is called, it neither accepts
 // nor opens connections, so that the pool can be set up completely.
@@ -78,7 +78,7 @@ func newTransport(ctx context.Context, network Network, cfg Config) (*transport,
 	}
 	bound, err := netip.ParseAddrPort(t.listener.Addr().String())
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the address of the listener: %w", err), t.listener.Close(), t.packets.Close())
+		return nil, errors.Join(fmt.Errorf("could not determine the address of the gossip listener: %w", err), t.listener.Close(), t.packets.Close())
 	}
 	addr, port := cfg.Advertise.Addr(), cfg.Advertise.Port()
 	if !addr.IsValid() {
@@ -100,14 +100,14 @@ func (t *transport) bind(ctx context.Context, at netip.AddrPort) error {
 	for range bindTries {
 		l, err := t.network.Listen(ctx, at.String())
 		if err != nil {
-			return fault.With(fault.Unavailable, fmt.Errorf("listen for gossip streams on %s: %w", at, err))
+			return fault.With(fault.Unavailable, fmt.Errorf("could not listen for gossip streams on %s (ports.serf_lan, ports.serf_wan): %w", at, err))
 		}
 		p, err := t.network.ListenPacket(ctx, l.Addr().String())
 		if err == nil {
 			t.listener, t.packets = l, p
 			return nil
 		}
-		last = errors.Join(fault.With(fault.Unavailable, fmt.Errorf("listen for gossip packets on %s: %w", l.Addr(), err)), l.Close())
+		last = errors.Join(fault.With(fault.Unavailable, fmt.Errorf("could not listen for gossip packets on %s (ports.serf_lan, ports.serf_wan): %w", l.Addr(), err)), l.Close())
 		if at.Port() != 0 {
 			break
 		}

@@ -53,7 +53,7 @@ type jsonParser struct {
 	errs  *collector
 }
 
-var errDepth = errors.New("too deep")
+var errDepth = errors.New("the JSON is nested too deeply")
 
 // syntax reports a syntax error, which ends the parse.
 func (p *jsonParser) syntax(err error) {

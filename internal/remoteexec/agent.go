@@ -58,7 +58,7 @@ func (a *Agent) Run(ctx context.Context) {
 				select {
 				case places <- struct{}{}:
 				default:
-					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent")
+					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent; repeat it later")
 					continue
 				}
 				wg.Go(func() {

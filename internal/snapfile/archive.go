@@ -84,7 +84,7 @@ func add(t *tar.Writer, name string, size int64, content io.Reader) error {
 	}
 	n, err := io.Copy(t, content)
 	if err == nil && n != size {
-		err = fmt.Errorf("the snapshot's file %s has %d bytes instead of %d", name, n, size)
+		err = fmt.Errorf("the snapshot's file %s has %d bytes instead of %d: it is damaged, use another one", name, n, size)
 	}
 	return err
 }
@@ -168,7 +168,7 @@ func unpack(r io.Reader, w io.Writer, limit int64) (Meta, error) {
 	return u.meta, nil
 }
 
-var errTail = errors.New("unexpected bytes follow the end")
+var errTail = errors.New("unexpected bytes follow the end of the snapshot archive")
 
 func or(err, otherwise error) error {
 	if err == nil {

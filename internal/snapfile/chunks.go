@@ -128,7 +128,7 @@ func (c *ChunkReader) next() error {
 		return c.end(sum)
 	}
 	if size > maxChunk {
-		return fmt.Errorf("the snapshot has a chunk with the impossible length of %d bytes", size)
+		return fmt.Errorf("the snapshot has a chunk with the impossible length of %d bytes: it is damaged, use another one", size)
 	}
 	if uint32(cap(c.room)) < size {
 		c.room = make([]byte, size)
@@ -138,7 +138,7 @@ func (c *ChunkReader) next() error {
 		return cut(err)
 	}
 	if crc32.Checksum(chunk, castagnoli) != sum {
-		return errors.New("the checksum of a chunk in the snapshot is wrong")
+		return errors.New("the checksum of a chunk in the snapshot is wrong: it is damaged, use another one")
 	}
 	if c.sum != nil {
 		c.sum.Write(chunk)
@@ -153,7 +153,7 @@ func (c *ChunkReader) end(crc uint32) error {
 		return cut(err)
 	}
 	if crc != 0 || c.sum != nil && !bytes.Equal(sum[:], c.sum.Sum(nil)) {
-		return errors.New("the checksum of the snapshot is wrong")
+		return errors.New("the checksum of the snapshot is wrong: it is damaged, use another one")
 	}
 	if n, err := c.r.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
 		return or(err, errTail)

@@ -58,7 +58,7 @@ func Records(state io.Reader, visit func(Record) error) (head Header, err error)
 		}
 		if rec.Table == "" {
 			if !maps.Equal(rec.Counts, counts) {
-				return head, fault.Newf(fault.Invalid, "the snapshot's state has %v records, but its trailer counts %v", counts, rec.Counts)
+				return head, fault.Newf(fault.Invalid, "the snapshot's state has %v records, but its trailer counts %v: it is damaged, use another one", counts, rec.Counts)
 			}
 			break
 		}

@@ -84,7 +84,7 @@ func ParseAuthorities(text string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(text)) {
-		return nil, errors.New("could not parse CA PEM value successfully")
+		return nil, errors.New("could not parse CA PEM value successfully: the auth method's CA certificate must begin with -----BEGIN CERTIFICATE-----")
 	}
 	return pool, nil
 }
@@ -187,7 +187,7 @@ func certificate(part Part) (*tls.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "cert_file %s with key_file %s: %w", part.CertFile, part.KeyFile, err)
+		return nil, fault.Newf(fault.Invalid, "could not load cert_file %s with key_file %s: %w", part.CertFile, part.KeyFile, err)
 	}
 	return &pair, nil
 }

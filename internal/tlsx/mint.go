@@ -117,7 +117,7 @@ func readKey(data []byte) (crypto.Signer, error) {
 		}
 		signer, ok := k.(crypto.Signer)
 		if !ok {
-			return nil, fault.Newf(fault.Invalid, "the key of the CA cannot sign")
+			return nil, fault.Newf(fault.Invalid, "the key of the CA cannot sign: use an ECDSA, RSA or Ed25519 key")
 		}
 		return signer, nil
 	}

@@ -28,9 +28,9 @@ const (
 )
 
 var (
-	errTooCostly = errors.New("message would take far more memory than its length")
-	errMalformed = errors.New("malformed message")
-	errMismatch  = errors.New("message does not match its type")
+	errTooCostly = errors.New("refused a message of another agent, which would take far more memory than its length")
+	errMalformed = errors.New("malformed message of another agent: it is not valid CBOR")
+	errMismatch  = errors.New("a message of another agent does not match the type of its operation; compare the versions of both")
 )
 
 // shape describes how a type is encoded and how much memory it takes.

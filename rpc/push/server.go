@@ -189,7 +189,7 @@ func (c *conn) handshake(ctx context.Context) error {
 	}
 	var h hello
 	if err := c.server.codec.Decode(data, &h); err != nil {
-		return fault.Newf(fault.Invalid, "the agent's hello cannot be decoded: %w", err)
+		return fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for subscriptions: %w", err)
 	}
 	c.interval = min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
 	c.subscriber, err = c.server.deps.Subscribe(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)

@@ -26,9 +26,9 @@ func (s *clientStream) Send(v any) error {
 	case err == nil:
 		return nil
 	case req.err != nil:
-		return fault.Newf(fault.Invalid, "request cannot be encoded: %w", req.err)
+		return fault.Newf(fault.Invalid, "could not encode a request to a server: %w", req.err)
 	case errors.Is(err, io.EOF): // Recv returns the reason
-		return fault.Newf(fault.Unavailable, "the stream has ended")
+		return fault.Newf(fault.Unavailable, "the message was not sent, because the stream to the server has ended")
 	default:
 		return s.explain(err, &reply{})
 	}

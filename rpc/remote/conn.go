@@ -45,7 +45,7 @@ var _ interface {
 // NewConn returns a Conn. It does not connect yet.
 func NewConn(cfg ConnConfig) (*Conn, error) {
 	if cfg.Addr == "" || cfg.Dial == nil {
-		return nil, errors.New("rpc/remote: a Conn needs an address and a dialer")
+		return nil, errors.New("bug: rpc/remote: a Conn needs an address and a dialer")
 	}
 	encoding, err := newCodec()
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply) error {
 	switch {
 	case req.err != nil:
-		return fault.Newf(fault.Invalid, "request cannot be encoded: %w", req.err)
+		return fault.Newf(fault.Invalid, "could not encode a request to a server: %w", req.err)
 	case rep.err != nil:
 		return fmt.Errorf("reply of server %s cannot be decoded: %w", c.cfg.Addr, rep.err)
 	}
@@ -124,7 +124,7 @@ func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply)
 		return said
 	}
 	if st := status.Convert(err); st.Code() == codes.ResourceExhausted && ctx.Err() == nil {
-		return fault.Newf(fault.Invalid, "message is too large: %s", st.Message())
+		return fault.Newf(fault.Invalid, "the request or its reply is too large for a call between agents; divide it: %s", st.Message())
 	}
 	return newLostError(ctx, c.cfg.Addr, req.sent, err)
 }

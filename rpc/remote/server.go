@@ -35,7 +35,7 @@ type Server struct {
 // NewServer returns a server. Open starts it.
 func NewServer(deps ServerDeps) (*Server, error) {
 	if deps.Handler == nil || deps.Logger == nil {
-		return nil, errors.New("rpc/remote: a server needs a handler and a logger")
+		return nil, errors.New("bug: rpc/remote: a server needs a handler and a logger")
 	}
 	if deps.Contract == nil {
 		deps.Contract = rpc.All()
@@ -96,7 +96,7 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 		}
 	}()
 	if !ours {
-		return fault.Newf(fault.NotFound, "unknown operation %q", path)
+		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", path)
 	}
 	ctx := incoming(ss.Context())
 	if op, ok := s.deps.Contract[name]; ok {
@@ -136,13 +136,13 @@ func receive(ss grpc.ServerStream, into *reply) error {
 	case err == nil && into.err == nil:
 		return nil
 	case into.err != nil:
-		return fault.Newf(fault.Invalid, "request cannot be decoded: %w", into.err)
+		return fault.Newf(fault.Invalid, "the server could not decode an agent's request: %w", into.err)
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case ss.Context().Err() != nil:
 		return fault.With(fault.Unavailable, context.Cause(ss.Context()))
 	default:
-		return fault.Newf(fault.Invalid, "request cannot be read: %w", err)
+		return fault.Newf(fault.Invalid, "the server could not read an agent's request: %w", err)
 	}
 }
 
@@ -159,6 +159,6 @@ func send(ss grpc.ServerStream, v any) error {
 	case ss.Context().Err() != nil:
 		return fault.With(fault.Unavailable, context.Cause(ss.Context()))
 	default:
-		return fault.Newf(fault.Invalid, "reply cannot be sent: %w", err)
+		return fault.Newf(fault.Invalid, "the server could not send its reply to an agent: %w", err)
 	}
 }

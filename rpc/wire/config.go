@@ -58,9 +58,9 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	switch {
 	case c.ConnsPerAddress < 0 || c.Conns < 0:
-		return fault.Newf(fault.Invalid, "limits on connections must not be negative")
+		return fault.Newf(fault.Invalid, "limits on connections (limits.rpc_max_conns_per_client) must not be negative")
 	case c.HandshakeTimeout <= 0:
-		return fault.Newf(fault.Invalid, "the handshake timeout must be more than 0")
+		return fault.Newf(fault.Invalid, "limits.rpc_handshake_timeout must be more than 0")
 	}
 	return nil
 }

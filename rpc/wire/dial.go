@@ -32,7 +32,7 @@ func (m *Mux) dialFor(ctx context.Context, datacenter, addr string, first byte) 
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("connection to server %s: %w", addr, err)
+		return nil, fmt.Errorf("could not connect to server %s: %w", addr, err)
 	}
 	return c, nil
 }
@@ -68,7 +68,7 @@ func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet
 	if d := m.deps.TLS; d.Outgoing() {
 		t := tls.Client(c, d.Client(peer.Dialed))
 		if err := t.HandshakeContext(ctx); err != nil {
-			return nil, fault.Newf(fault.Unavailable, "TLS handshake: %w", err)
+			return nil, fault.Newf(fault.Unavailable, "the TLS handshake with the server failed: %w", err)
 		}
 		out, peer.TLS = t, new(t.ConnectionState())
 	}

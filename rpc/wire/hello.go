@@ -38,7 +38,7 @@ type hello struct {
 func (h hello) append(b []byte) ([]byte, error) {
 	for _, id := range []string{h.Cluster, h.From, h.To} {
 		if len(id) > maxID {
-			return nil, fault.Newf(fault.Invalid, "the ID %.20q… is longer than %d bytes", id, maxID)
+			return nil, fault.Newf(fault.Invalid, "the node or cluster ID %.20q… of a raft connection is longer than %d bytes", id, maxID)
 		}
 	}
 	n := 3 + len(h.Cluster) + len(h.From) + len(h.To)

@@ -91,7 +91,7 @@ func (l *Layer) Dial(ctx context.Context, addr, target string) (net.Conn, error)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("raft stream to %s: %w", addr, err)
+		return nil, fmt.Errorf("could not open a raft stream to server %s: %w", addr, err)
 	}
 	if a.reason == Accepted {
 		return c, nil

@@ -45,10 +45,10 @@ type Mux struct {
 }
 
 // errClosed is the error of connections that Close interrupts.
-var errClosed = fmt.Errorf("the port was closed: %w", net.ErrClosed)
+var errClosed = fmt.Errorf("the server port was closed, because this server shuts down: %w", net.ErrClosed)
 
 // errSilent is the error of a connection that was closed before its first byte.
-var errSilent = errors.New("closed before the first byte")
+var errSilent = errors.New("the client closed its connection to the server port before the first byte")
 
 const (
 	// logPeriod and logLimit bound the log: at most logLimit equal lines about remote peers in
@@ -164,7 +164,7 @@ func (m *Mux) accept(l net.Listener) {
 			return
 		}
 		if err != nil { // for example too many open files; retry when some were closed
-			m.log.Error("Cannot accept connections", zap.Error(err))
+			m.log.Error("Cannot accept connections on the server port; retrying", zap.Error(err))
 			select {
 			case <-time.After(acceptPause):
 			case <-m.ctx.Done():
@@ -247,7 +247,7 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		cs := t.ConnectionState()
 		c, state = t, &cs
 		if first, err = readByte(c); err != nil {
-			return nil, nil, fmt.Errorf("read the first byte inside TLS: %w", err)
+			return nil, nil, fmt.Errorf("could not read the first byte of the TLS connection: %w", err)
 		}
 	}
 	plain := state == nil && m.deps.TLS.VerifyIncoming()
@@ -257,7 +257,7 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 	case first != firstCalls && first != firstNames:
 		return nil, nil, fault.Newf(fault.Invalid, "unknown protocol (first byte 0x%02x): only agents may connect to the server port", first)
 	case plain:
-		return nil, nil, fault.Newf(fault.Denied, "it does not use TLS, which verify_incoming requires")
+		return nil, nil, fault.Newf(fault.Denied, "the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
 	}
 	if first == firstNames {
 		return c, m.names, nil
@@ -267,17 +267,17 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 
 func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 	if !m.deps.TLS.Incoming() {
-		return nil, fault.Newf(fault.Invalid, "it uses TLS, but this server has no certificate (tls.internal_rpc.cert_file)")
+		return nil, fault.Newf(fault.Invalid, "the connection uses TLS, but this server has no certificate (tls.internal_rpc.cert_file)")
 	}
 	select {
 	case m.slots <- struct{}{}:
 		defer func() { <-m.slots }()
 	case <-ctx.Done():
-		return nil, fault.Newf(fault.Unavailable, "too many TLS handshakes at once")
+		return nil, fault.Newf(fault.Unavailable, "too many TLS handshakes at once on the server port; the agent tries again")
 	}
 	t := tls.Server(&prefixConn{Conn: c, prefix: []byte{firstTLS}}, m.deps.TLS.Server())
 	if err := t.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("TLS handshake: %w", err)
+		return nil, fmt.Errorf("the TLS handshake with an agent failed: %w", err)
 	}
 	return t, nil
 }
@@ -294,7 +294,7 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	cluster := m.deps.ClusterID()
 	switch {
 	case plain:
-		a.reason, err = NeedsTLS, fault.Newf(fault.Denied, "it does not use TLS, which verify_incoming requires")
+		a.reason, err = NeedsTLS, fault.Newf(fault.Denied, "the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
 	case state != nil:
 		if err = m.deps.TLS.RequireServer(*state); err != nil {
 			a = answer{reason: NotAServer, id: m.deps.TLS.ServerName("")}
@@ -304,13 +304,13 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	switch {
 	case err != nil:
 	case reason != Accepted:
-		err = fault.Newf(fault.Invalid, "the first message of a raft connection is invalid")
+		err = fault.Newf(fault.Invalid, "the first message of a raft connection is invalid: only servers may open one")
 	case h.Cluster != "" && cluster != "" && h.Cluster != cluster:
 		a = answer{reason: OtherCluster, id: cluster}
-		err = fault.Newf(fault.Conflict, "raft stream from cluster %q; this is cluster %s", h.Cluster, cluster)
+		err = fault.Newf(fault.Conflict, "refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/cluster.md", h.Cluster, cluster)
 	case h.To != m.deps.NodeID:
 		a = answer{reason: OtherNode, id: m.deps.NodeID}
-		err = fault.Newf(fault.Unavailable, "raft stream for node %q; this is node %s", h.To, m.deps.NodeID)
+		err = fault.Newf(fault.Unavailable, "refused a raft stream for node %q; this is node %s, which has that server's former address", h.To, m.deps.NodeID)
 	case m.raft.isClosed():
 		a.reason, err = Closing, fault.Newf(fault.Unavailable, "this server is shutting down")
 	}

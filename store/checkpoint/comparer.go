@@ -142,7 +142,7 @@ func (c *Comparer) computeSums() {
 		sum, err := c.deps.Sum(c.deps.Context, t.index, t.snap)
 		if err != nil {
 			if c.deps.Context.Err() == nil {
-				c.deps.Logger.Error("could not compute the checksum of the state", zap.Error(err))
+				c.deps.Logger.Error("could not compute the checksum of the state; the next comparison of the servers tries again", zap.Error(err))
 			}
 			continue
 		}
@@ -204,7 +204,7 @@ func (c *Comparer) Compare(ctx context.Context) (*rpc.RaftCompareReply, error) {
 	case c.sem <- struct{}{}:
 		defer func() { <-c.sem }()
 	case <-ctx.Done():
-		return nil, fault.Newf(fault.Unavailable, "another comparison of the servers' states is in progress")
+		return nil, fault.Newf(fault.Unavailable, "another comparison of the servers' states is in progress; try again when it has ended")
 	}
 	index, err := c.deps.Propose(ctx, fsm.Checkpoint{})
 	if err != nil {
@@ -303,7 +303,7 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 	}
 	for _, sv := range odd {
 		self = self || sv.ID == c.deps.Self
-		c.deps.Logger.Error("the state of a server differs from that of the others", zap.String("id", sv.ID), zap.String("node", sv.Node),
+		c.deps.Logger.Error("the state of a server differs from that of the others; if a majority agrees, that server repairs itself", zap.String("id", sv.ID), zap.String("node", sv.Node),
 			zap.Uint64("index", r.Index), zap.Strings("tables", differingTables(sv, r)), zap.Bool("majority", r.Agreed != ""))
 	}
 	switch {
@@ -313,7 +313,7 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 		c.deps.Logger.Error("the states of the servers differ, and no majority agrees, so none is repaired. Save a snapshot of the server whose answers are right (consul snapshot save -stale, on that server), and restore it")
 		return nil
 	case self:
-		c.deps.Logger.Error("the state of this leader differs from that of the majority; handing leadership over", zap.String("to", next))
+		c.deps.Logger.Error("the state of this leader differs from that of the majority; handing leadership over, so that it can repair itself", zap.String("to", next))
 		return c.deps.Transfer(ctx, next)
 	}
 	_, err := c.deps.Propose(ctx, fsm.Checkpoint{At: r.Index, Sum: r.Agreed, Version: r.Version})
@@ -376,7 +376,7 @@ func (c *Comparer) Discard(index uint64) {
 func (c *Comparer) repair(index uint64) {
 	err := c.deps.Repair(index)
 	if err != nil && c.deps.Context.Err() == nil {
-		c.deps.Logger.Error("the state of this server differs from that of the others, and could not be replaced", zap.Error(err))
+		c.deps.Logger.Error("the state of this server differs from that of the others, and could not be replaced; stop it, empty its data directory and start it again", zap.Error(err))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrGateShut is returned to raft while the gate is shut.
-var ErrGateShut = errors.New("this server's disk accepts no writes, so it takes no part in the cluster")
+var ErrGateShut = errors.New("this server's disk accepts no writes, so it takes no part in the cluster: free space or repair the disk")
 
 // hungAfter is how long a write of the log may take before this server counts as down. It is
 // far above what a busy disk needs, and together with an election well below 10 s.

@@ -185,7 +185,7 @@ func (l *Log) write(f func(*wal.WAL) error) error {
 	}
 }
 
-var errDiskFull = errors.New("the disk is full")
+var errDiskFull = errors.New("the disk is full: free space in the data directory")
 
 func diskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)

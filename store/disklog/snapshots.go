@@ -127,7 +127,7 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for _, id := range ids {
 		meta, r, err := s.Open(id)
 		if err != nil {
-			s.logger.Error("ignoring a damaged snapshot", zap.Error(err))
+			s.logger.Error("ignoring a damaged snapshot; this server uses an older one, or copies the state from the others", zap.Error(err))
 			continue
 		}
 		list = append(list, meta)
@@ -147,7 +147,7 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	meta, err := checkSnapshot(f)
 	if err == nil && meta.ID != id {
-		err = fmt.Errorf("the file contains another snapshot, %s", meta.ID)
+		err = fmt.Errorf("the snapshot file contains another snapshot than its name says, %s", meta.ID)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)

@@ -71,19 +71,19 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	}
 	switch {
 	case head.Magic != snapfile.StateMagic:
-		return 0, errors.New("the data are not a snapshot of this program")
+		return 0, errors.New("the data are not a snapshot of this program: use an archive of its \"consul snapshot save\"")
 	case head.Format != snapfile.StateFormat, head.Level > Level:
-		return 0, fmt.Errorf("the snapshot is of a newer version: it has format %d and level %d, this version knows format %d and level %d", head.Format, head.Level, snapfile.StateFormat, Level)
+		return 0, fmt.Errorf("the snapshot is of a newer version: it has format %d and level %d, this version knows format %d and level %d; upgrade this server", head.Format, head.Level, snapfile.StateFormat, Level)
 	}
 	restore := st.Restore()
 	if err := im.readRecords(dec, restore); err != nil {
 		return 0, err
 	}
 	if n, err := io.Copy(io.Discard, dec.Buffered()); n != 0 || err != nil {
-		return 0, errors.Join(errors.New("unexpected data after the snapshot's trailer"), err)
+		return 0, errors.Join(errors.New("unexpected data after the snapshot's trailer: it is damaged, use another one"), err)
 	}
 	if n, err := c.Read(make([]byte, 1)); n != 0 {
-		return 0, errors.New("unexpected data after the snapshot's trailer")
+		return 0, errors.New("unexpected data after the snapshot's trailer: it is damaged, use another one")
 	} else if !errors.Is(err, io.EOF) {
 		return 0, err
 	}
@@ -107,7 +107,7 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 		records []any
 		err     error // after the records
 	}
-	ended := errors.New("the trailer was read")
+	ended := errors.New("the snapshot has no more records")
 	parts := func(yield func(*part) bool) {
 		for {
 			p := &part{raw: make([]snapfile.Record, 0, recordChunk)}
@@ -151,7 +151,7 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 		for i, rec := range p.raw {
 			if rec.Table == "" {
 				if !maps.Equal(rec.Counts, counts) {
-					return fmt.Errorf("the snapshot has %v records, but its trailer counts %v", counts, rec.Counts)
+					return fmt.Errorf("the snapshot has %v records, but its trailer counts %v: it is damaged, use another one", counts, rec.Counts)
 				}
 				return nil
 			}

@@ -91,7 +91,7 @@ func (r *Restore) Record(table string) (any, error) {
 // Add adds a record that Record has returned and the caller has filled.
 func (r *Restore) Add(table string, record any) error {
 	if r.catalogJoined && inCatalog(table) {
-		return fmt.Errorf("the snapshot has records of table %s in more than one place", table)
+		return fmt.Errorf("the snapshot has records of table %s in more than one place: it is damaged, use another one", table)
 	}
 	if !r.catalogJoined && afterCatalog(table) {
 		if err := r.join(); err != nil {
@@ -106,7 +106,7 @@ func (r *Restore) Add(table string, record any) error {
 		rec.Datacenter = intern(rec.Datacenter)
 	case *serviceRow:
 		if rec.Service == nil {
-			return fmt.Errorf("the snapshot has an empty record of table %s", table)
+			return fmt.Errorf("the snapshot has an empty record of table %s: it is damaged, use another one", table)
 		}
 		n := r.name(rec.Service.Name)
 		n.rows = append(n.rows, []*serviceRow{rec})
@@ -142,7 +142,7 @@ func (r *Restore) join() error {
 	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
 		n, ok := first[*catalog.Node](r.tx, tableNodes, primary, nodeKey(row.Node))
 		if !ok {
-			return fmt.Errorf("service %q is on node %q, which is missing in the snapshot", row.Service.ID, row.Node)
+			return fmt.Errorf("service %q is on node %q, which is missing in the snapshot: it is damaged, use another one", row.Service.ID, row.Node)
 		}
 		if row.Node == n.Name {
 			row.Node = n.Name // share the string

@@ -90,7 +90,7 @@ func TestRegisterErrors(t *testing.T) {
 		{"check status", reg("n", "", &catalog.Check{CheckID: "z", Status: "sick"}), `check "z" has the unknown status "sick": use passing, warning or critical`},
 		{"NUL", reg("n\x00", ""), `node name "n\x00" contains a NUL byte`},
 		{"living holder of the name", &catalog.Registration{Node: &catalog.Node{ID: "bbbbbbbb-1111-1111-1111-111111111111", Name: "ALIVE", Address: "1.1.1.1"}},
-			`node name "alive" is held by the living node ` + id + ` (10.0.0.9)`},
+			`node name "alive" is held by the living node ` + id + ` (10.0.0.9): choose another node_name, or stop that node`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture(t)

@@ -135,7 +135,7 @@ type Guard struct {
 	pipelines       map[*pipeline]struct{} // the open ones
 }
 
-var errNoPreVote = errors.New("raft asked for a pre-vote, which the transport does not support")
+var errNoPreVote = errors.New("bug: raft asked for a pre-vote, which the transport does not support")
 
 // NewGuard returns a Guard that delivers no messages to raft before Open.
 func NewGuard(cfg Config) *Guard {

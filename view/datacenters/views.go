@@ -82,7 +82,7 @@ type remoteView struct {
 // New returns Views that have only the agent's own datacenter.
 func New(cfg Config, deps Deps) (*Views, error) {
 	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil || deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
-		return nil, fault.Newf(fault.Invalid, "views of other datacenters need a datacenter, limits, a source, a budget and a logger")
+		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
 	}
 	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}}
 	for _, text := range cfg.Prefetch {
@@ -180,7 +180,7 @@ func (w *Views) SetDatacenters(names []string) {
 
 func (w *Views) warn(dc string, err error) {
 	if err != nil && w.life.Err() == nil {
-		w.deps.Logger.Error("could not subscribe to the names of a datacenter", zap.String("datacenter", dc), zap.Error(err))
+		w.deps.Logger.Error("could not subscribe to the names of a datacenter; the next query for them tries again", zap.String("datacenter", dc), zap.Error(err))
 	}
 }
 

@@ -88,7 +88,7 @@ type entry struct {
 // New returns a Saved. It does not read the file before Open.
 func New(cfg Config, log *zap.Logger) (*Saved, error) {
 	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || log == nil {
-		return nil, fault.Newf(fault.Invalid, "the store of saved names needs a path, positive limits and a logger: %+v", cfg)
+		return nil, fault.Newf(fault.Invalid, "bug: the store of saved names needs a path, positive limits and a logger: %+v", cfg)
 	}
 	codec, err := newCodec()
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *Saved) Open(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != 0 {
-		return fault.Newf(fault.Invalid, "the saved names in %s are already open", s.cfg.Path)
+		return fault.Newf(fault.Invalid, "bug: the saved names in %s are already open", s.cfg.Path)
 	}
 	s.state = 1
 	if err := durable.MkdirAll(filepath.Dir(s.cfg.Path)); err != nil {
@@ -123,7 +123,7 @@ func (s *Saved) read() {
 	info, err := os.Stat(s.cfg.Path)
 	var data []byte
 	if err == nil && info.Size() > maxFile {
-		err = fmt.Errorf("it has %d bytes; at most %d are valid", info.Size(), maxFile)
+		err = fmt.Errorf("the file of saved names has %d bytes; the maximum is %d", info.Size(), maxFile)
 	}
 	if err == nil {
 		data, err = os.ReadFile(s.cfg.Path)
@@ -356,7 +356,7 @@ func (s *Saved) append(changes map[key]*entry) error {
 		start := len(buf)
 		var err error
 		if buf, err = s.codec.encode(buf, e.body(k)); err != nil {
-			s.log.Warn("could not save a name", zap.String("name", k.subject.String()), zap.Error(err))
+			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers", zap.String("name", k.subject.String()), zap.Error(err))
 			continue
 		}
 		if e == nil {
@@ -419,7 +419,7 @@ func (s *Saved) writeAll(all map[key]*entry) (err error) {
 	for _, k := range keys[:min(len(keys), s.cfg.Records)] {
 		buf, err = s.codec.encode(buf[:0], all[k].body(k))
 		if err != nil {
-			s.log.Warn("could not save a name", zap.String("name", k.subject.String()), zap.Error(err))
+			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers", zap.String("name", k.subject.String()), zap.Error(err))
 			continue
 		}
 		if _, err = f.Write(buf); err != nil {

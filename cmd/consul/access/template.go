@@ -47,7 +47,7 @@ func templateRead(a *command.App) *command.Command {
 		}
 		t, _, err := client.ACL().TemplatedPolicyReadByName(*name, c.Query())
 		if err == nil && t == nil {
-			err = fmt.Errorf("there is no templated policy with this name")
+			err = fmt.Errorf("there is no templated policy with this name: \"consul acl templated-policy list\" shows them")
 		}
 		if err != nil {
 			return failed(c, fmt.Sprintf("Error reading templated policy %q", *name), err)

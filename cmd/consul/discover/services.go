@@ -135,7 +135,7 @@ func fileRegistrations(files []string) ([]*api.AgentServiceRegistration, error) 
 		out = append(out, reg)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("Error: no service in %s", strings.Join(files, ", "))
+		return nil, fmt.Errorf("Error: no service in %s: the files need a service block", strings.Join(files, ", "))
 	}
 	return out, nil
 }

@@ -181,7 +181,7 @@ func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 	pair := &api.KVPair{Key: remoteexec.JobKey(x.prefix, x.session), Value: text, Session: x.session}
 	ok, _, err := x.client.KV().Acquire(pair, x.Write().WithContext(ctx))
 	if err == nil && !ok {
-		err = errors.New("the session could not lock " + pair.Key)
+		err = errors.New("the session of consul exec could not lock the key " + pair.Key)
 	}
 	if err != nil {
 		return fmt.Errorf("Failed to create job file: %w", err)

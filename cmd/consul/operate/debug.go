@@ -383,7 +383,7 @@ func (b *bundle) logs(ctx context.Context) error {
 			return f.Close()
 		case line, ok := <-lines:
 			if !ok || line == "" {
-				return errors.Join(unlessDone(ctx, errors.New("the agent closed the log stream")), f.Close())
+				return errors.Join(unlessDone(ctx, errors.New("the agent closed the log stream before the capture ended, so the captured log is incomplete")), f.Close())
 			}
 			if _, err := f.WriteString(line + "\n"); err != nil {
 				return errors.Join(err, f.Close())

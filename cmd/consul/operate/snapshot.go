@@ -88,7 +88,7 @@ func nameParts(client *api.Client, wanted []string) ([]string, error) {
 		}
 		text, ok := value[k].(string)
 		if !ok || text == "" || strings.ContainsAny(text, `/\`) {
-			return nil, fmt.Errorf("the agent returned no valid %s to append to the file name", k)
+			return nil, fmt.Errorf("the agent returned no valid %s to append to the file name: leave it out of -append-filename", k)
 		}
 		parts = append(parts, text)
 	}
