@@ -20,7 +20,11 @@ const followWait = 30 * time.Second
 // openQueries creates the cache of prepared queries for DNS and loads its saved
 // results.
 func (v *views) openQueries(ctx context.Context, d *Daemon) error {
-	v.queries = prepared.New(prepared.DefaultConfig(), queries{d}.fetch)
+	cfg := prepared.DefaultConfig()
+	if v.names != nil {
+		cfg.AwaitsRestore = v.names.AwaitsRestore
+	}
+	v.queries = prepared.New(cfg, queries{d}.fetch)
 	d.onClose("prepared queries", v.queries.Close)
 	if dir := d.viewsDir(); dir != "" {
 		return v.queries.Open(ctx, filepath.Join(dir, "queries"), d.tokenOwner(d.tokens.DNS()), d.log.Named("views"))
@@ -66,6 +70,9 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 	a := prepared.Answer{
 		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: out.Stale},
 		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0,
+	}
+	if names := q.d.views.names; names != nil {
+		a.Cluster = names.Cluster()
 	}
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil

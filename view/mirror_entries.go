@@ -26,7 +26,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return e.value.Load(), nil
 		}
 	}
-	if m.index.lacks(hash, m.entries[s], m.cfg.StaleAfter) && !m.awaitsRestore(m.entries[s]) {
+	if m.index.lacks(hash, m.entries[s], m.cfg.StaleAfter) && !m.mustKeep(m.entries[s]) {
 		now := time.Now()
 		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) {
 			m.dropAbsent(s)

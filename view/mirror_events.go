@@ -85,7 +85,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		m.conn.resubscribe(m.index.entry)
 	}
 	now := old.next(whole, session, asOf)
-	if now.absent() && m.awaitsRestore(en) {
+	if now.absent() && m.mustKeep(en) {
 		m.keep(en)
 		return nil, nil
 	}

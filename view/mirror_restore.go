@@ -52,10 +52,27 @@ func (m *Mirror) inherited(e *entry) bool {
 	return v != nil && !v.absent() && m.history.token.Cluster != "" && v.token.Cluster != m.history.token.Cluster
 }
 
-// awaitsRestore reports whether an entry is answered although the servers lack its name:
+// mustKeep reports whether an entry is answered although the servers lack its name:
 // they have replaced a lost cluster, and do not have its data yet. mu is held.
-func (m *Mirror) awaitsRestore(e *entry) bool {
+func (m *Mirror) mustKeep(e *entry) bool {
 	return m.inherited(e) && time.Now().Before(m.history.until)
+}
+
+// Cluster returns the ID of the servers' raft cluster, "" before the first contact.
+func (m *Mirror) Cluster() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.history.token.Cluster
+}
+
+// AwaitsRestore reports whether the servers may have replaced a cluster and lack its
+// data. That is possible whenever no server has told its cluster in the present session.
+func (m *Mirror) AwaitsRestore(cluster string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	session := m.conn.session.Load()
+	unknown := session == nil || session.beat.Load() == nil
+	return cluster != "" && (unknown || cluster != m.history.token.Cluster && time.Now().Before(m.history.until))
 }
 
 // keep answers the lookups that wait for an inherited entry with its stale value. mu is

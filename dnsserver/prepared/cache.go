@@ -20,6 +20,8 @@ type Answer struct {
 	Sorted bool   // the order is part of the result
 	// Lasts says that the result is the same for all clients until the index changes.
 	Lasts bool
+	// Cluster is the ID of the raft cluster that computed it, for Config.AwaitsRestore; optional.
+	Cluster string `cbor:",omitempty"`
 }
 
 // ErrRefused is wrapped by errors of a Fetch whose ACL token is not valid or no longer is. The
@@ -92,6 +94,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	defer cancel()
 	a, err := c.fetch(bounded, ask, 0)
 	switch {
+	case old.Stale && gone(a, err) && c.keeps(k): // like any other failure
 	case err == nil && len(a.Instances) == 0:
 		c.forget(k) // otherwise any name that a template matches would take memory
 		return a.Result, nil
@@ -191,6 +194,17 @@ func invalidates(err error) bool {
 	return errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || errors.Is(err, ErrRefused)
 }
 
+// gone reports whether the result of a fetch says that the name has no answer.
+func gone(a Answer, err error) bool { return err == nil && len(a.Instances) == 0 || invalidates(err) }
+
+// keeps reports whether a cached result stays although the servers say that it is gone.
+func (c *Cache) keeps(k key) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	el, ok := c.entries[k]
+	return ok && c.cfg.AwaitsRestore != nil && c.cfg.AwaitsRestore(el.Value.(*entry).answer.Cluster)
+}
+
 // Forget drops all results, because the new owner's ACL token may not be allowed to read them.
 func (c *Cache) Forget(owner string) {
 	c.mu.Lock()
@@ -226,18 +240,20 @@ func (c *Cache) watch(e *entry, ask zone.PreparedQuery, index uint64) {
 
 // update stores the result of a blocking query and reports whether to continue.
 func (c *Cache) update(e *entry, a Answer, err error) bool {
+	lost := gone(a, err)
+	kept := lost && c.keeps(e.key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	el, there := c.entries[e.key]
 	there = there && el.Value.(*entry) == e
-	gone := err == nil && len(a.Instances) == 0 || invalidates(err)
 	switch {
-	case there && gone:
+	case kept:
+	case there && lost:
 		c.drop(el)
 	case there && err == nil:
 		c.set(e.key, a)
 	}
-	if there && !gone && err == nil && a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
+	if there && !lost && err == nil && a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
 		return true
 	}
 	e.watched = false

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,7 +78,7 @@ func (s *servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 		if !ok {
 			return prepared.Answer{}, fault.Newf(fault.NotFound, "Query not found")
 		}
-		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted}
+		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted, Cluster: "lost"}
 		for _, n := range strings.Fields(list) {
 			a.Instances = append(a.Instances, &catalog.Instance{Node: &catalog.Node{Name: n}})
 		}
@@ -216,6 +217,25 @@ func TestRefused(t *testing.T) {
 			want(t, "no server", ask("web"), "unavailable")
 		})
 	}
+}
+
+// TestAwaitsRestore tests that results stay while a new cluster lacks their query or token.
+func TestAwaitsRestore(t *testing.T) {
+	var restored atomic.Bool
+	cfg := prepared.DefaultConfig()
+	cfg.AwaitsRestore = func(cluster string) bool { return cluster == "lost" && !restored.Load() }
+	bubble(t, cfg, func(t *testing.T, s *servers, ask func(string) string) {
+		s.nodes["web"] = "a"
+		want(t, "first", ask("web"), "a")
+		for _, refused := range []bool{true, false} {
+			s.set(func() { s.refused, s.nodes = refused, nil })
+			time.Sleep(cfg.RetryAfter)
+			want(t, "empty cluster", ask("web"), "stale a")
+		}
+		restored.Store(true)
+		time.Sleep(cfg.RetryAfter)
+		want(t, "restored without it", ask("web"), string(fault.NotFound))
+	})
 }
 
 // TestForget tests that Forget drops cached results and those that are being fetched.

@@ -7,10 +7,13 @@ type Config struct {
 	Names        int           // maximum number of results
 	Instances    int           // maximum number of instances in all results
 	Watched      int           // maximum number of watched results
-	Idle         time.Duration // cancel watching a result that was not used for so long
+	Idle         time.Duration // stop watching a result that was not used for so long
 	FetchTimeout time.Duration // time limit for executing a query if there is a cached result
 	RetryAfter   time.Duration // after a failure, return the cached result without executing the query for so long
 	MinInterval  time.Duration // minimum interval between updates of a watched result
+	// AwaitsRestore reports whether the servers may have replaced a cluster and lack its data.
+	// Results of that cluster stay as stale meanwhile. Optional.
+	AwaitsRestore func(cluster string) bool
 }
 
 // DefaultConfig returns the limits of an agent.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,10 +20,14 @@ import (
 	"consul.internal/internal/rig"
 )
 
+// webQuery is the name of a prepared query for the service web.
+const webQuery = "web.query.consul."
+
 // operator changes a running cluster as the documents say.
 type operator struct {
 	*lab
 	addrs []string                  // of the instances of web, one on each client
+	names []string                  // the names that must have these addresses
 	away  map[*agent][][2]time.Time // from the signal of each restart until the agent has servers again
 }
 
@@ -31,7 +36,7 @@ type operator struct {
 // cluster after the loss of all servers. DNS must have both instances of a service at all
 // times.
 func TestJobs(t *testing.T) {
-	o := &operator{lab: newLab(t, shape{servers: 3, clients: 2, expectAll: true}), away: map[*agent][][2]time.Time{}}
+	o := &operator{lab: newLab(t, shape{servers: 3, clients: 2, expectAll: true}), names: []string{webName}, away: map[*agent][][2]time.Time{}}
 	for _, a := range o.agents() {
 		o.file(a, "quick", `autopilot { server_stabilization_time = "1s" }`)
 		a.args = append(a.args, "-config-dir="+o.configDir(a))
@@ -46,6 +51,7 @@ func TestJobs(t *testing.T) {
 	o.measure("gossip encryption on", o.encryptGossip)
 	o.measure("TLS on", o.enableTLS)
 	o.measure("ACLs on", o.enableACLs)
+	o.addQuery()
 	archive := filepath.Join(o.rig.Dir(), "backup.snap")
 	o.run(o.servers[0], "snapshot", "save", archive)
 	o.measure("restore into an empty cluster", func() {
@@ -67,6 +73,15 @@ func (o *operator) serveWeb(a *agent) {
 	o.t.Cleanup(func() { _ = l.Close() })
 	o.file(a, "web", "service {\n name = \"web\"\n port = 8080\n check {\n tcp = \"127.0.0.1:8080\"\n interval = \"3s\"\n }\n}")
 	o.addrs = append(o.addrs, a.host.Addr().String())
+}
+
+// addQuery creates a prepared query, whose name is asked for too from now on.
+func (o *operator) addQuery() {
+	if _, _, err := o.any().do(o.ctx, http.MethodPost, "/v1/query", []byte(`{"Name": "web", "Service": {"Service": "web"}}`)); err != nil {
+		o.t.Fatal(err)
+	}
+	o.names = append(o.names, webQuery)
+	o.awaitFresh()
 }
 
 func (o *operator) encryptGossip() {
@@ -208,11 +223,12 @@ func (o *operator) awaitFresh() {
 	o.t.Helper()
 	if _, err := await(o.ctx, longWait, func(ctx context.Context) error {
 		return forAll(o.clients, func(a *agent) error {
-			m, err := a.ask(ctx, webName)
-			if err == nil && (stale(m) || !slices.Equal(addresses(m), o.addrs)) {
-				err = fmt.Errorf("%s answers %v", a.name, m)
+			for _, name := range o.names {
+				if m, err := a.ask(ctx, name); err != nil || stale(m) || !slices.Equal(addresses(m), o.addrs) {
+					return fmt.Errorf("%s answers %v, %v", a.name, m, err)
+				}
 			}
-			return err
+			return nil
 		})
 	}); err != nil {
 		o.t.Fatal(err)
@@ -226,7 +242,7 @@ func (o *operator) measure(job string, do func()) {
 	defer w.stop()
 	var streams []*stream
 	for _, c := range o.clients {
-		s := c.stream(faultInterval, func(int) string { return webName })
+		s := c.stream(faultInterval, func(i int) string { return o.names[i%len(o.names)] })
 		defer s.end()
 		streams = append(streams, s)
 	}

@@ -256,7 +256,7 @@ func TestPlantedFaults(t *testing.T) {
 			w.m.room = func(string) (room, error) { return room{bytes: 5 << 20, files: 1 << 20}, nil }
 		}, "data", Fault, "5 MiB of free space", "free space"},
 		"no inodes":            {func(w *ward) { w.m.room = func(string) (room, error) { return room{bytes: 5 << 40, files: 3}, nil } }, "data", Fault, "free inodes for 3 files", "df -i"},
-		"an empty mark":        {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "consul snapshot restore"},
+		"an empty mark":        {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "consul agent -restore"},
 		"interrupted writes":   {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
 		"no data directory":    {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
 		"an old certificate":   {func(w *ward) { w.config = w.certificate("dc1", time.Now().Add(-time.Hour)) }, "certificates", Fault, "expired on", "consul tls cert create"},

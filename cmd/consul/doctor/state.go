@@ -196,7 +196,7 @@ func (p *examination) checkDamage(dir string) {
 		case name == "node-id":
 			p.fault("data", "write this node's ID into it (consul operator raft list-peers on another server shows it); on a client agent remove the file", "%s is empty", path)
 		case slices.Contains([]string{"mark", "cluster", "members", "meta"}, name) && strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
-			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+" and start it, and it copies the data from them; if this is the only server, restore a backup (consul snapshot restore)",
+			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+" and start it, and it copies the data from them; if this is the only server, start it from a backup (consul agent -restore, see docs/backup.md)",
 				"%s is empty: this server's raft log is damaged", path)
 		case filepath.Ext(name) == ".json":
 			p.fault("data", "remove the file and register its service or check again", "%s is empty", path)
