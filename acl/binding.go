@@ -164,7 +164,7 @@ func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string)
 			t.TemplatedPolicies = append(t.TemplatedPolicies, g)
 		}
 	default:
-		return fmt.Errorf("binding rule %s has the unknown BindType %q", b.ID, b.BindType)
+		return fmt.Errorf("binding rule %s has the unknown BindType %q: use service, node, role, policy or templated-policy", b.ID, b.BindType)
 	}
 	return nil
 }

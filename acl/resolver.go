@@ -168,7 +168,7 @@ func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolved, erro
 		return nil, err
 	}
 	if b.resolved == nil {
-		return nil, fault.Newf(fault.Unavailable, "no server can be reached to look up the ACL token")
+		return nil, fault.Newf(fault.Unavailable, "no server can be reached to look up the ACL token; check the servers with \"consul members\" and try again")
 	}
 	return b.resolved, nil
 }

@@ -167,7 +167,7 @@ const maxRules = 512 << 10
 // Parse parses a policy in HCL or JSON.
 func Parse(text string) (*Rules, error) {
 	if len(text) > maxRules {
-		return nil, fmt.Errorf("the ACL rules have %d bytes; the maximum is %d", len(text), maxRules)
+		return nil, fmt.Errorf("the ACL rules have %d bytes; the maximum is %d: divide them into several policies", len(text), maxRules)
 	}
 	tree, err := hclconf.Parse("rules", []byte(text))
 	if err != nil {

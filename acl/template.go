@@ -85,7 +85,7 @@ func (t *Template) Needs() bool { return t.Schema != "" }
 func (t *TemplatedPolicy) Validate() error {
 	template, ok := FindTemplate(t.TemplateName)
 	if !ok {
-		return fmt.Errorf("no such ACL templated policy with Name %q", t.TemplateName)
+		return fmt.Errorf("no such ACL templated policy with Name %q: \"consul acl templated-policy list\" shows the valid names", t.TemplateName)
 	}
 	name := ""
 	if t.TemplateVariables != nil {

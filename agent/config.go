@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -129,7 +130,7 @@ func (c *Config) Validate() error {
 	case c.CheckOutputMaxSize < 0:
 		return errors.New("check_output_max_size must be positive")
 	case c.SyncInterval < 0:
-		return errors.New("the interval at which services and checks are synchronised with the catalog must not be negative")
+		return fmt.Errorf("the interval of synchronising services and checks with the catalog is %v; use 0 or more", c.SyncInterval)
 	}
 	plan, err := c.plan(&c.Set)
 	if err != nil {

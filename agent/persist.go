@@ -178,7 +178,7 @@ func decodeSavedService(data []byte) (*servicePlan, error) {
 		return nil, err
 	}
 	if s.Service == nil {
-		return nil, errors.New("the file of a persisted service contains no service")
+		return nil, errors.New("the file of a persisted service contains no service: register the service again")
 	}
 	svc := s.Service
 	def := definition.Service{
@@ -213,7 +213,7 @@ func decodeSavedCheck(cfg *Config, data []byte) (*checkPlan, error) {
 	}
 	d := s.Definition
 	if d.ID == "" {
-		return nil, errors.New("the file of a persisted check has no ID")
+		return nil, errors.New("the file of a persisted check has no ID: register the check again")
 	}
 	switch {
 	case definition.IsMaintenance(d.ID):
@@ -281,7 +281,7 @@ func readSaved(data []byte, v any) error {
 		return err
 	}
 	if head.Format != fileFormat {
-		return fmt.Errorf("the file has format %d; this version of the agent reads format %d", head.Format, fileFormat)
+		return fmt.Errorf("the persisted registration has file format %d; this version of the agent reads format %d: register it again", head.Format, fileFormat)
 	}
 	return json.Unmarshal(data, v)
 }
@@ -322,9 +322,9 @@ func (f *files) loadFile(path string, e fs.DirEntry, read reader) error {
 	case !info.Mode().IsRegular():
 		return errors.New("the persisted registration is a directory, link or device instead of a regular file")
 	case info.Size() == 0:
-		return errors.New("the file is empty instead of holding a persisted registration")
+		return errors.New("the file of a persisted service or check is empty: register it again")
 	case info.Size() > maxFileSize:
-		return fmt.Errorf("the file is larger than %d bytes, the limit of a persisted registration", maxFileSize)
+		return fmt.Errorf("the file of a persisted service or check is larger than %d bytes: delete it and register again", maxFileSize)
 	}
 	data, err := readBounded(path)
 	if err != nil {
@@ -336,7 +336,7 @@ func (f *files) loadFile(path string, e fs.DirEntry, read reader) error {
 	}
 	// A copy with another name would never be updated or deleted.
 	if fileName(id) != e.Name() {
-		return fmt.Errorf("the file has the ID %q, so it must have the name %s", id, fileName(id))
+		return fmt.Errorf("the file of the persisted service or check %q has the wrong name: rename it to %s", id, fileName(id))
 	}
 	take()
 	return nil
@@ -351,7 +351,7 @@ func readBounded(path string) ([]byte, error) {
 	defer f.Close() //nolint:errcheck // nothing was written
 	data, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	if err == nil && len(data) > maxFileSize {
-		err = fmt.Errorf("the file is larger than %d bytes, the limit of a persisted registration", maxFileSize)
+		err = fmt.Errorf("the file of a persisted service or check is larger than %d bytes: delete it and register again", maxFileSize)
 	}
 	return data, err
 }

@@ -50,7 +50,7 @@ func (r *registrar) start(c change) error {
 		}
 		add = append(add, p)
 		if after := p.def.DeregisterCriticalServiceAfter; after > 0 && after < minDeregisterAfter {
-			r.log.Warn("check has deregister interval below minimum", zap.String("check", p.id),
+			r.log.Warn("check has deregister interval below minimum; the minimum is used", zap.String("check", p.id),
 				zap.Duration("deregister_interval", after), zap.Duration("minimum_deregister_interval", minDeregisterAfter))
 		}
 	}

@@ -133,7 +133,7 @@ func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
 		s.singleUntil = time.Now().Add(singleSyncTime)
 		return s.sendSingly(ctx, jobs)
 	case err == nil && len(out.Results) != len(jobs):
-		err = fault.Newf(fault.Unavailable, "the server returned %d results for %d changes of services and checks", len(out.Results), len(jobs))
+		err = fault.Newf(fault.Unavailable, "the server returned %d results for %d changes of services and checks; compare the versions of agent and server", len(out.Results), len(jobs))
 	}
 	if err != nil {
 		for i := range errs {

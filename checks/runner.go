@@ -150,7 +150,7 @@ func (r *Runner) prepare(c *check) error {
 	}
 	c.interval = d.Interval
 	if c.kind != KindTTL && c.kind != KindAlias && c.interval < MinInterval {
-		r.deps.Logger.Warn("check has interval below minimum", zap.String("check", c.id),
+		r.deps.Logger.Warn("check has interval below minimum; the minimum is used", zap.String("check", c.id),
 			zap.Duration("interval", c.interval), zap.Duration("minimum_interval", MinInterval))
 		c.interval = MinInterval
 	}
@@ -177,7 +177,7 @@ func (r *Runner) prepare(c *check) error {
 	case KindOSService:
 		c.probe, c.slots = osServiceProbe(d, r.cfg.Systemd), r.scripts
 	default:
-		return fmt.Errorf("check %q has the unknown kind %q", c.id, string(c.kind))
+		return fmt.Errorf("bug: check %q has the unknown kind %q", c.id, string(c.kind))
 	}
 	return nil
 }

@@ -134,15 +134,15 @@ func (v *flagValue) Set(s string) error {
 	switch v.def.kind {
 	case intFlag:
 		if _, err := strconv.Atoi(s); err != nil {
-			return fmt.Errorf("the flag takes a whole number")
+			return fmt.Errorf("the flag's value is not a whole number")
 		}
 	case boolFlag:
 		if _, err := strconv.ParseBool(s); err != nil {
-			return fmt.Errorf("the flag takes true or false")
+			return fmt.Errorf("the flag's value is neither true nor false")
 		}
 	case mapFlag:
 		if k, _, ok := strings.Cut(s, ":"); !ok || k == "" {
-			return fmt.Errorf("the flag takes the form key:value")
+			return fmt.Errorf("the flag's value does not have the form key:value")
 		}
 	}
 	v.given = append(v.given, s)

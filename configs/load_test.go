@@ -269,7 +269,7 @@ func TestErrors(t *testing.T) {
 		{"no data directory", "-bind=127.0.0.1", []string{"data_dir cannot be empty"}},
 		{"data directory is a file", "-data-dir=file", []string{`flag -data-dir: data_dir "file" is not a directory`}},
 		{"unknown flag", "-nonsense", []string{"flag provided but not defined: -nonsense"}},
-		{"flag value", "-http-port=x", []string{`invalid value "x" for flag -http-port: the flag takes a whole number`}},
+		{"flag value", "-http-port=x", []string{`invalid value "x" for flag -http-port: the flag's value is not a whole number`}},
 		{"extra", "-data-dir=x extra", []string{"Unexpected extra arguments: [extra]"}},
 		{"bind", "-data-dir=x -bind=999.1.1.1", []string{`flag -bind: bind_addr: "999.1.1.1" is not an IP address; this machine has lo 127.0.0.1`, "eth0 10.0.0.5"}},
 		{"bind of no interface", "-data-dir=x -bind=10.9.9.9", []string{"no network interface of this machine has the address 10.9.9.9; it has lo 127.0.0.1, lo ::1, eth0 10.0.0.5"}},

@@ -82,9 +82,9 @@ func TestTolerated(t *testing.T) {
 func TestRefusedWithPlace(t *testing.T) {
 	write(t, nil)
 	for src, want := range map[string]string{
-		`node_name = "a b"`:                                     "1:1: node_name: the name \"a b\" has a blank",
-		`node_name = "a'b"`:                                     "1:1: node_name: the name",
-		"node_name = \"a\\u001bb\"":                             "1:1: node_name: the name",
+		`node_name = "a b"`:                                     "1:1: node_name: the node name \"a b\" has a space",
+		`node_name = "a'b"`:                                     "1:1: node_name: the node name",
+		"node_name = \"a\\u001bb\"":                             "1:1: node_name: the node name",
 		`retry_join = ["provider=aws tag_key=a"]`:               `1:1: retry_join: "provider=aws tag_key=a": joining by cloud provider is not supported`,
 		`retry_join = ["http://10.0.0.1"]`:                      "1:1: retry_join: ",
 		`retry_join_wan = ["a b"]`:                              "1:1: retry_join_wan: ",

@@ -37,7 +37,7 @@ func (d *Daemon) takeReset() uint64 {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			d.log.Error("could not read the file that allows another ACL bootstrap, so it is ignored", zap.String("file", path), zap.Error(err))
+			d.log.Error("could not read the file that allows another ACL bootstrap, so it is ignored; check its owner and permissions", zap.String("file", path), zap.Error(err))
 		}
 		return 0
 	}
@@ -47,7 +47,7 @@ func (d *Daemon) takeReset() uint64 {
 		return 0
 	}
 	if err := durable.Remove(path); err != nil {
-		d.log.Error("could not remove the file that allows another ACL bootstrap, so it is ignored", zap.String("file", path), zap.Error(err))
+		d.log.Error("could not remove the file that allows another ACL bootstrap, so it is ignored; check its owner and permissions", zap.String("file", path), zap.Error(err))
 		return 0
 	}
 	return index

@@ -123,12 +123,12 @@ func (p *pools) Close() error {
 	var errs []error
 	if w := p.wan.Load(); w != nil {
 		if err := w.Close(); err != nil {
-			errs = append(errs, fmt.Errorf("WAN pool: %w", err))
+			errs = append(errs, fmt.Errorf("could not close the WAN pool: %w", err))
 		}
 	}
 	if pool := p.lan.Load(); pool != nil {
 		if err := pool.Close(); err != nil {
-			errs = append(errs, fmt.Errorf("LAN pool: %w", err))
+			errs = append(errs, fmt.Errorf("could not close the LAN pool: %w", err))
 		}
 	}
 	p.cancel()

@@ -52,7 +52,7 @@ func checkAbsence(s *configs.Settings, now time.Time) error {
 	}
 	if away := now.Sub(time.Unix(p.LastSeenUnix, 0)); away > s.Server.RejoinAgeMax {
 		return fmt.Errorf("refusing to rejoin cluster because server has been offline for more than the configured server_rejoin_age_max (%s) - "+
-			"move the data directory %s away so that it begins anew, or raise server_rejoin_age_max", s.Server.RejoinAgeMax, s.Paths.DataDir)
+			"move the data directory %s away so that it joins as a new server, or raise server_rejoin_age_max", s.Server.RejoinAgeMax, s.Paths.DataDir)
 	}
 	return nil
 }

@@ -57,11 +57,11 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	s := d.s
 	t, ok := dns.StringToType[strings.ToUpper(qtype)]
 	if !ok {
-		return nil, fault.Newf(fault.Invalid, "%q is not a DNS record type", qtype)
+		return nil, fault.Newf(fault.Invalid, "%q is not a DNS record type such as A, AAAA, SRV or TXT", qtype)
 	}
 	name = dns.Fqdn(name)
 	if _, ok := dns.IsDomainName(name); !ok || name == "." {
-		return nil, fault.Newf(fault.Invalid, "%q is not a domain name", name)
+		return nil, fault.Newf(fault.Invalid, "%q is not a domain name such as web.service.consul", name)
 	}
 	if !s.begin() {
 		return nil, errClosing

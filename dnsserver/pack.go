@@ -212,7 +212,7 @@ func (s *Server) packedEntry(live *live, q *fastpath.Query) *fastpath.Entry {
 	return e
 }
 
-var errUnsupported = fault.Newf(fault.Invalid, "the fast path does not support this DNS answer; the slow path returns it")
+var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
 
 // packer packs one answer.
 type packer struct {

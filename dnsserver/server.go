@@ -155,7 +155,7 @@ func (s *Server) Open(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing || len(s.listeners) > 0 {
-		return fault.Newf(fault.Conflict, "the DNS server cannot be opened, because it is already open or closed")
+		return fault.Newf(fault.Conflict, "bug: the DNS server cannot be opened, because it is already open or closed")
 	}
 	if err := s.configureTransfers(cfg); err != nil {
 		return err

@@ -135,7 +135,7 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 	if err != nil {
 		return t.stop(err)
 	}
-	err = fault.Newf(fault.Unavailable, "no server of datacenter %s can be reached", dc)
+	err = fault.Newf(fault.Unavailable, "no server of datacenter %s can be reached: check them with \"consul members -wan\"", dc)
 	relayed := 0
 	for _, w := range routes {
 		if ctx.Err() != nil {

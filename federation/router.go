@@ -203,7 +203,7 @@ func (s single) Call(ctx context.Context, method string, in, out any) error {
 	}
 	sv, ok := s.r.ownServers().find(s.id)
 	if !ok {
-		return fault.Newf(fault.Unavailable, "no server has the node ID %q", s.id)
+		return fault.Newf(fault.Unavailable, "no server has the node ID %q: \"consul operator raft list-peers\" lists the servers", s.id)
 	}
 	c, err := s.r.pool.get(sv)
 	if err != nil {
@@ -326,7 +326,7 @@ func (r *Router) askLeader(ctx context.Context, set *serverSet, sv Server, t *ta
 	return r.ask(led, set, sv, t)
 }
 
-var errOtherLeader = errors.New("the call to the leader was cancelled, because another server was elected meanwhile")
+var errOtherLeader = errors.New("the call to the leader was cancelled, because another server was elected meanwhile; try again")
 
 // whileLeads returns a context that is canceled when the local server no longer considers id
 // the leader. The first check is after leaderLook, which most calls do not reach.

@@ -53,7 +53,7 @@ func (r *Router) streamRemote(ctx context.Context, dc, name string) (rpc.Stream,
 	if err != nil {
 		return nil, err
 	}
-	err = fault.Newf(fault.Unavailable, "no server of datacenter %s can be reached", dc)
+	err = fault.Newf(fault.Unavailable, "no server of datacenter %s can be reached: check them with \"consul members -wan\"", dc)
 	for _, w := range routes {
 		if ctx.Err() != nil {
 			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
@@ -176,7 +176,7 @@ func (w *trackedStream) Close() error {
 func (r *Router) StreamTo(ctx context.Context, id, name string) (rpc.Stream, error) {
 	sv, ok := r.ownServers().find(id)
 	if !ok {
-		return nil, fault.Newf(fault.Unavailable, "no server has the node ID %q", id)
+		return nil, fault.Newf(fault.Unavailable, "no server has the node ID %q: \"consul operator raft list-peers\" lists the servers", id)
 	}
 	c, err := r.pool.get(sv)
 	if err != nil {

@@ -63,7 +63,7 @@ func (k *Socket) own() error {
 	if k.Mode != "" {
 		mode, err := strconv.ParseUint(k.Mode, 8, 32)
 		if err != nil {
-			return fmt.Errorf("unix_sockets.mode %q is not an octal mode", k.Mode)
+			return fmt.Errorf("unix_sockets.mode %q is not an octal mode such as 0660", k.Mode)
 		}
 		if err := os.Chmod(k.Path, fs.FileMode(mode)&fs.ModePerm); err != nil {
 			return err

@@ -128,7 +128,7 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 	now := s.store.State().ACLs(nil)
 	written := now.FindRole(r.ID)
 	if written == nil {
-		return nil, fault.Newf(fault.Unknown, "the role was written, but somebody has deleted it since")
+		return nil, fault.Newf(fault.Unknown, "the ACL role %s was written, but another request has deleted it since", r.ID)
 	}
 	shown := *written
 	shown.Policies = policyLinks(written.Policies, now)

@@ -237,7 +237,7 @@ func (s aclOps) tokenReply(accessor string) (*rpc.ACLTokenReply, error) {
 	now := s.store.State().ACLs(nil)
 	t := now.Token(accessor)
 	if t == nil {
-		return nil, fault.Newf(fault.Unknown, "the token was written, but somebody has deleted it since")
+		return nil, fault.Newf(fault.Unknown, "the ACL token with AccessorID %s was written, but another request has deleted it since", accessor)
 	}
 	return &rpc.ACLTokenReply{Token: withLinkNames(t, now)}, nil
 }

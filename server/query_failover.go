@@ -38,7 +38,7 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	}
 	known, err := catalogOps(s).datacenters(ctx, &rpc.DatacentersRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: in.Token}}})
 	if err != nil {
-		s.deps.Log.Warn("prepared query cannot fail over: could not list the datacenters", zap.String("query", in.Query), zap.Error(err))
+		s.deps.Log.Warn("prepared query cannot fail over: could not list the datacenters; only the local result is returned", zap.String("query", in.Query), zap.Error(err))
 		return
 	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, known.Datacenters)

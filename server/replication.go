@@ -63,7 +63,7 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 			return
 		}
 		if failures == 0 {
-			log.Warn("replication from the primary datacenter failed; retrying", zap.Error(err))
+			log.Warn("replication from the primary datacenter failed; retrying, and this datacenter uses its last copy meanwhile", zap.Error(err))
 		}
 		failures++
 		current = false

@@ -153,11 +153,11 @@ func (f *Bootstrapper) isUnused(n *node) (bool, error) {
 // Answer handles the request of a server that wants to bootstrap a cluster with this one.
 func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
 	if in.Pledge != nil && len(in.Pledge.Set) > maxBootstrapServers {
-		return nil, fault.Newf(fault.Invalid, "%d servers cannot bootstrap a cluster: at most %d are allowed", len(in.Pledge.Set), maxBootstrapServers)
+		return nil, fault.Newf(fault.Invalid, "%d servers cannot bootstrap a cluster: at most %d are allowed; lower bootstrap_expect", len(in.Pledge.Set), maxBootstrapServers)
 	}
 	n := f.s.node.Load()
 	if n == nil {
-		return nil, fault.Newf(fault.Unavailable, "this server cannot take part in a bootstrap, because its raft is not running yet")
+		return nil, fault.Newf(fault.Unavailable, "this server cannot take part in a bootstrap, because its raft is not running yet; the servers try again")
 	}
 	if err := f.acquire(ctx); err != nil {
 		return nil, err
@@ -202,7 +202,7 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 		}
 		defer f.release()
 		if n.LastIndex() == 0 && !f.promise.mayVote(candidate) {
-			call.Respond(nil, fmt.Errorf("this server does not bootstrap a cluster with server %s: its log is empty, and it is not pledged to do so", candidate))
+			call.Respond(nil, fmt.Errorf("refused to vote for server %s: this server's raft log is empty, and it has not agreed to bootstrap a cluster with that one", candidate))
 			return
 		}
 		answer := make(chan raft.RPCResponse, 1)

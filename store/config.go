@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("bootstrap_expect is %d: must be 0 to %d", c.Expect, maxBootstrapServers))
 	}
 	if c.Bootstrap && c.Expect > 0 {
-		errs = append(errs, errors.New("bootstrap and bootstrap_expect exclude each other"))
+		errs = append(errs, errors.New("bootstrap and bootstrap_expect exclude each other: remove one of them"))
 	}
 	if c.Multiplier < 1 || c.Multiplier > maxMultiplier {
 		errs = append(errs, fmt.Errorf("performance.raft_multiplier is %d: must be 1 to %d", c.Multiplier, maxMultiplier))

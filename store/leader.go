@@ -366,7 +366,7 @@ func (r *rounds) join(ctx context.Context, s *Store) error {
 	case <-s.ctx.Done():
 		return fault.Newf(fault.Unavailable, "this server is shutting down")
 	case <-ctx.Done():
-		return fault.Newf(fault.Unavailable, "no majority confirmed in time that this server leads: %w", context.Cause(ctx))
+		return fault.Newf(fault.Unavailable, "no majority of the servers confirmed in time that this one is the leader: %w", context.Cause(ctx))
 	}
 }
 

@@ -64,7 +64,7 @@ func (e *leaseEnd) valid(now time.Time) bool {
 	return now.Before(e.until) && now.Round(0).Before(e.until.Round(0))
 }
 
-var errPromised = errors.New("this server does not vote for another one, because its leader has just sent a message")
+var errPromised = errors.New("this server refused to vote for another one, because its current leader is still responding")
 
 func newLease(s *Store) *lease {
 	m := time.Duration(s.cfg.Multiplier)

@@ -62,7 +62,7 @@ func (m savedMembers) others(self string) int {
 
 func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.disk.closeLog(); err != nil {
-		s.logger.Warn("failed to close the damaged log", zap.Error(err))
+		s.logger.Warn("could not close the damaged raft log; the repair goes on and deletes it", zap.String("directory", s.disk.dir), zap.Error(err))
 	}
 	if err := s.resignVote(cluster, "this server's data are damaged"); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.rejoinAsNew(f); err != nil {
 		return err
 	}
-	s.logger.Info("deleted the damaged data; this server copies the state from the others")
+	s.logger.Info("deleted the damaged raft data; this server copies the state from the others", zap.String("directory", s.disk.dir))
 	if n := s.node.Load(); s.ctx.Err() != nil {
 		return n.stop() // Close ran before raft was started
 	}

@@ -116,7 +116,7 @@ func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.
 	select {
 	case a := <-answer:
 		if err = a.Error; err == nil && !a.Response.(*raft.InstallSnapshotResponse).Success {
-			err = errors.New("a leader has contacted this server meanwhile")
+			err = errors.New("a running cluster contacted this server during -restore: remove the setting, and use \"consul snapshot restore\" to replace that cluster's data")
 		}
 	case <-s.stopped:
 		err = raft.ErrRaftShutdown

@@ -344,7 +344,7 @@ func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error)
 		return nil, errFeedClosed
 	}
 	if len(f.sessions) >= f.cfg.Sessions {
-		return nil, fault.Newf(fault.RateLimited, "this server has %d subscribers, which is its limit; use another one", len(f.sessions))
+		return nil, fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; use another server", len(f.sessions))
 	}
 	f.sessions[s] = struct{}{}
 	return s, nil

@@ -383,7 +383,7 @@ func (s *feedSession) cause() error {
 	return errSessionClosed
 }
 
-var errSessionClosed = errors.New("the agent's session of subscriptions is closed")
+var errSessionClosed = errors.New("the agent's stream of catalog updates is closed")
 
 // Done implements Subscriber.
 func (s *feedSession) Done() <-chan struct{} { return s.ended }

@@ -13,10 +13,10 @@ import (
 
 // ErrNotReady is the error for a missing name before the catalog is loaded: the name
 // may exist.
-var ErrNotReady = fault.Newf(fault.Unavailable, "the catalog of this datacenter has not been loaded yet")
+var ErrNotReady = fault.Newf(fault.Unavailable, "the catalog of this datacenter has not been loaded yet; try again shortly")
 
 // ErrNoRights is the error while the rights of the agent's DNS token are not known.
-var ErrNoRights = fault.Newf(fault.Unavailable, "the rights of this agent's DNS token are not known yet")
+var ErrNoRights = fault.Newf(fault.Unavailable, "the rights of this agent's DNS token are not known yet; DNS answers resume when a server has resolved the token")
 
 // State describes how up to date an answer is.
 type State struct {
@@ -129,7 +129,7 @@ func (l *Local) State(_ context.Context, datacenter string) (State, error) {
 
 func (l *Local) state(datacenter string, session uint64) (State, error) {
 	if !l.own(datacenter) {
-		return State{}, fault.Newf(fault.NotFound, "no datacenter %q is known here", datacenter)
+		return State{}, fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 	}
 	st := State{Index: l.dir.Index(), Age: l.age(), From: "the own state of this server"}
 	if st.Stale = st.Age > l.staleAfter; !st.Stale {

@@ -175,10 +175,10 @@ type entry struct {
 // NewMirror returns a Mirror without names.
 func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	if cfg.Datacenter == "" || cfg.Wait <= 0 || cfg.Heartbeat <= 0 || cfg.StaleAfter <= 0 || cfg.Idle <= 0 || cfg.Pending <= 0 || cfg.RetryMax <= 0 || cfg.Connect <= 0 {
-		return nil, fault.Newf(fault.Invalid, "bug: a mirror needs a datacenter and positive limits: %+v", cfg)
+		return nil, fault.Newf(fault.Invalid, "bug: view.Mirror needs a datacenter and positive limits: %+v", cfg)
 	}
 	if deps.Source == nil || deps.Budget == nil || deps.Logger == nil {
-		return nil, fault.Newf(fault.Invalid, "bug: a mirror needs a source, a budget and a logger")
+		return nil, fault.Newf(fault.Invalid, "bug: view.Mirror needs a source, a budget and a logger")
 	}
 	if deps.Saved == nil {
 		deps.Saved = noStorage{}
@@ -202,7 +202,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.mu.Lock()
 	if m.opened {
 		m.mu.Unlock()
-		return fault.Newf(fault.Invalid, "bug: the mirror of datacenter %s is already open", m.cfg.Datacenter)
+		return fault.Newf(fault.Invalid, "bug: the view.Mirror of datacenter %s is already open", m.cfg.Datacenter)
 	}
 	m.opened, m.open = true, true
 	excess := m.load()
@@ -347,7 +347,7 @@ func (m *Mirror) own(datacenter string) error {
 	if datacenter == "" || datacenter == m.cfg.Datacenter || catalog.EqualFold(datacenter, m.cfg.Datacenter) {
 		return nil
 	}
-	return fault.Newf(fault.NotFound, "no datacenter %q is known here", datacenter)
+	return fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 }
 
 // answer returns the value of an entry with a subscription, or nil.

@@ -144,7 +144,7 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 			e.wake()
 			break
 		}
-		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more subscriptions of this agent; try the query again later"))
+		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more catalog subscriptions of this agent; try the query again later"))
 	default:
 		return fault.Newf(fault.Unavailable, "the server cannot serve %s now (%s); this agent tries another server", e.subject, why.End)
 	}
@@ -177,7 +177,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		return nil, nil
 	}
 	if en.weight += weight; en.weight > limit {
-		return nil, fault.Newf(fault.Invalid, "%s is too large for this agent's memory budget for names: reduce its instances or their metadata", e.Subject)
+		return nil, fault.Newf(fault.Invalid, "%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
 	}
 	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
 	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)

@@ -62,7 +62,7 @@ const (
 
 var (
 	errSilent  = fault.Newf(fault.Unavailable, "the server has been silent for three heartbeats or more; this agent tries another one")
-	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's subscriptions in time; retrying")
+	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's catalog subscriptions in time; retrying")
 )
 
 // run opens one session after the other until Close.

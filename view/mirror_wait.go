@@ -94,7 +94,7 @@ func (m *Mirror) handleReach(e Event) error {
 	if e.End == EndUnavailable {
 		if now := time.Now(); now.Sub(r.left) > leaveAgain {
 			r.left = now
-			return fault.Newf(fault.Unavailable, "the server has not reached index %d of the log in time; this agent tries another server", r.asked)
+			return fault.Newf(fault.Unavailable, "the server has not reached index %d of the raft log in time; this agent tries another server", r.asked)
 		}
 	} else { // a server that refuses the subject (denied, limit) never answers
 		r.reached = max(r.reached, r.asked)

@@ -61,7 +61,7 @@ func (s *relaySession) Send(a Ask) error {
 		e, err := m.want(a.Subject)
 		if err == nil && !e.reserved {
 			m.settle(e)
-			err = fault.Newf(fault.RateLimited, "this server has no subscriptions left for names of other datacenters; use another server")
+			err = fault.Newf(fault.RateLimited, "this server has no subscriptions left for services and nodes of other datacenters; use another server")
 		}
 		if err != nil {
 			return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})

@@ -91,7 +91,7 @@ func (s streamSession) Recv() (Event, error) {
 	var e Event
 	if err := s.stream.Recv(&e); err != nil {
 		if errors.Is(err, io.EOF) {
-			err = fault.Newf(fault.Unavailable, "the server ended the session: %w", err)
+			err = fault.Newf(fault.Unavailable, "the server ended the stream of catalog updates: %w", err)
 		}
 		return Event{}, err
 	}

@@ -134,7 +134,7 @@ func (p *Pool) receive(payload []byte) {
 	}
 	fresh, err := p.removed.merge(marks, p.cfg.Identity.Datacenter)
 	if err != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(err))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(err))
 	}
 	for _, dc := range fresh {
 		if !p.isAlive(dc) {
@@ -143,9 +143,9 @@ func (p *Pool) receive(payload []byte) {
 		}
 		// It was added again before the message arrived. Datacenters with living servers are
 		// not removed.
-		p.deps.Logger.Warn("a removed datacenter has living servers again and stays in the pool", zap.String("datacenter", dc))
+		p.deps.Logger.Warn("a removed datacenter has live servers again and stays in the WAN pool; to remove it, stop them and repeat \"consul federation forget\"", zap.String("datacenter", dc))
 		if err := p.removed.set(dc, false); err != nil {
-			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(err))
+			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(err))
 		}
 		p.broadcast()
 	}
@@ -163,7 +163,7 @@ func (p *Pool) expel(dc string) {
 		if m.Tags["dc"] != dc {
 			continue
 		}
-		p.deps.Logger.Info("removing a server of a removed datacenter", zap.String("server", m.Name))
+		p.deps.Logger.Info("removing a server of a removed datacenter from the WAN pool", zap.String("server", m.Name))
 		if err := p.AgentPool.ForceLeave(m.Name, true); err != nil {
 			p.deps.Logger.Warn("could not remove a server from the WAN pool; use consul force-leave -wan", zap.String("server", m.Name), zap.Error(err))
 		}
@@ -174,7 +174,7 @@ func (p *Pool) expel(dc string) {
 // not admit them until an operator joins one of them again.
 func (p *Pool) RemoveDatacenter(dc string) error {
 	if dc == p.cfg.Identity.Datacenter {
-		return fault.Newf(fault.Invalid, "%s is this server's own datacenter", dc)
+		return fault.Newf(fault.Invalid, "%s is this server's own datacenter: only remote datacenters can be removed", dc)
 	}
 	known := false
 	for _, m := range p.Members() {
@@ -252,7 +252,7 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	n, err := p.AgentPool.Join(ctx, items)
 	back, serr := p.removed.endJoin()
 	if serr != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.Error(serr))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(serr))
 	}
 	if len(back) > 0 {
 		p.deps.Logger.Info("removed datacenters have joined again", zap.Strings("datacenters", back))

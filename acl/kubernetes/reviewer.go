@@ -86,11 +86,11 @@ func (r *Reviewer) Sample() *acl.Proven {
 func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error) {
 	switch {
 	case token == "":
-		return nil, errors.New("missing service account token: give it as the bearer token of the login")
+		return nil, errors.New("missing Kubernetes service account token: give it as the bearer token of the login")
 	case len(token) > maxToken:
-		return nil, fmt.Errorf("the service account token is longer than %d bytes", maxToken)
+		return nil, fmt.Errorf("the Kubernetes service account token is longer than %d bytes", maxToken)
 	case !isJWT(token):
-		return nil, errors.New("the service account token is not a valid JWT")
+		return nil, errors.New("the Kubernetes service account token is not a valid JWT")
 	}
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()

@@ -211,7 +211,7 @@ func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor s
 			s.refused = map[string]time.Time{}
 		}
 		s.refused[datacenter] = now
-		w.log.Warn("DNS queries for a datacenter return SERVFAIL, because it refuses this agent's DNS token",
+		w.log.Warn("DNS queries for a datacenter return SERVFAIL, because it refuses this agent's DNS token; use a global token that is valid there",
 			zap.String("datacenter", datacenter), zap.String("token", string(kind)), zap.String("accessor", s.name()), zap.Error(err))
 	case !own:
 	case s.accessor == "":

@@ -84,7 +84,7 @@ type Group struct {
 	Addresses, Texts [][]byte
 }
 
-var errUnsupported = fault.Newf(fault.Invalid, "the fast path cannot store this DNS answer; the slow path returns it")
+var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
 
 func head(shape, flags int, lowerOnly bool) Answer {
 	a := make(Answer, atBody)

@@ -80,7 +80,7 @@ func packName(name string) ([]byte, error) {
 	var out []byte
 	for l := range strings.SplitSeq(strings.TrimSuffix(name, "."), ".") {
 		if l == "" || len(l) > 63 || len(out)+1+len(l) >= maxName {
-			return nil, fault.Newf(fault.Invalid, "%.100q is not a valid domain for the fast path", name)
+			return nil, fault.Newf(fault.Invalid, "cannot prepare negative DNS answers: %.100q is not a valid domain", name)
 		}
 		out = append(append(out, byte(len(l))), l...)
 	}

@@ -148,7 +148,7 @@ func readFile(path string) ([]saved, error) {
 		return nil, err
 	}
 	if info.Size() > maxFile {
-		return nil, fault.Newf(fault.Invalid, "the file of cached query results has %d bytes; the maximum is %d", info.Size(), maxFile)
+		return nil, fault.Newf(fault.Invalid, "the file of cached query results has %d bytes; the maximum is %d; it is replaced by new results", info.Size(), maxFile)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -160,7 +160,7 @@ func readFile(path string) ([]saved, error) {
 // decode decodes the content of the file.
 func decode(data []byte) ([]saved, error) {
 	if len(data) < fileHead || !bytes.HasPrefix(data, []byte(fileMagic)) {
-		return nil, fault.Newf(fault.Invalid, "the file has no cached query results in the format of this version; it is replaced by new results")
+		return nil, fault.Newf(fault.Invalid, "the file of cached query results is not in the format of this version; it is replaced by new results")
 	}
 	if binary.LittleEndian.Uint32(data[len(fileMagic):]) != checksum(data[fileHead:]) {
 		return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")

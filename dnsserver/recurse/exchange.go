@@ -24,10 +24,10 @@ const (
 
 var (
 	// errUnexpected says that the upstream sent too many messages that do not match the query.
-	errUnexpected = errors.New("the recursor sent too many messages that do not match the DNS query")
+	errUnexpected = errors.New("the recursor sent too many messages that do not match the DNS query: check the DNS servers in recursors")
 	// errUnreadable says that the reply cannot be decoded. Waiting for another one is
 	// pointless.
-	errUnreadable = errors.New("the recursor's reply has invalid records")
+	errUnreadable = errors.New("the recursor's reply has invalid records: check the DNS servers in recursors")
 )
 
 // reply is the reply of an upstream.
@@ -184,7 +184,7 @@ func (r *Recursor) overTCP(ctx context.Context, u *upstream, ask *dns.Msg, packe
 	}
 	if ok, _ := answers(m, ask); !ok {
 		r.count.unexpected.Add(1)
-		return nil, nil, errors.New("the recursor's reply does not match the DNS query")
+		return nil, nil, errors.New("the recursor's reply does not match the DNS query: check the DNS servers in recursors")
 	}
 	return m, wire, nil
 }

@@ -118,7 +118,7 @@ func (t *secondary) notify(ctx context.Context) error {
 		r, err := conn.ReadMsg()
 		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("the secondary did not reply to the NOTIFY message within %v", t.s.limits.notifyReply)
+			return fmt.Errorf("the secondary DNS server did not reply to the NOTIFY message within %v", t.s.limits.notifyReply)
 		case err != nil && r == nil:
 			return err
 		case r.Id != m.Id || !r.Response || r.Opcode != dns.OpcodeNotify:
@@ -126,7 +126,7 @@ func (t *secondary) notify(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("the secondary's reply to the NOTIFY message has an invalid signature: %w", err)
 		case r.Rcode != dns.RcodeSuccess:
-			return fmt.Errorf("the secondary answered the NOTIFY message with the error %s", dns.RcodeToString[r.Rcode])
+			return fmt.Errorf("the secondary answered the NOTIFY message with the error %s: check that it has this agent as a primary of the zone", dns.RcodeToString[r.Rcode])
 		case t.key != nil && r.IsTsig() == nil:
 			return fmt.Errorf("the secondary did not sign its reply to the NOTIFY message; configure the key %q there", t.key.Name)
 		}

@@ -55,7 +55,7 @@ func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.
 	defer stop()
 	var m dns.Msg
 	if m.Unpack(wire) != nil || len(m.Question) != 1 {
-		return errors.New("the query for a zone transfer is malformed")
+		return errors.New("the query for a zone transfer is malformed: check the secondary DNS server that sent it")
 	}
 	cfg := s.config()
 	signer, err := cfg.verify(&m, wire)

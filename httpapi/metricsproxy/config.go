@@ -91,7 +91,7 @@ func CheckPath(text string) error {
 // may be a secret.
 func CheckHeader(name, text string) error {
 	if !httpguts.ValidHeaderFieldName(name) {
-		return fmt.Errorf("%q is not a valid name of a header for the metrics server", name)
+		return fmt.Errorf("%q is not a valid name of a header for the metrics server: use letters, digits and hyphens", name)
 	}
 	if !httpguts.ValidHeaderFieldValue(text) {
 		return fmt.Errorf("the value of the header %s for the metrics server has characters that are not allowed in a header", name)

@@ -45,7 +45,7 @@ func customFiles(cfg *Config) (edge.Handler, error) {
 
 func cmpErr(err error) error {
 	if err == nil {
-		return errors.New("the path is a regular file, not a directory of web pages")
+		return errors.New("ui_config.dir is a regular file, not a directory of web pages")
 	}
 	return err
 }

@@ -197,7 +197,7 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	}
 	var b bytes.Buffer
 	if err := a.templates[pg.template].ExecuteTemplate(&b, "layout.html", &s); err != nil {
-		return nil, fmt.Errorf("could not render the web page: %w", err)
+		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 	}
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	return edge.WithCode(pg.status, edge.Raw(b.Bytes())), nil
@@ -214,7 +214,7 @@ func (c *call) body(pg *page) ([]byte, error) {
 		name = "problem"
 	}
 	if err := c.templates[pg.template].ExecuteTemplate(&b, name, &s); err != nil {
-		return nil, fmt.Errorf("could not render the web page: %w", err)
+		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 	}
 	return b.Bytes(), nil
 }

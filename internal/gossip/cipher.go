@@ -20,7 +20,7 @@ const (
 )
 
 // errNoKey has memberlist's text, which operators search for.
-var errNoKey = errors.New("no installed keys could decrypt the message")
+var errNoKey = errors.New("no installed keys could decrypt the message: compare the gossip keys of both agents (consul keyring -list)")
 
 func newGCM(key []byte) (cipher.AEAD, error) {
 	block, err := aes.NewCipher(key)
@@ -33,7 +33,7 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 // decrypt returns the message of a payload. One of the keys must authenticate it and extra.
 func decrypt(keys [][]byte, payload, extra []byte) ([]byte, error) {
 	if len(payload) < payloadOverhead || payload[0] != payloadVersion {
-		return nil, errors.New("the message is not encrypted")
+		return nil, errors.New("the gossip message is not encrypted: set encrypt on its sender")
 	}
 	for _, key := range keys {
 		gcm, err := newGCM(key)

@@ -133,11 +133,11 @@ var validName = regexp.MustCompile("^[^\\s\\pC/\\\\\"'<>&]+$")
 func ValidName(name string) error {
 	switch {
 	case name == "":
-		return fault.Newf(fault.Invalid, "the member has no name: set node_name")
+		return fault.Newf(fault.Invalid, "the gossip member has no name: set node_name")
 	case len(name) > maxName:
 		return fault.Newf(fault.Invalid, "the node name %.20q... has %d characters; the maximum is %d", name, len(name), maxName)
 	case !validName.MatchString(name):
-		return fault.Newf(fault.Invalid, "the name %q has a blank, a quote, a slash or another character that names cannot have; letters, digits and '-' are best", name)
+		return fault.Newf(fault.Invalid, "the node name %q has a space, a quote, a slash or another character that names cannot have; letters, digits and '-' are best", name)
 	}
 	return nil
 }

@@ -151,18 +151,18 @@ const NotServer = fault.NotFound
 // fault.Invalid for invalid tags.
 func ParseServer(m Member) (ServerMember, error) {
 	if m.Tags["role"] != RoleServer {
-		return ServerMember{}, fault.Newf(NotServer, "member %q is not a server", m.Name)
+		return ServerMember{}, fault.Newf(NotServer, "gossip member %q is not a server", m.Name)
 	}
 	s := ServerMember{
 		ID: m.ID, Name: m.Name, Datacenter: m.Tags["dc"], Segment: m.Tags["segment"], Build: m.Tags["build"], Status: m.Status, Cluster: m.Tags["cluster"],
 		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1", NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
 	}
 	if !validID.MatchString(s.ID) || !validDC.MatchString(s.Datacenter) || len(s.Datacenter) > maxDatacenter || !m.Addr.IsValid() {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address in its gossip tags, so it is ignored", m.Name)
+		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address in its gossip tags, so it is ignored: check its node_id, datacenter and advertise_addr", m.Name)
 	}
 	port, err := number(m.Tags, "port", 1, 65535)
 	if err != nil || port == 0 {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid port in its gossip tags, so it is ignored", m.Name)
+		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid port in its gossip tags, so it is ignored: check its ports.server", m.Name)
 	}
 	s.Addr = netip.AddrPortFrom(m.Addr, uint16(port))
 	var errs [4]error
@@ -172,7 +172,7 @@ func ParseServer(m Member) (ServerMember, error) {
 	if text, ok := m.Tags["wan_join_addr"]; ok {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return ServerMember{}, fault.Newf(fault.Invalid, "server %q: wan_join_addr %.100q is not an IP address", m.Name, text)
+			return ServerMember{}, fault.Newf(fault.Invalid, "server %q: wan_join_addr %.100q is not an IP address: check its advertise_addr_wan", m.Name, text)
 		}
 		s.WAN = netip.AddrPortFrom(addr, uint16(wan))
 	}
@@ -193,7 +193,7 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q", name, text)
+		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q; valid are %d to %d", name, text, low, high)
 	}
 	return n, nil
 }

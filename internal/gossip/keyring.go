@@ -79,17 +79,17 @@ func ReadKeyring(path string) ([][]byte, error) {
 
 func decodeKeyring(data []byte) ([][]byte, error) {
 	if len(data) > maxKeyringFile {
-		return nil, fmt.Errorf("the keyring is larger than %d bytes", maxKeyringFile)
+		return nil, fmt.Errorf("the gossip keyring is larger than %d bytes", maxKeyringFile)
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return nil, errors.New("the keyring is empty")
+		return nil, errors.New("the gossip keyring is empty")
 	}
 	var texts []string
 	if err := json.Unmarshal(data, &texts); err != nil {
-		return nil, fmt.Errorf("the keyring is damaged: %w", err)
+		return nil, fmt.Errorf("the gossip keyring is damaged: %w", err)
 	}
 	if len(texts) == 0 {
-		return nil, errors.New("the keyring has no keys")
+		return nil, errors.New("the gossip keyring has no keys")
 	}
 	return parseKeys(texts)
 }

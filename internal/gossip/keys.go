@@ -129,7 +129,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 	if len(members) == 0 {
 		return nil, nil
 	}
-	return members, fault.Newf(fault.Conflict, "the key was not removed, because these members may lack the new primary key")
+	return members, fault.Newf(fault.Conflict, "the gossip key was not removed, because some members may lack the new primary key: check with \"consul keyring -list-primary\"")
 }
 
 func (r *KeyResult) add(a serf.NodeResponse) {

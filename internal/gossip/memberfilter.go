@@ -131,7 +131,7 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 	m := fromNode(n, tags)
 	switch {
 	case tags == nil || m.ID == "":
-		return m, 0, fault.Newf(fault.Invalid, "member %q at %s has no node ID in its tags", n.Name, m.AddrPort())
+		return m, 0, fault.Newf(fault.Invalid, "member %q at %s has no node ID in its tags, so it is refused: check its node_id", n.Name, m.AddrPort())
 	case !m.Addr.IsValid() || m.Addr.IsUnspecified() || m.Addr.IsMulticast() || m.Port == 0:
 		return m, 0, fault.Newf(fault.Invalid, "member %q has no usable address: set its advertise_addr", n.Name)
 	}

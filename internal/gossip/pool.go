@@ -265,7 +265,7 @@ func (p *Pool) handleEvents() {
 
 func (p *Pool) saveKeys() {
 	if err := p.keys.save(); err != nil {
-		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart", zap.Error(err))
+		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart", zap.String("file", p.keys.path), zap.Error(err))
 	}
 }
 
@@ -330,7 +330,7 @@ func (p *Pool) reannounce() {
 	if known := p.filter.latest(); known >= p.tags.start() {
 		p.filter.pace.messagePending()
 		if err := p.serf.SetTags(p.tagsWithStart(known)); err != nil {
-			p.log.Warn("serf: could not announce this node's start time; members may keep its old address", zap.Error(err))
+			p.log.Warn("serf: could not announce this node's start time; members may keep its old address: restart this agent if \"consul members\" still shows that address", zap.Error(err))
 		}
 	}
 	var peers []string

@@ -21,7 +21,7 @@ const lookupTimeout = 3 * time.Second
 func CheckTarget(item string) error {
 	switch {
 	case strings.TrimSpace(item) == "":
-		return fault.Newf(fault.Invalid, "an address to join is empty")
+		return fault.Newf(fault.Invalid, "an address to join is empty: write HOST or HOST:PORT")
 	case strings.HasPrefix(item, "provider="):
 		return fault.Newf(fault.Invalid, "joining by cloud provider (%.40q) is not supported; name addresses or a host name that has them", item)
 	case strings.Contains(item, "{{"):

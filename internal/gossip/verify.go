@@ -12,7 +12,7 @@ import (
 )
 
 // errPlainStream has memberlist's text, which joinError explains.
-var errPlainStream = errors.New("encryption is configured but remote state is not encrypted")
+var errPlainStream = errors.New("encryption is configured but remote state is not encrypted: set encrypt on the other agent")
 
 // verifier applies Encryption.VerifyIncoming and VerifyOutgoing in the transport. memberlist reads
 // its own two switches without a lock, so they cannot change while it runs. It is set to encrypt
@@ -75,7 +75,7 @@ func (v *verifier) sending(packet []byte) ([]byte, error) {
 func (v *verifier) decryptPacket(packet []byte) ([]byte, error) {
 	payload, ok := bytes.CutPrefix(packet, v.header)
 	if !ok {
-		return nil, errors.New("the packet belongs to another pool or protocol")
+		return nil, errors.New("the packet on the gossip port belongs to another pool or protocol, and is dropped")
 	}
 	msg, err := decrypt(v.keys.GetKeys(), payload, []byte(v.label))
 	if err != nil {

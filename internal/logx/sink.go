@@ -86,7 +86,7 @@ func (s *Sink) run() {
 }
 
 // ErrBlocked reports that lines were lost because the sink was blocked.
-var ErrBlocked = errors.New("the log's output is blocked; its last lines are lost: check the program or disk that takes the log")
+var ErrBlocked = errors.New("the agent's log output is blocked; its last lines are lost: check the program or disk that takes the log")
 
 // Close writes the queued lines and stops. It gives up after CloseTimeout, since a
 // blocked write cannot be interrupted.

@@ -63,7 +63,7 @@ func (c *Collector) Validate() error {
 		return fmt.Errorf("the port %q of the metrics collector must be a number from 1 to 65535", port)
 	}
 	if host == "" {
-		return errors.New("the address of the metrics collector has no host")
+		return errors.New("the address of the metrics collector has no host: write HOST:PORT")
 	}
 	return nil
 }

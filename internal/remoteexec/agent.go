@@ -58,13 +58,13 @@ func (a *Agent) Run(ctx context.Context) {
 				select {
 				case places <- struct{}{}:
 				default:
-					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent; repeat it later")
+					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent; repeat it later", zap.String("event", e.ID))
 					continue
 				}
 				wg.Go(func() {
 					defer func() { <-places }()
 					if err := a.take(ctx, e.Payload); err != nil && ctx.Err() == nil {
-						a.Log.Warn("could not run a job of consul exec", zap.Error(err))
+						a.Log.Warn("could not run a job of consul exec; it is not retried, so check this node and repeat the command", zap.String("event", e.ID), zap.Error(err))
 					}
 				})
 			}
@@ -87,7 +87,7 @@ func (a *Agent) take(ctx context.Context, payload []byte) error {
 	}
 	w := &writer{agent: a, session: n.Session, prefix: NodePrefix(n.Prefix, n.Session, a.Node)}
 	if err := w.put(ctx, ackName, nil); err != nil {
-		return fmt.Errorf("could not acknowledge the job of consul exec: %w", err)
+		return fmt.Errorf("could not acknowledge the job of consul exec (session %s): %w", n.Session, err)
 	}
 	a.Log.Info("running a job of consul exec", zap.String("session", n.Session), zap.String("command", job.Command), zap.Strings("args", job.Args))
 	code := a.run(ctx, job, w)
@@ -104,7 +104,7 @@ func (a *Agent) job(ctx context.Context, n *notice) (*Job, error) {
 			break
 		}
 		if !stale && err != nil {
-			return nil, fmt.Errorf("could not read the job of consul exec: %w", err)
+			return nil, fmt.Errorf("could not read the job of consul exec (session %s): %w", n.Session, err)
 		}
 	}
 	if pair == nil || pair.Session != n.Session {
@@ -112,7 +112,7 @@ func (a *Agent) job(ctx context.Context, n *notice) (*Job, error) {
 	}
 	var job Job
 	if err := json.Unmarshal(pair.Value, &job); err != nil {
-		return nil, fmt.Errorf("could not decode the job of consul exec: %w", err)
+		return nil, fmt.Errorf("could not decode the job of consul exec (session %s): %w", n.Session, err)
 	}
 	return &job, nil
 }
@@ -157,7 +157,7 @@ func (a *Agent) run(ctx context.Context, job *Job, w *writer) string {
 func (a *Agent) refuse(ctx context.Context, w *writer, err error) string {
 	_, _ = w.Write([]byte(err.Error() + "\n")) // never fails
 	if err := w.flush(ctx); err != nil {
-		a.Log.Warn("could not report why a job of consul exec was not run", zap.String("session", w.session), zap.Error(err))
+		a.Log.Warn("could not report why a job of consul exec was not run; the command shows no reason for this node", zap.String("session", w.session), zap.Error(err))
 	}
 	return failed
 }
@@ -211,7 +211,7 @@ func (w *writer) keepFlushing(ctx context.Context, stop context.CancelFunc, done
 		select {
 		case <-done:
 			if err := w.flush(ctx); err != nil {
-				w.agent.Log.Warn("could not send the last output of a job of consul exec", zap.String("session", w.session), zap.Error(err))
+				w.agent.Log.Warn("could not send the last output of a job of consul exec; the command shows incomplete output for this node", zap.String("session", w.session), zap.Error(err))
 			}
 			return
 		case <-tick.C:

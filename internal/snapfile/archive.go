@@ -168,7 +168,7 @@ func unpack(r io.Reader, w io.Writer, limit int64) (Meta, error) {
 	return u.meta, nil
 }
 
-var errTail = errors.New("unexpected bytes follow the end of the snapshot archive")
+var errTail = errors.New("unexpected bytes follow the end of the snapshot archive: it is damaged, use another one")
 
 func or(err, otherwise error) error {
 	if err == nil {

@@ -165,7 +165,7 @@ func (c *ChunkReader) end(crc uint32) error {
 // cut makes an early end an error of its own: decoders take io.EOF for success.
 func cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("the snapshot is cut short: %w", io.ErrUnexpectedEOF)
+		return fmt.Errorf("the snapshot is cut short (use another one): %w", io.ErrUnexpectedEOF)
 	}
 	return err
 }

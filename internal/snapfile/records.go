@@ -48,7 +48,7 @@ func Records(state io.Reader, visit func(Record) error) (head Header, err error)
 		return head, fault.Newf(fault.Invalid, "could not decode the header of the snapshot's state: %w", short(err))
 	}
 	if head.Magic != StateMagic || head.Format != StateFormat {
-		return head, fault.Newf(fault.Invalid, "the snapshot's state was not written by this program, or by a newer version (%q, format %d)", head.Magic, head.Format)
+		return head, fault.Newf(fault.Invalid, "the snapshot's state was not written by this program, or by a newer version (%q, format %d): use the version that saved it", head.Magic, head.Format)
 	}
 	counts := map[string]uint64{}
 	for {

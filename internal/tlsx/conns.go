@@ -149,19 +149,19 @@ func (l *current) permit(k kind, p Peer, now time.Time) error {
 	case outgoing && !l.part.VerifyOutgoing:
 		return nil // even plain text would do
 	case p.TLS == nil && outgoing:
-		return fault.Newf(fault.Denied, "verify_outgoing requires TLS")
+		return fault.Newf(fault.Denied, "the connection is not encrypted, but verify_outgoing requires TLS")
 	case p.TLS == nil && l.part.VerifyIncoming:
-		return fault.Newf(fault.Denied, "verify_incoming requires TLS")
+		return fault.Newf(fault.Denied, "the connection is not encrypted, but verify_incoming requires TLS")
 	case p.TLS == nil:
 		return nil
 	case p.TLS.Version < l.min:
-		return fault.Newf(fault.Denied, "%s is below tls_min_version", tls.VersionName(p.TLS.Version))
+		return fault.Newf(fault.Denied, "the connection's version %s is below tls_min_version", tls.VersionName(p.TLS.Version))
 	case p.TLS.Version < tls.VersionTLS13 && !l.hasSuite(p.TLS.CipherSuite):
-		return fault.Newf(fault.Denied, "%s is not in tls_cipher_suites", tls.CipherSuiteName(p.TLS.CipherSuite))
+		return fault.Newf(fault.Denied, "the connection's cipher suite %s is not in tls_cipher_suites", tls.CipherSuiteName(p.TLS.CipherSuite))
 	case outgoing:
 		return l.verifyDialed(k, *p.TLS, p.Dialed, now)
 	case l.cert == nil:
-		return fault.Newf(fault.Denied, "TLS needs cert_file and key_file")
+		return fault.Newf(fault.Denied, "this agent has no certificate for the connection: TLS needs cert_file and key_file")
 	case p.Server:
 		return l.verifyServer(*p.TLS, now)
 	case l.part.VerifyIncoming:

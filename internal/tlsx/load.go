@@ -235,7 +235,7 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 // name.
 func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
 	if len(chain) == 0 {
-		return fault.Newf(fault.Denied, "the peer sent no TLS certificate, which this connection requires")
+		return fault.Newf(fault.Denied, "the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")
 	}
 	if l.roots == nil {
 		return fault.Newf(fault.Denied, "there are no authorities to verify the peer's certificate with; set ca_file or ca_path")

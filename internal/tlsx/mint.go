@@ -77,21 +77,21 @@ func MintAuthority(r AuthorityRequest) (Pair, error) {
 func ReadAuthority(p Pair) (*Authority, error) {
 	cb, _ := pem.Decode(p.Cert)
 	if cb == nil || cb.Type != "CERTIFICATE" {
-		return nil, fault.Newf(fault.Invalid, "the file of the CA holds no certificate in PEM form")
+		return nil, fault.Newf(fault.Invalid, "the CA file (-ca) holds no certificate in PEM form: \"consul tls ca create\" makes one")
 	}
 	cert, err := x509.ParseCertificate(cb.Bytes)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "the certificate of the CA cannot be read: %w", err)
 	}
 	if !cert.IsCA {
-		return nil, fault.Newf(fault.Invalid, "the certificate %q is not that of a certificate authority", cert.Subject.CommonName)
+		return nil, fault.Newf(fault.Invalid, "the certificate %q is not that of a certificate authority: give the CA's certificate as -ca", cert.Subject.CommonName)
 	}
 	key, err := readKey(p.Key)
 	if err != nil {
 		return nil, err
 	}
 	if pub, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !pub.Equal(cert.PublicKey) {
-		return nil, fault.Newf(fault.Invalid, "the key does not belong to the certificate of the CA")
+		return nil, fault.Newf(fault.Invalid, "the key does not belong to the certificate of the CA, %q: give its key as -key", cert.Subject.CommonName)
 	}
 	return &Authority{cert: cert, key: key}, nil
 }
@@ -100,7 +100,7 @@ func readKey(data []byte) (crypto.Signer, error) {
 	for {
 		var b *pem.Block
 		if b, data = pem.Decode(data); b == nil {
-			return nil, fault.Newf(fault.Invalid, "the file of the CA's key holds no private key in PEM form")
+			return nil, fault.Newf(fault.Invalid, "the CA key file (-key) holds no private key in PEM form: use the one that \"consul tls ca create\" wrote")
 		}
 		if !strings.HasSuffix(b.Type, "PRIVATE KEY") {
 			continue // such as EC PARAMETERS, which openssl writes before the key

@@ -17,7 +17,7 @@ import (
 
 // ErrUnsupported is the error of Open if the server closed the connection without an answer:
 // its version does not know this protocol, or it is shutting down.
-var ErrUnsupported = fault.Newf(fault.Unavailable, "the server did not accept a connection for subscriptions: it runs an older version, or is shutting down")
+var ErrUnsupported = fault.Newf(fault.Unavailable, "the server did not accept a connection for catalog updates: it runs an older version, or is shutting down")
 
 // Session is the agent's side of a session. It implements rpc.Stream for view.Ask and
 // view.Event.
@@ -42,7 +42,7 @@ type Client struct{ codec *codec.Codec }
 func NewClient() (*Client, error) {
 	c, err := codec.New()
 	if err != nil {
-		return nil, fmt.Errorf("could not create the codec of pushed names: %w", err)
+		return nil, fmt.Errorf("could not create the codec for catalog updates: %w", err)
 	}
 	return &Client{c}, nil
 }
@@ -74,7 +74,7 @@ func (s *Session) handshake(h hello) error {
 	}
 	var a answer
 	if err := s.codec.Decode(data, &a); err != nil {
-		return fault.Newf(fault.Invalid, "could not decode the server's answer to a connection for subscriptions: %w", err)
+		return fault.Newf(fault.Invalid, "could not decode the server's answer to a connection for catalog updates: %w", err)
 	}
 	if a.Error == "" {
 		return nil
@@ -96,7 +96,7 @@ func (s *Session) write(b []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {
-		return fault.Newf(fault.Unavailable, "could not send a subscription to the server: %w", s.err)
+		return fault.Newf(fault.Unavailable, "could not send a catalog subscription to the server: %w", s.err)
 	}
 	s.out = append(s.out, b...)
 	if !s.flushing {
@@ -134,10 +134,10 @@ func (s *Session) Recv(into any) error {
 	}
 	data, err := readFrame(s.in, codec.MaxMessage)
 	if errors.Is(err, io.EOF) {
-		return fault.Newf(fault.Unavailable, "the server ended the session of this agent's subscriptions; the agent connects again")
+		return fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
 	}
 	if err != nil {
-		return fmt.Errorf("could not read changes of names from the server: %w", fault.With(fault.Unavailable, err))
+		return fmt.Errorf("could not read catalog updates from the server: %w", fault.With(fault.Unavailable, err))
 	}
 	*out, err = readEvent(data, s.codec)
 	return err

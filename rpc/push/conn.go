@@ -55,7 +55,7 @@ func (c *conn) run() error {
 		}
 		var a view.Ask
 		if err := c.server.codec.Decode(data, &a); err != nil {
-			return fault.Newf(fault.Invalid, "could not decode a subscription of an agent: %w", err)
+			return fault.Newf(fault.Invalid, "could not decode a catalog subscription of an agent: %w", err)
 		}
 		if err := c.subscriber.Send(a); err != nil {
 			return err

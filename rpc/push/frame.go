@@ -49,7 +49,7 @@ type content struct {
 	Refused string           `cbor:"f,omitempty"`
 }
 
-var errFrame = fault.Newf(fault.Invalid, "the server sent a change of names with an invalid header; the agent connects again")
+var errFrame = fault.Newf(fault.Invalid, "the server sent a catalog update with an invalid header; the agent connects again")
 
 // readFrame reads a frame of at most limit bytes.
 func readFrame(r io.Reader, limit int) ([]byte, error) {
@@ -59,7 +59,7 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > uint32(limit) {
-		return nil, fault.Newf(fault.Invalid, "the connection for subscriptions received a frame of %d bytes; the maximum is %d", n, limit)
+		return nil, fault.Newf(fault.Invalid, "the connection for catalog updates received a frame of %d bytes; the maximum is %d", n, limit)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
@@ -78,7 +78,7 @@ func appendFrame(b []byte, fill func([]byte) ([]byte, error)) ([]byte, error) {
 	}
 	n := len(out) - start - lengthSize
 	if n > codec.MaxMessage {
-		return b, fault.Newf(fault.Invalid, "a change of %d bytes is too large to be pushed to agents; the maximum is %d: reduce the service's metadata or check output", n, codec.MaxMessage)
+		return b, fault.Newf(fault.Invalid, "a catalog update of %d bytes is too large to be pushed to agents; the maximum is %d: reduce the service's metadata or check output", n, codec.MaxMessage)
 	}
 	binary.BigEndian.PutUint32(out[start:], uint32(n))
 	return out, nil
@@ -159,7 +159,7 @@ func readEvent(b []byte, c *codec.Codec) (view.Event, error) {
 	}
 	var body content
 	if err := c.Decode(rest, &body); err != nil {
-		return view.Event{}, fault.Newf(fault.Invalid, "could not decode a change of names from the server: %w", err)
+		return view.Event{}, fault.Newf(fault.Invalid, "could not decode a catalog update from the server: %w", err)
 	}
 	e.Subject = view.Subject{Kind: body.Kind, Name: body.Name}
 	e.Reset, e.Changes, e.Added, e.Removed = body.Reset, body.Changes, body.Added, body.Removed

@@ -71,7 +71,7 @@ type Server struct {
 func NewServer(deps Deps) (*Server, error) {
 	c, err := codec.New()
 	if err != nil {
-		return nil, fmt.Errorf("could not create the codec of pushed names: %w", err)
+		return nil, fmt.Errorf("could not create the codec for catalog updates: %w", err)
 	}
 	out := &Server{deps: deps, codec: c, conns: map[*conn]struct{}{}}
 	// One writer for two CPUs leaves the others to DNS while a change is sent to all
@@ -90,7 +90,7 @@ func (s *Server) Open(_ context.Context, l net.Listener) error {
 			c, err := l.Accept()
 			if err != nil {
 				if !errors.Is(err, net.ErrClosed) {
-					s.deps.Logger.Error("the listener for subscriptions failed; agents cannot subscribe to names at this server until it is restarted", zap.Error(err))
+					s.deps.Logger.Error("the listener for subscriptions failed; agents cannot subscribe to catalog updates at this server until it is restarted", zap.Error(err))
 				}
 				return
 			}
@@ -189,7 +189,7 @@ func (c *conn) handshake(ctx context.Context) error {
 	}
 	var h hello
 	if err := c.server.codec.Decode(data, &h); err != nil {
-		return fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for subscriptions: %w", err)
+		return fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for catalog updates: %w", err)
 	}
 	c.interval = min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
 	c.subscriber, err = c.server.deps.Subscribe(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)

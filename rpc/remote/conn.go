@@ -116,7 +116,7 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply) error {
 	switch {
 	case req.err != nil:
-		return fault.Newf(fault.Invalid, "could not encode a request to a server: %w", req.err)
+		return fault.Newf(fault.Invalid, "could not encode a request to server %s: %w", c.cfg.Addr, req.err)
 	case rep.err != nil:
 		return fmt.Errorf("reply of server %s cannot be decoded: %w", c.cfg.Addr, rep.err)
 	}

@@ -73,7 +73,7 @@ func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet
 		out, peer.TLS = t, new(t.ConnectionState())
 	}
 	if err := c.Admit(peer); err != nil {
-		return nil, fault.Newf(fault.Unavailable, "the TLS settings were reloaded meanwhile: %v", err)
+		return nil, fault.Newf(fault.Unavailable, "the connection to the server is refused by TLS settings that were reloaded meanwhile: %v", err)
 	}
 	if err := greet(out); err != nil {
 		if cause := ctx.Err(); cause != nil {

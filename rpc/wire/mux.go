@@ -208,7 +208,7 @@ func (m *Mux) serve(raw net.Conn) {
 		return
 	}
 	if err == nil {
-		err = fault.Newf(fault.Unavailable, "the connection was not accepted in time: this server is overloaded or closing")
+		err = fault.Newf(fault.Unavailable, "the connection to the server port was not accepted in time: this server is overloaded or closing")
 	}
 	m.stats.refused.Add(1)
 	_ = c.Close() // errors of the TLS shutdown do not matter
@@ -233,7 +233,7 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		return nil, nil, errSilent
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("could not read the first byte of the connection: %w", err)
+		return nil, nil, fmt.Errorf("could not read the first byte of the connection to the server port: %w", err)
 	}
 	var state *tls.ConnectionState
 	if first == firstTLS {
@@ -247,7 +247,7 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		cs := t.ConnectionState()
 		c, state = t, &cs
 		if first, err = readByte(c); err != nil {
-			return nil, nil, fmt.Errorf("could not read the first byte of the TLS connection: %w", err)
+			return nil, nil, fmt.Errorf("could not read the first byte of the TLS connection to the server port: %w", err)
 		}
 	}
 	plain := state == nil && m.deps.TLS.VerifyIncoming()

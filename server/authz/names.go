@@ -35,7 +35,7 @@ func readsAll(a *acl.Authorizer) bool {
 func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {
 	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
 	if err != nil && r.primary == nil && r.store.State().ACLs(nil).Bootstrapped() == 0 {
-		return false, fault.Newf(fault.Unavailable, "this server has no tokens yet")
+		return false, fault.Newf(fault.Unavailable, "this server has no ACL tokens yet: run \"consul acl bootstrap\"")
 	}
 	if !ok {
 		return false, err

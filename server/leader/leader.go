@@ -30,7 +30,7 @@ const (
 
 // errProbeFirst: the member is alive in the pool but critical in the catalog, and must answer a
 // probe before it turns passing.
-var errProbeFirst = errors.New("leader: the member is critical in the catalog, so it must answer a probe before it turns passing")
+var errProbeFirst = errors.New("a node's health stays critical although gossip reports it alive; the leader probes it and marks it passing if it answers")
 
 // Cluster changes the servers of the raft cluster.
 type Cluster interface {
@@ -95,7 +95,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		r.mu.Unlock()
 		err := r.Reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
-			r.Log.Error("failed to reconcile members with the catalog; retrying", zap.Error(err))
+			r.Log.Error("failed to reconcile gossip members with the catalog; retrying", zap.Error(err))
 		}
 		soon := time.NewTimer(retryPause)
 		if err == nil && !r.needsRecheck() {

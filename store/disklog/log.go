@@ -202,7 +202,7 @@ func (l *Log) reopen(cause error) {
 		return
 	}
 	if err := l.wal.Close(); err != nil {
-		l.cfg.Logger.Warn("failed to close the raft log", zap.Error(err))
+		l.cfg.Logger.Warn("failed to close the raft log after a failed write; it is opened again", zap.String("directory", l.cfg.Dir), zap.Error(err))
 	}
 	l.wal, l.reopened = nil, make(chan struct{})
 	release := l.cfg.Gate.Hold("the raft log cannot be written: " + cause.Error() + "; free some space on the disk of " + l.cfg.Dir)

@@ -65,7 +65,7 @@ func OpenMark(path string) (m *Mark, found bool, err error) {
 	for slot := range int64(2) {
 		var b [markSize]byte
 		if _, err := f.ReadAt(b[:], slot*markSlot); err != nil && !errors.Is(err, io.EOF) {
-			return nil, false, errors.Join(fmt.Errorf("could not read the highest stored log index from %s: %w", path, err), f.Close())
+			return nil, false, errors.Join(fmt.Errorf("could not read the highest stored raft log index from %s: %w", path, err), f.Close())
 		}
 		blank = blank && b == [markSize]byte{}
 		got := Marked{
@@ -94,11 +94,11 @@ func (m *Mark) Set(acked, committed uint64, sync bool) error {
 	binary.LittleEndian.PutUint64(b[16:], m.now.Committed)
 	binary.LittleEndian.PutUint32(b[24:], crc32.Checksum(b[:24], castagnoli))
 	if _, err := m.f.WriteAt(b[:], int64(m.now.generation%2)*markSlot); err != nil {
-		return fmt.Errorf("could not write the highest stored log index to %s: %w", m.path, err)
+		return fmt.Errorf("could not write the highest stored raft log index to %s: %w", m.path, err)
 	}
 	if sync {
 		if err := m.f.Sync(); err != nil {
-			return fmt.Errorf("could not sync %s, which has the highest stored log index: %w", m.path, err)
+			return fmt.Errorf("could not sync %s, which has the highest stored raft log index: %w", m.path, err)
 		}
 	}
 	return nil

@@ -147,7 +147,7 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	meta, err := checkSnapshot(f)
 	if err == nil && meta.ID != id {
-		err = fmt.Errorf("the snapshot file contains another snapshot than its name says, %s", meta.ID)
+		err = fmt.Errorf("the raft snapshot file is misnamed and is not used: it contains snapshot %s", meta.ID)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
@@ -174,7 +174,7 @@ func checkSnapshot(f *os.File) (*raft.SnapshotMeta, error) {
 	}
 	size := fi.Size() - int64(snapFooter)
 	if size < 0 {
-		return nil, fmt.Errorf("the snapshot file is cut short: it has only %d bytes", fi.Size())
+		return nil, fmt.Errorf("the snapshot file is cut short: it has only %d bytes, so it is not used", fi.Size())
 	}
 	footer := make([]byte, snapFooter)
 	if _, err := f.ReadAt(footer, size); err != nil {
@@ -187,11 +187,11 @@ func checkSnapshot(f *os.File) (*raft.SnapshotMeta, error) {
 	metaSize := int64(binary.LittleEndian.Uint32(footer))
 	switch {
 	case string(footer[snapFooter-len(snapMagic):]) != snapMagic:
-		return nil, errors.New("the end of the snapshot file is missing")
+		return nil, errors.New("the end of the snapshot file is missing, so this raft snapshot is not used")
 	case !bytes.Equal(sum.Sum(nil), footer[4:4+sha256.Size]):
-		return nil, errors.New("the checksum of the snapshot file is wrong")
+		return nil, errors.New("the checksum of the snapshot file is wrong, so this raft snapshot is not used")
 	case metaSize > maxMeta || metaSize > size:
-		return nil, fmt.Errorf("the metadata of the snapshot file has the impossible length of %d bytes", metaSize)
+		return nil, fmt.Errorf("the raft snapshot file is damaged and is not used: its metadata has the impossible length of %d bytes", metaSize)
 	}
 	raw := make([]byte, metaSize)
 	if _, err := f.ReadAt(raw, size-metaSize); err != nil {

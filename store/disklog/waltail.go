@@ -42,7 +42,7 @@ func repairTail(dir string, st types.PersistentState, acked uint64) (types.Persi
 	defer f.Close()
 	t, err := readTail(f)
 	if err != nil {
-		return st, fmt.Errorf("could not read the log segment %s: %w", path, err)
+		return st, fmt.Errorf("could not read the raft log segment %s: %w", path, err)
 	}
 	last := info.BaseIndex + t.entries - 1
 	switch {
@@ -76,7 +76,7 @@ func indexTruncated(dir string, st types.PersistentState) (types.PersistentState
 		path := filepath.Join(dir, segment.FileName(info))
 		start, err := writeIndex(path, info.MaxIndex-info.BaseIndex+1)
 		if err != nil {
-			return st, false, fmt.Errorf("could not write the index of the log segment %s: %w", path, err)
+			return st, false, fmt.Errorf("could not write the index of the raft log segment %s: %w", path, err)
 		}
 		if start == 0 {
 			continue
@@ -128,7 +128,7 @@ func trimSealed(dir string, list []types.SegmentInfo) error {
 		path := filepath.Join(dir, segment.FileName(info))
 		const entry = 4 // size of an entry in the index
 		if err := trimFile(path, int64(info.IndexStart), int64(info.MaxIndex-info.BaseIndex+1)*entry); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("could not release the unused space of the log segment %s: %w", path, err)
+			return fmt.Errorf("could not release the unused space of the raft log segment %s: %w", path, err)
 		}
 	}
 	return nil

@@ -223,18 +223,18 @@ func (f *FSM) Encode(t Type, body any, shared uint16) ([]byte, error) {
 func (f *FSM) decode(data []byte) (apply, error) {
 	var env envelope[rawBody]
 	if err := f.codec.dec.Unmarshal(data, &env); err != nil {
-		return nil, fmt.Errorf("the command in the log entry cannot be decoded: %w", err)
+		return nil, fmt.Errorf("the command in the raft log entry cannot be decoded: %w", err)
 	}
 	if env.Level > Level {
-		return nil, fmt.Errorf("the log entry needs a newer version: its command has level %d, this version knows levels up to %d; upgrade this server", env.Level, Level)
+		return nil, fmt.Errorf("the raft log entry needs a newer version: its command has level %d, this version knows levels up to %d; upgrade this server", env.Level, Level)
 	}
 	known, ok := f.commands[env.Type]
 	if !ok {
-		return nil, fmt.Errorf("the log entry needs a newer version: its command has type %d, which this version does not know; upgrade this server", env.Type)
+		return nil, fmt.Errorf("the raft log entry needs a newer version: its command has type %d, which this version does not know; upgrade this server", env.Type)
 	}
 	do, err := known.decode(env.Body)
 	if err != nil {
-		return nil, fmt.Errorf("the command of type %d in the log entry cannot be decoded: %w", env.Type, err)
+		return nil, fmt.Errorf("the command of type %d in the raft log entry cannot be decoded: %w", env.Type, err)
 	}
 	return do, nil
 }

@@ -135,7 +135,7 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 			into, err := restore.Record(rec.Table)
 			if err == nil {
 				if err = im.codec.dec.Unmarshal(rec.Raw, into); err != nil {
-					err = fmt.Errorf("a record of table %s cannot be decoded: %w", rec.Table, err)
+					err = fmt.Errorf("a snapshot record of table %s cannot be decoded: %w", rec.Table, err)
 				}
 			}
 			if err != nil {

@@ -83,7 +83,7 @@ func (s *State) Restore() *Restore {
 func (r *Restore) Record(table string) (any, error) {
 	record, ok := r.records[table]
 	if !ok {
-		return nil, fmt.Errorf("unknown table %q: the snapshot was written by a newer version", table)
+		return nil, fmt.Errorf("unknown table %q: the snapshot was written by a newer version; upgrade this server", table)
 	}
 	return record(), nil
 }

@@ -180,7 +180,7 @@ func (w *Views) SetDatacenters(names []string) {
 
 func (w *Views) warn(dc string, err error) {
 	if err != nil && w.life.Err() == nil {
-		w.deps.Logger.Error("could not subscribe to the names of a datacenter; the next query for them tries again", zap.String("datacenter", dc), zap.Error(err))
+		w.deps.Logger.Error("could not subscribe to the services and nodes of a datacenter; the next query for them tries again", zap.String("datacenter", dc), zap.Error(err))
 	}
 }
 
@@ -240,7 +240,7 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 	case err != nil:
 		return nil, fault.With(fault.Unavailable, err)
 	case !known:
-		return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", dc)
+		return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", dc)
 	}
 	if err := w.add(dc); err != nil {
 		return nil, err
@@ -255,7 +255,7 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 // checkAge returns an error for an answer that is older than SetMaxStale permits.
 func (w *Views) checkAge(st view.State) error {
 	if limit := time.Duration(w.maxStale.Load()); limit > 0 && st.Stale && st.Age > limit {
-		return fault.Newf(fault.Unavailable, "the last known answer is %v old, more than max_stale (%v)", st.Age.Round(time.Second), limit)
+		return fault.Newf(fault.Unavailable, "the last known DNS answer is %v old, more than max_stale (%v)", st.Age.Round(time.Second), limit)
 	}
 	return nil
 }
@@ -296,7 +296,7 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	if err == nil && v == nil && !r.mirror.Stats().Connected {
 		// A known name can be answered as stale, but a missing name may have been
 		// registered.
-		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so a name that it did not have may exist now", dc)
+		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there", dc)
 	}
 	if err != nil {
 		return nil, st, err

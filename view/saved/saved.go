@@ -88,7 +88,7 @@ type entry struct {
 // New returns a Saved. It does not read the file before Open.
 func New(cfg Config, log *zap.Logger) (*Saved, error) {
 	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || log == nil {
-		return nil, fault.Newf(fault.Invalid, "bug: the store of saved names needs a path, positive limits and a logger: %+v", cfg)
+		return nil, fault.Newf(fault.Invalid, "bug: the DNS cache file needs a path, positive limits and a logger: %+v", cfg)
 	}
 	codec, err := newCodec()
 	if err != nil {
@@ -108,11 +108,11 @@ func (s *Saved) Open(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != 0 {
-		return fault.Newf(fault.Invalid, "bug: the saved names in %s are already open", s.cfg.Path)
+		return fault.Newf(fault.Invalid, "bug: the DNS cache file %s is already open", s.cfg.Path)
 	}
 	s.state = 1
 	if err := durable.MkdirAll(filepath.Dir(s.cfg.Path)); err != nil {
-		return fmt.Errorf("could not create the directory of the saved names: %w", err)
+		return fmt.Errorf("could not create the directory of the DNS cache file: %w", err)
 	}
 	s.read()
 	s.wg.Go(s.run)
@@ -123,7 +123,7 @@ func (s *Saved) read() {
 	info, err := os.Stat(s.cfg.Path)
 	var data []byte
 	if err == nil && info.Size() > maxFile {
-		err = fmt.Errorf("the file of saved names has %d bytes; the maximum is %d", info.Size(), maxFile)
+		err = fmt.Errorf("the DNS cache file has %d bytes; the maximum is %d", info.Size(), maxFile)
 	}
 	if err == nil {
 		data, err = os.ReadFile(s.cfg.Path)
@@ -132,7 +132,7 @@ func (s *Saved) read() {
 		return
 	}
 	if err != nil {
-		s.log.Warn("could not read the saved names; the agent starts without them", zap.String("file", s.cfg.Path), zap.Error(err))
+		s.log.Warn("could not read the DNS cache file; the agent starts without it and fetches the answers from the servers", zap.String("file", s.cfg.Path), zap.Error(err))
 		s.rewrite = true
 		return
 	}
@@ -161,7 +161,7 @@ func (s *Saved) read() {
 	s.unused = s.size - kept
 	if damaged > 0 {
 		s.rewrite = true
-		s.log.Warn("some saved names are damaged; the agent starts without them",
+		s.log.Warn("some answers in the DNS cache file are damaged; the agent fetches them from the servers again",
 			zap.String("file", s.cfg.Path), zap.Int("places", damaged), zap.Int("names", len(s.current)))
 	}
 }
@@ -276,7 +276,7 @@ func (s *Saved) Close() error {
 	case <-s.done:
 		return nil
 	case <-time.After(limit):
-		return fault.Newf(fault.Unavailable, "the disk of %s did not respond in time; the latest names are not saved", s.cfg.Path)
+		return fault.Newf(fault.Unavailable, "timed out writing the DNS cache file %s: check its disk; the next start fetches the missing answers from the servers", s.cfg.Path)
 	}
 }
 
@@ -294,7 +294,7 @@ func (s *Saved) run() {
 		err := s.flush()
 		if err != nil {
 			if !s.failing {
-				s.log.Warn("could not save names; after a restart they are missing until a server answers", zap.String("file", s.cfg.Path), zap.Error(err))
+				s.log.Warn("could not save answers in the DNS cache file; after a restart they are missing until a server answers", zap.String("file", s.cfg.Path), zap.Error(err))
 			}
 			s.mu.Lock()
 			s.rewrite = true
@@ -306,7 +306,7 @@ func (s *Saved) run() {
 	}
 	if s.out != nil {
 		if err := s.out.Close(); err != nil {
-			s.log.Warn("could not close the file of saved names", zap.String("file", s.cfg.Path), zap.Error(err))
+			s.log.Warn("could not close the DNS cache file; the next start fetches any missing answers from the servers", zap.String("file", s.cfg.Path), zap.Error(err))
 		}
 	}
 }

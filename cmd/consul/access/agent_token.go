@@ -174,7 +174,7 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 			return errors.New("a server runs an earlier release: upgrade the servers first")
 		}
 		if len(lacks) > 0 {
-			err = fmt.Errorf("it lacks %s", lacks[0])
+			err = fmt.Errorf("the token lacks the permission %s", lacks[0])
 		}
 		if err == nil {
 			return nil

@@ -47,7 +47,7 @@ func templateRead(a *command.App) *command.Command {
 		}
 		t, _, err := client.ACL().TemplatedPolicyReadByName(*name, c.Query())
 		if err == nil && t == nil {
-			err = fmt.Errorf("there is no templated policy with this name: \"consul acl templated-policy list\" shows them")
+			err = fmt.Errorf("there is no templated policy named %q: \"consul acl templated-policy list\" shows them", *name)
 		}
 		if err != nil {
 			return failed(c, fmt.Sprintf("Error reading templated policy %q", *name), err)

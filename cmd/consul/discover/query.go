@@ -168,7 +168,7 @@ func jsonFormat(c *command.Command) *bool {
 	asJSON := new(bool)
 	c.Flags.Func("format", "Output format: pretty (the default) or json.", func(s string) error {
 		if *asJSON = s == "json"; !*asJSON && s != "pretty" {
-			return errors.New("use pretty or json")
+			return errors.New("unknown output format: use pretty or json")
 		}
 		return nil
 	})
@@ -179,7 +179,7 @@ func jsonFormat(c *command.Command) *bool {
 // names here, so that a mistyped name deletes nothing.
 func findQuery(c *command.Command, client *api.Client, name string) (*query.Query, error) {
 	if name == "" {
-		return nil, errors.New("the name is empty: select a query without a name by its ID")
+		return nil, errors.New("the name of the prepared query is empty: select a query without a name by its ID")
 	}
 	// Only management tokens list queries without a name, but every token reads them by ID.
 	for _, path := range []string{"/v1/query", "/v1/query/" + name} {

@@ -48,7 +48,7 @@ func parse(name string, text []byte) (*configentry.Entry, error) {
 	}
 	tree, ok := root.Any().(map[string]any)
 	if !ok {
-		return nil, errors.New("the config entry must be one object")
+		return nil, errors.New("the config entry is a list or a single value: write one object with Kind and Name")
 	}
 	return configentry.Decode(tree)
 }

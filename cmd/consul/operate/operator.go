@@ -121,7 +121,7 @@ func raftTransferLeaderCommand(a *command.App) *command.Command {
 	return c.DoWithClient(func(client *api.Client) int {
 		out, err := client.Operator().RaftLeaderTransfer(*id, c.Query())
 		if err == nil && !out.Success {
-			err = fmt.Errorf("because the leader refused: check the -id and the servers' health")
+			err = fmt.Errorf("because the leader refused to transfer leadership: check the -id and the servers' health")
 		}
 		if err != nil {
 			c.Fail("Error transfering leadership: Failed to transfer leadership %v", err)

@@ -65,7 +65,7 @@ command warns and restores.`).WithClient(true)
 	return c
 }
 
-var errDeclined = errors.New("the user has declined")
+var errDeclined = errors.New("the restore was not confirmed; nothing was changed")
 
 func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 	if _, err := f.Seek(0, io.SeekStart); err != nil { // a pipe, but the archive is read twice
@@ -132,7 +132,7 @@ func (r *restorer) summarizePresent() (snapfile.Summary, error) {
 func (r *restorer) savePresent() error {
 	file := cmp.Or(r.backup, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z")+".backup")
 	if _, err := os.Lstat(file); err == nil {
-		return fmt.Errorf("%s exists already", file)
+		return fmt.Errorf("the backup file %s exists already", file)
 	}
 	content, meta, err := r.agent.Snapshot().Save(nil)
 	if err != nil {
