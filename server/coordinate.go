@@ -118,7 +118,7 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 		return nil, err
 	}
 	if len(in.Segment) > maxSegment || strings.ContainsRune(in.Segment, 0) {
-		return nil, fault.Newf(fault.Invalid, "invalid network segment %q: it can have at most %d bytes, and no NUL", in.Segment, maxSegment)
+		return nil, fault.Newf(fault.Invalid, "invalid network segment %q: the coordinate's Segment can have at most %d bytes, and no NUL", in.Segment, maxSegment)
 	}
 	if err := s.AuthorizeWrite(ctx, in.Target, acl.Node, authz.CanonicalNode(s.store.State(), in.Node)); err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 // If none comes, it returns the last known one.
 func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if !s.valid() || s == probeSubject() {
-		return nil, fault.Newf(fault.NotFound, "%.100q is not a valid name of a service or node", s.String())
+		return nil, fault.Newf(fault.NotFound, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	hash := s.hash()
 	m.mu.Lock()
@@ -67,7 +67,7 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 	}
 	s := Subject{KindService, catalog.Fold(name)}
 	if !s.valid() {
-		return nil, State{}, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node", s.String())
+		return nil, State{}, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 func (m *Mirror) Pin(name string) (unpin func(), err error) {
 	s := Subject{KindService, catalog.Fold(name)}
 	if !s.valid() {
-		return nil, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node", s.String())
+		return nil, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -86,7 +86,7 @@ func (p *process) follow(ctx context.Context, cancel context.CancelFunc, wg *syn
 			case opened != nil, reloaded != nil: // the agent may have read the file before the change
 				again = true
 			default:
-				p.log.Info("A configuration file has changed, reloading")
+				p.log.Info("A configuration file has changed, reloading all of them (auto_reload_config)")
 				startReload()
 			}
 		case sig := <-signals:

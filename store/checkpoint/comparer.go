@@ -358,7 +358,7 @@ func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 	case !c.repaired.IsZero() && time.Since(c.repaired) < repairInterval:
 		log.Error("the state of this server differs from that of the others again, although it has copied theirs within the last hour. Test the memory of this machine; if it is good, report a bug with the tables that the leader has logged")
 	default:
-		log.Error("the state of this server differs from that of the majority. It gives up its vote and copies the state from the others")
+		log.Error("the state of this server differs from that of the majority. It gives up its vote and copies the state from the others; if this recurs, check its disk and memory")
 		c.repairing = c.deps.Run(func() { c.repair(index) })
 	}
 }
