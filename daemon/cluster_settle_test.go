@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/catalog"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/memnet"
 	"consul.internal/kv"
 	"consul.internal/rpc"
@@ -56,9 +57,12 @@ func (k *sessionCluster) changes(at, other *labNode, name string) {
 		k.t.Fatal(err)
 	}
 	healthy(1)
-	if _, err := rpc.Call(ctx, at.d.Caller(), rpc.SessionCreate, &rpc.SessionCreateRequest{
-		Session: kv.Session{Node: at.name, NodeChecks: []string{"service:" + name}},
-	}); err != nil {
+	session := &rpc.SessionCreateRequest{Session: kv.Session{Node: at.name, NodeChecks: []string{"service:" + name}}}
+	_, err := rpc.Call(ctx, at.d.Caller(), rpc.SessionCreate, session)
+	if fault.Of(err) == fault.Unknown { // the leader was lost during the call, which only its client may repeat
+		_, err = rpc.Call(ctx, at.d.Caller(), rpc.SessionCreate, session)
+	}
+	if err != nil {
 		k.t.Errorf("a session with the new check: %v", err)
 	}
 	must(k, local.UpdateTTL(ctx, "service:"+name, catalog.Critical, "x"))
