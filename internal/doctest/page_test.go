@@ -148,7 +148,7 @@ func writeBlock(t *testing.T, s *strings.Builder, dir string, n int, b block) {
 			fmt.Fprintf(s, "AT=%s:%d\nexpect %s %s\n", b.page, c.at, pattern(c.output), run)
 		}
 	case b.has("background"):
-		fmt.Fprintf(s, "bash -Eeuo pipefail %s >\"$W/background.%d\" 2>&1 &\n", file(".sh", b.text), n)
+		fmt.Fprintf(s, "on %s %s >\"$W/background.%d\" 2>&1 &\n", where, file(".sh", b.text), n)
 	case b.has("together"):
 		fmt.Fprintf(s, "together %s %s\n", where, file(".sh", b.text))
 	case b.has("on"):

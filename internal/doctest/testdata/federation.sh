@@ -27,8 +27,7 @@ cp dc1-server-consul-0*.pem /etc/consul.d/tls/
 secured dc1 >/etc/consul.d/dc1.hcl
 echo "acl { enabled = true default_policy = \"deny\" tokens { initial_management = \"$CONSUL_HTTP_TOKEN\" } }" >/etc/consul.d/acl.hcl
 server 1 server-1
-secured dc2 >"$W/other.hcl"
+secured dc2 | grep -v '^acl\|^datacenter' >"$W/other.hcl"
 echo 'service { name = "web" port = 8080 }' >>"$W/other.hcl"
 put other "$W/other.hcl" /etc/consul.d/dc2.hcl
-put other "$W/agent.hcl" /etc/consul.d/agent.hcl
 until consul acl token read -self >/dev/null 2>&1; do sleep 0.05; done
