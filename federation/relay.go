@@ -62,7 +62,7 @@ func (h relay) forward(ctx context.Context, id, method string, in, out any) erro
 	return err
 }
 
-// Converse handles a stream locally or forwards it.
+// ServeStream handles a stream locally or forwards it.
 func (h relay) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	if h.r.deps.Local == nil {
 		return fault.Newf(fault.NotFound, "unknown stream %q: this server may run an older version than the caller", name)

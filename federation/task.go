@@ -39,8 +39,8 @@ type task struct {
 func newTask(op rpc.Operation, method string, in, out any, hold time.Duration) *task {
 	now := time.Now()
 	t := &task{
-		method: method, in: in, out: out, idempotent: op.Idempotent, read: rpc.ReadOf(in), hold: hold, longest: hold,
-		until: now.Add(hold), began: now, bound: firstTry, wait: pauseMin, waitMax: pauseMaxClient, askWait: pauseMin,
+		method: method, in: in, out: out, idempotent: op.Idempotent, read: rpc.ReadOf(in), hold: hold, longest: hold + op.Takes,
+		until: now.Add(hold), began: now, bound: firstTry + op.Takes, wait: pauseMin, waitMax: pauseMaxClient, askWait: pauseMin,
 	}
 	if waits(in) {
 		t.blocking = true

@@ -1,11 +1,14 @@
 package rpc
 
+import "time"
+
 // Operation is a Method without its types. Receivers use it to decode a request, routers to
 // decide whether they may repeat one.
 type Operation struct {
 	Name string
 	// Idempotent operations may be sent again after an unknown outcome.
 	Idempotent bool
+	Takes      time.Duration // see Method
 	// NewIn and NewOut return an empty request and an empty reply.
 	NewIn, NewOut func() any
 }
@@ -13,7 +16,7 @@ type Operation struct {
 // Operation returns the method without its types.
 func (m Method[Req, Resp]) Operation() Operation {
 	return Operation{
-		Name: m.Name, Idempotent: m.Idempotent,
+		Name: m.Name, Idempotent: m.Idempotent, Takes: m.Takes,
 		NewIn:  func() any { return new(Req) },
 		NewOut: func() any { return new(Resp) },
 	}

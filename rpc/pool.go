@@ -1,13 +1,16 @@
 package rpc
 
 import (
+	"time"
+
 	"consul.internal/catalog"
 )
 
 // Operations on the gossip pools. A server performs them on its LAN pool, and on the WAN pool
 // where the request says so.
 var (
-	PoolKeyring = Method[KeyringRequest, KeyringReply]{Name: "Pool.Keyring", Idempotent: true}
+	// PoolKeyring waits for the answers of all members, for 5 to 16 s in each pool if one is dead.
+	PoolKeyring = Method[KeyringRequest, KeyringReply]{Name: "Pool.Keyring", Idempotent: true, Takes: 50 * time.Second}
 	// ForgetDatacenter removes a datacenter whose servers are gone from all agents.
 	ForgetDatacenter = Method[ForgetDatacenterRequest, Empty]{Name: "Pool.ForgetDatacenter", Idempotent: true}
 

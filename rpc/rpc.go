@@ -11,6 +11,8 @@ type Method[Req, Resp any] struct {
 	// Idempotent operations may be sent again after an unknown outcome: reads, and changes for
 	// which it does not matter whether another change came in between.
 	Idempotent bool
+	// Takes is how long a healthy server may need, in addition to the time limits of all calls.
+	Takes time.Duration
 }
 
 // Caller performs an operation, here or on another server. in is a *Req and out a *Resp of the
