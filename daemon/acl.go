@@ -181,6 +181,11 @@ func (d *Daemon) dnsTokenChanged() {
 	if d.views.names != nil {
 		d.views.names.SetSecret(secret)
 	}
+	if d.views.filtered != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // watchRights tries again
+		defer cancel()
+		d.applyDNSRights(ctx)
+	}
 	d.views.all.SetSecret(secret)
 	d.views.all.Reauthorize(context.Background()) // subscriptions to the index of names outlive SetSecret
 	d.views.queries.Forget(d.tokenOwner(secret))

@@ -165,3 +165,16 @@ func TestACLRemoteNamesWithOwnToken(t *testing.T) {
 	good(one.client.ACL().TokenDelete(own.AccessorID, nil))(t)
 	rejected("a deleted token")
 }
+
+// TestDNSTokenAppliesAtOnce checks that a server answers the next query with a new DNS token.
+func TestDNSTokenAppliesAtOnce(t *testing.T) {
+	n := launchWithACLs(t, freeAddr(t), "-node=s")
+	answers := func(token string) bool {
+		good(n.client.Agent().UpdateDNSToken(token, nil))(t)
+		return len(n.dig(t, "s.node.consul.", dns.TypeA).Answer) > 0
+	}
+	n.await(t, "its node", func() bool { return answers(rootToken) })
+	if without, with := answers(""), answers(rootToken); without || !with {
+		t.Errorf("answered without the token: %v; with it: %v", without, with)
+	}
+}

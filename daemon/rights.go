@@ -23,19 +23,28 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 
 // watchRights applies changes of ACLs to this server's DNS answers, its zone transfers
 // and the names that it pushes, until ctx ends.
-func watchRights(ctx context.Context, d *Daemon, own *view.Local) {
+func watchRights(ctx context.Context, d *Daemon) {
 	reauthorize := func(ctx context.Context) {
 		d.views.feed.Reauthorize(ctx)
 		d.views.all.Reauthorize(ctx)
 	}
-	d.srv.WatchACLs(ctx, reauthorize, func(ctx context.Context) {
-		filter, err := d.srv.NameFilter(ctx, d.tokens.DNS())
-		if errors.Is(err, fault.Denied) {
-			err = d.dnsRefused()(d.settings.Node.Datacenter, view.ErrNoToken)
-		}
-		own.SetFilter(filter, err)
+	d.srv.WatchACLs(ctx, reauthorize, d.applyDNSRights)
+}
+
+// applyDNSRights gives this server's DNS answers and zone transfers the present rights of its
+// DNS token.
+func (d *Daemon) applyDNSRights(ctx context.Context) {
+	secret := d.tokens.DNS()
+	filter, err := d.srv.NameFilter(ctx, secret)
+	if errors.Is(err, fault.Denied) {
+		err = d.dnsRefused()(d.settings.Node.Datacenter, view.ErrNoToken)
+	}
+	d.views.rights.Lock()
+	defer d.views.rights.Unlock()
+	if secret == d.tokens.DNS() { // else the call for the newer token decides
+		d.views.filtered.SetFilter(filter, err)
 		d.transfers.SetRights(filter, err)
-	})
+	}
 }
 
 // dnsRefused returns a callback for datacenters that reject the DNS token: it logs

@@ -26,6 +26,8 @@ type views struct {
 	names      *view.Mirror       // the datacenter's names; on clients only
 	saved      *saved.Saved       // keeps names across restarts; optional
 	turn       sync.Mutex         // held while the DNS token changes
+	filtered   *view.Local        // dir as the DNS token may read it; on servers with ACLs only
+	rights     sync.Mutex         // held while the filter changes
 }
 
 const (
@@ -80,7 +82,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).
 		Aging(d.store.LastContact, view.DefaultMirrorConfig("").StaleAfter)
 	if d.settings.ACL.Enabled {
-		own = own.Filtered()
+		v.filtered = own.Filtered()
 	}
 	disk, err := v.openDisk(ctx, d)
 	if err != nil {
@@ -92,7 +94,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	if d.settings.ACL.Enabled {
-		d.wg.Go(func() { watchRights(ctx, d, own) })
+		d.wg.Go(func() { watchRights(ctx, d) })
 	}
 	return nil
 }
