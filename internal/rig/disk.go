@@ -146,6 +146,15 @@ func (d *Disk) unmount() error {
 	return nil
 }
 
+// detach removes a mount even if it is busy. The mount namespace of another program may
+// have a copy of a disk, which keeps its image open until the mount point is deleted.
+func detach(path string) error {
+	if err := unix.Unmount(path, unix.MNT_DETACH); err != nil {
+		return fmt.Errorf("rig: unmount %s: %w", path, err)
+	}
+	return nil
+}
+
 func unmount(path string) error {
 	err := unix.EBUSY
 	for range unmountTries {

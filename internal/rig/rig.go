@@ -127,11 +127,7 @@ func (r *Rig) Close() error {
 	mounts, err := mountsBelow(r.dir)
 	errs = append(errs, err)
 	for _, m := range mounts {
-		// Detached, because the mount namespace of another program may have a copy of a
-		// disk, which keeps its image open until the mount point is deleted.
-		if err := unix.Unmount(m, unix.MNT_DETACH); err != nil {
-			errs = append(errs, fmt.Errorf("rig: unmount %s: %w", m, err))
-		}
+		errs = append(errs, detach(m))
 	}
 	// Never delete through a mount that could not be removed.
 	if !r.cfg.Keep && errors.Join(errs...) == nil {

@@ -101,7 +101,7 @@ func sweepOne(dir string, log *zap.Logger) error {
 	}
 	var errs []error
 	for _, m := range mounts {
-		errs = append(errs, unmount(m))
+		errs = append(errs, detach(m))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
