@@ -55,7 +55,10 @@ const madeBy = "<!-- Written by make docs. -->\n"
 // commands that call an agent once.
 func commandsPage(t *testing.T) string {
 	var body strings.Builder
-	common := ""
+	_, typical, _ := execute(t, "kv", "get", "-h") // has the options that most commands share
+	_, common, _ := strings.Cut(typical, "\n\nHTTP API Options\n")
+	common, _, _ = strings.Cut(common, "\n\n\nCommand Options\n")
+	common = strings.TrimSpace(common)
 	for _, name := range slices.Sorted(maps.Keys(commands())) {
 		if name == command.Manual {
 			continue
@@ -68,9 +71,6 @@ func commandsPage(t *testing.T) string {
 		if about, flags, asks := strings.Cut(help, "\n\nHTTP API Options\n"); asks {
 			shared, own, _ := strings.Cut(flags, "\n\n\nCommand Options\n")
 			shared = strings.TrimSpace(shared)
-			if common == "" {
-				common = shared
-			}
 			help = about + "\n\nHTTP API Options: see above"
 			if shared != common {
 				help = about + "\n\nHTTP API Options\n\n  " + shared
