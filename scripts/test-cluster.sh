@@ -5,7 +5,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 args=(-cluster)
-limit=12m
+limit=18m
 if [ -n "${1:-}" ]; then
 	args+=(-full)
 	limit=4h

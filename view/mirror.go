@@ -30,7 +30,7 @@ type MirrorConfig struct {
 	StaleAfter time.Duration // age at which an answer counts as stale
 	Idle       time.Duration // how long an unused name keeps its subscription
 	Pending    int           // maximum number of names that wait for their first answer
-	RetryMax   time.Duration // maximum pause between two sessions
+	RetryMax   time.Duration // maximum pause between two sessions, unless there are many Members
 	Connect    time.Duration // timeout for opening a session
 	// Confirm is the number of lookups per second that ask a server although the name
 	// index lacks the name, which may be new. 0 disables them.

@@ -39,7 +39,7 @@ type connector struct {
 	send    chan struct{}                 // has room for one; signals that outbox is not empty
 	seq     uint64
 	heard   bool // the last session received something; used by run alone, as silent is
-	silent  int  // short sessions that ended in silence since the last long one
+	silent  int  // short sessions that ended in silence since the last long or punctual one
 }
 
 // current reports whether the present session keeps a value up to date.
@@ -52,12 +52,18 @@ func (c *connector) current(v *value) bool {
 // the agents of a dead server.
 const firstPause = 50 * time.Millisecond
 
+// pausePerMember limits all agents together to some 1,300 failed attempts a second.
+const pausePerMember = time.Millisecond
+
 const (
 	// shortSession is the maximum length of a session whose silence increases
 	// silenceLimit. After a longer one, the server has probably died.
 	shortSession = 10 * time.Second
 	// longSession is the length of a session that resets silenceLimit.
 	longSession = time.Minute
+	// punctualBeats is the number of heartbeats in a row that reset silenceLimit if none
+	// of them is late: the silence before was an outage, not a line that loses packets.
+	punctualBeats = 15
 )
 
 var (
@@ -70,21 +76,31 @@ func (c *connector) run() {
 	var pause time.Duration
 	for c.m.life.Err() == nil {
 		began := time.Now()
+		c.heard = false
 		err := c.runSession()
 		if c.m.life.Err() != nil {
 			return
 		}
-		if time.Since(began) > 2*c.m.cfg.RetryMax {
+		if c.heard && time.Since(began) > 2*c.m.cfg.RetryMax {
 			pause = 0 // the session was successful
 		}
 		c.recordEnd(err, time.Since(began))
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
-		pause = min(max(2*pause, firstPause), c.m.cfg.RetryMax)
+		pause = min(max(2*pause, firstPause), c.maxPause())
 		select {
 		case <-c.m.life.Done():
 		case <-time.After(jitter(pause)):
 		}
 	}
+}
+
+// maxPause returns the longest pause between two sessions. It grows with the datacenter,
+// so that agents which try again cannot keep overloaded servers from recovering.
+func (c *connector) maxPause() time.Duration {
+	if c.m.deps.Members == nil {
+		return c.m.cfg.RetryMax
+	}
+	return max(c.m.cfg.RetryMax, time.Duration(c.m.deps.Members())*pausePerMember)
 }
 
 // recordEnd counts sessions that received something and then soon fell silent. If that
@@ -149,8 +165,7 @@ func (c *connector) runSession() error {
 // heartbeat.
 func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s Session, heard *atomic.Int64) {
 	began := time.Now()
-	last := began
-	c.heard = false
+	last, late := began, began
 	asked := false
 	t := time.NewTimer(c.askAfter())
 	defer t.Stop()
@@ -161,8 +176,11 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 		case <-t.C:
 		}
 		if at := time.Unix(0, heard.Load()); at.After(last) {
+			if asked {
+				late = at
+			}
 			last, asked, c.heard = at, false, true
-			if last.Sub(began) > longSession {
+			if last.Sub(began) > longSession || last.Sub(late) > punctualBeats*c.m.cfg.Heartbeat {
 				c.silent = 0
 			}
 		}

@@ -166,6 +166,43 @@ func TestMirrorLeavesSilentServer(t *testing.T) {
 	})
 }
 
+// TestMirrorForgetsOutage checks that a short session which an outage has ended does not
+// delay leaving a frozen server later.
+func TestMirrorForgetsOutage(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		net := newNetwork(s)
+		newMirror(t, net)
+		for outage := range 3 {
+			time.Sleep(5 * time.Second)
+			before := net.sessionsEver()
+			net.count(func() { net.edit = func(*view.Event) bool { return false } })
+			time.Sleep(700 * time.Millisecond)
+			if net.sessionsEver() == before {
+				t.Fatalf("outage %d: the mirror still waits for the silent server", outage+1)
+			}
+			net.count(func() { net.edit = nil })
+		}
+	})
+}
+
+// TestMirrorRetriesByPoolSize checks that agents of a large datacenter try less often
+// while no server answers.
+func TestMirrorRetriesByPoolSize(t *testing.T) {
+	for _, tc := range []struct{ members, least, most int }{{10, 35, 60}, {10000, 10, 20}} {
+		bubble(t, func(t *testing.T) {
+			net := newNetwork(newServer())
+			net.mute = true
+			newMirror(t, net, func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Members = func() int { return tc.members } })
+			time.Sleep(time.Minute)
+			if n := net.sessionsEver(); n < tc.least || n > tc.most {
+				t.Errorf("%d members: %d attempts in a minute, want %d to %d", tc.members, n, tc.least, tc.most)
+			}
+		})
+	}
+}
+
 // TestMirrorBearsPauses checks sessions on a network that is often silent for a second:
 // they last after the first two. After a session of a minute, the limit for silence is
 // as short as before.
