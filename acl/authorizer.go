@@ -60,6 +60,12 @@ func (a *Authorizer) Allowed(r Resource, name string, want Access) bool {
 	if a.unguarded {
 		return true
 	}
+	if r == Intention && name == "*" { // such an intention applies to every service
+		if want == Write {
+			return a.Under(r, "", want)
+		}
+		return a.Any(r, "", want)
+	}
 	if want == List && !a.keyListPolicy {
 		want = Read
 	}

@@ -280,10 +280,16 @@ func (e *Entry) checkHeader() error {
 		return fault.Newf(fault.Invalid, "Name is too long: %d bytes, at most %d", len(e.Name), maxName)
 	case strings.ContainsRune(e.Name, 0):
 		return fault.Newf(fault.Invalid, "Name must not contain a NUL character")
-	case len(e.Meta) > maxMetaPairs:
-		return fault.Newf(fault.Invalid, "Meta is too large: %d pairs, at most %d", len(e.Meta), maxMetaPairs)
 	}
-	for k, v := range e.Meta {
+	return CheckMeta(e.Meta)
+}
+
+// CheckMeta returns an error if metadata exceeds its limits.
+func CheckMeta(meta map[string]string) error {
+	if len(meta) > maxMetaPairs {
+		return fault.Newf(fault.Invalid, "Meta is too large: %d pairs, at most %d", len(meta), maxMetaPairs)
+	}
+	for k, v := range meta {
 		switch {
 		case k == "":
 			return fault.Newf(fault.Invalid, "Meta keys cannot be blank")

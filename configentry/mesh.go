@@ -217,9 +217,7 @@ func (s *ServiceIntentions) validate(e *Entry) error {
 		}
 		seen[key] = true
 	}
-	slices.SortStableFunc(s.Sources, func(a, b *Source) int {
-		return cmp.Or(cmp.Compare(b.Precedence, a.Precedence), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortStableFunc(s.Sources, func(a, b *Source) int { return cmp.Compare(b.Precedence, a.Precedence) })
 	return nil
 }
 

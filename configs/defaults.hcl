@@ -144,7 +144,7 @@ cache {
 auto_reload_config = false
 
 connect {
-  enabled = false
+  enabled = true
 }
 
 peering {

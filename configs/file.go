@@ -136,7 +136,7 @@ type file struct {
 	AutoReloadConfig     *bool             `hcl:"auto_reload_config" doc:"reload when a configuration file changes"`
 	Connect              connectFile       `hcl:"connect" later:"mesh" doc:"the service mesh"`
 	ConfigEntries        configEntryFile   `hcl:"config_entries" doc:"config entries to create on first start"`
-	DefaultIntention     *string           `hcl:"default_intention_policy" later:"mesh" doc:"allow or deny where no intention fits"`
+	DefaultIntention     *string           `hcl:"default_intention_policy" doc:"allow or deny connections to which no intention applies; default is that of the servers, else acl.default_policy"`
 	Peering              peeringFile       `hcl:"peering" later:"mesh" doc:"cluster peering"`
 	XDS                  xdsFile           `hcl:"xds" later:"mesh" doc:"streams to proxies"`
 	Cloud                cloudFile         `hcl:"cloud" later:"never" doc:"the reference vendor's hosted service"`

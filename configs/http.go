@@ -29,6 +29,7 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	if s.ACL.Enabled {
 		h.ACLDefaultPolicy = s.ACL.DefaultPolicy
 	}
+	h.DefaultIntention = s.Operations.DefaultIntention
 	r.webPages(&h)
 	for _, text := range f.HTTP.AllowWriteHTTPFrom {
 		if p, err := netip.ParsePrefix(text); err == nil { // words reports invalid ones

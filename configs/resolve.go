@@ -263,6 +263,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 		ConfigEntries:  r.configEntries(s.Server.Enabled && s.Node.PrimaryDatacenter == s.Node.Datacenter),
 		RPCHoldTimeout: value(f.Performance.RPCHoldTimeout), SessionTTLMin: value(f.SessionTTLMin),
 		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime),
+		MeshOff: !or(f.Connect.Enabled, true), DefaultIntention: value(f.DefaultIntention),
 		ACL: server.ACL{
 			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy,
 			DownPolicy: s.ACL.DownPolicy, InitialManagement: s.ACL.Tokens.InitialManagement, TokenReplication: s.ACL.TokenReplication,

@@ -16,6 +16,7 @@ import (
 	"consul.internal/configentry"
 	"consul.internal/internal/aclmatrix"
 	"consul.internal/kv"
+	"consul.internal/mesh/intention"
 	"consul.internal/query"
 	"consul.internal/rpc"
 	"consul.internal/store"
@@ -26,7 +27,7 @@ import (
 // resource.
 func matrixNames() map[string][]string {
 	return map[string][]string{
-		"agent": {"node-a"}, "event": {"e"}, "intention": {"web"}, "key": {"k/a", "k/b", "k/none"}, "node": {"n1", "n9", "node-a", "node-a.dc1"},
+		"agent": {"node-a"}, "event": {"e"}, "intention": {"gate", "web"}, "key": {"k/a", "k/b", "k/none"}, "node": {"n1", "n9", "node-a", "node-a.dc1"},
 		"query": {"q", "q9"}, "service": {"web", "db", "gate", "app", "consul"}, "session": {"n1", "node-a"},
 	}
 }
@@ -173,6 +174,10 @@ func (m *matrix) reset() {
 		m.things["session"] = ask(m, rpc.SessionCreate, &rpc.SessionCreateRequest{Target: m.root(), Session: kv.Session{Node: "n1"}}).ID
 	}
 	m.resetQueries()
+	if _, e := state.ConfigEntries().Get(nil, configentry.KindServiceIntentions, "gate"); e == nil {
+		m.things["intention"] = ask(m, rpc.IntentionApply, &rpc.IntentionApplyRequest{Target: m.root(), Op: intention.Create,
+			Intention: intention.Intention{SourceName: "gate", DestinationName: "gate", Action: intention.Allow}}).ID
+	}
 	for _, e := range []*configentry.Entry{
 		{Kind: "service-defaults", Name: "web", Body: configentry.Body{ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"}}},
 		{Kind: "service-intentions", Name: "web", Body: configentry.Body{ServiceIntentions: &configentry.ServiceIntentions{Sources: []*configentry.Source{{Name: "db", Action: "allow"}}}}},

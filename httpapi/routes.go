@@ -8,6 +8,7 @@ import (
 	"consul.internal/httpapi/acl"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/intentions"
 	"consul.internal/httpapi/keys"
 	"consul.internal/httpapi/machine"
 	"consul.internal/httpapi/metricsproxy"
@@ -89,7 +90,7 @@ func (s *Server) routes() []edge.Route {
 		edge.GetPut(snapshotPath, snp.serve),
 		edge.Get("/v1/status/leader", sts.leader),
 		edge.Get("/v1/status/peers", sts.peers),
-	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
+	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), intentions.Routes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
 }
 
 // Routes returns all routes, with those for debugging and the web pages.

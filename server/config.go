@@ -13,6 +13,10 @@ type Config struct {
 	PrimaryDatacenter string
 	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
 	ConfigEntries []*configentry.Entry
+	// MeshOff refuses the operations of the service mesh.
+	MeshOff bool
+	// DefaultIntention is default_intention_policy.
+	DefaultIntention string
 	// RPCHoldTimeout bounds how long a write waits for a majority. Callers wait equally long
 	// for a leader.
 	RPCHoldTimeout time.Duration

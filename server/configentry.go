@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"consul.internal/acl"
@@ -18,6 +19,7 @@ func handleConfigEntries(s *Server, c configOps) {
 	handle(s, rpc.ConfigApply, c.apply)
 	handle(s, rpc.ConfigGet, c.get)
 	handle(s, rpc.ConfigList, c.list)
+	handleIntentions(s)
 }
 
 // primary returns the datacenter that stores ACLs and config entries.
@@ -28,14 +30,23 @@ func (s *Server) primary() string {
 	return s.cfg.PrimaryDatacenter
 }
 
+// checkForward returns an error if a change of config entries cannot be forwarded to the primary
+// datacenter.
+func (s *Server) checkForward(forwarded bool) error {
+	if forwarded {
+		return fault.Newf(fault.Invalid, "config entries of datacenter %q are stored in %q: set the same primary_datacenter on all servers", s.cfg.Datacenter, s.primary())
+	}
+	if s.deps.Remote == nil {
+		return fault.Newf(fault.NoRoute, "No path to datacenter")
+	}
+	return nil
+}
+
 // apply writes or deletes a config entry in the primary datacenter.
 func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
-	if own := s.cfg.Datacenter; s.primary() != own {
-		if in.Forwarded {
-			return nil, fault.Newf(fault.Invalid, "config entries of datacenter %q are stored in %q: set the same primary_datacenter on all servers", own, s.primary())
-		}
-		if s.deps.Remote == nil {
-			return nil, fault.Newf(fault.NoRoute, "No path to datacenter")
+	if s.primary() != s.cfg.Datacenter {
+		if err := s.checkForward(in.Forwarded); err != nil {
+			return nil, err
 		}
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
@@ -46,6 +57,9 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	}
 	change := &fsm.ChangeConfig{Put: in.Put, CAS: in.CAS}
 	if in.Put != nil {
+		if body := in.Put.Body.ServiceIntentions; body != nil {
+			body.DropIDs() // a user's ID could be that of another destination's intention
+		}
 		if err := in.Put.Prepare(); err != nil {
 			return nil, err
 		}
@@ -65,6 +79,9 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	take := authz.ConfigWrite(kind, name)
 	if err := s.AuthorizeWrite(ctx, in.Target, take.Resource, take.Name); err != nil {
 		return nil, err
+	}
+	if err := configentry.Admit(s.store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
+		return nil, cmp.Or(s.verifyLeader(ctx), err) // a follower's entries may be outdated
 	}
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {

@@ -29,7 +29,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 		{nil, 127, "", `^Usage: consul \[--version\] \[--help\] <command> \[<args>\]\n\nAvailable commands are:\n`},
 		{[]string{"bogus"}, 127, "", `(?s)^Usage: consul .*\nThere is no command "bogus"\n$`},
 		{[]string{"memebrs", "-detailed"}, 127, "", `\nThere is no command "memebrs"; the nearest is "members"\n$`},
-		{[]string{"intention", "list"}, 127, "", `\nThere is no command "intention": it belongs to the service mesh`},
+		{[]string{"peering", "list"}, 127, "", `\nThere is no command "peering": it belongs to the service mesh`},
 		{[]string{"keyring"}, 1, "", "^Exactly one of -list, .*\n\nUsage: consul keyring"},
 		{[]string{"keyring", "-list", "-use=x"}, 1, "", "^Exactly one of -list, "},
 		{[]string{"login", "-type=other", "-method=m"}, 1, "", `^Logging in by "other" is not part of this version`},

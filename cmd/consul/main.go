@@ -12,6 +12,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/discover"
 	"consul.internal/cmd/consul/doctor"
+	"consul.internal/cmd/consul/intentions"
 	"consul.internal/cmd/consul/keys"
 	"consul.internal/cmd/consul/operate"
 	"consul.internal/internal/version"
@@ -39,7 +40,7 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), discover.Commands(), doctor.Commands(), keys.Commands(), operate.Commands())
+	return command.Join(own, access.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), operate.Commands())
 }
 
 // manualCommand writes the manual pages. The packages are built with it.

@@ -28,6 +28,8 @@ type Settings struct {
 	// ACLs enables access control. The policies are values of its configuration.
 	ACLs                            bool
 	ACLDefaultPolicy, ACLDownPolicy string
+	// DefaultIntention is default_intention_policy.
+	DefaultIntention string
 }
 
 // Base is embedded in all handlers.

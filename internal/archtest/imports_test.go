@@ -21,9 +21,9 @@ var (
 		{[]string{"dnsserver", "httpapi", "agent"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
 		{[]string{"view"}, []string{"server", "store", "dnsserver"}, "a view works the same on servers and client agents, which feed it from different sources"},
 		{[]string{"store/state"}, []string{"os", "net/http", "math/rand", "math/rand/v2", "crypto/rand"}, "the state must be the same on every server: no I/O and no random values"},
-		{[]string{"catalog", "kv", "query", "configentry", "acl", "checks", "definition"}, components, "packages that define data do not depend on components"},
+		{[]string{"catalog", "kv", "query", "configentry", "acl", "checks", "definition", "mesh/intention"}, components, "packages that define data do not depend on components"},
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
-		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
+		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"internal/aclmatrix", "internal/conformance", "internal/lab", "internal/memnet", "internal/released", "internal/rig", "cmd/consul/commandtest"}, "they serve tests"},
 	}

@@ -7,14 +7,14 @@ import (
 
 // built is the last issue that is complete. The cases of this issue and of all earlier
 // ones must pass.
-const built = "H"
+const built = "I"
 
-// later is the owner of cases for which no issue is planned (service mesh, peering).
+// later is the owner of cases for which no issue is planned (Envoy, gateways, peering).
 const later = "later"
 
 // order lists the issues, which are the parts in which the project was built, from
 // first to last. testdata/OWNERS.md describes them.
-var order = []string{"A", "B", "C", "D", "E", "F", "G", "H", later}
+var order = []string{"A", "B", "C", "D", "E", "F", "G", "H", "I", later}
 
 func rank(issue string) int { return slices.Index(order, issue) }
 
@@ -76,16 +76,18 @@ var areaOwners = map[string]string{
 	"kv": "F", "txn": "F", "session": "F", "event": "F", "snapshot": "F", "lock": "F",
 	"cli-kv": "F", "cli-event": "F", "cli-watch": "F", "cli-exec": "F", "cli-snapshot": "F",
 	"acl": "G", "cli-acl": "G", "cli-login": "G",
-	"cli-help": "H",
-	"connect":  later, "cli-connect": later, "peering": later,
+	"cli-help":           "H",
+	"connect-intentions": "I",
+	"connect":            later, "cli-connect": later, "peering": later,
 }
 
 // scriptOwners has the issue of each file that is an exception in its area.
-var scriptOwners = map[string]string{"agent-connect": later}
+var scriptOwners = map[string]string{"agent-connect": later, "authorize": later, "intentions-acl": later, "connect-intentions": "I", "cli-intention": "I"}
 
 // pathOwners has the issue that implements each endpoint. The first matching prefix
 // counts.
 var pathOwners = []struct{ prefix, owner string }{
+	{"/v1/connect/intentions", "I"}, {"/v1/agent/connect/authorize", "I"},
 	{"/v1/kv", "F"}, {"/v1/txn", "F"}, {"/v1/session", "F"}, {"/v1/event", "F"}, {"/v1/snapshot", "F"},
 	{"/v1/query", "D"}, {"/v1/coordinate", "D"}, {"/v1/config", "D"}, {"/v1/exported-services", later},
 	{"/v1/operator", "C"}, {"/v1/acl", "G"}, {"/v1/connect", later}, {"/v1/agent/connect", later},
@@ -109,7 +111,7 @@ func PathOwner(path string) string {
 var commandOwners = map[string]string{
 	"join": "C", "force-leave": "C", "keyring": "C", "operator": "C", "tls": "C", "rtt": "D", "config": "D",
 	"kv": "F", "session": "F", "event": "F", "watch": "F", "exec": "F", "lock": "F", "snapshot": "F",
-	"acl": "G", "login": "G", "logout": "G", "connect": later, "intention": later, "peering": later,
+	"acl": "G", "login": "G", "logout": "G", "connect": later, "intention": "I", "peering": later,
 }
 
 // StepOwner returns the issue that a step belongs to.

@@ -52,6 +52,21 @@ func (r ConfigEntries) Get(ws memdb.WatchSet, kind, name string) (uint64, *confi
 	return indexAt(tx, nil, keyKind+kind, nil), nil
 }
 
+// Set returns the current entries as a configentry.Set.
+func (r ConfigEntries) Set() configentry.Set { return currentEntries{r} }
+
+type currentEntries struct{ r ConfigEntries }
+
+func (c currentEntries) Get(kind, name string) *configentry.Entry {
+	_, e := c.r.Get(nil, kind, name)
+	return e
+}
+
+func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
+	_, all := c.r.List(nil, kind)
+	return slices.Values(all)
+}
+
 // ConfigWriter changes config entries in a transaction.
 type ConfigWriter struct{ *Txn }
 

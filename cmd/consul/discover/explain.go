@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/intentions"
 )
 
 // explanation is the part of the agent's answer that is printed.
@@ -29,7 +31,7 @@ type explanation struct {
 }
 
 func explainCommand(a *command.App) *command.Command {
-	c := a.New("consul explain [options] name [type]", "Explains the answer to a DNS query, or lists the most queried names",
+	c := a.New("consul explain [options] name [type] | source destination", "Explains a DNS answer or a connection, or lists the most queried names",
 		`Shows how the agent answers a DNS query: which instances of the service it returns,
 and which it omits because of a check, tag, ACL or limit; the data in its memory that
 it used, with age and source; and the answer as dig prints it. The type is A by default.
@@ -37,6 +39,11 @@ it used, with age and source; and the answer as dig prints it. The type is A by 
     $ consul explain web.service.consul
     $ consul explain web.service.dc2.consul SRV
     $ consul explain web.query.consul
+
+With two services it shows whether the first may connect to the second, and which
+intention decides. Write default/NAME for a service that looks like a DNS name or type.
+
+    $ consul explain web db
 
 With -top it lists the names that clients queried most in the last 10 to 20 minutes.
 
@@ -47,11 +54,14 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 			return showTop(c, *most, args)
 		}
 		if len(args) != 1 && len(args) != 2 {
-			return c.UsageError("Expected a name and optionally a type.")
+			return c.UsageError("Expected a name and optionally a type, or two services.")
 		}
 		client, ok := c.Open()
 		if !ok {
 			return 1
+		}
+		if namesConnection(args) {
+			return intentions.Explain(c, client, args)
 		}
 		var e explanation
 		path := "/v1/internal/dns/explain/" + url.PathEscape(args[0]) + "/" + strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
@@ -63,6 +73,18 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 		return 0
 	}
 	return c
+}
+
+// namesConnection reports whether the arguments are two services, and not a DNS name and type.
+func namesConnection(args []string) bool {
+	if len(args) != 2 {
+		return false
+	}
+	if strings.HasPrefix(args[0], "default/") || strings.HasPrefix(args[1], "default/") {
+		return true
+	}
+	types := regexp.MustCompile(`^(A|(?i:AAAA|ANY|[AI]XFR|CAA|CNAME|DNSKEY|DS|HTTPS|MX|NS|PTR|SOA|SRV|SVCB|TXT|TYPE\d+))$`)
+	return args[0] != "consul" && !strings.Contains(args[0], ".") && !types.MatchString(args[1])
 }
 
 func printExplanation(c *command.Command, e *explanation) {

@@ -1,0 +1,114 @@
+package intentions
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/intention"
+	"consul.internal/rpc"
+)
+
+// leaderWait is how long authorize waits for the leader before any server may answer. A
+// connection of the caller is waiting, and must not fail because of an election.
+const leaderWait = 500 * time.Millisecond
+
+// decide returns the decision under this agent's default.
+func (a handlers) decide(ctx context.Context, opts rpc.ReadOptions, source, destination string) (intention.Decision, error) {
+	out, err := rpc.Call(ctx, a.Caller, rpc.IntentionCheck, &rpc.IntentionCheckRequest{ReadOptions: opts, Source: source, Destination: destination})
+	if err != nil {
+		return intention.Decision{}, edge.Remote(err)
+	}
+	cfg := a.Settings()
+	if opts.Datacenter != "" && opts.Datacenter != cfg.Datacenter {
+		return out.Decision, nil
+	}
+	own := intention.Default{Policy: cfg.DefaultIntention, ACLAllow: cfg.ACLDefaultPolicy != intention.Deny}
+	return out.Decision.WithDefault(own.With(out.Decision.Default)), nil
+}
+
+// decideNames is decide for names as users write them.
+func (a handlers) decideNames(r *http.Request, source, destination string) (d intention.Decision, err error) {
+	opts, err := a.ReadOptions(r)
+	if err != nil {
+		return d, err
+	}
+	if source, err = localName("source", source); err != nil {
+		return d, err
+	}
+	if destination, err = localName("destination", destination); err != nil {
+		return d, err
+	}
+	return a.decide(r.Context(), opts, source, destination)
+}
+
+// check ignores default_intention_policy, as Consul does.
+func (a handlers) check(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if t := edge.Parameter(r, "source-type"); t != "" && t != "consul" {
+		return nil, invalid("unsupported SourceType: %q", t)
+	}
+	d, err := a.decideNames(r, edge.Parameter(r, "source"), edge.Parameter(r, "destination"))
+	return struct{ Allowed bool }{d.WithDefault(intention.Default{ACLAllow: d.Default.ACLAllow}).Allowed}, err
+}
+
+// explain returns the decision for the item SOURCE/DESTINATION.
+func (a handlers) explain(_ http.ResponseWriter, r *http.Request) (any, error) {
+	source, destination, ok := strings.Cut(r.PathValue("item"), "/")
+	if !ok {
+		return nil, edge.BadRequest("The path must end in SOURCE/DESTINATION")
+	}
+	return a.decideNames(r, source, destination)
+}
+
+// authorize decides a connection for a program that has verified the client's certificate.
+func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var in struct{ Target, ClientCertURI string }
+	if err := edge.Decode(r, &in); err != nil {
+		return nil, err
+	}
+	if in.Target == "" {
+		return nil, edge.BadRequest("Target service must be specified")
+	}
+	namespace, source, err := parseClient(in.ClientCertURI)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Need(r, acl.Service, in.Target, acl.Write); err != nil {
+		return nil, err
+	}
+	opts := rpc.ReadOptions{Target: rpc.Target{Token: edge.Token(r)}}
+	short, cancel := context.WithTimeout(r.Context(), leaderWait)
+	defer cancel()
+	d, err := a.decide(short, opts, source, in.Target)
+	if err != nil && !errors.Is(err, fault.Denied) && !errors.Is(err, fault.Invalid) {
+		opts.Consistency = rpc.Stale
+		d, err = a.decide(r.Context(), opts, source, in.Target)
+	}
+	if namespace != intention.Namespace { // no intention names another one
+		d = intention.Decide(nil, source, in.Target, d.Default)
+	}
+	return struct {
+		Authorized bool
+		Reason     string
+	}{d.Allowed, d.Reason()}, err
+}
+
+// parseClient returns the namespace and service of a SPIFFE ID.
+func parseClient(uri string) (namespace, service string, err error) {
+	if u, err := url.Parse(uri); err == nil && u.Scheme == "spiffe" {
+		p := strings.Split(strings.TrimPrefix(u.Path, "/ap/default"), "/")
+		switch {
+		case len(p) == 7 && p[0] == "" && p[1] == "ns" && p[3] == "dc" && p[5] == "svc" && p[2] != "" && p[4] != "" && p[6] != "":
+			return p[2], p[6], nil
+		case len(p) == 1 || p[1] == "agent" || p[1] == "gateway":
+			return "", "", edge.BadRequest("ClientCertURI not a valid Service identifier")
+		}
+	}
+	return "", "", edge.BadRequest("ClientCertURI not a valid Connect identifier")
+}

@@ -1,0 +1,195 @@
+// Package intentions has the HTTP endpoints that read, write and evaluate intentions.
+package intentions
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/mesh/intention"
+	"consul.internal/rpc"
+	"github.com/hashicorp/go-uuid"
+)
+
+// Routes returns the routes of this package.
+func Routes(b *edge.Base) []edge.Route {
+	a := handlers{b}
+	return []edge.Route{
+		edge.On("/v1/agent/connect/authorize", a.authorize, http.MethodPost),
+		edge.On("/v1/connect/intentions", a.all, http.MethodGet, http.MethodPost),
+		edge.On("/v1/connect/intentions/", a.byID, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.Get("/v1/connect/intentions/check", a.check),
+		edge.On("/v1/connect/intentions/exact", a.exact, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.Get("/v1/connect/intentions/match", a.match),
+		edge.Get("/v1/internal/intentions/explain/", a.explain),
+	}
+}
+
+type handlers struct{ *edge.Base }
+
+// maxMatch limits the names of one match request, each of which may return all intentions.
+const maxMatch = 256
+
+// invalid returns the error for a wrong parameter. Its status is 500, as in Consul.
+func invalid(format string, args ...any) error {
+	return edge.Failed(http.StatusInternalServerError, fmt.Sprintf(format, args...))
+}
+
+// parseName parses the value of a parameter that names a service.
+func parseName(parameter, text string) (peer, name string, err error) {
+	if text == "" {
+		return "", "", invalid("required query parameter '%s' not set", parameter)
+	}
+	if peer, name, err = intention.ParseName(text); err != nil {
+		return "", "", invalid("%s %q is invalid: %v", parameter, text, err)
+	}
+	return peer, name, nil
+}
+
+// localName is parseName for services that cannot be at a peer.
+func localName(parameter, text string) (string, error) {
+	peer, name, err := parseName(parameter, text)
+	if peer != "" {
+		return "", invalid("%s %q is invalid: cannot specify a peer here", parameter, text)
+	}
+	return name, err
+}
+
+func meta(out *rpc.IntentionsReply) *rpc.ReadMeta { return &out.ReadMeta }
+
+func (a handlers) apply(r *http.Request, op intention.Op, i intention.Intention) (*rpc.IntentionApplyReply, error) {
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.IntentionApply, &rpc.IntentionApplyRequest{Target: edge.Target(r), Op: op, Intention: i})
+	return out, edge.Remote(err)
+}
+
+// all lists the intentions, or creates one with an ID.
+func (a handlers) all(w http.ResponseWriter, r *http.Request) (any, error) {
+	if r.Method == http.MethodPost {
+		var i intention.Intention
+		if err := edge.Decode(r, &i); err != nil {
+			return nil, err
+		}
+		return a.apply(r, intention.Create, i)
+	}
+	opts, err := a.ReadOptions(r)
+	if err != nil {
+		return nil, err
+	}
+	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: opts}, meta)
+	if err != nil {
+		return nil, err
+	}
+	w.Header().Del("X-Consul-Effective-Consistency") // Consul does not send it here
+	return edge.List(out.Intentions), nil
+}
+
+// get returns one intention. As in Consul, the answer has no index.
+func (a handlers) get(r *http.Request, in *rpc.IntentionGetRequest) (_ any, err error) {
+	if in.ReadOptions, err = a.ReadOptions(r); err != nil {
+		return nil, err
+	}
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.IntentionGet, in)
+	if err != nil {
+		return nil, edge.Remote(err)
+	}
+	if len(out.Intentions) == 0 {
+		return nil, edge.Failed(http.StatusNotFound, "Intention not found")
+	}
+	return out.Intentions[0], nil
+}
+
+func (a handlers) byID(_ http.ResponseWriter, r *http.Request) (any, error) {
+	id := strings.ToLower(r.PathValue("item"))
+	var i intention.Intention
+	switch r.Method {
+	case http.MethodGet:
+		if _, err := uuid.ParseUUID(id); err != nil {
+			return nil, edge.BadRequest(fmt.Sprintf("Invalid intention ID %q: it must be a UUID of 36 characters", id))
+		}
+		return a.get(r, &rpc.IntentionGetRequest{ID: id})
+	case http.MethodPut:
+		if err := edge.Decode(r, &i); err != nil {
+			return nil, err
+		}
+		i.ID = id
+		return a.apply(r, intention.UpdateByID, i)
+	}
+	_, err := a.apply(r, intention.DeleteByID, intention.Intention{ID: id})
+	return true, err
+}
+
+func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
+	peer, source, err := parseName("source", edge.Parameter(r, "source"))
+	if err != nil {
+		return nil, err
+	}
+	destination, err := localName("destination", edge.Parameter(r, "destination"))
+	if err != nil {
+		return nil, err
+	}
+	var i intention.Intention
+	op := intention.Delete
+	switch r.Method {
+	case http.MethodGet:
+		return a.get(r, &rpc.IntentionGetRequest{Peer: peer, Source: source, Destination: destination})
+	case http.MethodPut:
+		if err := edge.Decode(r, &i); err != nil {
+			return nil, err
+		}
+		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" { // it would apply to the local service
+			return nil, invalid("SourcePeer and SourceSamenessGroup cannot be set here: write a service-intentions config entry")
+		}
+		op = intention.Put
+	}
+	i.ID, i.SourcePeer, i.SourceName, i.DestinationName = "", peer, source, destination
+	_, err = a.apply(r, op, i)
+	return true, err
+}
+
+// match returns the intentions that apply to each ?name.
+func (a handlers) match(w http.ResponseWriter, r *http.Request) (any, error) {
+	opts, err := a.ReadOptions(r)
+	if err != nil {
+		return nil, err
+	}
+	in := &rpc.IntentionListRequest{ReadOptions: opts}
+	names, applies := &in.Sources, (*intention.Intention).From
+	switch edge.Parameter(r, "by") {
+	case "source":
+	case "destination":
+		names, applies = &in.Destinations, (*intention.Intention).To
+	case "":
+		return nil, invalid("required query parameter 'by' not set")
+	default:
+		return nil, invalid("'by' parameter must be one of 'source' or 'destination'")
+	}
+	given := r.URL.Query()["name"]
+	switch {
+	case len(given) == 0:
+		return nil, invalid("required query parameter 'name' not set")
+	case len(given) > maxMatch:
+		return nil, edge.BadRequest(fmt.Sprintf("the request has %d names, at most %d: divide it into several", len(given), maxMatch))
+	}
+	for _, text := range given {
+		name, err := localName("name", text)
+		if err != nil {
+			return nil, err
+		}
+		*names = append(*names, name)
+	}
+	out, err := edge.Read(w, r, a.Caller, rpc.IntentionList, in, meta)
+	if err != nil {
+		return nil, err
+	}
+	matches := map[string][]*intention.Intention{}
+	for n, text := range given {
+		matches[text] = []*intention.Intention{}
+		for _, i := range out.Intentions {
+			if applies(i, (*names)[n]) {
+				matches[text] = append(matches[text], i)
+			}
+		}
+	}
+	return matches, nil
+}

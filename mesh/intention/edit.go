@@ -1,0 +1,119 @@
+package intention
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/internal/fault"
+)
+
+// Op is a change of one intention.
+type Op string
+
+// Put and Delete find an intention by source and destination. The others are the older
+// operations, which use its ID.
+const (
+	Put        Op = "put"
+	Delete     Op = "delete"
+	Create     Op = "create"
+	UpdateByID Op = "update-id"
+	DeleteByID Op = "delete-id"
+)
+
+// Edit returns the entry of i's destination after a change, without modifying old, which is
+// nil if the destination has no intentions. The caller validates the result.
+func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configentry.Entry, error) {
+	e := &configentry.Entry{Kind: configentry.KindServiceIntentions, Name: i.DestinationName}
+	e.Body.ServiceIntentions = new(configentry.ServiceIntentions)
+	if old != nil {
+		var err error
+		if e, err = old.Clone(); err != nil {
+			return nil, err
+		}
+	}
+	body := e.Body.ServiceIntentions
+	at := slices.IndexFunc(body.Sources, func(s *configentry.Source) bool {
+		if op == UpdateByID || op == DeleteByID {
+			return s.LegacyID == i.ID
+		}
+		return s.Peer == i.SourcePeer && catalog.EqualFold(s.Name, i.SourceName)
+	})
+	src := &configentry.Source{Name: i.SourceName, Peer: i.SourcePeer, Type: i.SourceType, Action: i.Action, Permissions: i.Permissions, Description: i.Description}
+	var err error
+	switch op {
+	case Put:
+		err = checkPut(e, at, i)
+	case Create, UpdateByID:
+		err = checkByID(e, at, op, i)
+		now = now.UTC().Truncate(time.Second) // the raft log has whole seconds
+		src.LegacyID, src.LegacyMeta, src.LegacyCreateTime, src.LegacyUpdateTime = i.ID, i.Meta, &now, &now
+	case Delete, DeleteByID:
+		src = nil
+	default:
+		err = fault.Newf(fault.Invalid, "Invalid Intention operation: %q", op)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case src == nil && at < 0:
+		return e, nil
+	case src == nil:
+		body.Sources = slices.Delete(body.Sources, at, at+1)
+	case at < 0:
+		body.Sources = append(body.Sources, src)
+	default:
+		if src.LegacyCreateTime = body.Sources[at].LegacyCreateTime; op == Put {
+			src.LegacyMeta = body.Sources[at].LegacyMeta
+		}
+		body.Sources[at] = src
+	}
+	if op == Put || op == Delete {
+		body.DropIDs()
+	}
+	return e, nil
+}
+
+// Empty reports whether an entry has no intentions, so that it must be deleted.
+func Empty(e *configentry.Entry) bool { return len(sources(e)) == 0 }
+
+// checkPut refuses what belongs to the whole entry. at is the index of the replaced source,
+// or -1.
+func checkPut(e *configentry.Entry, at int, i *Intention) error {
+	switch {
+	case i.JWT != nil && e.Body.ServiceIntentions.JWT == nil:
+		return fault.Newf(fault.Invalid, "JWT must not be specified: set it in the service-intentions config entry")
+	case len(i.Meta) == 0:
+		return nil
+	case at < 0:
+		return fault.Newf(fault.Invalid, "Meta must not be specified")
+	case !maps.Equal(i.Meta, fromSource(e, sources(e)[at]).Meta):
+		return fault.Newf(fault.Invalid, "Meta must not be specified, or should be unchanged during an update.")
+	}
+	return nil
+}
+
+// checkByID validates a write of the older endpoints.
+func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
+	for _, tenant := range []string{i.SourceNS, i.DestinationNS, i.SourcePartition} {
+		if cmp.Or(tenant, Namespace) != Namespace && tenant != Wildcard {
+			return fault.Newf(fault.Invalid, "Invalid namespace or partition %q: the only one is %q", tenant, Namespace)
+		}
+	}
+	switch {
+	case i.SourceName == "" || i.DestinationName == "":
+		return fault.Newf(fault.Invalid, "SourceName and DestinationName must be set")
+	case len(i.Permissions) > 0 || i.JWT != nil || i.SourcePeer != "" || i.SourceSamenessGroup != "":
+		return fault.Newf(fault.Invalid, "Permissions, JWT, SourcePeer and SourceSamenessGroup must not be set when using the legacy APIs: write a service-intentions config entry")
+	case !catalog.EqualFold(e.Name, i.DestinationName):
+		return fault.Newf(fault.Invalid, "Cannot modify Destination partition/namespace/name for an intention once it exists.")
+	case slices.ContainsFunc(sources(e), func(s *configentry.Source) bool { return s.LegacyID == "" }):
+		return fault.Newf(fault.Invalid, "cannot use legacy intention API to edit intentions with a destination of %q after editing them via a service-intentions config entry: use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
+	case op == Create && at >= 0:
+		return fault.Newf(fault.Invalid, "duplicate intention found: %s", fromSource(e, sources(e)[at]))
+	}
+	return configentry.CheckMeta(i.Meta)
+}

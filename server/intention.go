@@ -1,0 +1,228 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/filter"
+	"consul.internal/mesh/intention"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"github.com/hashicorp/go-memdb"
+	"github.com/hashicorp/go-uuid"
+)
+
+// intentionOps are the operations on intentions.
+type intentionOps struct {
+	*Server
+	editing chan struct{} // has an element during an edit, so that edits do not fail each other's CAS
+}
+
+func handleIntentions(s *Server) {
+	ops := intentionOps{s, make(chan struct{}, 1)}
+	handle(s, rpc.IntentionApply, ops.apply)
+	handle(s, rpc.IntentionGet, ops.get)
+	handle(s, rpc.IntentionList, ops.list)
+	handle(s, rpc.IntentionCheck, ops.check)
+}
+
+// checkMesh returns an error if the mesh is off. Clients know the text.
+func (s *Server) checkMesh() error {
+	if s.cfg.MeshOff {
+		return fault.Newf(fault.Invalid, "Connect must be enabled in order to use this endpoint")
+	}
+	return nil
+}
+
+// apply changes one intention. The leader edits the destination's config entry and writes it
+// with a CAS, so that the log has only commands that every release knows.
+func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) (*rpc.IntentionApplyReply, error) {
+	if err := s.checkMesh(); err != nil {
+		return nil, err
+	}
+	if s.primary() != s.cfg.Datacenter {
+		if err := s.checkForward(in.Forwarded); err != nil {
+			return nil, err
+		}
+		there := *in
+		there.Datacenter, there.Forwarded = s.primary(), true
+		return rpc.Call(ctx, s.deps.Remote, rpc.IntentionApply, &there)
+	}
+	if err := s.checkDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	i := in.Intention
+	if in.Op == intention.Create {
+		if i.ID != "" {
+			return nil, fault.Newf(fault.Invalid, "ID must be empty when creating a new intention")
+		}
+		var err error
+		if i.ID, err = uuid.GenerateUUID(); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.verifyLeader(ctx); err != nil { // the edit depends on the current state
+		return nil, err
+	}
+	select {
+	case s.editing <- struct{}{}:
+		defer func() { <-s.editing }()
+	case <-ctx.Done():
+		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+	return &rpc.IntentionApplyReply{ID: i.ID}, s.write(ctx, func(ctx context.Context) (uint64, error) {
+		for {
+			change, err := s.edit(ctx, in.Target, in.Op, &i)
+			if err != nil {
+				return 0, err
+			}
+			if done, err := store.ChangeConfig(ctx, s.store, change); done || err != nil {
+				return 0, err
+			}
+		}
+	})
+}
+
+// edit authorizes a change and returns its command.
+func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, i *intention.Intention) (*fsm.ChangeConfig, error) {
+	destination := i.DestinationName
+	if op == intention.UpdateByID || op == intention.DeleteByID {
+		_, all := s.all(nil)
+		at := slices.IndexFunc(all, func(o *intention.Intention) bool { return o.ID == i.ID })
+		if at < 0 || i.ID == "" {
+			return nil, fault.Newf(fault.NotFound, "Cannot modify non-existent intention: %q", i.ID)
+		}
+		destination = all[at].DestinationName
+	}
+	if err := s.AuthorizeWrite(ctx, by, acl.Intention, destination); err != nil {
+		return nil, err
+	}
+	entries := s.store.State().ConfigEntries().Set()
+	old := entries.Get(configentry.KindServiceIntentions, destination)
+	e, err := intention.Edit(old, op, i, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	var index uint64
+	if old != nil {
+		index = old.ModifyIndex
+	}
+	if intention.Empty(e) {
+		return &fsm.ChangeConfig{Kind: e.Kind, Name: destination, CAS: &index}, nil
+	}
+	if err = e.Prepare(); err == nil && op != intention.Delete && op != intention.DeleteByID {
+		err = configentry.Admit(entries, e.Kind, e.Name, e)
+	}
+	return &fsm.ChangeConfig{Put: e, CAS: &index}, err
+}
+
+func (s intentionOps) all(ws memdb.WatchSet) (uint64, []*intention.Intention) {
+	index, entries := s.store.State().ConfigEntries().List(ws, configentry.KindServiceIntentions)
+	return index, intention.Of(entries...)
+}
+
+// to returns the intentions that apply to a destination.
+func (s intentionOps) to(ws memdb.WatchSet, destination string) (uint64, []*intention.Intention) {
+	entries := s.store.State().ConfigEntries()
+	index, exact := entries.Get(ws, configentry.KindServiceIntentions, destination)
+	if destination == intention.Wildcard {
+		return index, intention.Of(exact)
+	}
+	other, wildcard := entries.Get(ws, configentry.KindServiceIntentions, intention.Wildcard)
+	return max(index, other), intention.Of(exact, wildcard)
+}
+
+// mayReadIntention reports whether the token may read the intentions of either end.
+func mayReadIntention(v *authz.Filter, i *intention.Intention) bool {
+	return v.MayRead(acl.Intention, i.DestinationName) || i.SourcePeer == "" && v.MayRead(acl.Intention, i.SourceName)
+}
+
+// get returns one intention, or none.
+func (s intentionOps) get(ctx context.Context, in *rpc.IntentionGetRequest) (*rpc.IntentionsReply, error) {
+	if err := s.checkMesh(); err != nil {
+		return nil, err
+	}
+	out := new(rpc.IntentionsReply)
+	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		var list []*intention.Intention
+		if in.ID != "" {
+			index, list = s.all(ws)
+		} else {
+			index, list = s.to(ws, in.Destination)
+		}
+		at := slices.IndexFunc(list, func(i *intention.Intention) bool {
+			if in.ID != "" {
+				return i.ID == in.ID
+			}
+			return i.SourcePeer == in.Peer && catalog.EqualFold(i.SourceName, in.Source) && catalog.EqualFold(i.DestinationName, in.Destination)
+		})
+		switch {
+		case at < 0:
+			out.Intentions = nil
+		case mayReadIntention(v, list[at]):
+			out.Intentions = list[at : at+1]
+		default:
+			err = v.Need(acl.Intention, list[at].DestinationName, acl.Read)
+		}
+		return index, err
+	})
+}
+
+func (s intentionOps) list(ctx context.Context, in *rpc.IntentionListRequest) (*rpc.IntentionsReply, error) {
+	if err := s.checkMesh(); err != nil {
+		return nil, err
+	}
+	wanted, err := filter.New[*intention.Intention](in.Filter)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Concat(in.Sources, in.Destinations)
+	out := new(rpc.IntentionsReply)
+	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		for _, name := range names {
+			if err := v.Need(acl.Intention, name, acl.Read); err != nil {
+				return 0, err
+			}
+		}
+		var list []*intention.Intention
+		switch {
+		case len(names) == 0:
+			index, list = s.all(ws)
+			list = authz.Readable(v, list, func(i *intention.Intention) bool { return mayReadIntention(v, i) })
+		case len(names) == 1 && len(in.Destinations) == 1: // what proxies wait for
+			index, list = s.to(ws, names[0])
+		default:
+			index, list = s.all(ws)
+			list = slices.DeleteFunc(list, func(i *intention.Intention) bool {
+				return !slices.ContainsFunc(in.Sources, i.From) && !slices.ContainsFunc(in.Destinations, i.To)
+			})
+		}
+		out.Intentions, err = filter.Slice(wanted, list)
+		return index, err
+	})
+}
+
+func (s intentionOps) check(ctx context.Context, in *rpc.IntentionCheckRequest) (*rpc.IntentionCheckReply, error) {
+	if err := s.checkMesh(); err != nil {
+		return nil, err
+	}
+	out := new(rpc.IntentionCheckReply)
+	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		if err := v.Need(acl.Service, in.Destination, acl.Read); err != nil {
+			return 0, err
+		}
+		index, list := s.to(ws, in.Destination)
+		out.Decision = intention.Decide(list, in.Source, in.Destination, intention.Default{Policy: s.cfg.DefaultIntention, ACLAllow: v.DefaultAllow()})
+		if !v.MayRead(acl.Intention, in.Destination) {
+			out.Decision.Intentions = nil
+		}
+		return index, nil
+	})
+}
