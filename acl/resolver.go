@@ -260,7 +260,7 @@ func (r *Resolver) fallback(secret string) *Principal {
 	case r.cfg.DownPolicy == DownAllow:
 		return &Principal{Authorizer: Everything(), Accessor: AnonymousID, Rules: "everything"}
 	case extend:
-		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: "by default"}
+		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
 	}
 	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: "nothing"}
 }

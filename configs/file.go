@@ -131,10 +131,10 @@ type file struct {
 	ACL                  aclFile           `hcl:"acl" doc:"access control"`
 	TLS                  tlsFile           `hcl:"tls" doc:"certificates, keys and what is verified"`
 	ServerName           *string           `hcl:"server_name" doc:"name that checks with enable_agent_tls_for_checks expect in certificates, unless they name another; default is the host that they ask"`
-	AutoEncrypt          autoEncryptFile   `hcl:"auto_encrypt" later:"mesh" doc:"certificates for clients, given out by servers"`
+	AutoEncrypt          autoEncryptFile   `hcl:"auto_encrypt" doc:"certificates for clients, given out by servers"`
 	AutoConfig           autoConfigFile    `hcl:"auto_config" later:"mesh" doc:"first configuration for clients, given out by servers"`
 	AutoReloadConfig     *bool             `hcl:"auto_reload_config" doc:"reload when a configuration file changes"`
-	Connect              connectFile       `hcl:"connect" later:"mesh" doc:"the service mesh"`
+	Connect              connectFile       `hcl:"connect" doc:"the service mesh"`
 	ConfigEntries        configEntryFile   `hcl:"config_entries" doc:"config entries to create on first start"`
 	DefaultIntention     *string           `hcl:"default_intention_policy" doc:"allow or deny connections to which no intention applies; default is that of the servers, else acl.default_policy"`
 	Peering              peeringFile       `hcl:"peering" later:"mesh" doc:"cluster peering"`

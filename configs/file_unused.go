@@ -37,13 +37,6 @@ type rpcFile struct {
 	EnableStreaming *bool `hcl:"enable_streaming" always:"true" doc:"no effect: always on"`
 }
 
-type autoEncryptFile struct {
-	TLS      *bool    `hcl:"tls" doc:"client: ask for a certificate"`
-	DNSSAN   []string `hcl:"dns_san" doc:"names for the certificate"`
-	IPSAN    []string `hcl:"ip_san" doc:"addresses for the certificate"`
-	AllowTLS *bool    `hcl:"allow_tls" doc:"server: give certificates out"`
-}
-
 type autoConfigFile struct {
 	Enabled         *bool          `hcl:"enabled" doc:"client: ask for a configuration"`
 	IntroToken      *string        `hcl:"intro_token" doc:"JWT to introduce oneself with"`
@@ -52,16 +45,6 @@ type autoConfigFile struct {
 	DNSSANs         []string       `hcl:"dns_sans" doc:"names for the certificate"`
 	IPSANs          []string       `hcl:"ip_sans" doc:"addresses for the certificate"`
 	Authorization   map[string]any `hcl:"authorization" doc:"server: who may ask"`
-}
-
-type connectFile struct {
-	Enabled               *bool          `hcl:"enabled" doc:"turn the mesh on"`
-	CAProvider            *string        `hcl:"ca_provider" doc:"kind of authority"`
-	CAConfig              map[string]any `hcl:"ca_config" doc:"settings of the authority"`
-	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" doc:"reach other datacenters through gateways"`
-	ServerlessPlugin      *bool          `hcl:"enable_serverless_plugin" later:"never" doc:"functions in the mesh"`
-	Proxy                 map[string]any `hcl:"proxy" later:"never" doc:"managed proxies of old releases"`
-	ProxyDefaults         map[string]any `hcl:"proxy_defaults" later:"never" doc:"managed proxies of old releases"`
 }
 
 type peeringFile struct {

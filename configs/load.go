@@ -256,7 +256,7 @@ func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field)
 	case later == "enterprise":
 		why = "it belongs to the reference's Enterprise edition"
 	case later == "mesh":
-		why = "it belongs to the service mesh, which is not part of this version"
+		why = "it belongs to a part of the service mesh that this version does not have"
 	default:
 		why = "this version has nothing of the kind"
 	}

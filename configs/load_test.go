@@ -18,6 +18,7 @@ import (
 	"consul.internal/httpapi/ui"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
+	"consul.internal/mesh/ca/authority"
 	"consul.internal/server"
 	"consul.internal/store"
 )
@@ -84,8 +85,9 @@ func TestDefaults(t *testing.T) {
 		Ports:  Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100, RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,
 			Requests: RequestLimits{Mode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1}, KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10},
+		Connect: Connect{Enabled: true},
 		Operations: server.Config{
-			Datacenter: "dc1", PrimaryDatacenter: "dc1", RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
+			CA: authority.Config{Domain: "consul."}, Datacenter: "dc1", PrimaryDatacenter: "dc1", RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
 		Leaving:   Leaving{OnTerminate: true, DrainTime: 5 * time.Second},

@@ -70,6 +70,7 @@ func (r *resolver) settings() *Settings {
 	s.Federation = r.federation()
 	s.Autopilot = r.autopilot()
 	s.TLS = r.tls()
+	r.mesh(s)
 	s.ACL = r.acl()
 	s.Log = r.log()
 	s.Telemetry = Telemetry{
@@ -263,7 +264,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 		ConfigEntries:  r.configEntries(s.Server.Enabled && s.Node.PrimaryDatacenter == s.Node.Datacenter),
 		RPCHoldTimeout: value(f.Performance.RPCHoldTimeout), SessionTTLMin: value(f.SessionTTLMin),
 		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime),
-		MeshOff: !or(f.Connect.Enabled, true), DefaultIntention: value(f.DefaultIntention),
+		MeshOff: !s.Connect.Enabled, CA: r.authority(s), DefaultIntention: value(f.DefaultIntention),
 		ACL: server.ACL{
 			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy,
 			DownPolicy: s.ACL.DownPolicy, InitialManagement: s.ACL.Tokens.InitialManagement, TokenReplication: s.ACL.TokenReplication,

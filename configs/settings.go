@@ -39,6 +39,8 @@ type Settings struct {
 	Federation  Federation
 	Autopilot   Autopilot
 	TLS         TLS
+	AutoEncrypt AutoEncrypt
+	Connect     Connect
 	ACL         ACL
 	Log         Log
 	Telemetry   Telemetry

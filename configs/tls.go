@@ -14,9 +14,6 @@ func (r *resolver) tls() TLS {
 		Checks:      value(f.EnableAgentTLSForChecks) || value(r.f.EnableAgentTLSForChecks),
 	}
 	t.InternalRPC.VerifyServerHostname = or(f.InternalRPC.VerifyServerHostname, value(f.Defaults.VerifyServerHostname))
-	if p := t.InternalRPC; value(r.f.AutoEncrypt.TLS) && p.CertFile == "" && p.VerifyIncoming {
-		r.errorf("auto_encrypt.tls", "auto_encrypt.tls: servers of this version give out no certificates, and verify_incoming needs one; set cert_file and key_file in tls.internal_rpc or tls.defaults")
-	}
 	if t.InternalRPC.VerifyServerHostname {
 		t.InternalRPC.VerifyOutgoing = true // it says nothing otherwise
 	}
@@ -82,7 +79,7 @@ type tlsPartFile struct {
 	VerifyIncoming       *bool   `hcl:"verify_incoming" doc:"ask clients for a certificate"`
 	VerifyOutgoing       *bool   `hcl:"verify_outgoing" doc:"use and verify TLS towards others"`
 	VerifyServerHostname *bool   `hcl:"verify_server_hostname" doc:"servers must be named server.DATACENTER.DOMAIN"`
-	UseAutoCert          *bool   `hcl:"use_auto_cert" later:"mesh" doc:"use the certificate of auto_encrypt"`
+	UseAutoCert          *bool   `hcl:"use_auto_cert" doc:"use the certificate of auto_encrypt; by default it is used if there is no cert_file"`
 }
 
 // TLS has the TLS settings of each protocol.
@@ -104,4 +101,5 @@ type TLSPart struct {
 	VerifyIncoming       bool
 	VerifyOutgoing       bool
 	VerifyServerHostname bool
+	UseAutoCert          bool
 }

@@ -20,7 +20,7 @@ type Watch struct {
 // watchFile is a watches block.
 type watchFile struct {
 	Pos         hclconf.Range `hcl:",range"`
-	Type        string        `hcl:"type" doc:"key, keyprefix, services, nodes, service, checks or event"`
+	Type        string        `hcl:"type" doc:"key, keyprefix, services, nodes, service, checks, event, connect_roots or connect_leaf"`
 	Datacenter  string        `hcl:"datacenter" doc:"datacenter to ask; default is the agent's"`
 	Token       string        `hcl:"token" doc:"ACL token to ask with; default is the agent's"`
 	Stale       bool          `hcl:"stale" doc:"let any server answer"`

@@ -59,6 +59,7 @@ type Daemon struct {
 	latest   atomic.Pointer[configs.Settings] // from the last reload
 
 	access
+	identity
 	mux    *wire.Mux
 	router *federation.Router
 	pools  *pools
@@ -115,7 +116,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if err := Check(settings); err != nil {
 		return nil, err
 	}
-	if d.tls, err = tlsx.New(tlsConfig(settings)); err != nil {
+	if d.tls, err = tlsx.New(d.meshTLS(settings)); err != nil {
 		return nil, settings.Place(err)
 	}
 	if err := settings.Raft.CheckRestore(); err != nil {
@@ -170,6 +171,9 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		err = d.openClient(life)
 	}
 	if err != nil {
+		return err
+	}
+	if err := d.openIdentity(life); err != nil {
 		return err
 	}
 	if err := d.pools.Open(life); err != nil {
@@ -276,6 +280,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.srv.BootstrapACL)
 	d.store.RunLeader(d.srv.ReapTokens)
 	d.store.RunLeader(d.srv.ReplicateACL)
+	d.store.RunLeader(d.srv.Authority().Lead)
 	d.store.RunLeader(func(context.Context) { d.local.SyncNow() })
 	// Names are answered as soon as the first ones are replayed: see state.Foretell.
 	if err := d.openDNS(life); err != nil {
@@ -330,6 +335,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	d.tokens.Changed(func() {
 		d.dnsTokenChanged()
 		d.watcher.Check()
+		d.leaves.RetryAgent()
 		d.watch.token.update(d.tokens.Default)
 	})
 	return d.openGuard()
@@ -398,7 +404,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
 		Caller: d.caller, Local: d.local, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
-		Guard: d.guard, Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
+		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
 	if d.dns != nil { // a nil *Server in the interface would not be nil
 		deps.DNS = dnsserver.NewDirect(d.dns)

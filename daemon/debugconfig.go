@@ -65,6 +65,15 @@ func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 		"Services": s.Definitions.Services, "Checks": s.Definitions.Checks, "TranslateWANAddrs": s.Node.TranslateWANAddrs,
 	}
 	maps.Copy(known, olderNames(s))
+	known["TLS"] = map[string]any{"AutoTLS": s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS, "NodeName": s.Node.Name, "ServerMode": s.Server.Enabled}
+	var addresses [][]byte // Consul shows them as lists of numbers
+	for _, ip := range s.AutoEncrypt.IPSAN {
+		addresses = append(addresses, ip)
+	}
+	known["AutoEncryptIPSAN"] = addresses
+	if file := s.Operations.CA.File; file != nil {
+		known["ConnectCAProvider"], known["ConnectCAConfig"] = file.Provider, file.Shown().Config
+	}
 	for name, value := range known {
 		out[name] = plain(reflect.ValueOf(value))
 	}

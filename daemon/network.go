@@ -28,7 +28,7 @@ type Network interface {
 func tlsConfig(s *configs.Settings) tlsx.Config {
 	part := func(p configs.TLSPart) tlsx.Part {
 		return tlsx.Part{
-			CAFile: p.CAFile, CAPath: p.CAPath, CertFile: p.CertFile, KeyFile: p.KeyFile,
+			CAFile: p.CAFile, CAPath: p.CAPath, CertFile: p.CertFile, KeyFile: p.KeyFile, UseAutoCert: p.UseAutoCert,
 			MinVersion: p.MinVersion, CipherSuites: strings.Join(p.CipherSuites, ","),
 			VerifyIncoming: p.VerifyIncoming, VerifyOutgoing: p.VerifyOutgoing, VerifyServerHostname: p.VerifyServerHostname,
 		}
@@ -66,7 +66,7 @@ func wireConfig(s *configs.Settings) wire.Config {
 // openMux opens the server port. On a client it only prepares connections to servers.
 func (d *Daemon) openMux(ctx context.Context) error {
 	deps := wire.Deps{
-		Logger: d.log.Named("rpc"), TLS: d.tls.InternalRPC, NodeID: d.nodeID,
+		Logger: d.log.Named("rpc"), TLS: d.tls.InternalRPC, NodeID: d.nodeID, Enroll: d.serveEnroll,
 		ClusterID: func() string {
 			if d.store == nil {
 				return ""

@@ -290,7 +290,7 @@ func (d *Daemon) newPools() *pools {
 		ClusterID: func() string { return d.store.ClusterID() },
 		Mirrored:  func() []string { return d.views.all.Mirrored() },
 		Tell: poolHooks{
-			Servers:     func(list []federation.Server) { d.router.SetServers(list) },
+			Servers:     d.setServers,
 			NewServer:   func() { d.local.SyncNow() },
 			Datacenters: func(names []string) { d.views.all.SetDatacenters(names) },
 			GaveUp:      d.finish,

@@ -52,7 +52,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	if err := d.local.Reload(&next.Agent.Set); err != nil {
 		return fmt.Errorf("could not reload services and checks: %w", err)
 	}
-	errs := []error{d.tls.Reload(tlsConfig(secured))}
+	errs := []error{d.tls.Reload(d.meshTLS(secured))}
 	for reason, n := range d.tls.CloseRefused() {
 		d.log.Info("Closed connections that the new TLS settings refuse", zap.Int("connections", n), zap.String("reason", reason))
 	}
@@ -91,6 +91,10 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
 	s := *d.settings
 	s.TLS.InternalRPC, s.TLS.HTTPS = next.TLS.InternalRPC, next.TLS.HTTPS
+	if s.AutoEncrypt.TLS && !next.AutoEncrypt.TLS { // it stays on until the restart
+		internal, https := &s.TLS.InternalRPC, &s.TLS.HTTPS
+		internal.VerifyServerHostname, internal.UseAutoCert, https.UseAutoCert = true, internal.CertFile == "", https.CertFile == ""
+	}
 	s.Gossip.VerifyIncoming, s.Gossip.VerifyOutgoing = next.Gossip.VerifyIncoming, next.Gossip.VerifyOutgoing
 	if s.ACL.Enabled && next.ACL.Enabled {
 		s.ACL.DefaultPolicy, s.HTTP.ACLDefaultPolicy = next.ACL.DefaultPolicy, next.ACL.DefaultPolicy

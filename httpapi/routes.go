@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/httpapi/acl"
+	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/intentions"
@@ -90,7 +91,7 @@ func (s *Server) routes() []edge.Route {
 		edge.GetPut(snapshotPath, snp.serve),
 		edge.Get("/v1/status/leader", sts.leader),
 		edge.Get("/v1/status/peers", sts.peers),
-	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), intentions.Routes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
+	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), connect.Routes(s.Base, s.deps.Connect, grd.operatorRead), intentions.Routes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
 }
 
 // Routes returns all routes, with those for debugging and the web pages.

@@ -17,6 +17,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/agent"
 	"consul.internal/agent/tokens"
+	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/keys"
@@ -54,6 +55,8 @@ type Deps struct {
 	Events keys.Events
 	// DNS answers DNS over HTTPS and explains answers; nil disables both.
 	DNS dns.Server
+	// Connect has the agent's certificates of the mesh.
+	Connect connect.Deps
 }
 
 // Server serves the HTTP API of an agent.

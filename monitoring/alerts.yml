@@ -126,6 +126,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the certificate of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
           description: "Put another one in its place and reload the agent."
+      - alert: ConsulMeshCertificateNotRenewed
+        expr: consul_mesh_cert_expiry{kind!="root"} < consul_mesh_cert_lifetime / 3
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the {{ $labels.kind }} certificate of {{ $labels.name }} ends in {{ $value | humanizeDuration }}"
+          description: "Its renewal fails. consul doctor on this machine names the cause."
+      - alert: ConsulMeshRootEnds
+        expr: consul_mesh_cert_expiry{kind="root"} < 90 * 86400 < consul_mesh_cert_lifetime / 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the root of the mesh ends in {{ $value | humanizeDuration }}"
+          description: "Rotate it: see docs/ca.md."
+      - alert: ConsulMeshCannotSign
+        expr: consul_mesh_ca_can_sign == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot sign certificates of the mesh"
+          description: "consul doctor tries again and names the cause."
       - alert: ConsulGossipKeysLeft
         expr: consul_gossip_keys > 1
         for: 1d

@@ -28,8 +28,6 @@ copy() { # DIRECTORY MODULE
 copy . api
 copy internal/interop/api sdk
 chmod -R u+w "$work"
-# The harness waits for a certificate authority of the mesh where connect is enabled.
-sed -i 's/"enabled": true,/"enabled": false,/' "$work/sdk/testutil/server.go"
 
 # Certificates that the module's archive lacks.
 certificates() { # DIRECTORY, name of the authority, then pairs of our kind and their name

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"consul.internal/configentry"
+	"consul.internal/mesh/ca/authority"
 )
 
 // Config configures a Server.
@@ -29,6 +30,8 @@ type Config struct {
 	SessionTTLMin time.Duration
 	// ACL configures access control; the zero value permits everything.
 	ACL ACL
+	// CA configures the mesh's certificate authority, apart from the fields that are above.
+	CA authority.Config
 }
 
 const (

@@ -41,7 +41,7 @@ func (s poolOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
 		return nil, err
 	}
-	return new(rpc.Empty), s.deps.Datacenters.ForgetDatacenter(in.Name)
+	return new(rpc.Empty), caOps(s).forgetAtPrimary(ctx, in, s.deps.Datacenters.ForgetDatacenter(in.Name))
 }
 
 func (s poolOps) keyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {

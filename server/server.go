@@ -10,6 +10,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/kv"
+	"consul.internal/mesh/ca/authority"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store"
@@ -30,6 +31,7 @@ type Server struct {
 	coordinates    coordinateBuffer
 	aclReplication aclReplicationStatus
 	overviews      overviewCache
+	authority      *authority.Authority
 	// replications has the status of everything that is copied from the primary datacenter.
 	replications replicationStatuses
 }
@@ -131,6 +133,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.AutopilotState, autopilot.state)
 	handleQueries(s, queryOps{s})
 	handleKeys(s)
+	handleCA(s)
 	handleConfigEntries(s, configOps{s})
 	handleACLs(s, aclOps{s})
 	s.streams[rpc.ViewFollow.Name] = s.viewFollow

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
+	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
 
@@ -90,6 +91,11 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	index, err := s.fsm.ReadImage(saved, fresh)
 	if err != nil {
 		return fault.With(fault.Invalid, err)
+	}
+	if fresh.Snapshot().HasMesh() && s.CA() == nil {
+		if err := s.RequireLevel(fsm.MeshLevel); err != nil {
+			return err
+		}
 	}
 	index = max(index, n.LastIndex()) // raft uses a higher index for the restore
 	was, now := fresh.Cluster(), s.state.Cluster()

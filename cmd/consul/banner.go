@@ -42,7 +42,7 @@ func banner(s *configs.Settings, nodeID string) string {
 		s.Ports.HTTP, s.Ports.HTTPS, s.Ports.GRPC, s.Ports.GRPCTLS, s.Ports.DNS)
 	line("Cluster Addr", "%s (LAN: %d, WAN: %d)", s.Addresses.AdvertiseLAN, s.Ports.SerfLAN, s.Ports.SerfWAN)
 	line("Gossip Encryption", "%v", s.Gossip.Key != "")
-	line("Auto-Encrypt-TLS", "false")
+	line("Auto-Encrypt-TLS", "%v", s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS)
 	line("ACL Enabled", "%v", s.ACL.Enabled)
 	line("ACL Default Policy", "%s", policy)
 	tls := func(p configs.TLSPart) string {

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/cmd/consul/access"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/connect"
 	"consul.internal/cmd/consul/discover"
 	"consul.internal/cmd/consul/doctor"
 	"consul.internal/cmd/consul/intentions"
@@ -40,7 +41,7 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), operate.Commands())
+	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), operate.Commands())
 }
 
 // manualCommand writes the manual pages. The packages are built with it.

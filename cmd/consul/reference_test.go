@@ -161,7 +161,7 @@ func withoutEffect(k configs.Key) string {
 	case k.Built:
 		return ""
 	case k.Part == "mesh":
-		return ": there is no service mesh"
+		return ": this part of the service mesh does not exist"
 	case k.Part == "enterprise":
 		return ": Consul Enterprise only"
 	case k.Part == "never":

@@ -18,7 +18,7 @@ type rule struct {
 var (
 	components = []string{"agent", "daemon", "dnsserver", "federation", "httpapi", "lan", "rpc", "server", "store", "view", "wan"}
 	rules      = []rule{
-		{[]string{"dnsserver", "httpapi", "agent"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
+		{[]string{"dnsserver", "httpapi", "agent", "mesh/ca", "mesh/leaf"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
 		{[]string{"view"}, []string{"server", "store", "dnsserver"}, "a view works the same on servers and client agents, which feed it from different sources"},
 		{[]string{"store/state"}, []string{"os", "net/http", "math/rand", "math/rand/v2", "crypto/rand"}, "the state must be the same on every server: no I/O and no random values"},
 		{[]string{"catalog", "kv", "query", "configentry", "acl", "checks", "definition", "mesh/intention"}, components, "packages that define data do not depend on components"},

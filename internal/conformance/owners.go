@@ -77,20 +77,19 @@ var areaOwners = map[string]string{
 	"cli-kv": "F", "cli-event": "F", "cli-watch": "F", "cli-exec": "F", "cli-snapshot": "F",
 	"acl": "G", "cli-acl": "G", "cli-login": "G",
 	"cli-help":           "H",
-	"connect-intentions": "I",
-	"connect":            later, "cli-connect": later, "peering": later,
+	"connect-intentions": "I", "connect-ca": "I", "connect-leaf": "I", "connect-autoencrypt": "I",
+	"connect": later, "cli-connect": later, "peering": later,
 }
 
 // scriptOwners has the issue of each file that is an exception in its area.
-var scriptOwners = map[string]string{"agent-connect": later, "authorize": later, "intentions-acl": later, "connect-intentions": "I", "cli-intention": "I"}
+var scriptOwners = map[string]string{"agent-connect": later, "authorize": "I", "intentions-acl": "I", "connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I"}
 
 // pathOwners has the issue that implements each endpoint. The first matching prefix
 // counts.
 var pathOwners = []struct{ prefix, owner string }{
-	{"/v1/connect/intentions", "I"}, {"/v1/agent/connect/authorize", "I"},
 	{"/v1/kv", "F"}, {"/v1/txn", "F"}, {"/v1/session", "F"}, {"/v1/event", "F"}, {"/v1/snapshot", "F"},
 	{"/v1/query", "D"}, {"/v1/coordinate", "D"}, {"/v1/config", "D"}, {"/v1/exported-services", later},
-	{"/v1/operator", "C"}, {"/v1/acl", "G"}, {"/v1/connect", later}, {"/v1/agent/connect", later},
+	{"/v1/operator", "C"}, {"/v1/acl", "G"}, {"/v1/connect", "I"}, {"/v1/agent/connect", "I"},
 	{"/v1/discovery-chain", later}, {"/v1/peering", later}, {"/v1/internal/ui", "H"}, {"/ui", "H"},
 	{"/v1/agent/join", "C"}, {"/v1/agent/force-leave", "C"}, {"/v1/health/connect", later}, {"/v1/health/ingress", later},
 	{"/v1/catalog/connect", later}, {"/v1/catalog/gateway-services", later},
@@ -111,7 +110,7 @@ func PathOwner(path string) string {
 var commandOwners = map[string]string{
 	"join": "C", "force-leave": "C", "keyring": "C", "operator": "C", "tls": "C", "rtt": "D", "config": "D",
 	"kv": "F", "session": "F", "event": "F", "watch": "F", "exec": "F", "lock": "F", "snapshot": "F",
-	"acl": "G", "login": "G", "logout": "G", "connect": later, "intention": "I", "peering": later,
+	"acl": "G", "login": "G", "logout": "G", "connect": "I", "intention": "I", "peering": later,
 }
 
 // StepOwner returns the issue that a step belongs to.
@@ -132,6 +131,9 @@ func StepOwner(s *Script, st *Step) string {
 	case "cli":
 		if len(st.Args) > 0 {
 			owner = latest(owner, commandOwners[st.Args[0]])
+		}
+		if len(st.Args) > 1 && st.Args[0] == "connect" && slices.Contains([]string{"proxy", "envoy", "expose", "redirect-traffic"}, st.Args[1]) {
+			owner = later
 		}
 		if s.Name == "cli-agent-banner" && st.Name == "client banner" {
 			owner = latest(owner, "C")

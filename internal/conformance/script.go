@@ -86,6 +86,7 @@ type BodyExpect struct {
 	Unordered bool            `json:"unordered"`
 	JSON      json.RawMessage `json:"json"`
 	Match     []string        `json:"match"`
+	Certs     []CertsExpect   `json:"certs"`
 }
 
 // OutputExpect is the recorded output of a command.

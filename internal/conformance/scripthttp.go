@@ -249,7 +249,16 @@ func (x *scriptRun) bodyDiff(want *BodyExpect, got []byte) string {
 			return d
 		}
 	}
-	return matchPatterns(want.Match, string(got))
+	for _, certs := range want.Certs {
+		if d := x.certsDiff(certs, got); d != "" {
+			return "certificates in " + certs.Path + ": " + d
+		}
+	}
+	var patterns []string
+	for _, p := range want.Match {
+		patterns = append(patterns, x.vars.Expand(p))
+	}
+	return matchPatterns(patterns, string(got))
 }
 
 // jsonPath returns the value at a path such as $[0].ModifyIndex.

@@ -20,6 +20,8 @@ type Config struct {
 	InternalRPC Part
 	HTTPS       Part
 	GRPC        Part
+
+	Mesh Mesh
 }
 
 // Part is one protocol's block of tls, merged with the defaults block.
@@ -28,6 +30,8 @@ type Part struct {
 	CAPath   string // directory with more authorities
 	CertFile string // certificate and its intermediate ones
 	KeyFile  string // key of the certificate
+	// UseAutoCert prefers the certificate of Mesh to CertFile.
+	UseAutoCert bool
 
 	MinVersion   string // TLSv1_0 to TLSv1_3; "" = TLSv1_2
 	CipherSuites string // names separated by commas; "" = the safe ones

@@ -2,7 +2,6 @@ package tlsx
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"maps"
 	"net"
 	"slices"
@@ -139,7 +138,7 @@ func (c *Conn) check() error {
 func (l *current) sameRules(o *current) bool {
 	return l == o || l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
 		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
-		l.part.VerifyServerHostname == o.part.VerifyServerHostname
+		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert
 }
 
 // permit applies the rules of a handshake to an established connection.
@@ -160,12 +159,12 @@ func (l *current) permit(k kind, p Peer, now time.Time) error {
 		return fault.Newf(fault.Denied, "the connection's cipher suite %s is not in tls_cipher_suites", tls.CipherSuiteName(p.TLS.CipherSuite))
 	case outgoing:
 		return l.verifyDialed(k, *p.TLS, p.Dialed, now)
-	case l.cert == nil:
+	case l.cert == nil && !l.part.UseAutoCert:
 		return fault.Newf(fault.Denied, "this agent has no certificate for the connection: TLS needs cert_file and key_file")
 	case p.Server:
 		return l.verifyServer(*p.TLS, now)
 	case l.part.VerifyIncoming:
-		return l.verify(raw(*p.TLS), "", x509.ExtKeyUsageClientAuth, now)
+		return l.verifyClient(k, *p.TLS, now)
 	}
 	return nil
 }

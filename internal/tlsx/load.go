@@ -64,7 +64,7 @@ func (l *loaded) switches() error {
 	switch {
 	case l.part.VerifyIncoming && l.roots == nil:
 		return fault.Newf(fault.Invalid, "verify_incoming needs authorities to verify with; set ca_file or ca_path")
-	case l.part.VerifyIncoming && l.cert == nil:
+	case l.part.VerifyIncoming && l.cert == nil && !l.part.UseAutoCert:
 		return fault.Newf(fault.Invalid, "verify_incoming needs a certificate of this agent's own; set cert_file and key_file")
 	case l.part.VerifyOutgoing && l.roots == nil:
 		name := "verify_outgoing"

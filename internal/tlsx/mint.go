@@ -1,6 +1,7 @@
 package tlsx
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -42,7 +43,7 @@ type AuthorityRequest struct {
 
 // MintAuthority creates a self-signed authority.
 func MintAuthority(r AuthorityRequest) (Pair, error) {
-	serial, err := serialNumber()
+	serial, err := SerialNumber()
 	if err != nil {
 		return Pair{}, err
 	}
@@ -86,9 +87,9 @@ func ReadAuthority(p Pair) (*Authority, error) {
 	if !cert.IsCA {
 		return nil, fault.Newf(fault.Invalid, "the certificate %q is not that of a certificate authority: give the CA's certificate as -ca", cert.Subject.CommonName)
 	}
-	key, err := readKey(p.Key)
+	key, err := ParseKey(p.Key)
 	if err != nil {
-		return nil, err
+		return nil, fault.Newf(fault.Invalid, "the CA key file (-key): %w; use the one that \"consul tls ca create\" wrote", err)
 	}
 	if pub, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !pub.Equal(cert.PublicKey) {
 		return nil, fault.Newf(fault.Invalid, "the key does not belong to the certificate of the CA, %q: give its key as -key", cert.Subject.CommonName)
@@ -96,14 +97,19 @@ func ReadAuthority(p Pair) (*Authority, error) {
 	return &Authority{cert: cert, key: key}, nil
 }
 
-func readKey(data []byte) (crypto.Signer, error) {
+// ParseKey returns the first private key of a PEM text.
+func ParseKey(data []byte) (crypto.Signer, error) {
+	data = bytes.TrimLeft(data, "\ufeff \t\r\n")
 	for {
 		var b *pem.Block
 		if b, data = pem.Decode(data); b == nil {
-			return nil, fault.Newf(fault.Invalid, "the CA key file (-key) holds no private key in PEM form: use the one that \"consul tls ca create\" wrote")
+			return nil, fault.Newf(fault.Invalid, "it holds no private key in PEM form")
 		}
 		if !strings.HasSuffix(b.Type, "PRIVATE KEY") {
 			continue // such as EC PARAMETERS, which openssl writes before the key
+		}
+		if strings.Contains(b.Type+b.Headers["Proc-Type"], "ENCRYPTED") {
+			return nil, fault.Newf(fault.Invalid, "the key has a passphrase: remove it with \"openssl pkey\"")
 		}
 		if k, err := x509.ParseECPrivateKey(b.Bytes); err == nil {
 			return k, nil
@@ -149,7 +155,7 @@ type Request struct {
 
 // Mint creates a certificate with a new key.
 func (a *Authority) Mint(r Request) (Pair, error) {
-	serial, err := serialNumber()
+	serial, err := SerialNumber()
 	if err != nil {
 		return Pair{}, err
 	}
@@ -224,7 +230,7 @@ func sign(t, parent *x509.Certificate, key *ecdsa.PrivateKey, signer crypto.Sign
 	}, nil
 }
 
-// serialNumber is random, so that two authorities of one name never collide.
-func serialNumber() (*big.Int, error) {
+// SerialNumber returns a random serial number of 127 bits, so that two authorities of one name never collide.
+func SerialNumber() (*big.Int, error) {
 	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)) // RFC 5280, 4.1.2.2: at most 20 octets
 }

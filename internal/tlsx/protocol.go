@@ -3,6 +3,7 @@ package tlsx
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -82,7 +83,7 @@ func (d *Protocol) load() *current {
 }
 
 // Incoming reports whether this agent can accept TLS.
-func (d *Protocol) Incoming() bool { return d.load().cert != nil }
+func (d *Protocol) Incoming() bool { return d.load().own() != nil }
 
 // VerifyIncoming reports whether clients need a certificate.
 func (d *Protocol) VerifyIncoming() bool { return d.load().part.VerifyIncoming }
@@ -90,7 +91,7 @@ func (d *Protocol) VerifyIncoming() bool { return d.load().part.VerifyIncoming }
 // Outgoing reports whether outgoing connections use TLS.
 func (d *Protocol) Outgoing() bool { return d.load().part.VerifyOutgoing }
 
-// Expiry returns when this agent's certificate ends; false without one.
+// Expiry returns when the certificate in cert_file ends; false without one.
 func (d *Protocol) Expiry() (time.Time, bool) {
 	l := d.load()
 	if l.cert == nil {
@@ -121,11 +122,15 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			l := d.load()
-			if l.cert == nil {
+			cert := l.own()
+			if cert == nil && l.part.UseAutoCert {
+				return nil, fault.Newf(fault.Unavailable, "no TLS connection is possible until the servers have signed this agent's certificate (auto_encrypt)")
+			}
+			if cert == nil {
 				return nil, fault.Newf(fault.Invalid, "no TLS connection is possible until cert_file and key_file are set in %s", d.kind.block)
 			}
 			c := &tls.Config{
-				Certificates: []tls.Certificate{*l.cert},
+				Certificates: []tls.Certificate{*cert},
 				MinVersion:   l.min,
 				CipherSuites: l.suites,
 				ClientCAs:    l.roots,
@@ -133,7 +138,12 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 				// A resumed session would keep what was verified before a Reload.
 				SessionTicketsDisabled: true,
 			}
+			autoEncrypt := d.kind.anyName && l.cfg.Mesh.VerifyAgent != nil
 			switch {
+			case autoEncrypt && slices.Contains(hello.SupportedProtos, EnrollProtocol):
+				c.NextProtos = []string{EnrollProtocol}
+			case l.part.VerifyIncoming && d.kind.anyName:
+				l.requireAgent(c, d.kind)
 			case l.part.VerifyIncoming:
 				c.ClientAuth = tls.RequireAndVerifyClientCert
 			case d.kind.asks && l.roots != nil:
@@ -159,8 +169,8 @@ func (d *Protocol) Client(serverName string) *tls.Config {
 		MinVersion:   l.min,
 		CipherSuites: l.suites,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if l := d.load(); l.cert != nil {
-				return l.cert, nil
+			if cert := d.load().own(); cert != nil {
+				return cert, nil
 			}
 			return new(tls.Certificate), nil
 		},
@@ -178,13 +188,24 @@ func (d *Protocol) Client(serverName string) *tls.Config {
 // protocol's authorities, or from the system's if there are none. The configuration
 // does not follow Reload, so call Service for each connection. The caller adds the name
 // and may change it.
-func (d *Protocol) Service() *tls.Config {
-	l := d.load()
+func (d *Protocol) Service() *tls.Config { return d.load().service() }
+
+// ForService reads the files of a part, and returns what Protocol.Service would for them.
+func ForService(part Part) (*tls.Config, error) {
+	roots, err := authorities(part, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	cert, err := certificate(part)
+	return (&current{loaded: &loaded{roots: roots, cert: cert}}).service(), err
+}
+
+func (l *current) service() *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: l.roots}
-	if l.cert != nil {
+	if cert := l.own(); cert != nil {
 		// Present it also to services that do not list its authority: they decide whom
 		// they accept, and report it.
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.cert, nil }
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
 	}
 	return c
 }
@@ -198,11 +219,17 @@ func (d *Protocol) RequireServer(cs tls.ConnectionState) error {
 }
 
 func (l *current) verifyServer(cs tls.ConnectionState, now time.Time) error {
+	if l.ofMesh(cs) {
+		return errMeshServer
+	}
 	return l.verify(raw(cs), l.cfg.serverName(l.cfg.Datacenter), x509.ExtKeyUsageClientAuth, now)
 }
 
 // verifyDialed checks the peer of an outgoing connection.
 func (l *current) verifyDialed(k kind, cs tls.ConnectionState, name string, now time.Time) error {
+	if k.anyName && l.ofMesh(cs) {
+		return errMeshServer
+	}
 	if k.anyName && !l.part.VerifyServerHostname {
 		name = ""
 	}

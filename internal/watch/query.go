@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/consul/api"
 )
 
 // Query says what to follow. Which fields count depends on Type.
 type Query struct {
-	Type        string // key, keyprefix, services, nodes, service, checks or event
+	Type        string // one of Types
 	Datacenter  string // "" = the agent's own
 	Token       string // "" = the client's
 	Stale       bool   // any server may answer
@@ -26,7 +27,7 @@ type Query struct {
 
 // Types are all there are, in the order in which they are documented.
 func Types() []string {
-	return []string{"key", "keyprefix", "services", "nodes", "service", "checks", "event"}
+	return []string{"key", "keyprefix", "services", "nodes", "service", "checks", "event", "connect_roots", "connect_leaf"}
 }
 
 // Check says what is missing or contradicts itself.
@@ -42,7 +43,7 @@ func (q *Query) Check() error {
 		if q.Prefix == "" {
 			return errors.New("Must specify a single prefix to watch")
 		}
-	case "service":
+	case "service", "connect_leaf":
 		if q.Service == "" {
 			return errors.New("Must specify a single service to watch")
 		}
@@ -50,29 +51,31 @@ func (q *Query) Check() error {
 		if q.Service != "" && q.State != "" {
 			return errors.New("Cannot specify service and state")
 		}
-	case "services", "nodes", "event":
+	case "services", "nodes", "event", "connect_roots":
 	default:
 		return fmt.Errorf("Unsupported watch type: %s", q.Type)
 	}
 	for _, f := range []struct {
 		name  string
 		given bool
-		types [2]string
+		types []string
 	}{
-		{"key", q.Key != "", [2]string{"key"}}, {"prefix", q.Prefix != "", [2]string{"keyprefix"}},
-		{"service", q.Service != "", [2]string{"service", "checks"}}, {"tag", len(q.Tags) > 0, [2]string{"service"}},
-		{"passingonly", q.PassingOnly, [2]string{"service"}}, {"state", q.State != "", [2]string{"checks"}},
-		{"name", q.Name != "", [2]string{"event"}},
+		{"key", q.Key != "", []string{"key"}}, {"prefix", q.Prefix != "", []string{"keyprefix"}},
+		{"service", q.Service != "", []string{"service", "checks", "connect_leaf"}}, {"tag", len(q.Tags) > 0, []string{"service"}},
+		{"passingonly", q.PassingOnly, []string{"service"}}, {"state", q.State != "", []string{"checks"}},
+		{"name", q.Name != "", []string{"event"}},
 	} {
-		if f.given && q.Type != f.types[0] && q.Type != f.types[1] {
+		if f.given && !slices.Contains(f.types, q.Type) {
 			return fmt.Errorf("Invalid parameters: a watch of type %s has no parameter %s", q.Type, f.name)
 		}
 	}
-	if q.Filter != "" && (q.Type == "key" || q.Type == "keyprefix" || q.Type == "event") {
+	if q.Filter != "" && (q.Type == "key" || q.Type == "keyprefix" || q.Type == "event" || q.certificates()) {
 		return fmt.Errorf("Invalid parameters: a watch of type %s takes no filter", q.Type)
 	}
 	return nil
 }
+
+func (q *Query) certificates() bool { return q.Type == "connect_roots" || q.Type == "connect_leaf" }
 
 // fetch asks once, and waits at the server until the answer is newer than after.
 func (q *Query) fetch(ctx context.Context, client *api.Client, after uint64) (any, uint64, error) {
@@ -100,6 +103,10 @@ func (q *Query) fetch(ctx context.Context, client *api.Client, after uint64) (an
 		return told(entries, meta, err)
 	case "checks":
 		return q.checks(client, opts)
+	case "connect_roots":
+		return told(client.Agent().ConnectCARoots(opts))
+	case "connect_leaf":
+		return told(client.Agent().ConnectCALeaf(q.Service, opts))
 	}
 	events, meta, err := client.Event().List(q.Name, opts)
 	for i, e := range events {

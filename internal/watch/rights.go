@@ -71,7 +71,7 @@ func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
 func (q *Query) needs() []acl.Permission {
 	anyNode := read(acl.Node, "", acl.AnyName)
 	switch {
-	case q.Type == "key": // refused, not filtered
+	case q.Type == "key", q.certificates(): // refused, not filtered
 		return nil
 	case q.Type == "keyprefix":
 		return []acl.Permission{read(acl.Key, strings.TrimPrefix(q.Prefix, "/"), acl.AnyName)}

@@ -79,6 +79,8 @@ type Deps struct {
 	// ClusterID returns the ID of this server's raft cluster, or "" if it is unknown.
 	ClusterID func() string
 	NodeID    string
+	// Enroll serves a connection of tlsx.EnrollProtocol; required if TLS accepts those.
+	Enroll func(context.Context, net.Conn) error
 }
 
 // tcp is the TCP network of this machine.

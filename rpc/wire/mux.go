@@ -210,6 +210,10 @@ func (m *Mux) serve(raw net.Conn) {
 	if err == nil {
 		err = fault.Newf(fault.Unavailable, "the connection to the server port was not accepted in time: this server is overloaded or closing")
 	}
+	if errors.Is(err, errEnrolled) {
+		_ = c.Close() // the reply was sent
+		return
+	}
 	m.stats.refused.Add(1)
 	_ = c.Close() // errors of the TLS shutdown do not matter
 	switch {
@@ -245,6 +249,9 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 			return nil, nil, err
 		}
 		cs := t.ConnectionState()
+		if cs.NegotiatedProtocol == tlsx.EnrollProtocol {
+			return nil, nil, m.enroll(ctx, t)
+		}
 		c, state = t, &cs
 		if first, err = readByte(c); err != nil {
 			return nil, nil, fmt.Errorf("could not read the first byte of the TLS connection to the server port: %w", err)

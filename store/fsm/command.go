@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
 	"consul.internal/query"
 	"consul.internal/store/state"
 )
@@ -31,6 +32,7 @@ const (
 	TypeCleanup     Type = 14 // lock delays that are over, and old tombstones
 	TypeACL         Type = 15 // tokens, policies and roles
 	TypeLogin       Type = 16 // auth methods, binding rules, and tokens created by a login
+	TypeCA          Type = 17 // the mesh's certificate authority
 )
 
 // Level is the newest level of commands that this version knows. Each release that adds a
@@ -39,7 +41,10 @@ const (
 // A server stops at a command of a higher level, because it cannot know what it would miss. So
 // a leader writes no command above the level that all servers share, and leaves out newer
 // fields (see Trim).
-const Level = 2
+const Level = 3
+
+// MeshLevel is the first level with the commands and tables of the service mesh.
+const MeshLevel = 3
 
 // LeaseLevel is the first level whose servers keep the promise that a leader's lease depends
 // on. It adds no commands.
@@ -144,6 +149,7 @@ func newCommands(c codec) map[Type]command {
 		TypeLogin: newCommand(FirstLevel, c, func(tx *state.Txn, in *ChangeLogin) (any, error) {
 			return nil, in.apply(tx)
 		}),
+		TypeCA:         newCommand(MeshLevel, c, func(tx *state.Txn, in *ca.State) (any, error) { return nil, tx.SetCA(in) }),
 		TypeCheckpoint: newCommand(FirstLevel, c, func(_ *state.Txn, in *Checkpoint) (any, error) { return *in, nil }),
 		TypeRegister: newCommand(FirstLevel, c, func(tx *state.Txn, in *catalog.Registration) (any, error) {
 			return nil, tx.EnsureRegistration(in)

@@ -19,10 +19,15 @@ import (
 // replaced only after the last one.
 type image struct{ codec codec }
 
-// imageLevel is the level that a server needs to read a snapshot. It increases only with
+// imageLevel returns the level that a server needs to read a snapshot. It increases only with
 // content that older versions cannot read, so that older followers accept snapshots of a newer
 // leader during an upgrade.
-const imageLevel = FirstLevel
+func imageLevel(snap *state.Snapshot) uint16 {
+	if snap.HasMesh() {
+		return MeshLevel
+	}
+	return FirstLevel
+}
 
 // write encodes a snapshot of the state after the entry at index.
 func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
@@ -30,7 +35,7 @@ func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 	enc := im.codec.enc.NewEncoder(out)
 	cluster := snap.Cluster()
 	err := enc.Encode(snapfile.Header{
-		Magic: snapfile.StateMagic, Format: snapfile.StateFormat, Level: imageLevel,
+		Magic: snapfile.StateMagic, Format: snapfile.StateFormat, Level: imageLevel(snap),
 		ClusterID: cluster.ID, Epoch: cluster.Epoch, Index: index,
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 type table struct {
 	schema *memdb.TableSchema
 	record func() any // returns a pointer to an empty record
+	mesh   bool       // releases before the mesh do not know it
 }
 
 // tables returns all tables in the order of a snapshot. Derived tables are saved too, so that a
@@ -32,6 +33,7 @@ func tables() []table {
 		roleTable(),
 		methodTable(),
 		bindingTable(),
+		caTable(),
 		sessionTable(), // this and the following tables do not affect names; see afterCatalog
 		keyTable(),
 		tombstoneTable(),

@@ -75,8 +75,8 @@ func (s Set) unknownCommand(name string, args []string) string {
 // hint returns why a command does not exist, or the nearest name.
 func (s Set) hint(name string) string {
 	switch name {
-	case "connect", "peering", "troubleshoot", "resource":
-		return ": it belongs to the service mesh, which is not part of this version"
+	case "connect envoy", "connect expose", "connect redirect-traffic", "peering", "troubleshoot", "resource":
+		return ": it belongs to the service mesh's Envoy, gateways or peering, which are not part of this version"
 	case "license", "namespace", "partition":
 		return ": it belongs to Consul Enterprise"
 	}

@@ -223,6 +223,7 @@ func (p *examination) certificates(context.Context) {
 		InternalRPC: part(r.CertFile, r.KeyFile, r.CAFile, r.CAPath, r.VerifyIncoming, r.VerifyOutgoing, r.VerifyServerHostname),
 		HTTPS:       part(h.CertFile, h.KeyFile, h.CAFile, h.CAPath, h.VerifyIncoming, h.VerifyOutgoing, false),
 	}
+	cfg.InternalRPC.UseAutoCert, cfg.HTTPS.UseAutoCert = r.UseAutoCert, h.UseAutoCert
 	if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
 		p.advise("certificates", "consul tls ca create, consul tls cert create, and a tls block", "TLS is off: everybody on the network can read the traffic and connect")
 		return

@@ -164,7 +164,8 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 		return 1
 	}
 	if r.Role == tlsx.Server {
-		c.Fail("==> WARNING: With this certificate and its key one can run a server, and read and\n    change everything in the cluster, including ACL tokens and keys. Copy them to\n    servers only, and protect them like the key of the CA.")
+		// The text and its stream are those of the recorded cases.
+		c.Say("==> WARNING: Server Certificates grants authority to become a\n    server and access all state in the cluster including root keys\n    and all ACL tokens. Do not distribute them to production hosts\n    that are not server nodes. Store them as securely as CA keys.")
 	}
 	certFile, keyFile := freeNames(fmt.Sprintf("%s-%s-%s", r.Datacenter, r.Role, r.Domain))
 	c.Say("==> Using %s and %s", ca, key)

@@ -1,0 +1,80 @@
+package connect
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"connect": func(a *command.App) *command.Command {
+			return a.Parent("consul connect <subcommand> [options] [args]", "Operates the service mesh", "The mesh gives services certificates, with which they prove their names to each other.")
+		},
+		"connect ca": func(a *command.App) *command.Command {
+			return a.Parent("consul connect ca <subcommand> [options] [args]", "Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/ca.md.")
+		},
+		"connect ca get-config": getConfigCommand,
+		"connect ca set-config": setConfigCommand,
+	}
+}
+
+func getConfigCommand(a *command.App) *command.Command {
+	c := a.New("consul connect ca get-config [options]", "Prints the configuration of the certificate authority",
+		`Prints the configuration as JSON. Keys and tokens are shown as "hidden", which
+set-config takes for the stored value.`).WithClient(true)
+	c.Do = func([]string) int { // arguments are ignored, as in Consul
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		config, _, err := client.Connect().CAGetConfig(c.Query())
+		if err != nil {
+			c.Fail("Error querying CA configuration: %s", err)
+			return 1
+		}
+		return c.JSON(config, "\t")
+	}
+	return c
+}
+
+func setConfigCommand(a *command.App) *command.Command {
+	c := a.New("consul connect ca set-config [options]", "Replaces the configuration of the certificate authority",
+		`Replaces the whole configuration: what the file leaves out gets its default.
+Another provider, key, root certificate or RootGeneration rotates the root.
+
+    $ consul connect ca set-config -config-file=ca.json`).WithClient(true)
+	file := c.Flags.String("config-file", "", "JSON file with Provider and Config, as get-config prints it.")
+	force := c.Flags.Bool("force-without-cross-signing", false, "Rotate without a signature of the present root. Connections fail until both sides have the new one.")
+	return c.DoWithClient(func(client *api.Client) int {
+		if *file == "" {
+			c.Fail("The -config-file flag is required")
+			return 1
+		}
+		data, err := os.ReadFile(*file)
+		if err != nil {
+			c.Fail("Error reading config file: %s", err)
+			return 1
+		}
+		var config api.CAConfig
+		dec := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(data, []byte("\ufeff"))))
+		dec.DisallowUnknownFields() // a misspelled "Config" would reset everything, and might rotate the root
+		if err := dec.Decode(&config); err != nil {
+			c.Fail("Error parsing config file: %s", err)
+			return 1
+		}
+		// Only the flag counts: get-config shows that of the last change, which must not force the next.
+		config.ForceWithoutCrossSigning = *force
+		if _, err := client.Connect().CASetConfig(&config, c.Write()); err != nil {
+			c.Fail("Error setting CA configuration: %s", err)
+			return 1
+		}
+		c.Say("Configuration updated!")
+		return 0
+	})
+}

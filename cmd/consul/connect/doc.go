@@ -1,0 +1,2 @@
+// Package connect has the commands below "consul connect".
+package connect

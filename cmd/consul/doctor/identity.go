@@ -1,0 +1,83 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/mesh/ca"
+)
+
+// rootWarning is how long before its end a root is reported, so that a rotation can be planned.
+const rootWarning = 90 * 24 * time.Hour
+
+// identity checks the certificates of the mesh. It reports nothing where the mesh is not used.
+func (p *examination) identity(ctx context.Context) {
+	if p.self == nil {
+		return
+	}
+	var status ca.Status
+	_, err := p.client.Raw().Query("/v1/internal/connect/ca/status", &status, new(api.QueryOptions).WithContext(ctx))
+	switch refusal, _ := errors.AsType[api.StatusError](err); {
+	case err == nil:
+		p.judgeIdentity(status, time.Now())
+	case refusal.Code != http.StatusNotFound && !p.noServer: // 404: an earlier release
+		p.advise("mesh", "give a token with operator:read", "certificates were not checked: %v", err)
+	}
+}
+
+func (p *examination) judgeIdentity(status ca.Status, now time.Time) {
+	before := len(p.found)
+	first := slices.IndexFunc(status.Servers, func(s ca.ServerStatus) bool { return len(s.Certificates) > 0 })
+	used := first >= 0 || len(status.Leaves) > 0
+	for i, s := range status.Servers {
+		if s.CannotSign != "" && used {
+			p.fault("mesh", `see "Troubleshooting" in docs/ca.md`, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
+		}
+		if s.Upkeep != "" {
+			p.advise("mesh", `see "Troubleshooting" in docs/ca.md`, "server %s cannot keep the certificate authority up to date: %s", s.Server, s.Upkeep)
+		}
+		if i != first {
+			continue
+		}
+		for _, l := range s.Certificates {
+			p.judgeLifetime(l, now)
+		}
+		if len(s.Behind) > 0 {
+			p.advise("mesh", "reconnect them; for one that is gone for good run: consul federation forget NAME", "earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
+		}
+	}
+	for _, l := range status.Leaves {
+		p.judgeLifetime(l, now)
+	}
+	if first >= 0 && len(p.found) == before {
+		p.ok("mesh", "all servers can sign, this agent's certificates are renewed, and the root is valid until %s", ca.Stamp(status.Servers[first].Certificates[0].NotAfter))
+	}
+}
+
+// judgeLifetime reports a certificate that should have been replaced by now.
+func (p *examination) judgeLifetime(l ca.Lifetime, now time.Time) {
+	left, late := l.NotAfter.Sub(now), l.NotAfter.Sub(l.NotBefore)/3
+	cure, cause := `see "Troubleshooting" in docs/ca.md`, ""
+	if l.Kind == ca.KindRoot {
+		cure, late = `see "Rotate the root" in docs/ca.md`, min(late, rootWarning)
+	}
+	if l.Error != "" {
+		cause = "; the last request failed: " + l.Error
+	}
+	switch {
+	case l.NotAfter.IsZero():
+		p.fault("mesh", cure, "%s %q has no certificate%s", l.Kind, l.Name, cause)
+	case left <= 0:
+		p.fault("mesh", cure, "the %s certificate of %q has ended at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+	case left < late/3:
+		p.fault("mesh", cure, "the %s certificate of %q ends at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+	case left < late || cause != "":
+		p.advise("mesh", cure, "the %s certificate of %q ends at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+	}
+}

@@ -1,0 +1,118 @@
+package configs
+
+import (
+	"maps"
+	"net"
+	"slices"
+
+	"consul.internal/mesh/ca"
+	"consul.internal/mesh/ca/authority"
+)
+
+type connectFile struct {
+	Enabled               *bool          `hcl:"enabled" doc:"offer certificates and intentions; on unless set to false"`
+	CAProvider            *string        `hcl:"ca_provider" doc:"where the keys of the certificate authority are: consul or vault; read when the authority is created"`
+	CAConfig              map[string]any `hcl:"ca_config" doc:"settings of the authority, see docs/ca.md; read when it is created"`
+	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through gateways"`
+	ServerlessPlugin      *bool          `hcl:"enable_serverless_plugin" later:"never" doc:"functions in the mesh"`
+	Proxy                 map[string]any `hcl:"proxy" later:"never" doc:"managed proxies of old releases"`
+	ProxyDefaults         map[string]any `hcl:"proxy_defaults" later:"never" doc:"managed proxies of old releases"`
+}
+
+type autoEncryptFile struct {
+	TLS      *bool    `hcl:"tls" doc:"client agent: get a certificate from the servers, and renew it; needs ca_file, implies verify_server_hostname"`
+	DNSSAN   []string `hcl:"dns_san" doc:"names in that certificate, besides localhost"`
+	IPSAN    []string `hcl:"ip_san" doc:"addresses in that certificate, besides 127.0.0.1 and ::1"`
+	AllowTLS *bool    `hcl:"allow_tls" doc:"server: sign and accept such certificates; needs cert_file, implies verify_server_hostname"`
+}
+
+// Connect has the settings of the service mesh.
+type Connect struct {
+	Enabled bool
+}
+
+// AutoEncrypt has the settings for certificates that servers give to client agents.
+type AutoEncrypt struct {
+	TLS, AllowTLS bool
+	DNSSAN        []string
+	IPSAN         []net.IP
+}
+
+// mesh resolves the blocks connect and auto_encrypt. It needs the settings of TLS.
+func (r *resolver) mesh(s *Settings) {
+	s.AutoEncrypt = r.autoEncrypt(s)
+	s.Connect.Enabled = or(r.f.Connect.Enabled, true)
+	if !s.Connect.Enabled && s.AutoEncrypt.AllowTLS {
+		r.warnf("connect.enabled", "connect.enabled = false has no effect: auto_encrypt.allow_tls needs the mesh's certificate authority")
+		s.Connect.Enabled = true
+	}
+	t, f := &s.TLS, &r.f.TLS
+	if s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS && t.InternalRPC.hasAuthorities() {
+		t.InternalRPC.VerifyServerHostname, t.InternalRPC.VerifyOutgoing = true, true
+	}
+	for part, own := range map[*TLSPart]*bool{&t.InternalRPC: f.InternalRPC.UseAutoCert, &t.HTTPS: f.HTTPS.UseAutoCert} {
+		part.UseAutoCert = s.AutoEncrypt.TLS && or(own, or(f.Defaults.UseAutoCert, part.CertFile == ""))
+	}
+	if !value(r.f.AutoEncrypt.TLS) && (value(f.Defaults.UseAutoCert) || value(f.InternalRPC.UseAutoCert) || value(f.HTTPS.UseAutoCert)) {
+		key := r.first("tls.defaults.use_auto_cert", "tls.internal_rpc.use_auto_cert", "tls.https.use_auto_cert")
+		r.warnf(key, "%s has no effect without auto_encrypt.tls", key)
+	}
+}
+
+func (p *TLSPart) hasAuthorities() bool { return p.CAFile+p.CAPath != "" }
+
+func (r *resolver) autoEncrypt(s *Settings) AutoEncrypt {
+	f := &r.f.AutoEncrypt
+	a := AutoEncrypt{TLS: value(f.TLS), AllowTLS: value(f.AllowTLS), DNSSAN: f.DNSSAN}
+	switch {
+	case a.AllowTLS && !s.Server.Enabled:
+		r.errorf("auto_encrypt.allow_tls", "auto_encrypt.allow_tls can only be used on a server.")
+	case a.TLS && s.Server.Enabled:
+		r.errorf("auto_encrypt.tls", "auto_encrypt.tls can only be used on a client.")
+	case a.TLS && !s.TLS.InternalRPC.hasAuthorities():
+		r.warnf("auto_encrypt.tls", "auto_encrypt.tls has no effect: the servers cannot be verified; set ca_file in tls.internal_rpc or tls.defaults")
+		a.TLS = false
+	case a.AllowTLS && s.TLS.InternalRPC.CertFile == "":
+		r.warnf("auto_encrypt.allow_tls", "auto_encrypt.allow_tls has no effect: this server has no certificate; set cert_file and key_file in tls.internal_rpc or tls.defaults")
+		a.AllowTLS = false
+	}
+	for _, name := range f.DNSSAN {
+		if err := ca.CheckDNSName(name, s.DNS.Domain); err != nil {
+			r.errorf("auto_encrypt.dns_san", "auto_encrypt.dns_san: %v", err)
+		}
+	}
+	for _, text := range f.IPSAN {
+		if ip := net.ParseIP(text); ip != nil {
+			a.IPSAN = append(a.IPSAN, ip)
+		} else {
+			r.warnf("auto_encrypt.ip_san", "auto_encrypt.ip_san: %q is not an IP address, and is left out", text)
+		}
+	}
+	return a
+}
+
+// authority returns what a server's certificate authority takes from the files.
+func (r *resolver) authority(s *Settings) authority.Config {
+	f := &r.f.Connect
+	c := authority.Config{Domain: s.DNS.Domain, AutoEncrypt: s.AutoEncrypt.AllowTLS}
+	if !s.Connect.Enabled || value(f.CAProvider) == "" && len(f.CAConfig) == 0 {
+		return c
+	}
+	c.File = new(ca.FromFile(value(f.CAProvider), f.CAConfig))
+	key := r.first("connect.ca_config", "connect.ca_provider")
+	_, err := c.File.Settings()
+	switch {
+	case err == nil:
+	case c.File.Provider == "aws-pca", c.File.Provider == ca.Vault: // these may be valid for Consul, and DNS must start
+		r.warnf(key, "connect: no certificate authority can be created from the files: %v", err)
+		return c
+	default:
+		r.errorf(key, "connect: %v", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.CAConfig)) {
+		if ca.SettingName(name) == "" {
+			r.warnf(key, "connect.ca_config.%s has no effect: docs/ca.md lists the settings", name)
+		}
+	}
+	return c
+}

@@ -1,0 +1,148 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/configs"
+	"consul.internal/federation"
+	"consul.internal/httpapi/connect"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/tlsx"
+	"consul.internal/mesh/ca"
+	"consul.internal/mesh/leaf"
+	"consul.internal/rpc"
+	"consul.internal/rpc/enroll"
+)
+
+// statusTimeout bounds the wait for a server's status. It is longer than a request to Vault.
+const statusTimeout = 4 * time.Second
+
+// identity has the agent's certificates of the mesh.
+type identity struct {
+	leaves *leaf.Manager
+	// identityOpen is set once the parts exist that the server port needs for auto_encrypt.
+	identityOpen atomic.Bool
+	// ownServers are the other servers of the datacenter, in random order with the failed ones last.
+	ownServers atomic.Pointer[[]federation.Server]
+}
+
+var errStarting = errors.New("this server is still starting; the agent tries again")
+
+// openIdentity loads the saved certificates.
+func (d *Daemon) openIdentity(ctx context.Context) error {
+	s := d.settings
+	cfg := leaf.Config{Disabled: !s.Connect.Enabled, Datacenter: s.Node.Datacenter}
+	if s.Paths.DataDir != "" && !s.Dev {
+		cfg.Dir = filepath.Join(s.Paths.DataDir, "certificates")
+	}
+	if a := s.AutoEncrypt; a.TLS {
+		cfg.Agent, cfg.DNSNames, cfg.IPs = s.Node.Name, append([]string{"localhost"}, a.DNSSAN...), append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, a.IPSAN...)
+	}
+	d.ownServers.Store(new([]federation.Server))
+	d.leaves = leaf.New(cfg, leaf.Deps{
+		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll}, AgentToken: d.tokens.Agent, Log: d.log.Named("connect"),
+	})
+	d.onClose("certificates", d.leaves.Close)
+	d.opts.Metrics.OnCollect(d.certificateMetrics())
+	d.identityOpen.Store(true)
+	return d.leaves.Open(ctx)
+}
+
+// setServers passes the servers of all datacenters to those who call them.
+func (d *Daemon) setServers(all []federation.Server) {
+	d.router.SetServers(all)
+	own := slices.DeleteFunc(slices.Clone(all), func(sv federation.Server) bool {
+		return sv.Datacenter != d.settings.Node.Datacenter || sv.ID == d.nodeID
+	})
+	rand.Shuffle(len(own), func(i, j int) { own[i], own[j] = own[j], own[i] })
+	slices.SortStableFunc(own, func(a, b federation.Server) int { return cmp.Compare(flag(a.Failed), flag(b.Failed)) })
+	d.ownServers.Store(&own)
+	d.leaves.RetryAgent()
+}
+
+func (d *Daemon) serverAddrs() (addrs []string) {
+	for _, sv := range *d.ownServers.Load() {
+		addrs = append(addrs, sv.Addr)
+	}
+	return addrs
+}
+
+// meshTLS is tlsConfig with the certificates of auto_encrypt.
+func (d *Daemon) meshTLS(s *configs.Settings) tlsx.Config {
+	cfg := tlsConfig(s)
+	cfg.Mesh.Issued = func(c *x509.Certificate) bool {
+		id, err := ca.IDOf(c)
+		return err == nil && strings.HasSuffix(id.TrustDomain, ca.TrustSuffix)
+	}
+	cfg.Mesh.Certificate = func() *tls.Certificate {
+		if d.identityOpen.Load() {
+			if l := d.leaves.Agent(); l != nil {
+				return l.TLS
+			}
+		}
+		return nil
+	}
+	if s.AutoEncrypt.AllowTLS {
+		cfg.Mesh.VerifyAgent = func(chain []*x509.Certificate, now time.Time) error {
+			if !d.identityOpen.Load() {
+				return errStarting
+			}
+			return d.srv.Authority().VerifyAgent(chain, now)
+		}
+	}
+	return cfg
+}
+
+// serveEnroll answers a client agent that asks for its certificate.
+func (d *Daemon) serveEnroll(ctx context.Context, c net.Conn) error {
+	if !d.identityOpen.Load() {
+		return errStarting
+	}
+	return enroll.Serve(ctx, c, d.requests.Caller(d.router))
+}
+
+func (d *Daemon) connectDeps() connect.Deps {
+	return connect.Deps{Leaves: d.leaves, Servers: d.authorityStatus, HasLeader: func() bool {
+		if d.store != nil {
+			return d.store.LeaderID() != ""
+		}
+		return d.views.names.HasLeader()
+	}}
+}
+
+// authorityStatus asks each server of the datacenter whether it can sign.
+func (d *Daemon) authorityStatus(ctx context.Context, token string) ([]ca.ServerStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	servers := slices.Clone(*d.ownServers.Load())
+	if d.srv != nil {
+		servers = append(servers, federation.Server{ID: d.nodeID, Name: d.settings.Node.Name})
+	}
+	slices.SortFunc(servers, func(a, b federation.Server) int { return cmp.Compare(a.Name, b.Name) })
+	list, denied := make([]ca.ServerStatus, len(servers)), make([]error, len(servers))
+	var wg sync.WaitGroup
+	for i, sv := range servers {
+		wg.Go(func() {
+			if err := d.router.To(sv.ID).Call(ctx, rpc.CAStatus.Name, &rpc.Target{Token: token}, &list[i]); fault.Of(err) == fault.Denied {
+				denied[i] = err
+			} else if err != nil {
+				list[i].CannotSign = err.Error()
+			}
+			list[i].Server = sv.Name
+		})
+	}
+	wg.Wait()
+	return list, cmp.Or(denied...)
+}

@@ -1,0 +1,50 @@
+package daemon
+
+import (
+	"time"
+
+	"consul.internal/internal/metrics"
+	"consul.internal/mesh/ca"
+)
+
+// maxCertificateSeries bounds the names in the metrics of certificates, since series are never
+// removed. Further services share the name "(other)", which shows the leaf that ends first.
+const maxCertificateSeries = 256
+
+// certificateMetrics returns a function that publishes the lifetimes of the mesh's certificates.
+func (d *Daemon) certificateMetrics() func() {
+	type key struct{ kind, name string }
+	r, series := d.opts.Metrics, map[key]ca.Lifetime{}
+	return func() {
+		all := d.leaves.Lifetimes()
+		if d.srv != nil {
+			if status := d.srv.Authority().Status(); len(status.Certificates) > 0 {
+				all = append(all, status.Certificates...)
+				r.Gauge(metrics.MeshCanSign).Set(flag(status.CannotSign == ""))
+			}
+		}
+		for k := range series {
+			series[k] = ca.Lifetime{}
+		}
+		for _, l := range all {
+			k := key{l.Kind, l.Name}
+			if _, known := series[k]; !known && l.Kind == ca.KindService && len(series) >= maxCertificateSeries {
+				k.name = "(other)"
+			}
+			if first := series[k].NotAfter; !l.NotAfter.IsZero() && (first.IsZero() || l.NotAfter.Before(first)) {
+				series[k] = l
+			}
+		}
+		for k, l := range series {
+			labels := []metrics.Label{{Name: "kind", Value: k.kind}, {Name: "name", Value: k.name}}
+			expiry, lifetime := r.Gauge(metrics.MeshCertExpiry, labels...), r.Gauge(metrics.MeshCertLifetime, labels...)
+			if l.NotAfter.IsZero() {
+				expiry.Unset()
+				lifetime.Unset()
+				continue
+			}
+			expiry.Set(time.Until(l.NotAfter).Seconds())
+			lifetime.Set(l.NotAfter.Sub(l.NotBefore).Seconds())
+		}
+	}
+}

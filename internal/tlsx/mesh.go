@@ -1,0 +1,69 @@
+package tlsx
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+)
+
+// EnrollProtocol is the ALPN name with which a client agent asks for its certificate. Such a
+// connection needs no client certificate, so it must be used for nothing else.
+const EnrollProtocol = "consul-enroll"
+
+// Mesh connects the settings to the certificate authority of the service mesh. All fields are
+// optional.
+type Mesh struct {
+	// Certificate returns the agent's certificate for Part.UseAutoCert, or nil.
+	Certificate func() *tls.Certificate
+	// Issued reports whether a certificate has an identity of the mesh. Between agents such a
+	// certificate never counts by ca_file, which may have the mesh's root too.
+	Issued func(*x509.Certificate) bool
+	// VerifyAgent verifies such a certificate of a client; nil refuses all, and EnrollProtocol.
+	VerifyAgent func(chain []*x509.Certificate, now time.Time) error
+}
+
+// own returns the certificate that this agent presents, or nil.
+func (l *current) own() *tls.Certificate {
+	if get := l.cfg.Mesh.Certificate; get != nil && l.part.UseAutoCert {
+		if c := get(); c != nil {
+			return c
+		}
+	}
+	return l.cert
+}
+
+// ofMesh reports whether the peer has a certificate of the mesh.
+func (l *current) ofMesh(cs tls.ConnectionState) bool {
+	return l.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && l.cfg.Mesh.Issued(cs.PeerCertificates[0])
+}
+
+var errMeshServer = fault.Newf(fault.Denied, "the certificate comes from the mesh's authority, which makes no servers: create one with \"consul tls cert create -server\"")
+
+// verifyClient checks the peer of an incoming connection under verify_incoming.
+func (l *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) error {
+	switch {
+	case !k.anyName || !l.ofMesh(cs):
+		return l.verify(raw(cs), "", x509.ExtKeyUsageClientAuth, now)
+	case l.cfg.Mesh.VerifyAgent == nil:
+		return fault.Newf(fault.Denied, "the certificate comes from the mesh's authority, which this server accepts only with auto_encrypt.allow_tls")
+	}
+	return fault.With(fault.Denied, l.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
+}
+
+// requireAgent makes a handshake on the server port demand a certificate that verifyClient accepts.
+func (l *current) requireAgent(c *tls.Config, k kind) {
+	c.ClientAuth = tls.RequireAndVerifyClientCert // its alerts tell the peer the reason
+	if l.cfg.Mesh.VerifyAgent != nil {
+		c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, nil
+	}
+	c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) (err error) {
+		var cs tls.ConnectionState
+		if cs.PeerCertificates, err = x509.ParseCertificates(slices.Concat(chain...)); err != nil || len(verified) > 0 && !l.ofMesh(cs) {
+			return err
+		}
+		return l.verifyClient(k, cs, time.Now())
+	}
+}

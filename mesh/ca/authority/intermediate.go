@@ -1,0 +1,223 @@
+package authority
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
+)
+
+// maxSecondaries bounds the datacenters with an intermediate.
+const maxSecondaries = 1024
+
+// renewIntermediate gives a state a new intermediate, below the active root of the primary
+// datacenter.
+func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error {
+	p, settings, err := open(next.Config)
+	if err != nil {
+		return err
+	}
+	if !a.isPrimary() { // no key is created in Vault while the primary would not sign it
+		if _, err := a.tellPrimary(ctx, next, ""); err != nil {
+			return err
+		}
+	}
+	next.Intermediate, err = p.NewIntermediate(ctx, caTemplate(next, "new", settings.IntermediateCertTTL, nil), func(csr string) (string, error) {
+		if a.isPrimary() {
+			return signIntermediate(ctx, next, "pri", csr)
+		}
+		out, err := a.tellPrimary(ctx, next, csr)
+		if err != nil {
+			return "", err
+		}
+		next.Roots.ActiveRootID, next.Roots.TrustDomain, next.RootKey, next.Secondaries = out.Roots.ActiveRootID, out.Roots.TrustDomain, "", nil
+		copyRoots(next, &out.Roots)
+		return out.Cert, nil
+	})
+	return err
+}
+
+func signIntermediate(ctx context.Context, s *ca.State, role, text string) (string, error) {
+	p, settings, errOpen := open(s.Config)
+	csr, errCSR := ca.ParseCSR(text)
+	root, errRoot := ca.ParseCert(s.RootSigner().Cert)
+	if err := errors.Join(errOpen, errCSR, errRoot, checkDepth(*s.Roots.Active(), 1)); err != nil {
+		return "", err
+	}
+	text, err := p.SignIntermediate(ctx, s.RootSigner(), csr, caTemplate(s, role, settings.IntermediateCertTTL, root))
+	if err != nil {
+		return "", err
+	}
+	cert, err := ca.ParseCert(text)
+	if err == nil {
+		err = cert.CheckSignatureFrom(root)
+	}
+	if err != nil {
+		return "", fmt.Errorf("the new intermediate is not signed by the active root; if the root was replaced in Vault, set the CA configuration again: %w", err)
+	}
+	return ca.Encode(cert), nil
+}
+
+// intermediateDue reports whether a state's intermediate has passed half of its life, and a
+// new one would end later.
+func intermediateDue(s *ca.State, now time.Time) bool {
+	c, err := ca.ParseCert(s.Intermediate.Cert)
+	return err == nil && now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter)
+}
+
+// Secondary records how a secondary datacenter signs, and signs its new intermediate.
+func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
+	switch {
+	case !a.isPrimary():
+		return nil, fault.Newf(fault.Invalid, "the roots of datacenter %q are kept in %q: set the same primary_datacenter on all servers", a.cfg.Datacenter, a.cfg.Primary)
+	case ca.CheckName(in.Name) != nil || in.Name == a.cfg.Datacenter:
+		return nil, fault.Newf(fault.Invalid, "%.80q is not the name of a secondary datacenter", in.Name)
+	}
+	if err := a.Ensure(ctx); err != nil {
+		return nil, err
+	}
+	out := new(rpc.CASecondaryReply)
+	return out, a.change(ctx, func(next *ca.State) (err error) {
+		if next.Index == 0 {
+			return errRestored
+		}
+		if _, known := next.Secondaries[in.Name]; !known && len(next.Secondaries) >= maxSecondaries {
+			return fault.Newf(fault.Conflict, "%d datacenters have an intermediate, which is the limit: remove some with \"consul federation forget\"", maxSecondaries)
+		}
+		if in.CSR != "" {
+			if out.Cert, err = signIntermediate(ctx, next, "sec", in.CSR); err != nil {
+				return err
+			}
+		}
+		used := next.Roots.Active()
+		if i := next.Roots.Position(in.RootID); i >= 0 {
+			used = &next.Roots.Roots[i]
+		}
+		if next.Secondaries == nil {
+			next.Secondaries = map[string]string{}
+		}
+		next.Secondaries[in.Name], used.LeafTTL = used.ID, max(used.LeafTTL, min(in.LeafTTL, ca.MaxLeafTTL))
+		out.Roots = next.Clone().Roots
+		return nil
+	})
+}
+
+// errRestored is returned if a snapshot without an authority was restored during a request.
+var errRestored = fault.Newf(fault.Unavailable, "the certificate authority was removed by a restore; try again")
+
+// Forget ends the wait of earlier roots for a datacenter. It reports whether the datacenter had
+// an intermediate.
+func (a *Authority) Forget(ctx context.Context, datacenter string) (known bool, err error) {
+	if a.deps.Store.CA() == nil {
+		return false, nil
+	}
+	err = a.change(ctx, func(next *ca.State) error {
+		_, known = next.Secondaries[datacenter]
+		delete(next.Secondaries, datacenter)
+		return nil
+	})
+	return known, err
+}
+
+// tellPrimary reports the root in use to the primary datacenter, and has it sign csr unless
+// that is empty.
+func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*rpc.CASecondaryReply, error) {
+	settings, err := s.Config.Settings()
+	if err != nil {
+		return nil, err
+	}
+	in := &rpc.CASecondaryRequest{Target: rpc.Target{Datacenter: a.cfg.Primary}, Name: a.cfg.Datacenter, RootID: s.Roots.ActiveRootID, LeafTTL: settings.LeafCertTTL, CSR: csr}
+	if a.deps.ReplicationToken != nil {
+		in.Token = a.deps.ReplicationToken()
+	}
+	out, err := rpc.Call(ctx, a.deps.Remote, rpc.CASecondary, in)
+	switch { // the kind of err is dropped, since it is not about this datacenter or its caller
+	case errors.Is(err, fault.Denied):
+		return nil, fmt.Errorf("the primary datacenter %s refused the replication token (acl.tokens.replication), which needs operator:write for an intermediate certificate: %v", a.cfg.Primary, err)
+	case err != nil && ctx.Err() != nil:
+		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+	case err != nil:
+		return nil, fmt.Errorf("could not get an intermediate certificate from the primary datacenter %s: %v", a.cfg.Primary, err)
+	case out.Roots.Active() == nil:
+		return nil, fmt.Errorf("the primary datacenter %s has sent no active root", a.cfg.Primary)
+	}
+	return out, nil
+}
+
+// copyRoots gives a secondary datacenter the roots of the primary. The root above its own
+// intermediate stays active, and stays in the list.
+func copyRoots(next *ca.State, primary *ca.Roots) {
+	list := slices.Clone(primary.Roots)
+	for i, r := range list {
+		if at := next.Roots.Position(r.ID); at >= 0 {
+			list[i] = next.Roots.Roots[at]
+			list[i].RootCert, list[i].CrossSigned = r.RootCert, r.CrossSigned
+		}
+	}
+	if own := next.Roots.Active(); own != nil && primary.Position(own.ID) < 0 {
+		list = slices.Insert(list, 0, *own)
+	}
+	next.Roots.Roots = list
+}
+
+// follower keeps a secondary datacenter below the primary's active root.
+type follower struct {
+	*Authority
+	index    uint64 // of the primary's roots that were handled
+	reported uint64 // index of the own state that the primary knows
+}
+
+// step waits for a change of the primary's roots, or some minutes, and does what is due.
+func (f *follower) step(ctx context.Context) error {
+	index := f.index
+	f.index = 0 // after an error the next step does not wait
+	out, err := rpc.Call(ctx, f.deps.Remote, rpc.CARoots, &rpc.CARootsRequest{
+		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: f.cfg.Primary}, MinIndex: index, MaxWait: rpc.MaxWait},
+	})
+	switch {
+	case err != nil && f.deps.Store.CA() == nil:
+		return errUnused
+	case err != nil:
+		return fmt.Errorf("could not read the roots of the primary datacenter %s; this datacenter signs with its intermediate meanwhile: %w", f.cfg.Primary, err)
+	case out.Roots.Active() == nil: // no mesh yet, or a new cluster that waits for its restore
+		f.index = out.Index
+		return nil
+	}
+	if err := f.adopt(ctx, &out.Roots); err != nil {
+		return err
+	}
+	if s := f.deps.Store.CA(); s != nil && (s.Index != f.reported || out.Index != index) {
+		if _, err := f.tellPrimary(ctx, s, ""); err != nil {
+			return err
+		}
+		f.reported = s.Index
+	}
+	f.index = out.Index
+	return nil
+}
+
+// adopt stores the primary's roots first, so that they are trusted even if no intermediate can
+// be had.
+func (f *follower) adopt(ctx context.Context, primary *ca.Roots) error {
+	err := f.change(ctx, func(next *ca.State) error {
+		if next.Roots.TrustDomain == primary.TrustDomain {
+			copyRoots(next, primary)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return f.change(ctx, func(next *ca.State) error {
+		if next.Roots.ActiveRootID == primary.ActiveRootID && next.Roots.TrustDomain == primary.TrustDomain && next.Intermediate.Cert != "" && !intermediateDue(next, time.Now()) {
+			return nil
+		}
+		next.Intermediate = ca.Signer{}
+		return f.configure(ctx, next, next.Config)
+	})
+}

@@ -1,0 +1,166 @@
+package authority
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/ca"
+	"go.uber.org/zap"
+)
+
+const (
+	// upkeepInterval is how often the leader looks for what is due. The shortest intermediate
+	// has 90 minutes for its renewal.
+	upkeepInterval = 20 * time.Minute
+	// followPause is the least time between two requests for the primary's roots.
+	followPause = 200 * time.Millisecond
+	// retryMin and retryMax bound the backoff of a duty that fails.
+	retryMin, retryMax = time.Second, 30 * time.Second
+	// warnInterval is the least time between two log lines about a duty that fails.
+	warnInterval = 10 * time.Minute
+	// rootReserve is the rest of its life at which a generated root is rotated automatically.
+	rootReserve = 30 * 24 * time.Hour
+)
+
+// The duties whose last error is kept.
+const (
+	dutyUpkeep = "upkeep"
+	dutyFollow = "following the primary datacenter"
+	dutySign   = "signing"
+)
+
+// errUnused makes a duty retry without a warning, since nothing uses the mesh.
+var errUnused = errors.New("this datacenter has no certificate authority")
+
+// Lead does the duties of the leader until ctx ends.
+func (a *Authority) Lead(ctx context.Context) {
+	if a.cfg.Disabled {
+		return
+	}
+	a.warnOfFile()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if !a.isPrimary() {
+		f := &follower{Authority: a}
+		wg.Go(func() {
+			a.repeat(ctx, dutyFollow, func(ctx context.Context) (time.Duration, error) { return followPause, f.step(ctx) })
+		})
+	}
+	a.repeat(ctx, dutyUpkeep, a.upkeep)
+}
+
+// repeat runs a duty after each change of the state, and after the pause that it returns unless
+// that is 0.
+func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Context) (time.Duration, error)) {
+	defer a.setFailure(duty, nil)
+	var warned time.Time
+	for failures := 0; ; {
+		seen := a.deps.Store.CA()
+		pause, err := run(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if failures++; err == nil {
+			failures = 0
+		} else {
+			pause = sleep.Backoff(failures, retryMin, retryMax)
+		}
+		if errors.Is(err, errUnused) {
+			err = nil
+		}
+		a.setFailure(duty, err)
+		if err != nil && time.Since(warned) >= warnInterval {
+			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying", zap.String("duty", duty), zap.Error(err))
+			warned = time.Now()
+		}
+		wait, cancel := ctx, func() {}
+		if pause > 0 {
+			wait, cancel = context.WithTimeout(ctx, pause)
+		}
+		a.deps.Store.WaitCA(wait, seen)
+		cancel()
+	}
+}
+
+// upkeep renews what is due, and returns when to look again.
+func (a *Authority) upkeep(ctx context.Context) (time.Duration, error) {
+	s := a.deps.Store.CA()
+	if s == nil {
+		if a.cfg.File == nil {
+			return 0, nil
+		}
+		return 0, a.create(ctx)
+	}
+	p, _, err := open(s.Config)
+	if err != nil {
+		return 0, err
+	}
+	pause, err := p.KeepAccess(ctx)
+	if pause == 0 || pause > upkeepInterval {
+		pause = upkeepInterval
+	}
+	if !a.isPrimary() {
+		return pause, err
+	}
+	for _, r := range s.Roots.Roots {
+		if left := time.Until(r.RetireAt); left > 0 {
+			pause = min(pause, left)
+		}
+	}
+	return pause, errors.Join(err, a.change(ctx, func(next *ca.State) error { return a.renew(ctx, next) }))
+}
+
+// renew replaces the primary datacenter's intermediate at half of its life, and a root that the
+// authority has made itself shortly before its end.
+func (a *Authority) renew(ctx context.Context, next *ca.State) error {
+	settings, err := next.Config.Settings()
+	root := next.Roots.Active()
+	if err != nil || root == nil {
+		return err
+	}
+	reserve := min(max(rootReserve, 3*settings.LeafCertTTL), root.NotAfter.Sub(root.NotBefore)/2)
+	switch {
+	case next.RootKey != "" && settings.RootCert == "" && time.Until(root.NotAfter) < reserve:
+		if err := a.rotate(ctx, next.Clone(), next, false); err != nil {
+			return err
+		}
+		return a.configure(ctx, next, next.Config)
+	case intermediateDue(next, time.Now()):
+		if err := a.renewIntermediate(ctx, next); err != nil {
+			return err
+		}
+		return a.trySigning(ctx, next)
+	}
+	return nil
+}
+
+// warnOfFile logs that the files are not used, if they differ from the stored configuration.
+func (a *Authority) warnOfFile() {
+	s := a.deps.Store.CA()
+	if s == nil || a.cfg.File == nil {
+		return
+	}
+	stored, _ := s.Config.Settings() // zero if invalid
+	file, _ := a.cfg.File.Settings()
+	if stored != file || s.Config.Provider != a.cfg.File.Provider {
+		a.deps.Log.Warn("connect.ca_provider and connect.ca_config differ from the stored CA configuration, and are ignored: they only create the authority; change it with \"consul connect ca set-config\"")
+	}
+}
+
+// setFailure records the result of a duty, and reports whether the duty has begun to fail.
+func (a *Authority) setFailure(duty string, err error) (began bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	began = err != nil && a.failures[duty] == nil
+	a.failures[duty] = err
+	return began
+}
+
+func (a *Authority) failure(duty string) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.failures[duty]
+}

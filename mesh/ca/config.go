@@ -1,0 +1,196 @@
+package ca
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"consul.internal/internal/fault"
+	"github.com/hashicorp/go-uuid"
+)
+
+// The providers.
+const (
+	Consul = "consul" // keys in the replicated state
+	Vault  = "vault"
+)
+
+// Bounds of a leaf's lifetime, as documented for Consul.
+const (
+	MinLeafTTL = time.Hour
+	MaxLeafTTL = 8760 * time.Hour
+)
+
+// Config is the configuration of a datacenter's authority, as a user has written it.
+type Config struct {
+	Provider                 string
+	Config                   map[string]any
+	State                    map[string]any `cbor:",omitempty"` // only in answers
+	ForceWithoutCrossSigning bool
+	CreateIndex, ModifyIndex uint64
+}
+
+// Settings are the values of Config.Config, with defaults. A field is set by its name, or by
+// the same in snake case.
+type Settings struct {
+	LeafCertTTL, IntermediateCertTTL, RootCertTTL time.Duration
+
+	PrivateKeyType   string
+	PrivateKeyBits   int
+	CSRMaxPerSecond  float64 // for each server; 0 disables the limit
+	CSRMaxConcurrent int     // for each server; 0 disables the limit
+	LeafDNSNames     bool
+	ClusterID        string // of the trust domain; read when the authority is created
+
+	// Provider consul.
+	PrivateKey, RootCert string
+	RootGeneration       int  // another number makes a new root
+	UseIntermediate      bool // the primary datacenter signs leaves with an intermediate too
+
+	VaultSettings
+}
+
+// VaultSettings are the settings of provider vault.
+type VaultSettings struct {
+	Address, Token, Namespace                        string
+	RootPKIPath, RootPKINamespace                    string
+	IntermediatePKIPath, IntermediatePKINamespace    string
+	CAFile, CAPath, CertFile, KeyFile, TLSServerName string
+	TLSSkipVerify                                    bool
+}
+
+func defaultTTLs() map[string]any {
+	return map[string]any{"LeafCertTTL": "72h", "IntermediateCertTTL": "8760h", "RootCertTTL": "87600h"}
+}
+
+// fold makes the spellings of a key equal.
+func fold(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
+
+// SettingName returns the name of the setting that a key spells, or "".
+func SettingName(key string) string {
+	key = fold(key)
+	f, ok := reflect.TypeFor[Settings]().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) })
+	if !ok || f.Anonymous {
+		return ""
+	}
+	return f.Name
+}
+
+// FromFile returns the configuration of ca_provider and ca_config, in the spelling of the HTTP
+// API.
+func FromFile(provider string, values map[string]any) Config {
+	c := Config{Provider: cmp.Or(provider, Consul), Config: defaultTTLs()}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		c.Config[cmp.Or(SettingName(key), key)] = values[key]
+	}
+	return c
+}
+
+// Settings decodes and validates the configuration. Unknown keys are ignored.
+func (c *Config) Settings() (Settings, error) {
+	if c.Provider != Consul && c.Provider != Vault {
+		return Settings{}, fault.Newf(fault.Invalid, "could not initialize provider: unknown CA provider %q; use %q or %q", c.Provider, Consul, Vault)
+	}
+	s := Settings{PrivateKeyType: "ec", CSRMaxPerSecond: 50}
+	err := cmp.Or(s.decode(defaultTTLs()), s.decode(c.Config))
+	s.PrivateKeyBits = cmp.Or(s.PrivateKeyBits, map[string]int{"ec": 256, "rsa": 2048}[s.PrivateKeyType])
+	if err = cmp.Or(err, s.validate()); err == nil && c.Provider == Vault {
+		err = s.VaultSettings.validate()
+	}
+	if err != nil {
+		return Settings{}, fault.Newf(fault.Invalid, "error configuring provider: %w", err)
+	}
+	return s, nil
+}
+
+func (s *Settings) decode(values map[string]any) error {
+	seen := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		name, value := SettingName(key), values[key]
+		if name == "" || value == nil || value == "" {
+			continue
+		}
+		if other, twice := seen[name]; twice {
+			return fmt.Errorf("%s and %s are the same setting: remove one", other, key)
+		}
+		seen[name] = key
+		if want := assign(reflect.ValueOf(s).Elem().FieldByName(name).Addr().Interface(), value); want != "" {
+			return fmt.Errorf("%s must be %s", key, want) // the value may be a secret
+		}
+	}
+	return nil
+}
+
+// assign stores a value of JSON or HCL in a field. If it does not fit, assign returns what would.
+func assign(field, value any) (want string) {
+	text := fmt.Sprint(value)
+	_, isText := value.(string)
+	number, err := strconv.ParseFloat(text, 64)
+	isNumber := err == nil && number >= 0 && number < math.MaxInt64
+	switch p := field.(type) {
+	case *string:
+		if *p = text; !isText {
+			return "a string"
+		}
+	case *bool:
+		if *p, err = strconv.ParseBool(text); err != nil {
+			return "true or false"
+		}
+	case *float64:
+		if *p = number; !isNumber {
+			return "a number, 0 or more"
+		}
+	case *int:
+		if *p = int(number); !isNumber || float64(*p) != number {
+			return "a whole number, 0 or more"
+		}
+	case *time.Duration:
+		if isNumber && !isText {
+			*p = time.Duration(number)
+		} else if *p, err = time.ParseDuration(text); err != nil {
+			return `a duration such as "72h"`
+		}
+	}
+	return ""
+}
+
+func (s *Settings) validate() error {
+	switch {
+	case s.LeafCertTTL < MinLeafTTL:
+		return fmt.Errorf("leaf cert TTL must be greater or equal than %s", MinLeafTTL)
+	case s.LeafCertTTL > MaxLeafTTL:
+		return fmt.Errorf("leaf cert TTL must be less than %s", MaxLeafTTL)
+	case s.IntermediateCertTTL < 3*s.LeafCertTTL:
+		return fmt.Errorf("intermediate cert TTL must be greater or equal than 3 * LeafCertTTL (>=%s)", 3*s.LeafCertTTL)
+	case s.RootCertTTL < s.IntermediateCertTTL:
+		return fmt.Errorf("root cert TTL (%s) must be greater or equal than the intermediate cert TTL (%s)", s.RootCertTTL, s.IntermediateCertTTL)
+	}
+	if _, err := uuid.ParseUUID(s.ClusterID); err != nil && s.ClusterID != "" {
+		return fmt.Errorf("ClusterID %q is not a UUID", s.ClusterID)
+	}
+	return checkKeyKind(s.PrivateKeyType, s.PrivateKeyBits)
+}
+
+func (v *VaultSettings) validate() error {
+	v.RootPKIPath, v.IntermediatePKIPath, v.Token = strings.Trim(v.RootPKIPath, "/"), strings.Trim(v.IntermediatePKIPath, "/"), strings.TrimSpace(v.Token)
+	u, err := url.Parse(v.Address)
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil:
+		return errors.New("provider vault needs an Address such as https://vault.example.com:8200")
+	case v.Token == "":
+		return errors.New("provider vault needs a Token; AuthMethod is not supported")
+	case v.RootPKIPath == "" || v.IntermediatePKIPath == "":
+		return errors.New("provider vault needs RootPKIPath and IntermediatePKIPath")
+	case v.RootPKIPath == v.IntermediatePKIPath && cmp.Or(v.RootPKINamespace, v.Namespace) == cmp.Or(v.IntermediatePKINamespace, v.Namespace):
+		return errors.New("RootPKIPath and IntermediatePKIPath must differ, or the intermediate would replace the root")
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package ca
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// State is a datacenter's authority in the replicated state. It is replaced as a whole.
+// Indexes that are 0 become that of the log entry.
+type State struct {
+	Config Config
+	Roots  Roots
+	// RootKey is the key of the active root; only in the primary datacenter, with provider consul.
+	RootKey string
+	// Intermediate signs the leaves. If it is empty, the active root does.
+	Intermediate Signer
+	// Secondaries has the ID of the root above each secondary datacenter's intermediate; only
+	// in the primary datacenter.
+	Secondaries map[string]string
+	Index       uint64
+}
+
+// Signer is a certificate that signs others.
+type Signer struct {
+	Cert string // PEM
+	Key  string // PEM with provider consul; the ID of the issuer, if it has one, with provider vault
+}
+
+// Roots are the certificates that a datacenter trusts. They contain no secret.
+type Roots struct {
+	ActiveRootID string
+	TrustDomain  string
+	Roots        []Root // oldest first
+	Index        uint64 `json:"-" cbor:"Index"`
+}
+
+// Root is a trusted certificate.
+type Root struct {
+	ID, Name            string
+	SerialNumber        uint64 // the lowest 63 bits
+	SigningKeyID        string // of the certificate that signs leaves
+	ExternalTrustDomain string
+	NotBefore, NotAfter time.Time
+	RootCert            string   // followed by its issuers, if it is not self-signed
+	IntermediateCerts   []string // follow each leaf: the datacenter's intermediate, then CrossSigned
+	Active              bool
+	PrivateKeyType      string
+	PrivateKeyBits      int
+	CreateIndex         uint64
+	ModifyIndex         uint64
+
+	// CrossSigned lead from this root to earlier ones, newest first.
+	CrossSigned []string `json:"-" cbor:"CrossSigned"`
+	// LeafTTL is the longest lifetime that any datacenter has given leaves below this root.
+	LeafTTL time.Duration `json:"-" cbor:"LeafTTL"`
+	// RetireAt is when the root leaves the list; zero while a datacenter may sign below it.
+	RetireAt time.Time `json:"-" cbor:"RetireAt"`
+}
+
+// NewRoot returns the root for a chain in PEM form, or why it cannot sign at that time.
+func NewRoot(text, provider, trustDomain string, now time.Time) (Root, error) {
+	chain, err := ParseChain(text)
+	if err != nil {
+		return Root{}, err
+	}
+	c := chain[0]
+	switch {
+	case !c.IsCA:
+		return Root{}, fmt.Errorf("the certificate %q lacks the CA flag: create it with basicConstraints CA:TRUE", c.Subject)
+	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
+		return Root{}, fmt.Errorf("the certificate %q may not sign certificates: create it with keyUsage keyCertSign", c.Subject)
+	case now.Before(c.NotBefore), now.After(c.NotAfter):
+		return Root{}, fmt.Errorf("the certificate %q is valid from %s to %s, and this server's clock shows %s", c.Subject, Stamp(c.NotBefore), Stamp(c.NotAfter), Stamp(now))
+	}
+	sum := sha256.Sum256(c.Raw)
+	r := Root{
+		ID: Hex(sum[:20]), Name: map[string]string{Consul: "Consul", Vault: "Vault"}[provider] + " CA Primary Cert",
+		SerialNumber: c.SerialNumber.Uint64() &^ (1 << 63), SigningKeyID: Hex(c.SubjectKeyId), ExternalTrustDomain: strings.TrimSuffix(trustDomain, TrustSuffix),
+		NotBefore: c.NotBefore, NotAfter: c.NotAfter, RootCert: Encode(chain...),
+	}
+	r.PrivateKeyType, r.PrivateKeyBits, err = KeyKind(c.PublicKey)
+	return r, err
+}
+
+// Stamp formats a time for messages.
+func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// Position returns the place of a root in the list, or -1.
+func (r *Roots) Position(id string) int {
+	return slices.IndexFunc(r.Roots, func(root Root) bool { return root.ID == id })
+}
+
+// Active returns the root below which this datacenter signs, or nil if there is none yet.
+func (r *Roots) Active() *Root {
+	if i := r.Position(r.ActiveRootID); i >= 0 {
+		return &r.Roots[i]
+	}
+	return nil
+}
+
+// CertPool returns the roots for verification. Their issuers are not trusted.
+func (r *Roots) CertPool() *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, root := range r.Roots {
+		if c, err := ParseCert(root.RootCert); err == nil {
+			pool.AddCert(c)
+		}
+	}
+	return pool
+}
+
+// PEM returns all roots with their intermediates.
+func (r *Roots) PEM() string {
+	var b strings.Builder
+	for _, root := range r.Roots {
+		b.WriteString(root.RootCert + strings.Join(root.IntermediateCerts, ""))
+	}
+	return b.String()
+}
+
+// Same reports whether two lists are equal for those who verify and send certificates.
+func (r *Roots) Same(o *Roots) bool {
+	return r.TrustDomain == o.TrustDomain && r.ActiveRootID == o.ActiveRootID && slices.EqualFunc(r.Roots, o.Roots, func(a, b Root) bool {
+		return a.RootCert == b.RootCert && slices.Equal(a.IntermediateCerts, b.IntermediateCerts)
+	})
+}
+
+// Clone returns a copy whose roots and secondaries can be changed. The copy of nil is empty.
+func (s *State) Clone() *State {
+	if s == nil {
+		return new(State)
+	}
+	c := *s
+	c.Roots.Roots, c.Secondaries = slices.Clone(s.Roots.Roots), maps.Clone(s.Secondaries)
+	return &c
+}
+
+// At returns a copy of the state as the log entry at index stores it.
+func (s *State) At(index uint64) *State {
+	c := s.Clone()
+	c.Index = index
+	unset := []*uint64{&c.Config.CreateIndex, &c.Config.ModifyIndex, &c.Roots.Index}
+	for i := range c.Roots.Roots {
+		unset = append(unset, &c.Roots.Roots[i].CreateIndex, &c.Roots.Roots[i].ModifyIndex)
+	}
+	for _, p := range unset {
+		if *p == 0 {
+			*p = index
+		}
+	}
+	return c
+}
+
+// RootSigner returns the active root with its key.
+func (s *State) RootSigner() Signer { return Signer{s.Roots.Active().RootCert, s.RootKey} }
+
+// LeafSigner returns what signs the leaves.
+func (s *State) LeafSigner() Signer {
+	if s.Intermediate.Cert != "" {
+		return s.Intermediate
+	}
+	return s.RootSigner()
+}

@@ -1,0 +1,170 @@
+package leaf
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/internal/durable"
+	"consul.internal/mesh/ca"
+	"go.uber.org/zap"
+)
+
+const rootsFile = "roots.json"
+
+// savedRoots is the content of rootsFile.
+type savedRoots struct {
+	Roots              ca.Roots
+	Index, ServerIndex uint64
+}
+
+// savedLeaf is the file of a leaf. It has the token, which the renewal after a restart needs.
+type savedLeaf struct {
+	CertPEM, KeyPEM, RootID, Token string
+	Index                          uint64
+	LastRead                       time.Time
+}
+
+// leafFile returns the name of a leaf's file. Services may have any character in their names.
+func leafFile(id ca.ID) string {
+	if id.Agent != "" {
+		return "agent.json"
+	}
+	return fmt.Sprintf("service-%.16x.json", sha256.Sum256([]byte(id.Service)))
+}
+
+func (m *Manager) write(name string, content any) error {
+	if m.cfg.Dir == "" {
+		return nil
+	}
+	data, err := json.Marshal(content)
+	if err == nil {
+		err = durable.MkdirAll(m.cfg.Dir)
+	}
+	if err != nil {
+		return err
+	}
+	return m.deps.WriteFile(filepath.Join(m.cfg.Dir, name), data)
+}
+
+// saveLeaf also saves the roots if they have changed: the leaf is of no use without them.
+func (m *Manager) saveLeaf(id ca.ID, l *Leaf, lastRead time.Time) error {
+	if err := m.writeRoots(); err != nil {
+		return err
+	}
+	return m.write(leafFile(id), savedLeaf{l.CertPEM, l.KeyPEM, l.rootID, l.token, l.Index, lastRead})
+}
+
+func (m *Manager) saveRoots() {
+	if err := m.writeRoots(); err != nil {
+		m.deps.Log.Error("could not save the roots of the mesh; they are used from memory", zap.Error(err))
+	}
+}
+
+// writeRoots writes the present roots, unless the file has them.
+func (m *Manager) writeRoots() error {
+	m.saving.Lock()
+	defer m.saving.Unlock()
+	m.mu.Lock()
+	r := m.roots.value
+	m.mu.Unlock()
+	if r == m.saved {
+		return nil
+	}
+	err := m.write(rootsFile, savedRoots{r.Roots, r.Index, r.Roots.Index})
+	if err == nil {
+		m.saved = r
+	}
+	return err
+}
+
+// remove ends an entry and deletes its file. mu is held.
+func (m *Manager) remove(e *entry) {
+	delete(m.entries, e.id)
+	e.wakeUp()
+	if m.cfg.Dir == "" || e.value == nil {
+		return
+	}
+	if err := os.Remove(filepath.Join(m.cfg.Dir, leafFile(e.id))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.deps.Log.Warn("could not remove a certificate that is no longer used", zap.Error(err))
+	}
+}
+
+// load reads all files. mu is held.
+func (m *Manager) load() {
+	files, err := os.ReadDir(m.cfg.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.deps.Log.Warn("could not read the saved certificates; new ones are requested", zap.Error(err))
+	}
+	for _, f := range files {
+		if !strings.HasSuffix(f.Name(), ".json") {
+			continue
+		}
+		path := filepath.Join(m.cfg.Dir, f.Name())
+		data, err := os.ReadFile(path)
+		if err == nil && f.Name() == rootsFile {
+			err = m.loadRoots(data)
+		} else if err == nil {
+			err = m.loadLeaf(f.Name(), data)
+		}
+		if err != nil {
+			m.deps.Log.Warn("ignored a saved certificate; a new one is requested when it is needed", zap.String("file", path), zap.Error(err))
+		}
+	}
+	if m.roots.value != nil {
+		m.follow()
+		m.renewOutdated(&m.roots.value.Roots)
+	}
+}
+
+func (m *Manager) loadRoots(data []byte) error {
+	var s savedRoots
+	if err := json.Unmarshal(data, &s); err != nil {
+		return err
+	}
+	if _, err := ca.ParseChain(s.Roots.PEM()); err != nil || s.Roots.Active() == nil {
+		return errors.New("the file is damaged")
+	}
+	s.Roots.Index = s.ServerIndex
+	m.roots.value = &Roots{s.Roots, s.Roots.CertPool(), max(s.Index, 1)}
+	return nil
+}
+
+func (m *Manager) loadLeaf(name string, data []byte) error {
+	var s savedLeaf
+	if err := json.Unmarshal(data, &s); err != nil {
+		return err
+	}
+	l, err := newLeaf(s.CertPEM, s.KeyPEM, s.RootID, s.Token)
+	if err != nil {
+		return err
+	}
+	id := ca.ID{Service: l.ID.Service, Agent: l.ID.Agent}
+	if l.ID.Datacenter != m.cfg.Datacenter || name != leafFile(id) || id.Agent != "" && id.Agent != m.cfg.Agent {
+		return fmt.Errorf("it belongs to %s", l.ID.URI())
+	}
+	l.Index = max(s.Index, 1)
+	m.lastIndex = max(m.lastIndex, l.Index)
+	e := m.add(id)
+	e.value, e.due, e.lastRead = l, l.renewalTime(), s.LastRead
+	e.demanded = id.Agent != "" && !slices.Equal(sorted(l.TLS.Leaf.DNSNames, l.TLS.Leaf.IPAddresses), sorted(m.cfg.DNSNames, m.cfg.IPs))
+	return nil
+}
+
+// sorted returns the names of a certificate in a form that can be compared.
+func sorted(names []string, ips []net.IP) []string {
+	all := slices.Clone(names)
+	for _, ip := range ips {
+		all = append(all, ip.String())
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}

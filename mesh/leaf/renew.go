@@ -1,0 +1,208 @@
+package leaf
+
+import (
+	"crypto"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
+	"go.uber.org/zap"
+)
+
+const (
+	// retryMin and retryMax bound the backoff of a renewal in a leaf's last hour. Before that, the
+	// bound is a 32nd of the rest of its life, and an hour at most.
+	retryMin, retryMax = time.Second, 2 * time.Minute
+	// urgentRetryMax replaces retryMax while a missing certificate is waited for.
+	urgentRetryMax = 10 * time.Second
+	// clockCheck is the longest pause. Timers do not notice that the clock was set, or that the
+	// machine was suspended.
+	clockCheck = 15 * time.Minute
+	// warnInterval is the least time between two log lines about one leaf and one kind of error.
+	warnInterval = time.Hour
+)
+
+// keep renews a leaf until it is removed.
+func (m *Manager) keep(e *entry) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	warned := map[fault.Kind]time.Time{}
+	for failures := 0; m.ctx.Err() == nil && m.entries[e.id] == e; {
+		if e.abandoned() {
+			m.remove(e)
+			return
+		}
+		if left := time.Until(e.due); left > 0 && !e.demanded {
+			m.pause(min(left, clockCheck), e.wake)
+			continue
+		}
+		if e.demanded, e.trying = false, e.tokens(); e.id.Agent != "" {
+			e.trying = []string{m.deps.AgentToken()}
+		}
+		err := m.renew(e)
+		e.trying, e.denied = nil, errors.Is(err, fault.Denied) || err != nil && e.denied
+		e.finish(err)
+		if err == nil || m.ctx.Err() != nil {
+			failures, e.demanded = 0, false
+			continue
+		}
+		failures++
+		longest := retryMax
+		if m.usable(e.value) {
+			longest = max(longest, min(time.Until(e.value.TLS.Leaf.NotAfter)/32, time.Hour))
+		} else if e.wanted() {
+			longest = urgentRetryMax
+		}
+		e.due = time.Now().Add(sleep.Backoff(failures, retryMin, longest))
+		// The first reader of a service gets the error itself. A first failure is usual at the start.
+		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= warnInterval {
+			warned[fault.Of(err)] = time.Now()
+			m.deps.Log.Warn("could not renew a certificate; retrying", zap.String(e.kind(), e.name()), zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
+		}
+	}
+}
+
+// renew gets a new leaf, saves it and puts it to use. mu is held, but not during calls and writes.
+func (m *Manager) renew(e *entry) error {
+	old, tokens := e.value, e.trying
+	m.mu.Unlock()
+	next, roots, err := m.request(e.id, old, tokens)
+	m.mu.Lock()
+	if err != nil {
+		return err
+	}
+	m.lastIndex = max(m.lastIndex, roots.Index) + 1
+	next.Index, next.Received = m.lastIndex, time.Now()
+	if e.wanted() {
+		e.lastRead = time.Now()
+	}
+	have, lastRead := m.roots.value, e.lastRead
+	if roots.Index > have.Roots.Index || !related(&have.Roots, roots) || have.Position(next.rootID) < 0 {
+		m.setRoots(roots)
+	}
+	m.mu.Unlock()
+	err = m.saveLeaf(e.id, next, lastRead)
+	m.mu.Lock()
+	// After a restart the agent would have the old leaf, so that one stays while it can.
+	if err != nil && m.usable(old) && time.Until(old.TLS.Leaf.NotAfter) > old.lifetime()/4 {
+		return fmt.Errorf("could not save the new certificate, so the old one stays in use: %w", err)
+	}
+	if e.value, e.due = next, next.renewalTime(); err != nil {
+		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart", zap.String(e.kind(), e.name()), zap.Error(err))
+	}
+	// Leaves get ever shorter near the end of their issuer, and a server that is cut off signs
+	// below an earlier root.
+	if soon := time.Now().Add(retryMax); e.due.Before(soon) || next.rootID != m.roots.value.ActiveRootID {
+		e.due = soon
+	}
+	m.deps.Log.Debug("got a new certificate", zap.String(e.kind(), e.name()), zap.Time("ends", next.TLS.Leaf.NotAfter))
+	return nil
+}
+
+// request has a server sign a new key. If the servers refuse the trust domain, it asks for
+// theirs and tries once more.
+func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Roots, error) {
+	caller := m.deps.Caller
+	if id.Agent != "" {
+		caller = m.deps.Enroll
+	}
+	for fetched := false; ; fetched = true {
+		if roots := m.serversRoots(); roots != nil {
+			next, roots, err := m.sign(caller, id, roots, old, tokens)
+			if fetched || !errors.Is(err, fault.Invalid) {
+				return next, roots, explain(err)
+			}
+		} else if fetched {
+			return nil, nil, errors.New("the servers have sent no roots")
+		}
+		if _, err := m.fetchRoots(caller, 0); err != nil {
+			return nil, nil, explain(err)
+		}
+	}
+}
+
+// serversRoots returns the latest roots of the servers, or nil.
+func (m *Manager) serversRoots() *ca.Roots {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.offered == nil && m.roots.value != nil {
+		return &m.roots.value.Roots
+	}
+	return m.offered
+}
+
+// explain adds what the router leaves out of its error.
+func explain(err error) error {
+	if errors.Is(err, fault.NoLeader) {
+		return fmt.Errorf("%w: without a leader, servers that have kept running only renew valid certificates, for one leaf lifetime", err)
+	}
+	return err
+}
+
+func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, tokens []string) (*Leaf, *ca.Roots, error) {
+	id.TrustDomain, id.Datacenter = roots.TrustDomain, m.cfg.Datacenter
+	names := &x509.CertificateRequest{URIs: []*url.URL{id.URI()}}
+	if id.Agent != "" {
+		names.DNSNames, names.IPAddresses = m.cfg.DNSNames, m.cfg.IPs
+	}
+	csr, key, err := ca.NewCSR(names, "ec", 256)
+	in := &rpc.CASignRequest{CSR: csr, RootsIndex: roots.Index}
+	if err == nil && old != nil {
+		in.Proof, err = ca.Prove(csr, old.CertPEM, old.TLS.PrivateKey.(crypto.Signer)) // as all keys of package tls are
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	var out *rpc.CASignReply
+	for _, in.Token = range tokens {
+		in.Now = time.Now().Round(0)
+		if out, err = rpc.Call(m.ctx, caller, rpc.CASign, in); !errors.Is(err, fault.Denied) {
+			break
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := m.checkClock(out); err != nil {
+		return nil, nil, err
+	}
+	next, err := newLeaf(out.Chain, key, out.Roots.ActiveRootID, in.Token)
+	if err == nil {
+		err = checkLeaf(next, id, out)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("the server has sent a certificate that cannot be used: %w", err)
+	}
+	return next, &out.Roots, nil
+}
+
+// checkClock returns an error if the server has refused this machine's time. Leaves then stay
+// in use until they have ended by both clocks.
+func (m *Manager) checkClock(out *rpc.CASignReply) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ahead = 0; out.Chain != "" {
+		return nil
+	}
+	m.ahead = max(time.Since(out.Now), 0)
+	return fault.Newf(fault.Conflict, "this machine's clock shows %s and the server's %s: correct the wrong one; no certificate is signed until then", ca.Stamp(time.Now()), ca.Stamp(out.Now))
+}
+
+func checkLeaf(l *Leaf, id ca.ID, out *rpc.CASignReply) error {
+	chain, err := ca.ParseChain(l.CertPEM)
+	switch {
+	case err != nil:
+		return err
+	case l.ID != id || out.Roots.Active() == nil:
+		return fmt.Errorf("it is for %s, or lacks its root", l.ID.URI())
+	case !time.Now().Before(chain[0].NotAfter):
+		return fmt.Errorf("it has ended at %s", ca.Stamp(chain[0].NotAfter))
+	}
+	return ca.Verify(chain, out.Roots.CertPool(), out.Now)
+}

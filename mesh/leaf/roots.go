@@ -1,0 +1,190 @@
+package leaf
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
+)
+
+const (
+	// rootsStale is how long the server that is asked for changes may have been without a leader.
+	rootsStale = 10 * time.Second
+	// rootsPause is the least time between two requests for the roots.
+	rootsPause = 100 * time.Millisecond
+	// rootsRetryMax bounds the backoff while no server answers.
+	rootsRetryMax = 30 * time.Second
+)
+
+// Roots are the trusted certificates. They never change.
+type Roots struct {
+	ca.Roots
+	Pool *x509.CertPool
+	// Index increases with each change, also if the servers' index does not.
+	Index uint64
+}
+
+// Roots returns the roots. If their index is after, it waits for a change or for the end of ctx.
+func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
+	if m.cfg.Disabled {
+		return nil, ca.Disabled()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.follow()
+	r := &m.roots
+	for before := r.attempts; ; m.wait(ctx, r.changed) {
+		switch {
+		case r.value != nil && (r.value.Index != after || ctx.Err() != nil):
+			return r.value, nil
+		case m.ctx.Err() != nil:
+			return nil, errClosed
+		case r.value != nil:
+		case r.attempts > before && r.err != nil:
+			return nil, r.err
+		case ctx.Err() != nil:
+			return nil, fault.Newf(fault.Unavailable, "this agent has no roots yet: %w", cmp.Or(r.err, context.Cause(ctx)))
+		default:
+			r.wakeUp()
+		}
+	}
+}
+
+// follow starts the goroutine that keeps the roots current, unless it runs. mu is held.
+func (m *Manager) follow() {
+	if m.following || m.ctx.Err() != nil {
+		return
+	}
+	m.following = true
+	m.wg.Go(func() {
+		var index uint64
+		for failures := 0; m.ctx.Err() == nil; sleep.For(m.ctx, rootsPause) {
+			var err error
+			if index, err = m.fetchRoots(m.deps.Caller, index); err == nil {
+				if failures > 0 {
+					m.retryFailed()
+				}
+				failures = 0
+				continue
+			}
+			failures++
+			if m.cfg.Agent != "" { // the servers may not accept the agent's certificate
+				_, err = m.fetchRoots(m.deps.Enroll, 0)
+			}
+			m.mu.Lock()
+			m.roots.finish(err)
+			m.pause(sleep.Backoff(failures, retryMin, rootsRetryMax), m.roots.wake)
+			m.mu.Unlock()
+		}
+	})
+}
+
+// fetchRoots waits for roots after an index of the servers, and returns the next index.
+func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
+	in := &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale, MinIndex: index, MaxWait: rpc.MaxWait}}
+	m.mu.Lock()
+	have := m.roots.value
+	// A cluster without an authority may be waiting for its restore. Only an agent that has
+	// nothing to lose, or cannot connect without a certificate, makes it create one.
+	in.Create = !m.hasLeaves() || m.cfg.Agent != ""
+	m.mu.Unlock()
+	if have != nil {
+		in.MaxStale = rootsStale
+	}
+	out, err := rpc.Call(m.ctx, caller, rpc.CARoots, in)
+	fromLeader := false
+	if err == nil && have != nil && out.Roots.Index <= have.Roots.Index && !out.Roots.Same(&have.Roots) {
+		// This server is behind, or a snapshot was restored. The leader knows which.
+		out, err = rpc.Call(m.ctx, caller, rpc.CARoots, &rpc.CARootsRequest{})
+		fromLeader = true
+	}
+	if err != nil {
+		return 0, err
+	}
+	m.mu.Lock()
+	changed := m.offer(&out.Roots, fromLeader)
+	m.mu.Unlock()
+	if changed {
+		m.saveRoots()
+	}
+	return out.Index, nil
+}
+
+// hasLeaves reports whether a leaf is in use. mu is held.
+func (m *Manager) hasLeaves() bool {
+	for _, e := range m.entries {
+		if m.usable(e.value) {
+			return true
+		}
+	}
+	return false
+}
+
+// related reports whether two lists come from the same authority.
+func related(a, b *ca.Roots) bool {
+	return a.TrustDomain == b.TrustDomain && slices.ContainsFunc(a.Roots, func(r ca.Root) bool { return b.Position(r.ID) >= 0 })
+}
+
+// offer uses roots of a server unless they are outdated, or would end all leaves at once. It
+// reports whether the roots have changed. mu is held.
+func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
+	have := m.roots.value
+	switch {
+	case next.Active() == nil:
+		return false
+	case have != nil && !related(&have.Roots, next) && m.hasLeaves():
+		if m.offered == nil || !m.offered.Same(next) {
+			m.deps.Log.Warn("the servers have another certificate authority; this agent keeps its roots and leaves until they sign for it. If they have lost their data, restore a snapshot: see docs/backup.md")
+			m.offered = next
+			m.renewOutdated(next)
+		}
+		return false
+	case have != nil && next.Index <= have.Roots.Index && !fromLeader:
+		m.offered = nil
+		return false
+	}
+	return m.setRoots(next)
+}
+
+// setRoots replaces the roots, and reports whether they have changed. mu is held.
+func (m *Manager) setRoots(next *ca.Roots) bool {
+	roots := &Roots{Roots: *next, Pool: next.CertPool(), Index: next.Index}
+	have := m.roots.value
+	m.offered = nil
+	if have != nil {
+		if have.Roots.Index == next.Index && have.Same(next) {
+			return false
+		}
+		roots.Index = max(roots.Index, have.Index+1)
+	}
+	m.roots.value = roots
+	m.roots.finish(nil)
+	m.renewOutdated(next)
+	return true
+}
+
+// renewOutdated schedules the leaves that are not below the active root. mu is held.
+func (m *Manager) renewOutdated(roots *ca.Roots) {
+	for _, e := range m.entries {
+		if e.value != nil && (e.value.rootID != roots.ActiveRootID || e.value.ID.TrustDomain != roots.TrustDomain) {
+			e.renewSoon()
+		}
+	}
+}
+
+// retryFailed ends the backoff of all renewals, when the servers answer again.
+func (m *Manager) retryFailed() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range m.entries {
+		if e.err != nil {
+			e.renewSoon()
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package enroll
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
+	"consul.internal/rpc/codec"
+)
+
+const (
+	// maxRequest has room for the longest signing request and the longest chain.
+	maxRequest = 96 << 10
+	// maxReply has room for the longest list of roots.
+	maxReply = 2 << 20
+	// serveTimeout ends a request before the default handshake timeout of the server port does,
+	// so that the agent gets the reason.
+	serveTimeout = 4 * time.Second
+	// askTimeout bounds the exchange with one server.
+	askTimeout = 10 * time.Second
+)
+
+// request asks for a certificate or, without Sign, for the roots.
+type request struct {
+	Sign        *rpc.CASignRequest
+	Consistency rpc.Consistency
+}
+
+type reply struct {
+	Roots *rpc.CARootsReply
+	Sign  *rpc.CASignReply
+	Kind  fault.Kind
+	Error string
+}
+
+// Serve answers the request on a connection. The caller sets its deadline and closes it.
+func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
+	var in request
+	if err := receive(c, maxRequest, &in); err != nil {
+		return fmt.Errorf("could not read an agent's request for its certificate: %w", err)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, serveTimeout, errors.New("no server could answer in time; the cluster may have no leader"))
+	defer cancel()
+	var out reply
+	var err error
+	if in.Sign == nil {
+		out.Roots, err = rpc.Call(ctx, servers, rpc.CARoots, &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: in.Consistency}, Create: true})
+	} else if err = checkAgent(in.Sign); err == nil {
+		out.Sign, err = rpc.Call(ctx, servers, rpc.CASign, in.Sign)
+	}
+	if err != nil {
+		out.Kind, out.Error = fault.Of(err), err.Error()
+	}
+	return send(c, out)
+}
+
+// checkAgent returns an error unless a request is for an agent of this datacenter.
+func checkAgent(in *rpc.CASignRequest) error {
+	csr, err := ca.ParseCSR(in.CSR)
+	if err != nil {
+		return fault.With(fault.Invalid, err)
+	}
+	if id, err := ca.ParseID(csr.URIs); err != nil || id.Agent != "" && in.Datacenter == "" {
+		return err
+	}
+	return fault.Newf(fault.Denied, "a connection without a client certificate gets only the certificate of an agent of this datacenter")
+}
+
+// Client is an rpc.Caller for rpc.CARoots, which never blocks here, and rpc.CASign.
+type Client struct {
+	// Servers returns the addresses to try, in order.
+	Servers func() []string
+	Dial    func(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// Call asks one server after the other. It implements rpc.Caller.
+func (c Client) Call(ctx context.Context, _ string, in, out any) error {
+	var req request
+	var got reply
+	req.Sign, _ = in.(*rpc.CASignRequest)
+	if read := rpc.ReadOf(in); read != nil {
+		req.Consistency = read.Consistency
+	}
+	err := fault.Newf(fault.Unavailable, "No known Consul servers: check retry_join")
+	for _, addr := range c.Servers() {
+		got.Roots, _ = out.(*rpc.CARootsReply)
+		got.Sign, _ = out.(*rpc.CASignReply)
+		if err = c.ask(ctx, addr, req, &got); err == nil || errors.Is(err, fault.Denied) || errors.Is(err, fault.Invalid) {
+			break
+		}
+	}
+	return err
+}
+
+func (c Client) ask(ctx context.Context, addr string, in request, out *reply) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	conn, err := c.Dial(ctx, addr)
+	if err != nil {
+		return fault.Newf(fault.Unavailable, "could not ask server %s for a certificate: %v", addr, err)
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })() // interrupts reads and writes
+	if err = send(conn, in); err == nil {
+		err = receive(conn, maxReply, out)
+	}
+	if err != nil {
+		return fault.Newf(fault.Unavailable, "server %s did not answer the request for a certificate: %w", addr, err)
+	}
+	if out.Error != "" {
+		return fault.With(out.Kind, errors.New(out.Error))
+	}
+	return nil
+}
+
+func send(w io.Writer, message any) error {
+	c, err := codec.New()
+	if err != nil {
+		return err
+	}
+	data, err := c.Encode(message)
+	if err == nil {
+		_, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(data))), data...))
+	}
+	return err
+}
+
+func receive(r io.Reader, limit uint32, message any) error {
+	var size uint32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	if size > limit {
+		return fmt.Errorf("the message has %d bytes, at most %d are accepted", size, limit)
+	}
+	data, err := io.ReadAll(io.LimitReader(r, int64(size))) // takes memory only for what arrives
+	if err != nil {
+		return err
+	}
+	c, err := codec.New()
+	if err != nil {
+		return err
+	}
+	return c.Decode(data, message)
+}

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+
+	"consul.internal/internal/tlsx"
+)
+
+// errEnrolled ends a connection whose request for a certificate was answered.
+var errEnrolled = errors.New("the request for a certificate was answered")
+
+// enroll serves a connection without a client certificate. It always returns an error: the
+// connection stays under the limits of a handshake, and is never delivered.
+func (m *Mux) enroll(ctx context.Context, c net.Conn) error {
+	if err := m.deps.Enroll(ctx, c); err != nil {
+		return err
+	}
+	return errEnrolled
+}
+
+// DialEnroll opens a connection for package enroll. It always uses TLS.
+func (m *Mux) DialEnroll(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.HandshakeTimeout)
+	defer cancel()
+	raw, err := m.deps.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	cfg := m.deps.TLS.Client(m.deps.TLS.ServerName(""))
+	cfg.NextProtos = []string{tlsx.EnrollProtocol}
+	c := tls.Client(raw, cfg)
+	if err = c.HandshakeContext(ctx); err != nil {
+		err = fmt.Errorf("the TLS handshake failed: %w", err)
+	} else if c.ConnectionState().NegotiatedProtocol != tlsx.EnrollProtocol {
+		err = errors.New("it gives agents no certificates: set auto_encrypt.allow_tls on all servers, and upgrade those of earlier releases")
+	}
+	if err != nil {
+		_ = raw.Close() // err is more useful
+		return nil, err
+	}
+	return c, nil
+}

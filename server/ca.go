@@ -1,0 +1,140 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
+	"consul.internal/mesh/ca/authority"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"github.com/hashicorp/go-memdb"
+)
+
+// caOps are the operations of the mesh's certificate authority.
+type caOps struct{ *Server }
+
+func handleCA(s *Server) {
+	cfg := s.cfg.CA
+	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.cfg.MeshOff, s.cfg.Datacenter, s.primary()
+	s.authority = authority.New(cfg, authority.Deps{Store: s.store, Remote: s.deps.Remote, ReplicationToken: s.cfg.ACL.ReplicationToken, Log: s.deps.Log})
+	c := caOps{s}
+	handle(s, rpc.CARoots, c.roots)
+	handle(s, rpc.CASign, c.sign)
+	handle(s, rpc.CAConfigGet, c.getConfig)
+	handle(s, rpc.CAConfigSet, c.setConfig)
+	handle(s, rpc.CASecondary, c.secondary)
+	handle(s, rpc.CAForget, c.forget)
+	handle(s, rpc.CAStatus, c.status)
+}
+
+// Authority returns the mesh's certificate authority.
+func (s *Server) Authority() *authority.Authority { return s.authority }
+
+func (s caOps) check(t rpc.Target) error {
+	if s.cfg.MeshOff {
+		return ca.Disabled()
+	}
+	return s.checkDatacenter(t)
+}
+
+// checkOperator is check for changes of the authority.
+func (s caOps) checkOperator(ctx context.Context, t rpc.Target) error {
+	if err := s.check(t); err != nil {
+		return err
+	}
+	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
+}
+
+// roots needs no token: the roots are public.
+func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsReply, error) {
+	err := s.check(in.Target)
+	if err == nil && in.Create {
+		err = s.authority.Ensure(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := new(rpc.CARootsReply)
+	return out, s.watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
+		out.Roots = s.store.State().CA(ws).Clone().Roots
+		return out.Roots.Index, nil
+	})
+}
+
+func (s caOps) sign(ctx context.Context, in *rpc.CASignRequest) (*rpc.CASignReply, error) {
+	if err := s.check(in.Target); err != nil {
+		return nil, err
+	}
+	return s.authority.Sign(ctx, in, func(id ca.ID) error {
+		if id.Agent != "" {
+			return s.Authorize(ctx, in.Target, acl.Node, id.Agent, acl.Write)
+		}
+		return s.Authorize(ctx, in.Target, acl.Service, id.Service, acl.Write)
+	})
+}
+
+func (s caOps) getConfig(ctx context.Context, in *rpc.ReadOptions) (*rpc.CAConfigReply, error) {
+	if err := s.check(in.Target); err != nil {
+		return nil, err
+	}
+	out := new(rpc.CAConfigReply)
+	return out, s.read(ctx, in, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		if err := v.Need(acl.Operator, "", acl.Write); err != nil {
+			return 0, err
+		}
+		if err := s.authority.Ensure(ctx); err != nil {
+			return 0, err
+		}
+		out.Config = s.store.State().CA(ws).Clone().Config.Shown()
+		return out.Config.ModifyIndex, nil
+	})
+}
+
+func (s caOps) setConfig(ctx context.Context, in *rpc.CAConfigRequest) (*rpc.Empty, error) {
+	if err := s.checkOperator(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	return new(rpc.Empty), s.authority.Configure(ctx, in.Config)
+}
+
+func (s caOps) secondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
+	if err := s.checkOperator(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	return s.authority.Secondary(ctx, in)
+}
+
+func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.CAForgetReply, error) {
+	if err := s.checkOperator(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	known, err := s.authority.Forget(ctx, in.Name)
+	return &rpc.CAForgetReply{Known: known}, err
+}
+
+// forgetAtPrimary has the authority forget a datacenter, after the WAN pool has done so with
+// the result fromPool. The pool drops a dead datacenter by itself, long before the authority.
+func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
+	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff || s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
+		return fromPool
+	}
+	out, err := rpc.Call(ctx, s.deps.Remote, rpc.CAForget, &rpc.ForgetDatacenterRequest{Target: rpc.Target{Datacenter: s.primary(), Token: in.Token}, Name: in.Name})
+	switch {
+	case err != nil:
+		return fmt.Errorf("datacenter %q is not in the WAN pool now, but the certificate authority in %s may still keep roots for it; repeat the command there: %v", in.Name, s.primary(), err)
+	case out.Known:
+		return nil
+	}
+	return fromPool
+}
+
+func (s caOps) status(ctx context.Context, in *rpc.Target) (*ca.ServerStatus, error) {
+	if err := s.Authorize(ctx, *in, acl.Operator, "", acl.Read); err != nil {
+		return nil, err
+	}
+	return new(s.authority.Probe(ctx)), nil
+}

@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/go-memdb"
+	"github.com/hashicorp/raft"
+
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
+	"consul.internal/store/fsm"
+)
+
+// CA returns the mesh's certificate authority, or nil before it is created.
+func (s *Store) CA() *ca.State { return s.state.CA(nil) }
+
+// WaitCA returns when CA differs from seen, or ctx has ended.
+func (s *Store) WaitCA(ctx context.Context, seen *ca.State) {
+	for {
+		if ws := memdb.NewWatchSet(); s.state.CA(ws) != seen || ws.WatchCtx(ctx) != nil {
+			return
+		}
+	}
+}
+
+// CanWriteCA returns an error unless this server leads, and all servers know the authority.
+func (s *Store) CanWriteCA(ctx context.Context) error {
+	if err := s.VerifyLeader(ctx); err != nil || s.CA() != nil {
+		return err
+	}
+	return s.RequireLevel(fsm.MeshLevel)
+}
+
+// WriteCA replaces the authority, if it still has the index of next.
+func (s *Store) WriteCA(ctx context.Context, next *ca.State) error {
+	_, _, err := s.apply(ctx, fsm.TypeCA, next)
+	return err
+}
+
+// CaughtUp reports whether Ready has succeeded.
+func (s *Store) CaughtUp() bool {
+	select {
+	case <-s.leadership.caughtUp:
+		return true
+	default:
+		return false
+	}
+}
+
+// RequireLevel returns an error unless every server is known to have a level of commands. Unlike
+// the check of each write it trusts no member that the gossip pool lacks, as it does just after
+// a start. It belongs before the first write of a level.
+func (s *Store) RequireLevel(level uint16) error {
+	n, err := s.running()
+	if err != nil || s.deps.Pool == nil {
+		return err
+	}
+	f := n.GetConfiguration() // answered from memory
+	if err := f.Error(); err != nil {
+		return s.classify(err)
+	}
+	return requireLevel(level, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
+}
+
+func requireLevel(level uint16, self string, members []raft.Server, pool []Candidate) error {
+	for _, c := range pool {
+		member := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
+		if c.ID != self && c.Level < level && (member || c.Status == "alive") {
+			return fault.Newf(fault.Conflict, "server %s runs an earlier release, which cannot read these data: upgrade all servers first", c.Name)
+		}
+	}
+	for _, sv := range members {
+		if id := string(sv.ID); id != self && !slices.ContainsFunc(pool, func(c Candidate) bool { return c.ID == id }) {
+			return fault.Newf(fault.Conflict, "the release of the server at %s is unknown, and an earlier one cannot read these data: start that server, or remove it with \"consul operator raft remove-peer\"", sv.Address)
+		}
+	}
+	return nil
+}
