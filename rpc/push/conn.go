@@ -71,6 +71,13 @@ func (c *conn) wakeBeat() {
 	c.wake()
 }
 
+// untilBeat returns the time until the next heartbeat, at most interval. Heartbeats of all
+// agents fall on 20 moments of the interval, because waking up for one costs a server more than
+// sending it.
+func untilBeat(now time.Time, interval time.Duration) time.Duration {
+	return interval - time.Duration(now.UnixNano())%(interval/20)
+}
+
 // flush sends all events of the subscriber. It uses buf, and returns it for the next
 // call.
 func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
@@ -88,7 +95,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 			break
 		}
 		if e.Heartbeat {
-			c.timer.Reset(c.interval)
+			c.timer.Reset(untilBeat(time.Now(), c.interval))
 		}
 		if buf, err = appendEvent(buf, c.server.codec, &e); err != nil {
 			return buf, err
