@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -87,7 +88,6 @@ func NewFeed(cfg FeedConfig, deps FeedDeps, dir *Directory) *Feed {
 		f.life.Cluster, f.life.Epoch = deps.Origin()
 	}
 	f.marker.done = f.life
-	f.ring.reset(f.life.Index)
 	f.countNames()
 	return f
 }
@@ -109,8 +109,8 @@ func (f *Feed) Apply(b catalog.Batch) {
 	f.dir.Apply(b)
 	f.life = Token{cluster, epoch, b.Index}
 	if whole {
-		f.ring.reset(b.Index)
 		f.countNames()
+		f.replies = replyCache{} // its indexes may be those of another epoch
 		f.names.changed, f.marker.now, f.marker.next, f.marker.done = 0, nil, nil, f.life
 		for s := range f.sessions {
 			s.restart()
@@ -279,7 +279,7 @@ func (f *Feed) recount(t *touched) (added, removed []uint64) {
 	return added, removed
 }
 
-// countNames rebuilds the name index from the directory.
+// countNames rebuilds the name index from the directory, and empties the ring.
 func (f *Feed) countNames() {
 	f.counts, f.allNames = map[uint64]int{}, nil
 	addrs := map[netip.Addr]struct{}{}
@@ -302,6 +302,7 @@ func (f *Feed) countNames() {
 	for a := range addrs {
 		f.counts[AddressSubject(a).hash()]++
 	}
+	f.ring.reset(f.life.Index, maps.Keys(f.counts))
 }
 
 // everyName returns the whole name index. All subscribers share the slice.

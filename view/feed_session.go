@@ -34,6 +34,7 @@ type feedSubscription struct {
 	service *Service
 	sent    any    // the version that was sent last; see change.to
 	index   uint64 // the name index was sent up to here
+	nameSum uint64 // Ask.NameSum, until the first event is sent
 }
 
 // Send handles an Ask.
@@ -70,7 +71,7 @@ func (s *feedSession) Send(a Ask) error {
 	if len(s.subscriptions) >= f.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &feedSubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret, filter: filter}
+	sub := &feedSubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret, filter: filter, nameSum: a.NameSum}
 	s.subscriptions[a.Subject] = sub
 	if f.subscriptions[a.Subject] == nil {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
@@ -238,7 +239,7 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		}
 	}
 	sub.service, sub.sent, sub.index = a.service, what.to, f.life.Index
-	sub.answered, sub.from = true, Token{}
+	sub.answered, sub.from, sub.nameSum = true, Token{}, 0
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
 }
 
@@ -258,6 +259,10 @@ func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 		}
 	case KindIndex:
 		c.to = f.life.Index
+		if from, ok := s.namesFrom(sub); ok {
+			c.from = from
+		}
+		return c, true
 	}
 	if sub.answered {
 		c.from = sub.sent
@@ -356,20 +361,25 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	}
 }
 
+// namesFrom returns the index up to which a subscriber has the name index. It returns false
+// if the ring lacks changes since then.
+func (s *feedSession) namesFrom(sub *feedSubscription) (uint64, bool) {
+	r := &s.feed.ring
+	switch {
+	case sub.answered:
+		return sub.index, sub.index >= r.floor
+	case sub.nameSum != 0 && !sub.whole && sub.from.sameLife(s.feed.life):
+		return r.findNames(sub.nameSum)
+	}
+	return sub.from.Index, s.resumes(sub) && sub.from.Index >= r.floor // older agents send no sum
+}
+
 func (s *feedSession) indexEvent(sub *feedSubscription, e *Event) {
-	f := s.feed
-	from := sub.index
-	if !sub.answered {
-		if !s.resumes(sub) {
-			e.Reset, e.Added = true, f.everyName()
-			return
-		}
-		from = sub.from.Index
+	if from, ok := s.namesFrom(sub); ok {
+		e.Added, e.Removed = s.feed.ring.nameChanges(from)
+		return
 	}
-	var ok bool
-	if e.Added, e.Removed, ok = f.ring.nameChanges(from); !ok {
-		e.Reset, e.Added, e.Removed = true, f.everyName(), nil
-	}
+	e.Reset, e.Added = true, s.feed.everyName()
 }
 
 // cause returns why the session has ended.

@@ -86,7 +86,7 @@ func (c *connector) run() {
 		}
 		c.recordEnd(err, time.Since(began))
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
-		pause = min(max(2*pause, firstPause), c.maxPause())
+		pause = c.nextPause(pause)
 		select {
 		case <-c.m.life.Done():
 		case <-time.After(jitter(pause)):
@@ -94,13 +94,18 @@ func (c *connector) run() {
 	}
 }
 
-// maxPause returns the longest pause between two sessions. It grows with the datacenter,
-// so that agents which try again cannot keep overloaded servers from recovering.
-func (c *connector) maxPause() time.Duration {
-	if c.m.deps.Members == nil {
-		return c.m.cfg.RetryMax
+// nextPause returns the pause after a lost session, given the one before. From the second
+// one on, pauses grow with the datacenter, so that agents which try again cannot keep
+// overloaded servers from recovering.
+func (c *connector) nextPause(last time.Duration) time.Duration {
+	limit := c.m.cfg.RetryMax
+	if last == 0 {
+		return min(firstPause, limit)
 	}
-	return max(c.m.cfg.RetryMax, time.Duration(c.m.deps.Members())*pausePerMember)
+	if c.m.deps.Members != nil {
+		limit = max(limit, time.Duration(c.m.deps.Members())*pausePerMember)
+	}
+	return min(max(2*last, limit/10), limit)
 }
 
 // recordEnd counts sessions that received something and then soon fell silent. If that
@@ -185,24 +190,24 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 			}
 		}
 		switch silence := time.Since(last); {
-		case silence >= c.silenceLimit():
+		case asked:
 			cancel(errSilent)
 			return
 		case silence < c.askAfter():
 			t.Reset(c.askAfter() - silence)
 		default:
-			if !asked {
-				asked = true
-				if p, ok := s.(interface{ Ping() error }); ok {
-					_ = p.Ping() // the session ends by itself if it fails
-				}
-				// Subscribers of a relay learn how new the names are before it changes its
-				// server: they would count as stale too early.
-				c.m.mu.Lock()
-				c.m.relayHeartbeat(true)
-				c.m.mu.Unlock()
+			asked = true
+			if p, ok := s.(interface{ Ping() error }); ok {
+				_ = p.Ping() // the session ends by itself if it fails
 			}
-			t.Reset(c.silenceLimit() - silence)
+			// Subscribers of a relay learn how new the names are before it changes its
+			// server: they would count as stale too early.
+			c.m.mu.Lock()
+			c.m.relayHeartbeat(true)
+			c.m.mu.Unlock()
+			// The server gets its whole time to answer even if this agent asks late: an
+			// overloaded machine may not have read the heartbeat yet.
+			t.Reset(c.silenceLimit() - c.askAfter())
 		}
 	}
 }
@@ -331,7 +336,7 @@ func (c *connector) nextAsk() (Ask, bool) {
 				a.From, a.Whole = c.m.reach.from(c.session.Load()), true
 				return a, true
 			case c.m.index.entry:
-				a.From = c.m.index.absent.resume()
+				a.From, a.NameSum = c.m.index.absent.resume(), c.m.index.hashes.sum()
 			default:
 				a.From = e.value.Load().resume()
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -187,10 +188,44 @@ func TestMirrorForgetsOutage(t *testing.T) {
 	})
 }
 
+// TestMirrorResumesNameIndex checks that a restarted server, which knows no earlier changes,
+// sends the whole name index only to an agent whose names differ from those at its start.
+func TestMirrorResumesNameIndex(t *testing.T) {
+	for atStart, wantWhole := range map[string]bool{"web": false, "api": true} {
+		bubble(t, func(t *testing.T) {
+			s := newServer()
+			s.apply(5, set("a", "w", "web", ""))
+			net := newNetwork(s)
+			m := newMirror(t, net)
+			time.Sleep(time.Second)
+			restarted := newServer()
+			restarted.apply(9, set("a", "w", atStart, ""))
+			restarted.apply(10, set("a", "d", "db", ""))
+			var whole atomic.Bool
+			net.count(func() {
+				net.servers = []*server{restarted}
+				net.edit = func(e *view.Event) bool {
+					if e.Subject.Kind == view.KindIndex && e.Reset {
+						whole.Store(true)
+					}
+					return true
+				}
+			})
+			net.drop()
+			time.Sleep(time.Second)
+			if whole.Load() != wantWhole {
+				t.Errorf("server started with %s: the whole index was sent: %v", atStart, whole.Load())
+			}
+			want(t, "the name at the start", say(m, t, atStart), atStart+": a/w")
+			want(t, "the new name", say(m, t, "db"), "db: a/d")
+		})
+	}
+}
+
 // TestMirrorRetriesByPoolSize checks that agents of a large datacenter try less often
 // while no server answers.
 func TestMirrorRetriesByPoolSize(t *testing.T) {
-	for _, tc := range []struct{ members, least, most int }{{10, 35, 60}, {10000, 10, 20}} {
+	for _, tc := range []struct{ members, least, most int }{{10, 35, 60}, {10000, 8, 16}} {
 		bubble(t, func(t *testing.T) {
 			net := newNetwork(newServer())
 			net.mute = true

@@ -11,6 +11,7 @@ type nameSet struct {
 	slots atomic.Pointer[[]atomic.Uint64]
 	used  int // slots that are not free, including those of removed hashes
 	size  int
+	total uint64 // sum of the hashes
 }
 
 // Values of a slot that are not hashes.
@@ -68,6 +69,7 @@ func (s *nameSet) add(hash uint64) {
 		slots = s.resize(n)
 	}
 	s.insert(slots, slotValue(hash))
+	s.total += slotValue(hash)
 }
 
 func (s *nameSet) insert(slots []atomic.Uint64, hash uint64) {
@@ -90,6 +92,7 @@ func (s *nameSet) remove(hash uint64) {
 		case hash:
 			slots[at].Store(slotGone)
 			s.size--
+			s.total -= hash
 			return
 		case slotFree:
 			return
@@ -103,6 +106,14 @@ func (s *nameSet) len() int {
 		return 0
 	}
 	return s.size
+}
+
+// sum returns the sum of the hashes. Only the writer may call it.
+func (s *nameSet) sum() uint64 {
+	if s == nil {
+		return 0
+	}
+	return s.total
 }
 
 // all iterates over the hashes. Only the writer may call it.

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"iter"
 	"slices"
 	"unsafe"
 )
@@ -11,6 +12,7 @@ type ring struct {
 	entries []ringEntry
 	floor   uint64 // the ring has all batches above this index
 	bytes   int
+	nameSum uint64 // sum of the hashes in the name index after the last batch
 }
 
 type ringEntry struct {
@@ -31,12 +33,30 @@ func (e *ringEntry) bytes() int {
 	return int(unsafe.Sizeof(ringEntry{})) + int(unsafe.Sizeof(member{}))*len(e.members) + 8*(len(e.added)+len(e.removed))
 }
 
-func (r *ring) reset(index uint64) { *r = ring{floor: index} }
+// growth returns by how much the batch has changed the sum of the name index.
+func (e *ringEntry) growth() (sum uint64) {
+	for _, h := range e.added {
+		sum += h
+	}
+	for _, h := range e.removed {
+		sum -= h
+	}
+	return sum
+}
+
+// reset empties the ring. names has the hashes of the name index at index.
+func (r *ring) reset(index uint64, names iter.Seq[uint64]) {
+	*r = ring{floor: index}
+	for h := range names {
+		r.nameSum += h
+	}
+}
 
 func (r *ring) push(index uint64, t *touched, added, removed []uint64, cfg FeedConfig) {
 	e := ringEntry{index: index, members: slices.Clip(t.members), added: added, removed: removed}
 	r.entries = append(r.entries, e)
 	r.bytes += e.bytes()
+	r.nameSum += e.growth()
 	drop := 0
 	for drop < len(r.entries) && (len(r.entries)-drop > cfg.RingBatches || r.bytes > cfg.RingBytes) {
 		r.bytes -= r.entries[drop].bytes()
@@ -72,10 +92,22 @@ func (r *ring) memberKeys(s Subject, index uint64) (map[key]struct{}, bool) {
 	return out, ok
 }
 
-// nameChanges returns the changes of the name index after index.
-func (r *ring) nameChanges(index uint64) (added, removed []uint64, ok bool) {
+// findNames returns the latest index at which the hashes of the name index had this sum.
+func (r *ring) findNames(sum uint64) (index uint64, ok bool) {
+	then := r.nameSum
+	for i := len(r.entries) - 1; i >= 0; i-- {
+		if then == sum {
+			return r.entries[i].index, true
+		}
+		then -= r.entries[i].growth()
+	}
+	return r.floor, then == sum
+}
+
+// nameChanges returns the changes of the name index after index, which is not below floor.
+func (r *ring) nameChanges(index uint64) (added, removed []uint64) {
 	last := map[uint64]bool{} // hash to whether it exists after its newest change
-	ok = r.since(index, func(e *ringEntry) {
+	r.since(index, func(e *ringEntry) {
 		for _, h := range e.added {
 			if _, known := last[h]; !known {
 				last[h] = true
@@ -94,5 +126,5 @@ func (r *ring) nameChanges(index uint64) (added, removed []uint64, ok bool) {
 			removed = append(removed, h)
 		}
 	}
-	return added, removed, ok
+	return added, removed
 }

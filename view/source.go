@@ -118,6 +118,9 @@ type Ask struct {
 	Stop    bool   // ends the subscription; only Subject counts
 	Secret  string // the ACL token of the subscription
 	Seq     uint64 // repeated in the events of this Ask, which differ so from those of an earlier one
+	// NameSum is the sum of the hashes that a subscriber of the name index has, or 0. Unlike
+	// From, it stays useful when the server has restarted or rights have changed.
+	NameSum uint64 `cbor:",omitempty"`
 }
 
 // Event has changes of a subject, or is a heartbeat.
