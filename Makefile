@@ -138,7 +138,7 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 bench-dns: build ## measure DNS beside NSD and a bare echo: CPU, latency, floods (root for installing NSD; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
-bench-scale: build ## measure what AGENTS (default 10000) cost SERVERS (default 1) in CPU and memory, beside 1,000 (root)
+bench-scale: build ## measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
 	GO=$(GO) AGENTS=$(AGENTS) SERVERS=$(SERVERS) scripts/bench-scale.sh $(BINARY)
 
 bench-compare: ## compare the benchmarks of REF (default HEAD) with the working tree

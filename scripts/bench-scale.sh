@@ -1,14 +1,16 @@
 #!/bin/bash
 # bench-scale.sh BINARY: measures what agents cost real servers, at 1,000 and at AGENTS.
-# With CALLS=false they only follow names. It runs in a network namespace of its own, which needs root.
+# With CALLS=false they only follow names. It runs in a network namespace of its own, which needs root,
+# and takes up to 1 MiB of memory for each agent.
 set -euo pipefail
 binary=$(realpath "$1")
 agents=${AGENTS:-10000}
-servers=${SERVERS:-1}
+servers=${SERVERS:-3}
 cd "$(dirname "$0")/.."
 ulimit -n "$(ulimit -Hn)"
-# A server gives half of its files to the connections of agents.
-most=$(($(ulimit -n) / 2 * servers * 98 / 100))
+# A server gives half of its files to agents, the player all of them. Each agent has a connection
+# for names, and up to 3,000 of them have one for calls.
+most=$(($(ulimit -n) / (servers > 1 ? 1 : 2) - 3000))
 if [ "$agents" -gt "$most" ]; then
 	echo "$agents agents are lowered to $most: a process may open $(ulimit -n) files here (ulimit -Hn)"
 	agents=$most

@@ -92,6 +92,23 @@ type session struct {
 
 func (s session) Ping() error { return s.p.Ping() }
 
+// Recv keeps only the sum of new names in the name index. That has two names for each agent, and
+// one process cannot hold 10,000 copies of it.
+func (s session) Recv() (view.Event, error) {
+	e, err := s.Session.Recv()
+	if len(e.Added) > 1 {
+		var sum uint64
+		for _, h := range e.Added {
+			sum += h
+		}
+		e.Added = []uint64{sum}
+	}
+	return e, err
+}
+
+// starting is how many agents load their names at a time. They share one machine.
+const starting = 20
+
 // play starts n agents, each of which follows the services.
 func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 	b.Helper()
@@ -109,15 +126,23 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 				b.Fatal(err)
 			}
 			b.Cleanup(func() { mux.Close() })
-			<-time.After(100 * time.Millisecond) // machines do not start at once
+		}
+		<-time.After(2 * time.Millisecond)
+		if i >= starting {
+			wait(b, agents[i-starting:][:1], 20*time.Second, fresh)
 		}
 		a := &agent{}
 		// 20 agents share an address, below the limit of connections from one.
 		from := net.IPv4(127, 1, byte(i/20/250), byte(1+i/20%250))
 		cfg := view.DefaultMirrorConfig("dc1")
-		cfg.Heartbeat = time.Second
+		// Heartbeats come each second. A played agent waits longer for them and for a connection
+		// than a real one, because it waits for the processor behind thousands of others.
+		cfg.Heartbeat, cfg.Connect = 2400*time.Millisecond, 5*time.Second
 		a.source = &source{mux: mux, client: client, servers: servers, next: rand.IntN(len(servers))}
-		a.mirror, err = view.NewMirror(cfg, view.MirrorDeps{Source: fromSource{a.source, from}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop()})
+		a.mirror, err = view.NewMirror(cfg, view.MirrorDeps{
+			Source: fromSource{a.source, from}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
+			Members: func() int { return n },
+		})
 		if err != nil {
 			b.Fatal(err)
 		}

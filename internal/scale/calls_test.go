@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,8 +16,28 @@ import (
 	"consul.internal/rpc/wire"
 )
 
-// calls makes the calls of an idle client agent until ctx ends: it registers its node, sends its
-// network coordinate, and compares its services with the catalog, at the intervals that agents
+func nodeName(i int) string { return fmt.Sprintf("agent-%d", i) }
+
+// registerNodes adds the nodes of n agents to the catalog.
+func registerNodes(b *testing.B, s *server, n int) {
+	const writers = 32
+	var wg sync.WaitGroup
+	for w := range writers {
+		wg.Go(func() {
+			for i := w; i < n; i += writers {
+				node := map[string]any{"Node": nodeName(i), "Address": fmt.Sprintf("10.%d.%d.%d", 1+i/62500, i/250%250, 1+i%250)}
+				if err := s.put("/v1/catalog/register", node); err != nil {
+					b.Error(err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// calls makes the calls of an idle client agent until ctx ends: it sends its
+// network coordinate and compares its services with the catalog, at the intervals that agents
 // have in a datacenter of this size.
 func calls(ctx context.Context, b *testing.B, mux *wire.Mux, s *server, i, of int, from net.IP) {
 	c, err := remote.NewConn(remote.ConnConfig{Addr: fmt.Sprintf("%s:%d", s.ip, serverPort), Dial: func(ctx context.Context, addr string) (net.Conn, error) {
@@ -27,16 +48,7 @@ func calls(ctx context.Context, b *testing.B, mux *wire.Mux, s *server, i, of in
 		return
 	}
 	defer c.Close()
-	node := fmt.Sprintf("agent-%d", i)
-	register := rpc.RegisterRequest{Registration: catalog.Registration{
-		Node: &catalog.Node{Name: node, Address: fmt.Sprintf("10.%d.%d.%d", 1+i/62500, i/250%250, 1+i%250)},
-	}}
-	for ctx.Err() == nil {
-		if _, err := rpc.Call(ctx, c, rpc.CatalogRegister, &register); err == nil {
-			break
-		}
-		pause(ctx, time.Second)
-	}
+	node := nodeName(i)
 	near := max(15*time.Second, time.Duration(of)*time.Second/64)
 	full := time.Minute * time.Duration(bits.Len(uint((of-1)/128))+1)
 	sendAt, compareAt := time.Now().Add(rand.N(near)), time.Now().Add(rand.N(full))

@@ -35,6 +35,7 @@ func newServer(b *testing.B, n, of int) *server {
 	s.args = []string{
 		"agent", "-server", "-bootstrap-expect=" + strconv.Itoa(of), "-node=server-" + strconv.Itoa(n), "-data-dir=" + filepath.Join(dir, "data"),
 		"-bind=" + s.ip, "-client=" + s.ip, "-grpc-port=-1", "-retry-join=127.0.0.1", "-retry-interval=1s",
+		"-hcl=enable_debug=true", // for profiles
 	}
 	b.Cleanup(func() { s.kill(b) })
 	return s
@@ -120,18 +121,22 @@ func (s *server) put(path string, body any) error {
 	return nil
 }
 
-// leader returns the address of the leader, as the server knows it.
-func (s *server) leader(b *testing.B) string {
-	resp, err := http.Get(fmt.Sprintf("http://%s:%d/v1/status/leader", s.ip, httpPort))
+// term returns the server's raft term, which each election raises.
+func (s *server) term(b *testing.B) int {
+	resp, err := http.Get(fmt.Sprintf("http://%s:%d/v1/agent/self", s.ip, httpPort))
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
+	var self struct{ Stats map[string]map[string]string }
+	if err := json.NewDecoder(resp.Body).Decode(&self); err != nil {
+		b.Fatal(err)
+	}
+	term, err := strconv.Atoi(self.Stats["raft"]["term"])
 	if err != nil {
 		b.Fatal(err)
 	}
-	return string(text)
+	return term
 }
 
 // register adds an instance of a service on a node to the catalog.
