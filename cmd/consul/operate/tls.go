@@ -164,8 +164,7 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 		return 1
 	}
 	if r.Role == tlsx.Server {
-		// The text and its stream are those of the recorded cases.
-		c.Say("==> WARNING: Server Certificates grants authority to become a\n    server and access all state in the cluster including root keys\n    and all ACL tokens. Do not distribute them to production hosts\n    that are not server nodes. Store them as securely as CA keys.")
+		c.Say(serverWarning)
 	}
 	certFile, keyFile := freeNames(fmt.Sprintf("%s-%s-%s", r.Datacenter, r.Role, r.Domain))
 	c.Say("==> Using %s and %s", ca, key)
@@ -240,3 +239,9 @@ func savePair(c *command.Command, certFile, keyFile string, p tlsx.Pair) int {
 	c.Say("==> Saved %s", keyFile)
 	return 0
 }
+
+// serverWarning goes to standard output with this text, as the recorded cases demand.
+const serverWarning = `==> WARNING: Server Certificates grants authority to become a
+    server and access all state in the cluster including root keys
+    and all ACL tokens. Do not distribute them to production hosts
+    that are not server nodes. Store them as securely as CA keys.`

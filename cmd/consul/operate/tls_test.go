@@ -59,6 +59,9 @@ func TestTLSCreate(t *testing.T) {
 	} {
 		out := must(t, append([]string{"tls", "cert", "create"}, strings.Fields(tt.args)...)...)
 		want := "==> Using consul-agent-ca.pem and consul-agent-ca-key.pem\n==> Saved " + tt.base + ".pem\n==> Saved " + tt.base + "-key.pem\n"
+		if strings.HasPrefix(tt.args, "-server") {
+			want = serverWarning + "\n" + want
+		}
 		if out != want {
 			t.Errorf("%s: output %q, want %q", tt.args, out, want)
 		}
