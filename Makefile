@@ -36,6 +36,7 @@ BENCHTIME ?= 1s
 BENCHCOUNT ?= 6
 REF       ?= HEAD
 
+.PHONY: discover install-discover test-discover test-migrate test-follow
 .PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-compare vulnerabilities lint fix check install uninstall clean
 
 help: ## list the targets
@@ -44,16 +45,19 @@ help: ## list the targets
 build: ## build the stripped, static binary build/consul
 	$(GO) build $(TRIMPATH) -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
+discover: ## build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
+	$(GO) build -C cmd/consul-discover $(TRIMPATH) -ldflags '-s -w' -o $(abspath $(BINARY))-discover .
+
 run: build ## start an agent with the sample services until Ctrl-C
 	@scripts/run.sh $(BINARY) $(BUILD)/run
 
 demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name across (SERVERS in each, default 3)
 	@scripts/demo.sh $(BINARY) $(BUILD)/demo
 
-packages: build ## make build/packages/*.deb and *.rpm (VERSION, ARCH)
+packages: build discover ## make build/packages/*.deb and *.rpm (VERSION, ARCH)
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
-test-packages: build ## install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
+test-packages: build discover ## install, run, upgrade and purge the package in a Debian root (root; debootstrap fetches some 100 MB)
 	GO=$(GO) scripts/test-packages.sh $(BINARY) $(BUILD)
 
 man: build ## write manual pages and completions for shells into build/manual
@@ -112,6 +116,15 @@ test-upgrade: ## upgrade a cluster of the release FROM (default 65ef9c3) server 
 
 test-backup: ## save and restore SIZE (default 500) MB of keys at a leader, a follower and a client, under writes (some GiB)
 	$(GO) test -count=1 -v -timeout 30m -run '^TestBackup$$' ./daemon -args -backup.size=$(or $(SIZE),500)
+
+test-migrate: ## copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
+	$(GO) test -count=1 -v -timeout 30m -run '^TestMigrate$$' ./cmd/consul -args -migrate.keys=$(or $(KEYS),100000)
+
+test-follow: ## follow a mock of Consul under changes and outages for DURATION (default 1h) of fake time
+	$(GO) test -count=1 -v -timeout 60m -run '^TestFollowed' ./daemon -args -follow.for=$(or $(DURATION),1h)
+
+test-discover: ## run consul-discover against mocks of EC2 and Kubernetes, in a network namespace (root)
+	$(GO) test -C cmd/consul-discover -count=1 -v -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -" .
 
 # Fake time: it takes as long as the processor needs.
 test-large: ## put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
@@ -179,8 +192,11 @@ install: build ## put binary, units, users, directories and samples in place (DE
 	@if [ -z "$(DESTDIR)" ]; then scripts/after-install.sh; \
 	else install -m 0644 systemd/consul-image.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul-image.conf; fi
 
+install-discover: discover ## put consul-discover beside the binary (DESTDIR, PREFIX)
+	install -D -m 0755 $(BINARY)-discover $(DESTDIR)$(BINDIR)/consul-discover
+
 uninstall: ## remove what install put in place; data and configuration stay
-	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
+	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(BINDIR)/consul-discover $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
 	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
 	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
 	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null

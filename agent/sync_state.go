@@ -171,6 +171,7 @@ func (s *state) compare(node *catalog.Node, services []*catalog.Service, checks 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nodeSynced = node != nil && sameNode(node, s.node)
+	services, checks = s.withoutFollowed(services, checks)
 	s.compareServices(services)
 	s.compareChecks(checks)
 }

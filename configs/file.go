@@ -82,7 +82,7 @@ type file struct {
 	DiscardCheckOutput      *bool                `hcl:"discard_check_output" reload:"yes" doc:"keep no check output at all"`
 
 	// Joining and leaving.
-	RetryJoin            []string          `hcl:"retry_join" doc:"agents to join, tried until one answers"`
+	RetryJoin            []string          `hcl:"retry_join" doc:"agents to join, tried until one answers: addresses, host names, templates or provider=... of a cloud"`
 	RetryInterval        *time.Duration    `hcl:"retry_interval" doc:"pause between attempts to join"`
 	RetryMax             *int              `hcl:"retry_max" doc:"attempts to join before giving up; 0 never gives up"`
 	RetryJoinWAN         []string          `hcl:"retry_join_wan" doc:"servers of other datacenters to join, tried until one answers"`
@@ -148,9 +148,9 @@ type file struct {
 	NoKeyValidation      *bool             `hcl:"disable_kv_key_validation" always:"any" doc:"no effect: all keys are accepted as they are"`
 	Experiments          []string          `hcl:"experiments" later:"never" doc:"experiments of the reference"`
 
-	_ struct{} `hcl:"retry_join_ec2" removed:"name addresses in retry_join, or a host name that has those of the servers"`
-	_ struct{} `hcl:"retry_join_gce" removed:"name addresses in retry_join, or a host name that has those of the servers"`
-	_ struct{} `hcl:"retry_join_azure" removed:"name addresses in retry_join, or a host name that has those of the servers"`
+	_ struct{} `hcl:"retry_join_ec2" removed:"name addresses in retry_join, or a provider=... of the cloud"`
+	_ struct{} `hcl:"retry_join_gce" removed:"name addresses in retry_join, or a provider=... of the cloud"`
+	_ struct{} `hcl:"retry_join_azure" removed:"name addresses in retry_join, or a provider=... of the cloud"`
 	_ struct{} `hcl:"advertise_addrs" removed:"use advertise_addr and advertise_addr_wan, and ports for the ports"`
 }
 

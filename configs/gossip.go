@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"encoding/base64"
 	"net/netip"
-	"strings"
 	"time"
 
+	"consul.internal/bridge"
+	"consul.internal/internal/cloudjoin"
 	"consul.internal/internal/gossip"
 	"consul.internal/view/datacenters"
 )
@@ -41,39 +42,28 @@ func (r *resolver) gossip() Gossip {
 	return g
 }
 
-// targets checks the agents to join. Entries of cloud providers are left out, and are
-// an error if no others remain.
+// targets checks the agents to join.
 func (r *resolver) targets(key string, items []string) []string {
-	var out, cloud []string
 	for _, item := range items {
-		if strings.Contains(item, "provider=") {
-			cloud = append(cloud, item)
-			continue
-		}
 		if err := gossip.CheckTarget(item); err != nil {
 			r.errorf(key, "%s: %v", key, err)
-		}
-		out = append(out, item)
-	}
-	for _, item := range cloud {
-		const instead = "joining by cloud provider is not supported; name addresses, or a host name that has those of the servers"
-		if len(out) == 0 {
-			r.errorf(key, "%s: %.60q: %s", key, item, instead)
-		} else {
-			r.warnf(key, "%s: %.60q is ignored: %s", key, item, instead)
+		} else if cloudjoin.Is(item) {
+			if _, err := cloudjoin.Find(); err != nil {
+				r.warnf(key, "%s: %s: %v", key, cloudjoin.Describe(item), err)
+			}
 		}
 	}
-	return out
+	return items
 }
 
 // federation reads the federation block.
-func (r *resolver) federation() Federation {
+func (r *resolver) federation(s *Settings) Federation {
 	for _, text := range r.f.Federation.Prefetch {
 		if err := datacenters.CheckPrefetch(text); err != nil {
 			r.errorf("federation.prefetch", "federation.prefetch: %v", err)
 		}
 	}
-	return Federation{Prefetch: r.f.Federation.Prefetch}
+	return Federation{Prefetch: r.f.Federation.Prefetch, Followed: r.followed(s)}
 }
 
 // minReconnect is the known lower bound: a machine that is repaired within a working
@@ -144,7 +134,8 @@ type gossipFile struct {
 }
 
 type federationFile struct {
-	Prefetch []string `hcl:"prefetch" doc:"services of other datacenters to subscribe to before anyone asks for them: web, db-* or web.service.dc2"`
+	Prefetch    []string                 `hcl:"prefetch" doc:"services of other datacenters to subscribe to before anyone asks for them: web, db-* or web.service.dc2"`
+	Datacenters map[string]bridge.Source `hcl:"datacenter" reload:"yes" doc:"server: datacenters of Consul to follow over their HTTP API, by name; may be the own name"`
 }
 
 type autopilotFile struct {
@@ -199,7 +190,8 @@ type GossipTiming struct {
 
 // Federation has the settings about other datacenters.
 type Federation struct {
-	Prefetch []string // services to subscribe to before anyone asks for them
+	Prefetch []string        // services to subscribe to before anyone asks for them
+	Followed []bridge.Config // by name; on servers only
 }
 
 // Autopilot is the initial configuration of autopilot; later changes are in the

@@ -67,7 +67,7 @@ func (r *resolver) settings() *Settings {
 		Max: value(f.RetryMax), MaxWAN: value(f.RetryMaxWAN),
 	}
 	s.Gossip = r.gossip()
-	s.Federation = r.federation()
+	s.Federation = r.federation(s)
 	s.Autopilot = r.autopilot()
 	s.TLS = r.tls()
 	r.mesh(s)

@@ -57,7 +57,6 @@ func TestTolerated(t *testing.T) {
 			return len(s.DNS.Recursion.Upstreams) == 2 && s.DNS.Recursion.Upstreams[0].String() == "192.0.2.53:53"
 		}},
 		{`recursors = ["nowhere.example:5353"]`, "1:1: recursors: nowhere.example:5353 is ignored, because its address could not be looked up: no such host", func(s *Settings) bool { return len(s.DNS.Recursion.Upstreams) == 0 }},
-		{`retry_join = ["provider=aws tag_key=a tag_value=b", "10.0.0.1"]`, `1:1: retry_join: "provider=aws tag_key=a tag_value=b" is ignored`, func(s *Settings) bool { return len(s.Joining.LAN) == 1 }},
 		{`auto_encrypt { tls = true }`, "1:16: auto_encrypt.tls has no effect", nil},
 		{`ui_dir = "/opt/consul/ui"`, "1:1: ui_config.dir is ignored, since /opt/consul/ui has no index.html", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
 		{`ui = true ui_dir = "/opt/consul/ui"`, "1:11: ui_config.dir is ignored", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
@@ -85,7 +84,7 @@ func TestRefusedWithPlace(t *testing.T) {
 		`node_name = "a b"`:                                     "1:1: node_name: the node name \"a b\" has a space",
 		`node_name = "a'b"`:                                     "1:1: node_name: the node name",
 		"node_name = \"a\\u001bb\"":                             "1:1: node_name: the node name",
-		`retry_join = ["provider=aws tag_key=a"]`:               `1:1: retry_join: "provider=aws tag_key=a": joining by cloud provider is not supported`,
+		`retry_join = ["provider=aws tag_key"]`:                 `1:1: retry_join: provider=aws: setting 2 is not KEY=VALUE`,
 		`retry_join = ["http://10.0.0.1"]`:                      "1:1: retry_join: ",
 		`retry_join_wan = ["a b"]`:                              "1:1: retry_join_wan: ",
 		`retry_join_ec2 { tag_key = "a" }`:                      "1:1: retry_join_ec2 is no longer supported: name addresses in retry_join",

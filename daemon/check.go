@@ -63,6 +63,9 @@ func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 		return nil, err
 	}
 	_, err = tlsx.New(tlsConfig(&c))
+	if err == nil {
+		_, err = newSources(&c, nil)
+	}
 	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	err = s.Place(err)
 	if missing {

@@ -245,10 +245,13 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		return err
 	}
 	d.srv = server.New(cfg, server.Deps{
-		Leases: leases,
-		Store:  d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
+		Leases: leases, Followed: d.views.bridges.status,
+		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
+		return err
+	}
+	if err := d.views.bridges.open(life, d); err != nil {
 		return err
 	}
 	if err := d.views.openRemoteOnServer(life, d); err != nil {

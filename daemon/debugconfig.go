@@ -20,7 +20,7 @@ const hidden = "hidden"
 // secret.
 var (
 	secretFields = regexp.MustCompile(`^(.*Token|.*Secret|Key|Keys|Password|Header|Headers|AddHeaders|ResponseHeaders|Body|Args|InitialManagement|AgentRecovery)$`)
-	secretParts  = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*=)\S+`) // in a text such as "provider=aws secret_access_key=..."
+	secretParts  = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`) // in a text such as "provider=aws secret_access_key=..."
 )
 
 // debugConfig returns the resolved configuration as /v1/agent/self shows it: all

@@ -54,6 +54,7 @@ service {
 func TestPlainHidesSecrets(t *testing.T) {
 	for in, want := range map[string]string{
 		"http://u:p@h/x": "http://u:xxxxx@h/x", "provider=aws secret_access_key=abc region=x": "provider=aws secret_access_key=hidden region=x", "10.0.0.1": "10.0.0.1",
+		`provider=os password="a b" region=x`: "provider=os password=hidden region=x",
 	} {
 		if got := withoutSecrets(in); got != want {
 			t.Errorf("%s is shown as %s", in, got)

@@ -31,3 +31,6 @@ func (d *Daemon) Pool() *lan.Pool              { return d.pools.LAN() }
 func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
 	return d.views.queries.Execute(ctx, ask)
 }
+
+// Datacenters lists the datacenters as the DNS server gets them.
+func (d *Daemon) Datacenters() []string { return d.pools.Datacenters() }

@@ -98,7 +98,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
 		},
-		ClusterSize: d.pools.Size,
+		ClusterSize: d.pools.Size, Followed: d.views.bridges.caller,
 	}
 	s := d.settings
 	var err error

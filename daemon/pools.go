@@ -36,6 +36,8 @@ type poolDeps struct {
 	Caller rpc.Caller
 	// Mirrored returns the datacenters that the views have names of.
 	Mirrored func() []string
+	// Followed adds the followed datacenters of Consul to a list; optional.
+	Followed func([]string) []string
 	Tell     poolHooks
 }
 
@@ -289,10 +291,11 @@ func (d *Daemon) newPools() *pools {
 		Services:  func() iter.Seq2[string, []string] { return d.ownServices() },
 		ClusterID: func() string { return d.store.ClusterID() },
 		Mirrored:  func() []string { return d.views.all.Mirrored() },
+		Followed:  d.views.bridges.addNames,
 		Tell: poolHooks{
 			Servers:     d.setServers,
 			NewServer:   func() { d.local.SyncNow() },
-			Datacenters: func(names []string) { d.views.all.SetDatacenters(names) },
+			Datacenters: func(names []string) { d.views.all.SetDatacenters(d.views.bridges.addNames(names)) },
 			GaveUp:      d.finish,
 		},
 	})

@@ -114,7 +114,7 @@ func (a *knownDatacenters) list() []string {
 // it does not know.
 func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 	if p.cfg.Server.Enabled {
-		return slices.Contains(p.wanDatacenters(), dc), nil
+		return slices.Contains(p.serverDatacenters(), dc), nil
 	}
 	if p.known.has(dc) {
 		return true, nil
@@ -130,12 +130,20 @@ func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 // Datacenters lists the known datacenters: the agent's own first, then the nearest.
 func (p *pools) Datacenters() []string {
 	if p.cfg.Server.Enabled {
-		return p.wanDatacenters()
+		return p.serverDatacenters()
 	}
 	if names := p.known.list(); len(names) > 0 {
 		return names
 	}
 	return append([]string{p.cfg.Node.Datacenter}, p.deps.Mirrored()...)
+}
+
+// serverDatacenters returns the datacenters of the WAN pool, then the followed ones.
+func (p *pools) serverDatacenters() []string {
+	if p.deps.Followed == nil {
+		return p.wanDatacenters()
+	}
+	return p.deps.Followed(p.wanDatacenters())
 }
 
 // wanDatacenters returns the datacenters of the WAN pool.

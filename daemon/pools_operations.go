@@ -115,7 +115,7 @@ func (o poolOperations) Fire(name string, payload []byte) error {
 }
 
 // Datacenters lists the known datacenters: its own first, then the nearest.
-func (o poolOperations) Datacenters() []string { return o.p.wanDatacenters() }
+func (o poolOperations) Datacenters() []string { return o.p.serverDatacenters() }
 
 // ForgetDatacenter removes a datacenter permanently.
 func (o poolOperations) ForgetDatacenter(dc string) error {

@@ -49,6 +49,10 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	if err = errors.Join(err, checkDNSCertificate(secured)); err != nil {
 		return fmt.Errorf("could not reload the tls block: %w", err)
 	}
+	sources, err := newSources(next, d.opts.Network)
+	if err != nil {
+		return fmt.Errorf("could not reload the federation block: %w", err)
+	}
 	if err := d.local.Reload(&next.Agent.Set); err != nil {
 		return fmt.Errorf("could not reload services and checks: %w", err)
 	}
@@ -74,6 +78,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
 	d.setDefaultPolicy(next)
 	d.local.SyncNow() // new tokens may permit what was refused
+	d.views.bridges.reload(sources)
 	d.views.all.SetMaxStale(next.DNS.MaxStale)
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("the configuration was reloaded only in part; correct it and reload again: %w", err)

@@ -31,5 +31,8 @@ func (n names) Service(ctx context.Context, datacenter, name string) (*view.Serv
 
 // Follow implements server.Datacenters.
 func (a remoteDatacenters) Follow(ctx context.Context, dc string, direct bool, c rpc.Stream) error {
+	if followed := a.views.bridges.catalog(dc); followed != nil {
+		return followed.feed.ServeStream(ctx, c)
+	}
 	return a.views.all.ServeStream(ctx, dc, direct, c)
 }

@@ -27,6 +27,7 @@ func watchRights(ctx context.Context, d *Daemon) {
 	reauthorize := func(ctx context.Context) {
 		d.views.feed.Reauthorize(ctx)
 		d.views.all.Reauthorize(ctx)
+		d.views.bridges.reauthorize(ctx)
 	}
 	d.srv.WatchACLs(ctx, reauthorize, d.applyDNSRights)
 }

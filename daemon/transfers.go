@@ -24,6 +24,7 @@ func (d *Daemon) openTransfers() (err error) {
 func (d *Daemon) applyBatch(b catalog.Batch) {
 	d.views.feed.Apply(b)
 	d.transfers.Apply(b)
+	d.views.bridges.changed()
 	if b.Reset { // a snapshot lacks the members and services that are newer
 		d.local.SyncNow()
 		d.pools.notifyLeader()

@@ -9,10 +9,16 @@ import (
 )
 
 // viewSource opens subscriptions at the servers.
-type viewSource struct{ router *federation.Router }
+type viewSource struct {
+	router  *federation.Router
+	bridges *bridges
+}
 
 // Session implements view.Source.
 func (s viewSource) Session(ctx context.Context, datacenter string) (view.Session, error) {
+	if c := s.bridges.catalog(datacenter); c != nil {
+		return c.feed.Session(ctx)
+	}
 	c, err := s.router.StreamIn(ctx, datacenter, rpc.ViewFollow.Name)
 	if err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ type views struct {
 	dir        *view.Directory    // the datacenter's names; on servers only
 	feed       *view.Feed         // pushes names to subscribers; on servers only
 	names      *view.Mirror       // the datacenter's names; on clients only
+	bridges    bridges            // followed datacenters of Consul; on servers only
 	saved      *saved.Saved       // keeps names across restarts; optional
 	turn       sync.Mutex         // held while the DNS token changes
 	filtered   *view.Local        // dir as the DNS token may read it; on servers with ACLs only
@@ -56,6 +57,9 @@ func heartbeat(server bool) time.Duration {
 func (v *views) subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 	if r.Datacenter == "" || r.Datacenter == v.datacenter {
 		return v.feed.Subscribe(ctx, wake)
+	}
+	if c := v.bridges.catalog(r.Datacenter); c != nil {
+		return c.feed.Subscribe(ctx, wake)
 	}
 	return v.all.Subscribe(ctx, r.Datacenter, r.Hop > 1, wake)
 }
@@ -105,7 +109,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 	if err != nil {
 		return err
 	}
-	deps := view.MirrorDeps{Source: viewSource{d.router}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused()}
+	deps := view.MirrorDeps{Source: viewSource{d.router, &v.bridges}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused()}
 	deps.Replaced = func() { d.local.SyncNow() }
 	if disk != nil {
 		deps.Saved = disk
@@ -160,7 +164,7 @@ func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, 
 		},
 	}
 	deps := datacenters.Deps{
-		Own: own, Source: viewSource{d.router}, Budget: budget, Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
+		Own: own, Source: viewSource{d.router, &v.bridges}, Budget: budget, Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
 		Refused: d.dnsRefused(),
 	}
 	if disk != nil {
@@ -174,6 +178,7 @@ func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, 
 	if disk != nil {
 		v.all.Restore(disk.Datacenters())
 	}
+	v.all.SetDatacenters(v.bridges.addNames(nil))
 	v.source = v.all
 	return nil
 }

@@ -51,6 +51,9 @@ type Deps struct {
 	DialNames func(context.Context, Server) (net.Conn, error)
 	// Contract says which operations may be retried. Optional; the default is rpc.All().
 	Contract rpc.Contract
+	// Followed returns the Caller of a datacenter that this server answers for from a copy, or
+	// nil. Optional.
+	Followed func(datacenter string) rpc.Caller
 	// ClusterSize returns the number of members in the datacenter. Optional.
 	ClusterSize func() int
 	Logger      *zap.Logger

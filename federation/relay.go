@@ -25,6 +25,9 @@ func (h relay) Call(ctx context.Context, method string, in, out any) error {
 		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", method)
 	}
 	if dc := rpc.DatacenterOf(in); h.r.isRemote(dc) {
+		if followed := h.r.deps.Followed(dc); followed != nil {
+			return followed.Call(ctx, method, in, out)
+		}
 		return h.r.forwardRemote(ctx, dc, method, in, out)
 	}
 	err := local.Call(ctx, method, in, out)

@@ -49,6 +49,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if deps.Logger == nil {
 		return nil, errors.New("bug: federation: Deps.Logger is required")
 	}
+	if deps.Followed == nil {
+		deps.Followed = func(string) rpc.Caller { return nil }
+	}
 	if deps.Contract == nil {
 		deps.Contract = rpc.All()
 	}
@@ -131,6 +134,9 @@ func (r *Router) ownServers() *serverSet {
 // Call performs an operation at a server that can do so. It implements rpc.Caller.
 func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 	dc := rpc.DatacenterOf(in)
+	if followed := r.deps.Followed(dc); followed != nil {
+		return followed.Call(ctx, method, in, out)
+	}
 	t := newTask(r.deps.Contract[method], method, in, out, r.cfg.HoldTimeout)
 	t.remote = r.isRemote(dc)
 	if r.deps.Local == nil {

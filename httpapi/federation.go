@@ -23,6 +23,15 @@ func (s operatorAPI) forgetDatacenter(_ http.ResponseWriter, r *http.Request) (a
 	return nil, nil
 }
 
+// federationStatus answers GET /v1/operator/federation.
+func (s operatorAPI) federationStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
+	if err != nil {
+		return nil, err
+	}
+	return edge.List(out.Followed), nil
+}
+
 // otherDatacenters returns all datacenters except the target of the request.
 func (s *Server) otherDatacenters(ctx context.Context, t rpc.Target) ([]string, error) {
 	out, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: rpc.ReadOptions{Target: t}})

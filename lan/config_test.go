@@ -16,7 +16,7 @@ func TestValidate(t *testing.T) {
 		"dc":       func(c *Config) { c.Identity.Datacenter = "" },
 		"port":     func(c *Config) { c.Identity.ServerPort = 0 },
 		"interval": func(c *Config) { c.RetryInterval = 0 },
-		"join":     func(c *Config) { c.RetryJoin = []string{"provider=aws tag_key=x"} },
+		"join":     func(c *Config) { c.RetryJoin = []string{"provider=aws tag_key"} },
 		"bind":     func(c *Config) { c.Gossip.Bind = netip.AddrPort{} },
 		"any":      func(c *Config) { c.Gossip.Bind = netip.MustParseAddrPort("0.0.0.0:8301") },
 		"timeout":  func(c *Config) { c.Gossip.ReconnectTimeout = 1 },

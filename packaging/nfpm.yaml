@@ -22,6 +22,10 @@ contents:
     dst: /usr/bin/consul
     expand: true
     file_info: {mode: 0755}
+  - src: ${STAGE}/consul-discover
+    dst: /usr/bin/consul-discover
+    expand: true
+    file_info: {mode: 0755}
   - src: ${STAGE}/units/
     dst: /usr/lib/systemd/system/
     type: tree

@@ -55,6 +55,7 @@ func All() Contract {
 		PoolKeyring.Operation(),
 		PoolForceLeave.Operation(),
 		ForgetDatacenter.Operation(),
+		FederationStatus.Operation(),
 		OperatorUsage.Operation(),
 		RaftPledge.Operation(),
 		RaftStats.Operation(),

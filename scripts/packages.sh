@@ -1,5 +1,5 @@
 #!/bin/bash
-# packages.sh BINARY BUILD: makes BUILD/packages/*.deb and *.rpm of the binary.
+# packages.sh BINARY BUILD: makes BUILD/packages/*.deb and *.rpm of BINARY and BINARY-discover.
 # VERSION and ARCH may be given; else they are the binary's and this machine's.
 set -euo pipefail
 binary=$(realpath "$1") build=$(realpath "$2") go=${GO:-go}
@@ -18,6 +18,7 @@ export SOURCE_DATE_EPOCH
 rm -rf "$STAGE"
 mkdir -p "$STAGE/units" "$build/packages"
 install -m 0755 "$binary" "$STAGE/consul"
+install -m 0755 "$binary-discover" "$STAGE/consul-discover"
 install -m 0644 ../systemd/consul.service ../systemd/consul@.service "$STAGE/units/"
 "$binary" manual "$STAGE/manual"
 gzip -9n "$STAGE"/manual/man1/*.1

@@ -25,7 +25,7 @@ VERSION=1.21.0~test1 "$scripts/packages.sh" "$binary" "$work/1"
 VERSION=1.21.0~test2 "$scripts/packages.sh" "$binary" "$work/2"
 if command -v rpm >/dev/null; then
 	rpm -qpl "$work"/1/packages/*.rpm >"$work/rpm.txt"
-	for path in /usr/bin/consul /usr/lib/systemd/system/consul.service /usr/lib/sysusers.d/consul.conf /etc/consul.d/agent.hcl \
+	for path in /usr/bin/consul /usr/bin/consul-discover /usr/lib/systemd/system/consul.service /usr/lib/sysusers.d/consul.conf /etc/consul.d/agent.hcl \
 		/usr/share/man/man1/consul-doctor.1.gz /usr/share/zsh/site-functions/_consul; do
 		grep -qx "$path" "$work/rpm.txt" || { echo "the rpm lacks $path" >&2; exit 1; }
 	done

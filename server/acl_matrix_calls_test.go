@@ -452,6 +452,9 @@ func operatorCalls() map[string]call {
 			return &rpc.OverviewRequest{ReadOptions: asking(s)}
 		}),
 		"Operator.Usage": plain(rpc.OperatorUsage, func(_ *matrix, s string) *rpc.UsageRequest { return &rpc.UsageRequest{ReadOptions: asking(s)} }),
+		"Operator.Federation": plain(rpc.FederationStatus, func(_ *matrix, s string) *rpc.FederationStatusRequest {
+			return &rpc.FederationStatusRequest{ReadOptions: asking(s)}
+		}),
 		"Operator.RaftConfiguration": plain(rpc.RaftConfiguration, func(_ *matrix, s string) *rpc.RaftConfigurationRequest {
 			return &rpc.RaftConfigurationRequest{ReadOptions: asking(s)}
 		}),

@@ -83,7 +83,7 @@ const (
 // deregisterServices deregisters the services of a node one by one until nodeBatch are left, so
 // that other writes are not blocked by one large log entry.
 func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
-	_, _, services := s.store.State().NodeServices(nil, node)
+	_, _, services := s.catalogState().NodeServices(nil, node)
 	if len(services) <= nodeBatch {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.Nodes
 	}
 	out := new(rpc.NodesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, nodes := s.store.State().Nodes(ws)
+		index, nodes := s.catalogState().Nodes(ws)
 		nodes = authz.Readable(v, nodes, v.Node) // before the filter, which could otherwise reveal hidden nodes
 		if len(in.NodeMeta) > 0 {
 			nodes = keep(nodes, func(n *catalog.Node) bool { return hasMeta(n.Meta, in.NodeMeta) })
@@ -136,11 +136,11 @@ func (s catalogOps) services(ctx context.Context, in *rpc.ServicesRequest) (*rpc
 	out := new(rpc.ServicesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if in.Filter == "" && len(in.NodeMeta) == 0 && v.Under(acl.Node, "", acl.Read) {
-			index, out.Services = s.store.State().Services(ws)
+			index, out.Services = s.catalogState().Services(ws)
 			out.Services = authz.Services(v, out.Services)
 			return index, nil
 		}
-		index, instances := s.store.State().Inventory(ws).Instances()
+		index, instances := s.catalogState().Inventory(ws).Instances()
 		if instances, err = selectInstances(authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {
 			return 0, err
 		}
@@ -160,7 +160,7 @@ func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.I
 	}
 	out := new(rpc.InstancesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, instances := s.store.State().CatalogService(ws, in.Service, in.Connect)
+		index, instances := s.catalogState().CatalogService(ws, in.Service, in.Connect)
 		if in.Central {
 			c := centralConfig{s: s.Server, ws: ws, index: index}
 			instances = c.instances(instances)
@@ -209,7 +209,7 @@ func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeRep
 	}
 	out := new(rpc.NodeReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, node, services := s.store.State().NodeServices(ws, in.Node)
+		index, node, services := s.catalogState().NodeServices(ws, in.Node)
 		out.Node, out.Services = nil, nil
 		if node != nil && !v.Node(node) {
 			v.Removed = true

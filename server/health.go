@@ -20,7 +20,7 @@ func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.In
 	}
 	out := new(rpc.InstancesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, instances := s.store.State().ServiceInstances(ws, in.Service, in.Connect)
+		index, instances := s.catalogState().ServiceInstances(ws, in.Service, in.Connect)
 		if in.Ingress {
 			instances = nil // without a service mesh no service is bound to an ingress gateway
 		}
@@ -57,7 +57,7 @@ func (s healthOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.ChecksRe
 		return nil, required("node")
 	}
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.store.State().NodeChecks(ws, in.Node)
+		return s.catalogState().NodeChecks(ws, in.Node)
 	})
 }
 
@@ -66,13 +66,13 @@ func (s healthOps) checks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.Chec
 		return nil, required("service name")
 	}
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.store.State().ServiceChecks(ws, in.Service)
+		return s.catalogState().ServiceChecks(ws, in.Service)
 	})
 }
 
 func (s healthOps) state(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
 	return s.list(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
-		return s.store.State().ChecksInState(ws, in.State)
+		return s.catalogState().ChecksInState(ws, in.State)
 	})
 }
 
@@ -87,10 +87,10 @@ func (s healthOps) list(ctx context.Context, opts *rpc.ReadOptions, run func(mem
 		index, checks := run(ws)
 		checks = authz.Readable(v, checks, v.Check)
 		if len(opts.NodeMeta) > 0 {
-			nodesIndex, _ := s.store.State().Nodes(ws) // the result also depends on the nodes' metadata
+			nodesIndex, _ := s.catalogState().Nodes(ws) // the result also depends on the nodes' metadata
 			index = max(index, nodesIndex)
 			checks = keep(checks, func(c *catalog.Check) bool {
-				n, ok := s.store.State().Node(c.Node)
+				n, ok := s.catalogState().Node(c.Node)
 				return ok && hasMeta(n.Meta, opts.NodeMeta)
 			})
 		}

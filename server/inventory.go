@@ -18,7 +18,7 @@ func (s catalogOps) inventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.In
 	}
 	out := new(rpc.InventoryReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		index, all := s.store.State().Inventory(ws).Nodes(in.Node)
+		index, all := s.catalogState().Inventory(ws).Nodes(in.Node)
 		all = authz.Readable(v, all, func(i *catalog.Inventory) bool { return v.Node(i.Node) })
 		for _, i := range all { // the items were built for this read and may be changed
 			i.Services = authz.Readable(v, i.Services, func(svc *catalog.Service) bool { return v.MayRead(acl.Service, svc.Name) })

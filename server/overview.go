@@ -36,7 +36,7 @@ func (s catalogOps) overview(ctx context.Context, in *rpc.OverviewRequest) (*rpc
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}
-		now := s.store.State()
+		now := s.catalogState()
 		index := now.OverviewIndex(ws)
 		seen := state.OverviewFilter{Node: v.Node, Check: v.Check, Service: func(name string) bool { return v.MayRead(acl.Service, name) }}
 		if v.Under(acl.Node, "", acl.Read) && v.Under(acl.Service, "", acl.Read) {

@@ -226,9 +226,10 @@ func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest)
 // readLocal fills out with the instances of this datacenter that v may read, and returns their
 // index.
 func (s queryOps) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply, q *query.Query, connect bool, limit int, near string) uint64 {
-	index, instances := s.store.State().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
+	index, instances := s.catalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.cfg.Datacenter
-	out.Instances = selectShuffled(q, authz.Readable(v, instances, v.Instance))
+	instances = authz.Readable(v, instances, v.Instance)
+	out.Instances, out.Stale = selectShuffled(q, instances), catalog.AnyStale(instances)
 	out.Instances, out.Sorted = s.sortNear(out.Instances, near)
 	out.Instances = limited(out.Instances, limit)
 	return index

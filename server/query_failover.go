@@ -42,6 +42,7 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 		return
 	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, known.Datacenters)
+	home := out.Stale // a followed cluster may have healthy instances again
 	for i, dc := range plan {
 		out.Failovers++
 		tried, cancel := attemptContext(ctx, len(plan)-i)
@@ -52,7 +53,7 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 				zap.String("query", in.Query), zap.String("datacenter", dc), zap.Error(err))
 			continue
 		}
-		out.Datacenter, out.Instances, out.Stale = dc, found.Instances, found.Stale
+		out.Datacenter, out.Instances, out.Stale = dc, found.Instances, found.Stale || home
 		if len(out.Instances) > 0 {
 			return
 		}

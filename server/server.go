@@ -34,6 +34,8 @@ type Server struct {
 	authority      *authority.Authority
 	// replications has the status of everything that is copied from the primary datacenter.
 	replications replicationStatuses
+	// followed is nil unless this Server answers for a followed datacenter; see Serve.
+	followed *Followed
 }
 
 // handler performs an operation, with its request and reply as untyped pointers.
@@ -60,6 +62,8 @@ type Deps struct {
 	// Leases tracks the TTLs of sessions while this server leads; optional, nil accepts every
 	// renewal.
 	Leases Leases
+	// Followed describes the datacenters of Consul that this server follows; optional.
+	Followed func() []rpc.FollowedDatacenter
 }
 
 // New returns a Server that performs operations on deps.Store.
@@ -118,6 +122,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.PoolKeyring, pool.keyring)
 	handle(s, rpc.PoolForceLeave, pool.forceLeave)
 	handle(s, rpc.ForgetDatacenter, pool.forget)
+	handle(s, rpc.FederationStatus, pool.federationStatus)
 	handle(s, rpc.RaftPledge, raft.pledge)
 	handle(s, rpc.RaftStats, raft.stats)
 	handle(s, rpc.RaftDemote, raft.demote)
@@ -254,7 +259,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	if s.store.AwaitsRestore() {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	anyServer := opts.Cached || opts.Consistency == rpc.Stale &&
+	anyServer := opts.Cached || s.followed != nil || opts.Consistency == rpc.Stale &&
 		(opts.MaxStale == 0 || s.store.LastContact() <= opts.MaxStale)
 	confirmed := anyServer
 	if !anyServer && (opts.Consistency == rpc.Consistent || !s.store.HasLease()) {
@@ -305,6 +310,10 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	meta.Consistency = opts.Consistency
 	meta.KnownLeader = s.store.LeaderAddr() != ""
 	meta.LastContact = s.store.LastContact()
+	if s.followed != nil {
+		meta.Consistency, meta.LastContact = rpc.Stale, s.followed.Silence()
+		meta.KnownLeader = meta.LastContact == 0
+	}
 	return nil
 }
 

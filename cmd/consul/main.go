@@ -15,6 +15,7 @@ import (
 	"consul.internal/cmd/consul/doctor"
 	"consul.internal/cmd/consul/intentions"
 	"consul.internal/cmd/consul/keys"
+	"consul.internal/cmd/consul/move"
 	"consul.internal/cmd/consul/operate"
 	"consul.internal/internal/version"
 )
@@ -41,7 +42,7 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), operate.Commands())
+	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), move.Commands(), operate.Commands())
 }
 
 // manualCommand writes the manual pages. The packages are built with it.

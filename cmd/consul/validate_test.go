@@ -23,7 +23,7 @@ func TestValidateFindsWhatStopsTheAgent(t *testing.T) {
 	}{
 		{`tls { defaults { cert_file = "dc1-server-consul-0.pem" key_file = "consul-agent-ca-key.pem" } }`, 1, "private key does not match"},
 		{`tls { defaults { ca_file = "none.pem" } }`, 0, "none.pem: no such file or directory (checked on this machine)"},
-		{`retry_join = ["provider=aws tag_key=a"]`, 1, "joining by cloud provider is not supported"},
+		{`retry_join = ["provider=aws tag_key"]`, 1, "provider=aws: setting 2 is not KEY=VALUE"},
 		{`ports { https = 8501 }`, 0, "ports.https is open but refuses every connection"}, // the agent starts
 		{`ports { dns_tls = 8853 }`, 1, "ports.dns_tls is open but there is no certificate"},
 		{`check { name = "c" args = ["true"] interval = "1s" }`, 1, "Scripts are disabled on this agent"},

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
+	"consul.internal/internal/cloudjoin"
 	"consul.internal/internal/fault"
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/zap"
@@ -28,7 +30,7 @@ const (
 type Search struct {
 	Kind  string        // "LAN" or "WAN", for the log
 	Self  string        // this member's name
-	Names []string      // addresses, host names or go-sockaddr templates, with an optional port
+	Names []string      // addresses, host names or go-sockaddr templates, with an optional port; or cloud providers
 	Every time.Duration // interval between attempts, after a few quick ones at the start
 	Max   int           // number of intervals after which the Joiner gives up; 0 means never
 	// Incomplete reports that Names must be joined although other members are alive, for example
@@ -43,6 +45,8 @@ type Joiner struct {
 	log    *zap.Logger
 	find   Resolver
 	gaveUp chan error
+	hosts  []string // Names without the providers
+	cloud  providers
 
 	started time.Time
 	began   time.Time // start of this series of attempts; zero while other members are alive
@@ -54,7 +58,17 @@ type Joiner struct {
 
 // NewJoiner returns a Joiner that does nothing until Run or Join is called.
 func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
-	return &Joiner{Search: s, pool: pool, log: log, find: find, gaveUp: make(chan error, 1)}
+	j := &Joiner{Search: s, pool: pool, log: log, find: find, gaveUp: make(chan error, 1)}
+	j.cloud.ask, j.cloud.done = cloudjoin.Addrs, make(chan struct{}, 1)
+	j.cloud.log = log
+	for _, item := range s.Names {
+		if cloudjoin.Is(item) {
+			j.cloud.items = append(j.cloud.items, item)
+		} else {
+			j.hosts = append(j.hosts, item)
+		}
+	}
+	return j
 }
 
 // GaveUp receives the reason when the allowed number of attempts has failed.
@@ -81,8 +95,13 @@ func (j *Joiner) Join(ctx context.Context, items []string) (int, error) {
 // Run tries to join the pool until ctx ends or the allowed number of attempts has failed.
 func (j *Joiner) Run(ctx context.Context) {
 	j.started = time.Now()
+	defer j.cloud.wg.Wait()
 	if len(j.Names) > 0 {
-		j.log.Info("Joining cluster...", zap.String("cluster", j.Kind), zap.Strings("retry_join", j.Names))
+		var shown []string
+		for _, item := range j.Names {
+			shown = append(shown, cloudjoin.Describe(item))
+		}
+		j.log.Info("Joining cluster...", zap.String("cluster", j.Kind), zap.Strings("retry_join", shown))
 	}
 	for {
 		err := j.attempt(ctx)
@@ -121,6 +140,8 @@ func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 		select {
 		case <-time.After(min(left, checkInterval)):
 		case <-j.pool.changed:
+		case <-j.cloud.done:
+			return true
 		case <-ctx.Done():
 			return false
 		}
@@ -130,13 +151,15 @@ func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 // attempt joins all addresses that are not living members. It returns an error if no other member
 // is alive and there should be one.
 func (j *Joiner) attempt(ctx context.Context) error {
+	discovered, undiscovered := j.discover(ctx)
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	known, alone := j.known(), j.pool.alone() || j.incomplete()
 	if alone && j.began.IsZero() {
 		j.began, j.pause = time.Now(), quickRetry
 	}
-	addrs, err := j.find.all(ctx, j.Names)
+	addrs, err := j.find.all(ctx, slices.Concat(j.hosts, discovered))
+	err = errors.Join(undiscovered, err)
 	own, unresolved := len(addrs) > 0, err != nil
 	if alone {
 		addrs = append(addrs, j.pool.Previous()...)
@@ -172,6 +195,15 @@ func (j *Joiner) attempt(ctx context.Context) error {
 		j.log.Warn("Join cluster failed, will retry", zap.String("cluster", j.Kind), zap.Duration("retry_interval", j.Every), zap.Error(err))
 	}
 	return err
+}
+
+// discover returns the hosts that the cloud providers have named.
+func (j *Joiner) discover(ctx context.Context) ([]string, error) {
+	maxAge := providerRest
+	if !j.began.IsZero() || time.Since(j.started) < 2*quickPhase { // machines may still be starting
+		maxAge = providerPause
+	}
+	return j.cloud.hosts(ctx, maxAge)
 }
 
 // known returns the addresses that need not be joined: those of this agent and of living members.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/cloudjoin"
 	"consul.internal/internal/fault"
 )
 
@@ -22,8 +23,8 @@ func CheckTarget(item string) error {
 	switch {
 	case strings.TrimSpace(item) == "":
 		return fault.Newf(fault.Invalid, "an address to join is empty: write HOST or HOST:PORT")
-	case strings.HasPrefix(item, "provider="):
-		return fault.Newf(fault.Invalid, "joining by cloud provider (%.40q) is not supported; name addresses or a host name that has them", item)
+	case cloudjoin.Is(item):
+		return fault.With(fault.Invalid, cloudjoin.Check(item))
 	case strings.Contains(item, "{{"):
 		return nil
 	}
@@ -87,6 +88,9 @@ func (r Resolver) all(ctx context.Context, items []string) ([]netip.AddrPort, er
 }
 
 func (r Resolver) one(ctx context.Context, item string) ([]netip.AddrPort, error) {
+	if cloudjoin.Is(item) { // a request must not make the agent use its credentials
+		return nil, fault.Newf(fault.Invalid, "%s: cloud providers can only be named in retry_join and retry_join_wan", cloudjoin.Describe(item))
+	}
 	names := []string{item}
 	if strings.Contains(item, "{{") {
 		if r.Expand == nil {

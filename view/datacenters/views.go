@@ -261,27 +261,41 @@ func (w *Views) checkAge(st view.State) error {
 }
 
 // Service returns a service; an empty datacenter is the agent's own.
-func (w *Views) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+func (w *Views) Service(ctx context.Context, dc, name string) (s *view.Service, st view.State, err error) {
 	if w.own(dc) {
-		return w.deps.Own.Service(ctx, "", name)
+		s, st, err = w.deps.Own.Service(ctx, "", name)
+	} else {
+		s, st, err = lookup(ctx, w, dc, func(m *view.Mirror) (*view.Service, view.State, error) { return m.Service(ctx, "", name) })
 	}
-	return lookup(ctx, w, dc, func(m *view.Mirror) (*view.Service, view.State, error) { return m.Service(ctx, "", name) })
+	return s, followedState(st, s != nil && catalog.AnyStale(s.Instances)), err
 }
 
 // Node returns a node; an empty datacenter is the agent's own.
-func (w *Views) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
+func (w *Views) Node(ctx context.Context, dc, name string) (n *view.Node, st view.State, err error) {
 	if w.own(dc) {
-		return w.deps.Own.Node(ctx, "", name)
+		n, st, err = w.deps.Own.Node(ctx, "", name)
+	} else {
+		n, st, err = lookup(ctx, w, dc, func(m *view.Mirror) (*view.Node, view.State, error) { return m.Node(ctx, "", name) })
 	}
-	return lookup(ctx, w, dc, func(m *view.Mirror) (*view.Node, view.State, error) { return m.Node(ctx, "", name) })
+	return n, followedState(st, n != nil && n.Node.Stale()), err
 }
 
 // Address returns the nodes and instances with an IP address.
-func (w *Views) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
+func (w *Views) Address(ctx context.Context, dc string, a netip.Addr) (at *view.Address, st view.State, err error) {
 	if w.own(dc) {
-		return w.deps.Own.Address(ctx, "", a)
+		at, st, err = w.deps.Own.Address(ctx, "", a)
+	} else {
+		at, st, err = lookup(ctx, w, dc, func(m *view.Mirror) (*view.Address, view.State, error) { return m.Address(ctx, "", a) })
 	}
-	return lookup(ctx, w, dc, func(m *view.Mirror) (*view.Address, view.State, error) { return m.Address(ctx, "", a) })
+	return at, followedState(st, at != nil && (catalog.AnyStale(at.Services) || slices.ContainsFunc(at.Nodes, (*catalog.Node).Stale))), err
+}
+
+// followedState returns the state of an answer that may have stale copies from a cluster of Consul.
+func followedState(st view.State, stale bool) view.State {
+	if stale && !st.Stale {
+		st.Stale, st.From = true, `a followed cluster of Consul; see "consul federation status"`
+	}
+	return st
 }
 
 func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mirror) (*T, view.State, error)) (*T, view.State, error) {

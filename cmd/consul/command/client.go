@@ -47,8 +47,10 @@ func (c *Command) WithClient(read bool) *Command {
 
 // Open returns an API client. Flags take precedence over the environment. On failure it
 // prints the error and returns false.
-func (c *Command) Open() (*api.Client, bool) {
-	cfg := api.DefaultConfig()
+func (c *Command) Open() (*api.Client, bool) { return c.OpenWith(api.DefaultConfig()) }
+
+// OpenWith is Open for commands that need the address, token and transport, which it sets in cfg.
+func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 	for _, o := range []struct {
 		to   *string
 		from string

@@ -64,6 +64,8 @@ func (s Set) unknownCommand(name string, args []string) string {
 	switch {
 	case name == "":
 		return ""
+	case s[name] != nil && s[name](&App{}).listFlags: // it has subcommands and arguments of its own
+		return ""
 	case parent() && len(args) > 0 && !strings.HasPrefix(args[0], "-"):
 		return name + " " + args[0]
 	case s[name] != nil || parent():

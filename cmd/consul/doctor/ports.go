@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"consul.internal/internal/cloudjoin"
 )
 
 // endpoint is an address at which the agent listens.
@@ -166,12 +168,12 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 	others, unknown := 0, 0
 	var targets []netip.AddrPort
 	for _, text := range list {
-		if strings.Contains(text, "provider=") {
-			unknown++
-			continue
-		}
 		expanded := text
-		if strings.Contains(text, "{{") {
+		if cloudjoin.Is(text) {
+			if expanded = p.providerHosts(ctx, key, text); expanded == "" {
+				unknown++
+			}
+		} else if strings.Contains(text, "{{") {
 			var err error
 			if expanded, err = p.host.Expand(text); err != nil {
 				p.fault("joining", "correct the template in "+key, "%s: %q: %v", key, text, err)

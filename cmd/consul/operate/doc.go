@@ -15,6 +15,7 @@ func Commands() command.Set {
 		"debug":                         debugCommand,
 		"federation":                    federationCommand,
 		"federation forget":             federationForgetCommand,
+		"federation status":             federationStatusCommand,
 		"force-leave":                   forceLeaveCommand,
 		"join":                          joinCommand,
 		"keyring":                       keyringCommand,

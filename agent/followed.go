@@ -1,0 +1,22 @@
+package agent
+
+import (
+	"slices"
+
+	"consul.internal/catalog"
+)
+
+// withoutFollowed leaves out the services that this node has in a followed cluster only, with their
+// checks. The leader moves them to another node; a deregistration would interrupt their answers.
+func (s *state) withoutFollowed(services []*catalog.Service, checks []*catalog.Check) ([]*catalog.Service, []*catalog.Check) {
+	if !slices.ContainsFunc(services, (*catalog.Service).Followed) {
+		return services, checks
+	}
+	foreign := map[string]bool{}
+	for _, svc := range services {
+		_, own := s.services[svc.ID]
+		foreign[svc.ID] = svc.Followed() && !own
+	}
+	return slices.DeleteFunc(slices.Clone(services), func(svc *catalog.Service) bool { return foreign[svc.ID] }),
+		slices.DeleteFunc(slices.Clone(checks), func(c *catalog.Check) bool { return foreign[c.ServiceID] })
+}

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/checks"
+	"consul.internal/internal/durable"
+)
+
+// Preload fills the data directory of an agent that has not run yet with registrations, as if they
+// had come over its HTTP API. Its methods refuse what the agent would not load.
+type Preload struct {
+	cfg   Config
+	paths files             // without a directory
+	files map[string][]byte // by path below the data directory
+}
+
+// NewPreload returns an empty Preload for an agent with this configuration.
+func NewPreload(cfg Config) *Preload { return &Preload{cfg: cfg, files: map[string][]byte{}} }
+
+// Service adds a service, which must have an ID.
+func (p *Preload) Service(s *catalog.Service, token string) error {
+	return preload(p, p.paths.servicePath(s.ID), savedService{Format: fileFormat, Token: token, Service: s}, decodeSavedService)
+}
+
+// Check adds a check or a maintenance mode.
+func (p *Preload) Check(d checks.Definition) error {
+	return preload(p, p.paths.checkPath(d.ID), savedCheck{Format: fileFormat, Definition: d}, func(data []byte) (*checkPlan, error) {
+		return decodeSavedCheck(&p.cfg, data)
+	})
+}
+
+// State adds the last report to a TTL check.
+func (p *Preload) State(id string, status catalog.Status, output string, expires time.Time) error {
+	return preload(p, p.paths.statePath(id), savedState{Format: fileFormat, ID: id, Status: status, Output: output, Expires: expires}, decodeSavedState)
+}
+
+func preload[T any](p *Preload, path string, content any, decode func([]byte) (T, error)) error {
+	data, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	if _, err := decode(data); err != nil {
+		return err
+	}
+	p.files[path] = data
+	return nil
+}
+
+// Save creates the data directory.
+func (p *Preload) Save(dir string) error {
+	if err := (&files{dir: dir}).open(); err != nil {
+		return err
+	}
+	all := make(map[string][]byte, len(p.files))
+	for path, data := range p.files {
+		all[filepath.Join(dir, path)] = data
+	}
+	return durable.WriteFiles(all)
+}

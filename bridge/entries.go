@@ -1,0 +1,135 @@
+package bridge
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"consul.internal/catalog"
+)
+
+const (
+	// agentHealth replaces the check serfHealth in copies. Leaders on both sides deregister a node
+	// that has serfHealth and is not in their gossip pool.
+	agentHealth = "agentHealth"
+	// metaOriginal has the source's name of a node that was imported under another one.
+	metaOriginal = "consul-followed-node"
+	// maxName is the longest name that agents can subscribe to.
+	maxName = 1024
+	// maxOutput is how much of a check's output is copied, as agents keep by default.
+	maxOutput = 4096
+)
+
+func decodeEntry(raw json.RawMessage, into any) error {
+	if len(raw) > maxEntry {
+		return fmt.Errorf("it has more than %d KiB", maxEntry>>10)
+	}
+	return json.Unmarshal(raw, into)
+}
+
+// decodeInstances returns the instances of an answer that can be imported, and why one cannot.
+func decodeInstances(list []json.RawMessage, name string) (out []*catalog.Instance, warning error) {
+	for _, raw := range list {
+		i := new(catalog.Instance)
+		if err := cmp.Or(decodeEntry(raw, i), checkInstance(i, name)); err != nil {
+			warning = fmt.Errorf("an instance is left out: %w", err)
+		} else if !isCopy(i.Node) && crosses(i.Service) {
+			i.Service.ID = cmp.Or(i.Service.ID, i.Service.Name)
+			out = append(out, i)
+		}
+	}
+	return out, warning
+}
+
+func checkInstance(i *catalog.Instance, name string) error {
+	if i.Node == nil || i.Service == nil || !catalog.EqualFold(i.Service.Name, name) {
+		return errors.New("it has no node, or not this service")
+	}
+	for _, c := range i.Checks {
+		if c == nil {
+			return errors.New("one of its checks is null")
+		}
+		if err := checkNames(c.CheckID, cmp.Or(c.Name, c.CheckID)); err != nil {
+			return err
+		}
+	}
+	r := catalog.Registration{Node: &catalog.Node{Name: i.Node.Name}, SkipNodeUpdate: true, Service: i.Service}
+	return cmp.Or(checkNode(i.Node), checkNames(cmp.Or(i.Service.ID, name)), r.Validate())
+}
+
+func checkNode(n *catalog.Node) error {
+	if n.Address == "" {
+		return fmt.Errorf("node %.100q has no address", n.Name)
+	}
+	return checkNames(n.Name)
+}
+
+func checkNames(names ...string) error {
+	for _, name := range names {
+		if name == "" || len(name) > maxName || !catalog.Printable(name) {
+			return fmt.Errorf("the name %.100q must have 1 to %d bytes and no control characters: rename it there", name, maxName)
+		}
+	}
+	return nil
+}
+
+// isCopy reports whether a bridge has written a node of the source. Reading it would make a loop.
+func isCopy(n *catalog.Node) bool {
+	return n.Meta[catalog.MetaPublished] != "" || n.Meta[catalog.MetaFollowed] != ""
+}
+
+// crosses reports whether a service is of use in the other cluster. Proxies and gateways are not:
+// the two meshes have different certificate authorities.
+func crosses(s *catalog.Service) bool { return s.Kind == "" && !s.Followed() }
+
+// copyNode returns a node for another catalog. It has no ID, because a machine keeps its ID when it
+// moves, and a catalog takes two nodes with one ID for a renamed one.
+func copyNode(n *catalog.Node, name, datacenter string) *catalog.Node {
+	return &catalog.Node{Name: name, Address: n.Address, Datacenter: datacenter, TaggedAddresses: n.TaggedAddresses, Meta: userMeta(n.Meta)}
+}
+
+func copyService(s *catalog.Service) *catalog.Service {
+	return &catalog.Service{
+		ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Address, TaggedAddresses: s.TaggedAddresses, Meta: userMeta(s.Meta),
+		Port: cmp.Or(s.Port, s.Ports.Default()), SocketPath: s.SocketPath, Weights: cmp.Or(s.Weights, catalog.DefaultWeights),
+	}
+}
+
+// copyCheck returns the result of a check without its definition, so that no monitor runs it.
+func copyCheck(c *catalog.Check, node string) *catalog.Check {
+	out := &catalog.Check{
+		Node: node, CheckID: c.CheckID, Name: c.Name, Status: c.Status, Notes: c.Notes, ServiceID: c.ServiceID,
+		Output: strings.ToValidUTF8(c.Output[:min(len(c.Output), maxOutput)], ""),
+	}
+	if catalog.EqualFold(c.CheckID, catalog.SerfHealth) {
+		out.CheckID = agentHealth
+	}
+	if !c.Status.Valid() { // "unknown" in old versions
+		out.Status = catalog.Critical
+	}
+	return out
+}
+
+// userMeta returns a copy of metadata without the keys that each cluster reserves for itself.
+func userMeta(meta map[string]string) map[string]string {
+	out := make(map[string]string, len(meta)+1)
+	maps.Copy(out, meta)
+	maps.DeleteFunc(out, func(key, _ string) bool { return strings.HasPrefix(key, "consul-") })
+	return out
+}
+
+// withSuffix extends the name of a node. Its last label stays short enough for DNS.
+func withSuffix(name, suffix string) string {
+	const maxLabel, sumBytes = 63, 4
+	start := strings.LastIndexByte(name, '.') + 1
+	full := name + suffix
+	if len(full)-start <= maxLabel {
+		return full
+	}
+	sum := sha256.Sum256([]byte(catalog.Fold(full)))
+	return fmt.Sprintf("%s-%x", strings.ToValidUTF8(full[:start+maxLabel-1-2*sumBytes], ""), sum[:sumBytes])
+}

@@ -1,0 +1,300 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/consulhttp"
+	"consul.internal/rpc"
+)
+
+// Objects of problems that concern the whole source.
+const (
+	objectSource   = "connection"
+	objectServices = "list of services"
+)
+
+// manyStale is the number of stale services above which the whole source counts as stale. That
+// takes a write for each node instead of one for each instance.
+const manyStale = 256
+
+var errFiltered = errors.New("ACLs hide entries from the token: give it read on all nodes and services there")
+
+// follower keeps the services and nodes of a source in memory.
+type follower struct {
+	cfg       *Config
+	transport *http.Transport
+	agents    []*consulhttp.Client
+	problems  *problems
+	changed   func()        // reports that snapshot has another result; does not block
+	reads     chan struct{} // bounds the requests that do not block
+	life      context.Context
+	wg        sync.WaitGroup
+	// sawServers is true if the last list had the service "consul". Only decodeNames uses it.
+	sawServers bool
+
+	mu        sync.Mutex
+	session   *session      // nil while no agent answers
+	connected chan struct{} // closed when a session begins
+	alive     deadline      // staleAfter after the last answer to a ping
+	names     watch
+	machines  watch
+	nodes     []*catalog.Node
+	services  map[string]*service // by folded name
+	answers   uint64
+	total     int // bytes of all answers
+
+	blocking    int       // queries for services in progress
+	reduced     int       // their limit after a status 429
+	pausedUntil time.Time // after a status 429
+	rewound     time.Time // when an index last went backwards
+}
+
+// service is a service of the source.
+type service struct {
+	watch
+	instances []*catalog.Instance // immutable
+	unlisted  bool                // missing from a list that ACLs have cut
+	stop      context.CancelFunc
+}
+
+func newFollower(cfg *Config, t *http.Transport, p *problems, changed func()) *follower {
+	f := &follower{
+		cfg: cfg, transport: t, problems: p, changed: changed, reads: make(chan struct{}, cfg.share(maxReads)),
+		connected: make(chan struct{}), services: map[string]*service{},
+	}
+	for _, addr := range cfg.Addresses {
+		f.agents = append(f.agents, &consulhttp.Client{URL: addr, Token: cfg.Token, Datacenter: cfg.Datacenter, Transport: t})
+	}
+	f.names = watch{object: objectServices, path: "/v1/catalog/services", list: true, decode: f.decodeNames}
+	f.machines = watch{object: "list of nodes", path: "/v1/catalog/nodes", list: true, decode: f.decodeNodes}
+	return f
+}
+
+// seed takes the copies of a catalog as the last known state, so that they stay until the source
+// contradicts them. Their age is not known; an election takes half of staleAfter.
+func (f *follower) seed(have nodes) {
+	now := time.Now()
+	due := now.Add(staleAfter / 2)
+	for _, n := range have {
+		original := *n.Node
+		original.Name = cmp.Or(n.Meta[metaOriginal], n.Name)
+		if n.imported() {
+			f.nodes = append(f.nodes, &original)
+			if n.Stale() && len(n.services) > 0 {
+				due = now
+			}
+		}
+		for i := range n.instances() {
+			if i.Service.Followed() {
+				s := f.service(i.Service.Name)
+				s.instances = append(s.instances, &catalog.Instance{Node: &original, Service: i.Service, Checks: i.Checks})
+				if catalog.AnyStale([]*catalog.Instance{i}) {
+					s.due.set(now, f.changed)
+				}
+			}
+		}
+	}
+	f.alive.set(due, f.changed)
+	for w := range f.watches() {
+		w.due.set(due, f.changed)
+	}
+}
+
+func (f *follower) run(ctx context.Context) {
+	f.mu.Lock()
+	f.life = ctx
+	for _, s := range f.services {
+		f.start(s)
+	}
+	f.mu.Unlock()
+	f.wg.Go(func() { f.keep(ctx, &f.names) })
+	f.wg.Go(func() { f.keep(ctx, &f.machines) })
+	f.ping(ctx)
+	f.wg.Wait()
+}
+
+// watches iterates over all watches. mu is held.
+func (f *follower) watches() iter.Seq[*watch] {
+	return func(yield func(*watch) bool) {
+		if !yield(&f.names) || !yield(&f.machines) {
+			return
+		}
+		for _, s := range f.services {
+			if !yield(&s.watch) {
+				return
+			}
+		}
+	}
+}
+
+// service returns a service, and adds it if it is new. mu is held.
+func (f *follower) service(name string) *service {
+	key := catalog.Fold(name)
+	if s := f.services[key]; s != nil {
+		return s
+	}
+	s := &service{watch: watch{object: fmt.Sprintf("service %.100q", name), path: "/v1/health/service/" + url.PathEscape(name)}}
+	s.decode = func(body []byte, filtered bool) (func(), error, error) {
+		var list []json.RawMessage
+		if err := json.Unmarshal(body, &list); err != nil {
+			return nil, nil, err
+		}
+		if filtered && len(list) == 0 {
+			return nil, nil, errFiltered // an expired or weakened token must not empty the answers
+		}
+		instances, warning := decodeInstances(list, name)
+		if filtered {
+			warning = errFiltered
+		}
+		return func() {
+			if s.instances = instances; s.unlisted && len(list) == 0 {
+				f.drop(key)
+			}
+		}, warning, nil
+	}
+	f.services[key] = s
+	return s
+}
+
+// start begins to read a service, unless that has been done. mu is held.
+func (f *follower) start(s *service) {
+	if s.stop == nil {
+		ctx, stop := context.WithCancel(f.life)
+		s.stop = stop
+		f.wg.Go(func() { f.keep(ctx, &s.watch) })
+	}
+}
+
+// drop forgets a service. mu is held.
+func (f *follower) drop(key string) {
+	s := f.services[key]
+	s.stop()
+	s.dropped = true
+	f.total -= s.size
+	f.problems.set(s.object, nil)
+	delete(f.services, key)
+}
+
+func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warning, err error) {
+	var tags map[string]json.RawMessage
+	if err := json.Unmarshal(body, &tags); err != nil || tags == nil {
+		return nil, nil, errors.New("the answer is not a list of services: check that the address is that of Consul's HTTP API")
+	}
+	if len(tags) > maxServices {
+		return nil, nil, fmt.Errorf("there are %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
+	}
+	// The service "consul" always exists. Older versions, and the anonymous token, get no header.
+	if len(tags) == 0 && !filtered && f.sawServers {
+		return nil, nil, errFiltered
+	}
+	if _, f.sawServers = tags[catalog.ServiceConsul]; filtered || len(tags) == 0 {
+		warning = errFiltered
+	}
+	listed := map[string]string{}
+	for name := range tags {
+		if err := checkNames(name); err != nil {
+			warning = fmt.Errorf("a service is left out: %w", err)
+		} else if !f.cfg.Merged() || !catalog.EqualFold(name, catalog.ServiceConsul) { // agents must not find servers of the other cluster
+			listed[catalog.Fold(name)] = name
+		}
+	}
+	return func() {
+		for key, s := range f.services {
+			if s.unlisted = listed[key] == ""; s.unlisted && (!filtered || len(s.instances) == 0 || len(f.services) > maxServices) {
+				f.drop(key)
+			}
+		}
+		for _, name := range listed {
+			f.start(f.service(name))
+		}
+	}, warning, nil
+}
+
+func (f *follower) decodeNodes(body []byte, filtered bool) (store func(), warning, err error) {
+	var list []json.RawMessage
+	if err := json.Unmarshal(body, &list); err != nil {
+		return nil, nil, err
+	}
+	if filtered && len(list) == 0 {
+		return nil, nil, errFiltered
+	}
+	var all []*catalog.Node
+	for _, raw := range list {
+		n := new(catalog.Node)
+		if err := cmp.Or(decodeEntry(raw, n), checkNode(n)); err != nil {
+			warning = fmt.Errorf("a node is left out: %w", err)
+		} else if !isCopy(n) {
+			all = append(all, n)
+		}
+	}
+	return func() { f.nodes = all }, warning, nil
+}
+
+// snapshot is the known state of the source.
+type snapshot struct {
+	session    *session // nil while no agent answers
+	loaded     bool     // everything has been requested once
+	stale      bool
+	nodes      []*catalog.Node
+	nodesStale bool
+	services   []serviceState // the latest answer first
+}
+
+type serviceState struct {
+	instances []*catalog.Instance
+	stale     bool
+	read      uint64
+}
+
+func (f *follower) snapshot() snapshot {
+	f.mu.Lock()
+	out := snapshot{session: f.session, loaded: f.names.read > 0 && f.machines.tried, nodes: f.nodes, nodesStale: f.machines.due.passed()}
+	stale := 0
+	for _, s := range f.services {
+		out.loaded = out.loaded && s.tried
+		if len(s.instances) > 0 {
+			out.services = append(out.services, serviceState{s.instances, s.due.passed(), s.read})
+			if s.due.passed() {
+				stale++
+			}
+		}
+	}
+	out.stale = f.alive.passed() || f.names.due.passed() || stale > manyStale
+	f.mu.Unlock()
+	slices.SortFunc(out.services, func(a, b serviceState) int { return cmp.Compare(b.read, a.read) })
+	return out
+}
+
+func (f *follower) silence() (d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, due := range []*deadline{&f.alive, &f.names.due} {
+		if due.passed() {
+			d = max(d, staleAfter+time.Since(due.at))
+		}
+	}
+	return d
+}
+
+func (f *follower) status() rpc.FollowedDatacenter {
+	now := f.snapshot()
+	out := rpc.FollowedDatacenter{Stale: now.stale || !now.loaded, Nodes: len(now.nodes), Services: len(now.services)}
+	if now.session != nil {
+		out.Address = now.session.agent.URL
+	}
+	for _, s := range now.services {
+		out.Instances += len(s.instances)
+	}
+	return out
+}

@@ -1,0 +1,113 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"consul.internal/internal/consulhttp"
+	"go.uber.org/zap"
+)
+
+const (
+	// maxProblems bounds the list. A fault of the whole source is one problem, not one for each name.
+	maxProblems = 100
+	// problemLife is how long a problem stays that is not reported again. It is longer than the
+	// interval of every request and pass.
+	problemLife = 2 * time.Minute
+	// logPause is the minimum time between two warnings about one object.
+	logPause = time.Minute
+)
+
+// problems has what does not work now, by object, and logs it.
+type problems struct {
+	log *zap.Logger
+	mu  sync.Mutex
+	all map[string]*problem
+}
+
+type problem struct {
+	text         string // "" when it is solved
+	seen, logged time.Time
+	announced    bool // the log has it as unsolved
+}
+
+func newProblems(log *zap.Logger) *problems { return &problems{log: log, all: map[string]*problem{}} }
+
+// set records the result of an attempt; nil solves the object's problem.
+func (p *problems) set(object string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old, now := p.all[object], time.Now()
+	if err == nil {
+		if old != nil && old.announced {
+			p.log.Info("a problem with a followed datacenter has ended", zap.String("object", object))
+		}
+		if old != nil {
+			old.text, old.announced = "", false
+		}
+		return
+	}
+	if old == nil {
+		if len(p.all) >= maxProblems {
+			p.expire(now)
+		}
+		if len(p.all) >= maxProblems && object != objectSource && object != objectServices {
+			return
+		}
+		old = &problem{}
+		p.all[object] = old
+	}
+	old.text, old.seen = Explain(err), now
+	if !old.announced && now.Sub(old.logged) >= logPause {
+		old.logged, old.announced = now, true
+		p.log.Warn("problem with a followed datacenter", zap.String("object", object), zap.String("error", old.text))
+	}
+}
+
+func (p *problems) expire(now time.Time) {
+	for object, old := range p.all {
+		if now.Sub(old.seen) > problemLife {
+			delete(p.all, object)
+		}
+	}
+}
+
+func (p *problems) list() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expire(time.Now())
+	out := []string{}
+	for object, old := range p.all {
+		if old.text != "" {
+			out = append(out, object+": "+old.text)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// Explain returns the error of a request to a source with its remedy.
+func Explain(err error) string {
+	var remedy string
+	switch status := consulhttp.Status(err); {
+	case status.Code == http.StatusForbidden && strings.Contains(status.Text, "ACL not found"):
+		remedy = `the token has expired or was deleted: set a new one in the federation block and run "consul reload"`
+	case status.Code == http.StatusForbidden:
+		remedy = "give the token read on all nodes and services there, and write for publish"
+	case status.Code == http.StatusTooManyRequests:
+		remedy = "fewer requests are sent for now: raise the limits of that agent"
+	case strings.Contains(status.Text, "No path to datacenter"):
+		remedy = "the block must have the name of a datacenter of that cluster"
+	case errors.Is(err, context.DeadlineExceeded):
+		remedy = "no answer in time: check the network and the load of that agent"
+	default:
+		return err.Error()
+	}
+	return fmt.Sprintf("%v; %s", err, remedy)
+}

@@ -1,0 +1,307 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/sleep"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// auditInterval is how often the published entries are read from the source, to repair what
+	// others have changed.
+	auditInterval = time.Minute
+	// secondAudit is when a new leader reads them again: by then the requests of the former one
+	// have ended.
+	secondAudit = requestTimeout
+)
+
+// publisher writes this datacenter's services into the source, for one term of a leader.
+//
+// Published nodes have names of their own. The source's leader deregisters a node again and again
+// while a member of that name has left, and a running agent there removes unknown services.
+type publisher struct {
+	*Bridge
+	in        *session
+	nextAudit time.Time
+	taken     map[string]bool // names of the source's other nodes
+
+	state   sync.Mutex           // guards the fields below during concurrent requests
+	have    nodes                // published entries; nil if they must be read
+	refused map[string]time.Time // by object: when the source has refused it
+}
+
+// pass writes the difference, and returns when the next pass is due without a change.
+func (p *publisher) pass(ctx context.Context) time.Duration {
+	const object = "publishing"
+	if !p.cfg.Publish && p.have != nil && len(p.have) == 0 && time.Now().Before(p.nextAudit) {
+		return time.Until(p.nextAudit)
+	}
+	source := p.follower.snapshot()
+	if wait := p.follower.pause(); source.session == nil || wait > 0 || p.in == nil && !source.loaded {
+		return max(wait, pingInterval)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(source.session.ctx, cancel)()
+	err := p.audit(ctx, source.session)
+	if err == nil {
+		err = p.write(ctx, p.wanted(source))
+	}
+	if err != nil {
+		p.have = nil // a write may have happened
+		if ctx.Err() == nil && p.cfg.Publish {
+			p.problems.set(object, fmt.Errorf("could not update the entries there; retrying: %w", err))
+		}
+		p.follower.mu.Lock()
+		p.follower.throttle(err)
+		p.follower.mu.Unlock()
+		sleep.For(ctx, pingInterval)
+		return 0
+	}
+	p.problems.set(object, nil)
+	count := 0
+	for _, n := range p.have {
+		count += len(n.services)
+	}
+	p.mu.Lock()
+	p.published = count
+	p.mu.Unlock()
+	if len(p.refused) > 0 {
+		return maxBackoff
+	}
+	return time.Until(p.nextAudit)
+}
+
+// Do implements consulhttp.Doer.
+func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return p.in.agent.Do(ctx, method, path, in, out)
+}
+
+// audit reads the published entries from the source, if that is due.
+func (p *publisher) audit(ctx context.Context, s *session) error {
+	if s == p.in && p.have != nil && time.Now().Before(p.nextAudit) {
+		return nil
+	}
+	interval := auditInterval
+	if p.have == nil || s != p.in {
+		interval = secondAudit
+	}
+	p.in, p.nextAudit, p.taken, p.have = s, time.Now().Add(interval), map[string]bool{}, nodes{}
+	var all []catalog.Node
+	if _, err := p.Do(ctx, http.MethodGet, "/v1/catalog/nodes", nil, &all); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(p.cfg.share(maxWrites))
+	for _, n := range all {
+		if n.Meta[catalog.MetaPublished] != p.cfg.Own {
+			p.taken[catalog.Fold(n.Name)] = true
+			continue
+		}
+		g.Go(func() error {
+			found, _, err := consulhttp.ReadNode(ctx, p, n.Name)
+			if refuses(err) { // its content is written again
+				found, err = &catalog.Inventory{Node: &n}, nil
+			}
+			if found != nil {
+				p.state.Lock()
+				defer p.state.Unlock()
+				maps.Copy(p.have, index([]*catalog.Inventory{found}))
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// wanted returns the entries that the source should have.
+func (p *publisher) wanted(source snapshot) nodes {
+	want := nodes{}
+	if !p.cfg.Publish {
+		return want
+	}
+	own := index(p.deps.Own.Nodes())
+	for _, s := range source.services {
+		for _, i := range s.instances {
+			if n := own[catalog.Fold(i.Node.Name)]; n != nil && n.hasTwin(i) {
+				delete(n.services, catalog.Fold(i.Service.ID))
+			}
+		}
+	}
+	for _, n := range own {
+		if n.imported() || n.Meta[catalog.MetaPublished] != "" {
+			continue
+		}
+		name := withSuffix(n.Name, "-new-"+p.cfg.Own)
+		out := newNode(copyNode(n.Node, name, ""))
+		out.Meta[catalog.MetaPublished] = p.cfg.Own
+		delete(out.Meta, "external-node") // consul-esm would add checks
+		for _, s := range n.services {
+			if crosses(s) && !catalog.EqualFold(s.Name, catalog.ServiceConsul) {
+				out.put(copyService(s))
+			}
+		}
+		for _, c := range n.checks {
+			if c.ServiceID == "" && c.CheckID != agentHealth || out.services[catalog.Fold(c.ServiceID)] != nil {
+				out.put(nil, copyCheck(c, name))
+			}
+		}
+		switch key := catalog.Fold(name); {
+		case len(out.services) == 0:
+		case p.taken[key]:
+			p.problems.set(publishedObject(name, ""), errors.New("another node has this name there: rename one of them"))
+		default:
+			want[key] = out
+		}
+	}
+	return want
+}
+
+func publishedObject(node, id string) string {
+	if id == "" {
+		return fmt.Sprintf("publishing node %.100q", node)
+	}
+	return fmt.Sprintf("publishing %.100q on node %.100q", id, node)
+}
+
+// write adds before it removes, so that a service that changes its node always has an instance.
+func (p *publisher) write(ctx context.Context, want nodes) error {
+	maps.DeleteFunc(p.refused, func(_ string, at time.Time) bool { return time.Since(at) >= maxBackoff })
+	for key := range want {
+		if p.have[key] == nil {
+			p.have[key] = newNode(&catalog.Node{})
+		}
+	}
+	for _, step := range []func(ctx context.Context, have, want *node) error{p.add, p.remove} {
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(p.cfg.share(maxWrites))
+		for key, have := range p.have {
+			g.Go(func() error { return step(ctx, have, want[key]) })
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(p.have, func(_ string, n *node) bool { return n.Name == "" })
+	return nil
+}
+
+// add registers what one node lacks, and updates have.
+func (p *publisher) add(ctx context.Context, have, want *node) error {
+	if want == nil {
+		return nil
+	}
+	for _, r := range want.additions(have) {
+		id := ""
+		if r.Service != nil {
+			id = r.Service.ID
+		}
+		done, err := p.send(ctx, publishedObject(want.Name, id), "/v1/catalog/register", registration(p.cfg.Datacenter, r))
+		if err != nil || !done && r.Service == nil {
+			return err
+		}
+		if done {
+			have.Node = r.Node
+			have.put(r.Service, r.Checks...)
+		}
+	}
+	return nil
+}
+
+// remove deregisters what one node has too much, and updates have. A removed node has no name.
+func (p *publisher) remove(ctx context.Context, have, want *node) error {
+	deregister := func(field, id string, then func()) error {
+		body := map[string]string{"Datacenter": p.cfg.Datacenter, "Node": have.Name}
+		if field != "" {
+			body[field] = id
+		}
+		done, err := p.send(ctx, publishedObject(have.Name, id), "/v1/catalog/deregister", body)
+		if done {
+			then()
+		}
+		return err
+	}
+	if want == nil {
+		return deregister("", "", func() { have.Node = &catalog.Node{} })
+	}
+	services, checks := have.surplus(want)
+	for _, s := range services {
+		if err := deregister("ServiceID", s.ID, func() {
+			delete(have.services, catalog.Fold(s.ID))
+			maps.DeleteFunc(have.checks, func(_ string, c *catalog.Check) bool { return catalog.EqualFold(c.ServiceID, s.ID) })
+		}); err != nil {
+			return err
+		}
+	}
+	for _, c := range checks {
+		if err := deregister("CheckID", c.CheckID, func() { delete(have.checks, catalog.Fold(c.CheckID)) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// send writes one object. A refusal of this object is a problem, not an error: the others go on.
+func (p *publisher) send(ctx context.Context, object, path string, body any) (done bool, err error) {
+	p.state.Lock()
+	_, wait := p.refused[object]
+	p.state.Unlock()
+	if wait {
+		return false, nil
+	}
+	if _, err = p.Do(ctx, http.MethodPut, path, body, nil); err != nil && !refuses(err) {
+		return false, err
+	}
+	p.problems.set(object, err)
+	if err != nil {
+		p.state.Lock()
+		defer p.state.Unlock()
+		p.refused[object] = time.Now()
+	}
+	return err == nil, nil
+}
+
+// refuses reports whether an error may concern one object only. Consul reports invalid entries with
+// status 500.
+func refuses(err error) bool {
+	status := consulhttp.Status(err)
+	return status.Code != 0 && status.Code <= http.StatusInternalServerError && status.Code != http.StatusTooManyRequests &&
+		!strings.Contains(status.Text, "ACL not found") && !strings.Contains(status.Text, "No cluster leader")
+}
+
+// registration returns the body of a registration. Newer fields are left out while they are empty,
+// because Consul refuses fields that it does not know.
+func registration(datacenter string, r catalog.Registration) map[string]any {
+	checks := []any{}
+	for _, c := range r.Checks {
+		checks = append(checks, map[string]any{
+			"Node": c.Node, "CheckID": c.CheckID, "Name": c.Name, "Status": c.Status, "Notes": c.Notes, "Output": c.Output, "ServiceID": c.ServiceID,
+		})
+	}
+	body := map[string]any{
+		"Datacenter": datacenter, "Node": r.Node.Name, "Address": r.Node.Address, "TaggedAddresses": r.Node.TaggedAddresses, "NodeMeta": r.Node.Meta, "Checks": checks,
+	}
+	if s := r.Service; s != nil {
+		service := map[string]any{"ID": s.ID, "Service": s.Name, "Tags": s.Tags, "Address": s.Address, "Port": s.Port, "Meta": s.Meta, "Weights": s.Weights}
+		if len(s.TaggedAddresses) > 0 {
+			service["TaggedAddresses"] = s.TaggedAddresses
+		}
+		if s.SocketPath != "" {
+			service["SocketPath"] = s.SocketPath
+		}
+		body["Service"] = service
+	}
+	return body
+}

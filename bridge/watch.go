@@ -1,0 +1,237 @@
+package bridge
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/sleep"
+	"go.uber.org/zap"
+)
+
+const (
+	// recentChange is how long a change gives a service precedence for blocking queries.
+	recentChange = 10 * time.Minute
+	// throttleLife is how long the number of blocking queries stays reduced after a status 429.
+	throttleLife = 5 * time.Minute
+)
+
+// watch keeps the result of one path up to date. follower.mu guards the fields below decode.
+type watch struct {
+	object string // for messages
+	path   string
+	list   bool // always uses a blocking query
+	// decode checks a changed answer. store is called with follower.mu held.
+	decode func(body []byte, filtered bool) (store func(), warning, err error)
+
+	due      deadline // set while the result is not confirmed
+	tried    bool     // a request has ended, with any result
+	read     uint64   // order of the last answer among all
+	size     int
+	modified time.Time // when an answer last differed from the one before
+	dropped  bool      // the service no longer exists
+}
+
+// reader is the state of the goroutine of a watch.
+type reader struct {
+	*follower
+	*watch
+	in       *session
+	index    uint64 // of the last answer in this session; 0 for a read that does not block
+	sum      [sha256.Size]byte
+	filtered bool
+	warning  error // about the last answer
+}
+
+// keep reads a path again and again until ctx ends.
+func (f *follower) keep(ctx context.Context, w *watch) {
+	r := &reader{follower: f, watch: w}
+	for backoff := minPause; ; {
+		s := f.awaitSession(ctx)
+		if s == nil {
+			return
+		}
+		if s != r.in {
+			r.in, r.index, backoff = s, 0, minPause
+		}
+		both, cancel := context.WithCancel(s.ctx)
+		stop := context.AfterFunc(ctx, cancel)
+		for both.Err() == nil {
+			if err := r.next(both); err == nil {
+				backoff = minPause
+			} else if both.Err() == nil {
+				r.fail(err)
+				backoff = min(4*backoff, maxBackoff)
+				sleep.For(both, backoff/2+rand.N(backoff/2))
+			}
+		}
+		stop()
+		cancel()
+	}
+}
+
+// next gets one answer: at once, by a blocking query, or after the interval of polls.
+func (r *reader) next(ctx context.Context) error {
+	if r.index > 0 {
+		if r.beginBlocking() {
+			defer r.endBlocking()
+			began, before := time.Now(), r.sum
+			err := r.request(ctx, fmt.Sprintf("%s?index=%d&wait=%s", r.path, r.index, blockingWait), blockingWait+requestTimeout)
+			pause := minPause
+			if err == nil && r.sum == before {
+				pause = pingInterval // the source does not block, or wakes for other changes
+			}
+			if err == nil {
+				sleep.For(ctx, pause-time.Since(began))
+			}
+			return err
+		}
+		interval := r.pollInterval()
+		if !sleep.For(ctx, interval-rand.N(interval/8)) {
+			return ctx.Err()
+		}
+	}
+	r.mu.Lock()
+	r.due.set(time.Now().Add(staleAfter), r.changed)
+	r.mu.Unlock()
+	if !r.list { // slow services must not delay the lists
+		select {
+		case r.reads <- struct{}{}:
+			defer func() { <-r.reads }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	sleep.For(ctx, r.pause())
+	return r.request(ctx, r.path, requestTimeout)
+}
+
+func (r *reader) request(ctx context.Context, path string, limit time.Duration) error {
+	bounded, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var body json.RawMessage
+	meta, err := r.in.agent.Do(bounded, http.MethodGet, path, nil, &body)
+	if err != nil {
+		return err
+	}
+	var store func()
+	sum, warning := sha256.Sum256(body), r.warning
+	if sum != r.sum || meta.Filtered != r.filtered {
+		if store, warning, err = r.decode(body, meta.Filtered); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := ctx.Err(); err != nil || r.dropped {
+		return err // an answer of an ended session confirms nothing
+	}
+	if store != nil {
+		if r.total-r.size+len(body) > maxBytes {
+			return fmt.Errorf("the catalog is larger than %d MiB: use a token that reads fewer services", maxBytes>>20)
+		}
+		if r.read > 0 {
+			r.modified = time.Now()
+		}
+		r.total += len(body) - r.size
+		r.size, r.sum, r.filtered, r.warning = len(body), sum, meta.Filtered, warning
+		store()
+	}
+	if store != nil || r.due.passed() {
+		r.changed()
+	}
+	r.due.clear()
+	r.answers++
+	r.tried, r.read = true, r.answers
+	r.problems.set(r.object, warning)
+	r.advance(max(meta.Index, 1))
+	return nil
+}
+
+// advance takes the index of an answer. If it is lower than before, other blocking queries may wait
+// for indexes that are far away, so all begin again. mu is held.
+func (r *reader) advance(index uint64) {
+	if index < r.index && time.Since(r.rewound) > blockingWait {
+		r.rewound = time.Now()
+		r.problems.log.Info("the index of a followed datacenter went backwards, as after a restore; all its names are read again",
+			zap.String("object", r.object), zap.Uint64("from", r.index), zap.Uint64("to", index))
+		r.endSession()
+	}
+	r.index = index
+}
+
+func (r *reader) fail(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// Broken connections and an invalid token concern all services; the list reports them.
+	if r.list || !r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0) {
+		r.problems.set(r.object, fmt.Errorf("could not be read, and is answered as stale if known: %w", err))
+	}
+	r.throttle(err)
+	r.due.set(r.alive.at, r.changed)
+	if r.index = 0; !r.tried {
+		r.tried = true
+		r.changed()
+	}
+}
+
+// throttle pauses all reads and halves the blocking queries after a status 429. mu is held.
+func (f *follower) throttle(err error) {
+	status, now := consulhttp.Status(err), time.Now()
+	if status.Code == http.StatusTooManyRequests && now.After(f.pausedUntil) {
+		f.pausedUntil, f.reduced = now.Add(max(status.RetryAfter, pingInterval)), f.blockingLimit()/2
+	}
+}
+
+// pause returns how long the source wants no requests.
+func (f *follower) pause() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return max(0, time.Until(f.pausedUntil))
+}
+
+// blockingLimit returns the permitted number of blocking queries for services. mu is held.
+func (f *follower) blockingLimit() int {
+	if time.Since(f.pausedUntil) < throttleLife {
+		return f.reduced
+	}
+	return f.cfg.share(maxBlocking) - 2 // the lists have one each
+}
+
+// beginBlocking reports whether the watch may send a blocking query. The last tenth is for services
+// that have changed recently, which thereby replace quiet ones.
+func (r *reader) beginBlocking() bool {
+	if r.list {
+		return true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	limit := r.blockingLimit()
+	if len(r.services) > limit && time.Since(r.modified) > recentChange {
+		limit -= limit / 10
+	}
+	if r.blocking >= limit {
+		return false
+	}
+	r.blocking++
+	return true
+}
+
+func (r *reader) endBlocking() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.list {
+		r.blocking--
+	}
+}
+
+func (f *follower) pollInterval() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return max(pingInterval, time.Duration(len(f.services)-f.blocking)*time.Second/time.Duration(f.cfg.share(pollRate)))
+}

@@ -1,0 +1,29 @@
+package catalog
+
+import "slices"
+
+// Metadata of entries that are copies from or for a cluster of Consul; see package bridge.
+const (
+	// MetaFollowed marks the nodes and services of a followed cluster. Its value is
+	// FollowedCurrent or FollowedStale.
+	MetaFollowed    = "consul-followed"
+	FollowedCurrent = "current"
+	FollowedStale   = "stale"
+	// MetaPublished marks the nodes that were written into a followed cluster. Its value is the
+	// datacenter that wrote them.
+	MetaPublished = "published-from"
+)
+
+// Followed reports whether the service is a copy from a followed cluster.
+func (s *Service) Followed() bool { return s.Meta[MetaFollowed] != "" }
+
+// Stale reports whether the node is a copy that its cluster no longer confirms.
+func (n *Node) Stale() bool { return n.Meta[MetaFollowed] == FollowedStale }
+
+// AnyStale reports whether some instance is a copy that its cluster no longer confirms.
+func AnyStale(instances []*Instance) bool {
+	return slices.ContainsFunc(instances, func(i *Instance) bool {
+		mark := i.Service.Meta[MetaFollowed]
+		return mark != "" && (mark == FollowedStale || i.Node.Stale())
+	})
+}

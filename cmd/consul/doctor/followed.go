@@ -1,0 +1,92 @@
+package doctor
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/bridge"
+	"consul.internal/internal/cloudjoin"
+	"consul.internal/internal/consulhttp"
+	"consul.internal/rpc"
+)
+
+// tokenNotice is how long before its end the token of a followed datacenter is reported.
+const tokenNotice = 7 * 24 * time.Hour
+
+// followed checks the datacenters of Consul in the federation block, from this machine and as the
+// leader sees them.
+func (p *examination) followed(ctx context.Context) {
+	for _, cfg := range p.Federation.Followed {
+		transport, err := cfg.Transport(nil)
+		if err != nil {
+			p.fault("federation", "correct ca_file, cert_file and key_file in its block", "%s: %v", cfg.Datacenter, err)
+			continue
+		}
+		for _, url := range cfg.Addresses {
+			p.followedAgent(ctx, &consulhttp.Client{URL: url, Token: cfg.Token, Datacenter: cfg.Datacenter, Transport: transport})
+		}
+		transport.CloseIdleConnections()
+	}
+	if len(p.Federation.Followed) == 0 || !p.hasLeader {
+		return
+	}
+	var all []rpc.FollowedDatacenter
+	if _, err := p.client.Raw().Query("/v1/operator/federation", &all, new(api.QueryOptions).WithContext(ctx)); err != nil {
+		p.advise("federation", "set a token that has operator:read", "could not ask the leader about the followed datacenters: %v", err)
+		return
+	}
+	for _, cfg := range p.Federation.Followed {
+		i := slices.IndexFunc(all, func(f rpc.FollowedDatacenter) bool { return f.Datacenter == cfg.Datacenter })
+		if i < 0 || all[i].Publish != cfg.Publish {
+			p.fault("federation", "give all servers the same block, and run there: consul reload", "%s: the leader runs without this block, or with another value of publish", cfg.Datacenter)
+		} else if len(all[i].Problems) > 0 {
+			p.fault("federation", "for all problems run: consul federation status", "%s: %s", cfg.Datacenter, all[i].Problems[0])
+		}
+	}
+}
+
+func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Client) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	where := agent.Datacenter + " at " + agent.URL
+	var services map[string]any
+	var meta consulhttp.Meta
+	err := bridge.Ping(ctx, agent)
+	if err == nil {
+		meta, err = agent.Do(ctx, http.MethodGet, "/v1/catalog/services", nil, &services)
+	}
+	switch {
+	case err != nil:
+		p.fault("federation", "check address, certificates and token in its block, and client_addr of that agent", "%s: %s", where, bridge.Explain(err))
+		return
+	case len(services) == 0 || meta.Filtered:
+		p.fault("federation", "set a token of that cluster that reads all nodes and services", "%s: ACLs hide services from the token", where)
+	default:
+		p.ok("federation", "%s answers with %d services", where, len(services))
+	}
+	if agent.Token == "" {
+		return
+	}
+	if strings.HasPrefix(agent.URL, "http://") && !strings.HasPrefix(agent.URL, "http://127.") {
+		p.advise("federation", "use its HTTPS port, with ca_file", "%s: the token crosses the network unencrypted", where)
+	}
+	var token struct{ ExpirationTime time.Time }
+	if _, err := agent.Do(ctx, http.MethodGet, "/v1/acl/token/self", nil, &token); err == nil && !token.ExpirationTime.IsZero() && token.ExpirationTime.Sub(p.now()) < tokenNotice {
+		p.advise("federation", "set a token that does not expire, and run: consul reload", "%s: the token expires at %s", where, token.ExpirationTime.Format(time.RFC3339))
+	}
+}
+
+// providerHosts returns the hosts of an item of retry_join that names a cloud provider, separated
+// by spaces.
+func (p *examination) providerHosts(ctx context.Context, key, item string) string {
+	hosts, err := cloudjoin.Addrs(ctx, item)
+	if err != nil {
+		p.fault("joining", "try the string as the agent's user: echo 'provider=...' | "+cloudjoin.Program+" -v", "%s: %v", key, err)
+	}
+	return strings.Join(hosts, " ")
+}

@@ -1,0 +1,68 @@
+package move
+
+import (
+	"consul.internal/cmd/consul/command"
+	"consul.internal/configs"
+	"consul.internal/migrate/takeover"
+)
+
+func agentCommand(a *command.App) *command.Command {
+	c := a.New("consul migrate agent [options]", "Converts this machine's agent of Consul",
+		`Reads the old agent's configuration and data directory, says what will differ, and
+writes both for a client agent of the new cluster. It has the same node name and ID,
+tokens, services and checks, also those that were registered over the API.
+
+    $ consul migrate agent -config-dir=/etc/consul.d -with=new-cluster.hcl
+
+The old files stay unchanged, and no agent is stopped or started. To undo, stop the
+new agent and start the old one. Settings that the old agent gets as flags, such as
+-node or -bind, belong into a file of -with.
+Exit code 0: done; 1: an error, nothing was written; 2: done, but some registrations
+could not be converted.`)
+	o := takeover.Options{Host: configs.SystemHost()}
+	list := func(to *[]string, name, usage string) {
+		c.Flags.Func(name, usage+" May be repeated.", func(v string) error { *to = append(*to, v); return nil })
+	}
+	list(&o.Config, "config-dir", "The old agent's directory of configuration files. Default: /etc/consul.d.")
+	list(&o.Config, "config-file", "A configuration file of the old agent.")
+	list(&o.With, "with", "File with settings of the new cluster, such as encrypt and retry_join, which take precedence.")
+	list(&o.Join, "retry-join", "Agent of the new cluster.")
+	c.Flags.StringVar(&o.DataDir, "data-dir", "", "The old agent's data directory. Default: its data_dir.")
+	c.Flags.StringVar(&o.NewConfigDir, "new-config-dir", "/etc/consul@new.d", "Directory for the new configuration; must be empty or missing.")
+	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new", "The new agent's data directory; must be empty or missing.")
+	c.Flags.BoolVar(&o.DryRun, "dry-run", false, "Say what will differ, and write nothing.")
+	c.Do = func(args []string) int {
+		if !c.NoArguments(args) {
+			return 1
+		}
+		if len(o.Config) == 0 {
+			o.Config = []string{"/etc/consul.d"}
+		}
+		r, err := takeover.Run(o)
+		if err != nil {
+			c.Fail("Error converting the agent: %s", err)
+			return 1
+		}
+		c.Table([][]string{
+			{"Node " + r.Node, "Services", "Checks"},
+			row("from files", r.FileServices, r.FileChecks),
+			row("from the API", r.APIServices, r.APIChecks),
+		})
+		for _, text := range r.Differences {
+			c.Say("Differs: %s", text)
+		}
+		for _, text := range r.Lost {
+			c.Fail("Not converted, register it again: %s", text)
+		}
+		if o.DryRun {
+			c.Say("Dry run: nothing was written.")
+		} else {
+			c.Say("Wrote %s and %s. Stop the old agent, then start: consul agent -config-dir=%[1]s", o.NewConfigDir, o.NewDataDir)
+		}
+		if len(r.Lost) > 0 {
+			return 2
+		}
+		return 0
+	}
+	return c
+}

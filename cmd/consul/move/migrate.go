@@ -1,0 +1,217 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/consulhttp"
+	"consul.internal/migrate"
+)
+
+// sourceTokenEnv has the source's token. No flag does: other users see the arguments of a process.
+const sourceTokenEnv = "CONSUL_SOURCE_TOKEN"
+
+// migration is one run of consul migrate.
+type migration struct {
+	*command.Command
+	tokenFile, datacenter, only string
+	tls                         consulhttp.TLS
+	timeout                     time.Duration
+	dryRun, prune, verbose      bool
+
+	kinds    []migrate.Kind
+	from, to *migrate.Cluster
+	stderr   sync.Mutex // held by the callbacks of concurrent requests
+	waited   time.Time  // when a repeated request was last reported
+}
+
+func migrateCommand(a *command.App) *command.Command {
+	c := a.New("consul migrate [options] SOURCE", "Copies the data of a running Consul to this cluster",
+		`Copies ACLs with their secrets, config entries, prepared queries, external catalog
+entries and keys from the agent at SOURCE to the cluster of -http-addr, and compares
+both sides at the end. Entries of the same name are replaced. The source is only read.
+Repeat the command after an interruption, or to copy what has changed.
+
+    $ consul migrate -source-token-file=old.token https://10.0.0.9:8501
+
+With ACLs, each side needs a management token of its own.
+Exit code 0: no difference remains; 1: an error; 2: some entries could not be copied,
+or have changed meanwhile.`).WithClient(false)
+	m := &migration{Command: c}
+	c.Flags.BoolVar(&m.dryRun, "dry-run", false, "Show the plan, and write nothing.")
+	c.Flags.StringVar(&m.only, "only", "", "Kinds to copy, separated by commas: "+strings.Join(kindNames(), ", ")+". Default: all.")
+	c.Flags.BoolVar(&m.prune, "prune", false, "Delete the entries that the source does not have, also those that were created here. Needs -only.")
+	c.Flags.BoolVar(&m.verbose, "verbose", false, "Name all entries that differ, not only ten of each kind and action.")
+	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Time limit of one request. One request reads all keys.")
+	c.Flags.StringVar(&m.tokenFile, "source-token-file", "", "File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
+	c.Flags.StringVar(&m.datacenter, "source-datacenter", "", "Datacenter to copy. Default: that of the agent at SOURCE.")
+	c.Flags.StringVar(&m.tls.CAFile, "source-ca-file", "", "File with the certificate authority of the source.")
+	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "File with the client certificate, if the source requires one.")
+	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "File with the key of that certificate.")
+	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name that the source's certificate must have.")
+	c.Requires("prune", "only")
+	c.Do = func(args []string) int {
+		if len(args) != 1 {
+			return c.UsageError("The address of one agent of the source must be specified, after all options.")
+		}
+		cfg := api.DefaultConfig()
+		if _, ok := c.OpenWith(cfg); !ok {
+			return 1
+		}
+		m.to = m.cluster("destination", consulhttp.Client{URL: cfg.Scheme + "://" + cfg.Address + cfg.PathPrefix, Token: cfg.Token, Transport: cfg.HttpClient.Transport})
+		if strings.HasPrefix(cfg.Address, "/") { // a Unix socket, which the transport dials
+			m.to.Client.URL = "http://localhost"
+		}
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		same, err := m.start(ctx, args[0])
+		switch {
+		case ctx.Err() != nil:
+			c.Fail("Interrupted. Repeat the command to copy the rest.")
+			return 1
+		case err != nil:
+			c.Fail("Error migrating: %s", err)
+			return 1
+		case !same:
+			return 2
+		}
+		return 0
+	}
+	return c
+}
+
+func kindNames() (names []string) {
+	for _, k := range migrate.Kinds() {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
+func (m *migration) cluster(name string, client consulhttp.Client) *migrate.Cluster {
+	client.MaxAnswer = migrate.MaxAnswer
+	return &migrate.Cluster{Client: &client, Name: name, Timeout: m.timeout, Waiting: func(err error) {
+		m.stderr.Lock()
+		defer m.stderr.Unlock()
+		if time.Since(m.waited) > 10*time.Second {
+			m.waited = time.Now()
+			m.Fail("Waiting for %s", err)
+		}
+	}}
+}
+
+// start checks the options and runs the migration.
+func (m *migration) start(ctx context.Context, source string) (same bool, err error) {
+	if m.timeout <= 0 {
+		return false, errors.New("-timeout must be positive, such as 5m")
+	}
+	if m.kinds = migrate.Kinds(); m.only != "" {
+		only := strings.Split(strings.ReplaceAll(m.only, " ", ""), ",")
+		for _, name := range only {
+			if !slices.Contains(kindNames(), name) {
+				return false, fmt.Errorf("-only: there is no kind %q; the kinds are %s", name, strings.Join(kindNames(), ", "))
+			}
+		}
+		m.kinds = slices.DeleteFunc(m.kinds, func(k migrate.Kind) bool { return !slices.Contains(only, k.Name) })
+	}
+	url, err := consulhttp.ParseAddress(source)
+	if err != nil {
+		return false, err
+	}
+	token := os.Getenv(sourceTokenEnv)
+	if m.tokenFile != "" {
+		text, err := os.ReadFile(m.tokenFile)
+		if err != nil {
+			return false, fmt.Errorf("could not read -source-token-file: %w", err)
+		}
+		if token = strings.TrimPrefix(string(text), "\uFEFF"); len(strings.Fields(token)) != 1 {
+			return false, fmt.Errorf("%s must hold the token's secret and nothing else", m.tokenFile)
+		}
+	}
+	transport, err := m.tls.Transport(nil)
+	if err != nil {
+		return false, err
+	}
+	defer transport.CloseIdleConnections()
+	m.from = m.cluster("source", consulhttp.Client{URL: url, Token: strings.TrimSpace(token), Datacenter: m.datacenter, Transport: transport})
+	if err := migrate.Check(ctx, m.from, m.to); err != nil {
+		return false, err
+	}
+	return m.run(ctx)
+}
+
+func (m *migration) run(ctx context.Context) (same bool, err error) {
+	plans, failures, err := m.compare(ctx)
+	if err != nil {
+		return false, err
+	}
+	m.printPlan(plans)
+	if m.dryRun {
+		blocked := m.printChanges(plans, failures, migrate.Blocked)
+		m.Say("Dry run: nothing was written.")
+		return blocked == 0, nil
+	}
+	work := []migrate.Action{migrate.Create, migrate.Update}
+	if m.prune {
+		work = append(work, migrate.Extra)
+	}
+	written, refused := false, map[[2]string]error{}
+	for _, p := range plans {
+		if total := p.Count(work...); total > 0 {
+			written = true
+			bar := &bar{w: m.Err, mu: &m.stderr, name: p.Kind.Name, total: total}
+			err := p.Apply(ctx, m.to, m.prune, bar.set)
+			if bar.end(); err != nil {
+				return false, fmt.Errorf("%w; repeat the command to copy the rest", err)
+			}
+		}
+		for _, c := range p.Changes {
+			if c.Err != nil {
+				refused[[2]string{p.Kind.Name, c.Name}] = c.Err
+			}
+		}
+	}
+	if written {
+		if plans, failures, err = m.compare(ctx); err != nil {
+			return false, fmt.Errorf("could not compare the clusters after the copy: %w", err)
+		}
+	}
+	for _, p := range plans {
+		for _, c := range p.Changes {
+			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil {
+				c.Action, c.Detail = migrate.Blocked, err.Error()
+			}
+		}
+	}
+	differences := m.printChanges(plans, failures, append(work, migrate.Blocked)...)
+	m.printResult(plans, differences)
+	return differences == 0, nil
+}
+
+// compare returns the plans of all kinds, and why some could not be read or only in part.
+func (m *migration) compare(ctx context.Context) (plans []*migrate.Plan, failures []string, err error) {
+	for _, k := range m.kinds {
+		p, err := migrate.Compare(ctx, k, m.from, m.to)
+		switch {
+		case migrate.Fatal(err):
+			return nil, nil, fmt.Errorf("could not read the %s: %w", k.Name, err)
+		case err != nil:
+			failures = append(failures, fmt.Sprintf("%s: %v", k.Name, err))
+			continue
+		case p.Partial:
+			failures = append(failures, k.Name+": the source's token may not read all of them: use a management token")
+		}
+		plans = append(plans, p)
+	}
+	return plans, failures, nil
+}

@@ -1,0 +1,120 @@
+package move
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mattn/go-isatty"
+
+	"consul.internal/migrate"
+)
+
+// shown is how many entries of one kind and action are named without -verbose.
+const shown = 10
+
+func row(name string, numbers ...int) []string {
+	out := []string{name}
+	for _, n := range numbers {
+		out = append(out, strconv.Itoa(n))
+	}
+	return out
+}
+
+func (m *migration) printPlan(plans []*migrate.Plan) {
+	rows := [][]string{{"Kind", "Source", "Create", "Update", "Skip", "Only here"}}
+	if m.prune {
+		rows[0][5] = "Delete"
+	}
+	for _, p := range plans {
+		rows = append(rows, row(p.Kind.Name, p.Total, p.Count(migrate.Create), p.Count(migrate.Update), p.Count(migrate.Skip, migrate.Blocked), p.Count(migrate.Extra)))
+	}
+	m.Table(rows)
+}
+
+// printChanges prints what differs. It returns the number of failures, and of changes with the
+// counted actions.
+func (m *migration) printChanges(plans []*migrate.Plan, failures []string, counted ...migrate.Action) int {
+	total := len(failures)
+	for _, p := range plans {
+		total += p.Count(counted...)
+		for _, action := range []migrate.Action{migrate.Create, migrate.Update, migrate.Extra, migrate.Skip, migrate.Blocked} {
+			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *migrate.Change) bool { return c.Action != action })
+			for i, c := range changes {
+				if i == shown && !m.verbose {
+					m.Say("%s: %s: %d more; -verbose names them", m.word(action), p.Kind.Name, len(changes)-shown)
+					break
+				}
+				m.Say("%s", strings.TrimSuffix(fmt.Sprintf("%s: %s %q: %s", m.word(action), p.Kind.Name, c.Name, c.Detail), ": "))
+			}
+		}
+	}
+	for _, text := range failures {
+		m.Say("%s: %s", migrate.Blocked, text)
+	}
+	return total
+}
+
+// word returns the name of an action in a plan, or of its cause in the final comparison.
+func (m *migration) word(action migrate.Action) string {
+	switch {
+	case action == migrate.Extra && m.dryRun && m.prune:
+		return "delete"
+	case action == migrate.Create && !m.dryRun:
+		return "missing"
+	case action == migrate.Update && !m.dryRun:
+		return "differs"
+	}
+	return string(action)
+}
+
+func (m *migration) printResult(plans []*migrate.Plan, differences int) {
+	if differences > 0 {
+		m.Say("Differences: %d. Remove the causes of those that are blocked, and repeat the command.", differences)
+		return
+	}
+	total, extra := 0, 0
+	for _, p := range plans {
+		total, extra = total+p.Total-p.Count(migrate.Skip), extra+p.Count(migrate.Extra)
+	}
+	m.Say("Compared %d entries of the source: no difference.", total)
+	if extra > 0 {
+		m.Say("Entries that exist only here were kept (%d); -prune deletes them.", extra)
+	}
+}
+
+// bar shows progress: in place on a terminal, else as a line every few seconds.
+type bar struct {
+	w           io.Writer
+	mu          *sync.Mutex
+	name        string
+	done, total int
+	drawn       time.Time
+}
+
+func (b *bar) set(done int) {
+	pause, end := 5*time.Second, "\n"
+	if f, ok := b.w.(*os.File); ok && isatty.IsTerminal(f.Fd()) {
+		pause, end = 100*time.Millisecond, "\r"
+	}
+	if b.done = done; b.drawn.IsZero() {
+		b.drawn = time.Now()
+	} else if time.Since(b.drawn) >= pause {
+		b.draw(end)
+	}
+}
+
+func (b *bar) end() { b.draw("\n") }
+
+func (b *bar) draw(end string) {
+	const width = 30
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.drawn = time.Now()
+	_, _ = fmt.Fprintf(b.w, "%-14s [%-*s] %d/%d%s", b.name, width, strings.Repeat("#", width*b.done/b.total), b.done, b.total, end) // as in App.Fail
+}

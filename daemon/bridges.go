@@ -1,0 +1,260 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"consul.internal/bridge"
+	"consul.internal/configs"
+	"consul.internal/internal/consulhttp"
+	"consul.internal/rpc"
+	"go.uber.org/zap"
+)
+
+// bridges runs a server's bridges to clusters of Consul. The leader follows the one with this
+// datacenter's name and publishes to all; every server follows those with other names.
+type bridges struct {
+	d    *Daemon
+	life context.Context
+	all  atomic.Pointer[map[string]*source] // by datacenter; the map is immutable
+
+	mu     sync.Mutex      // serializes reloads and changes of leadership
+	term   context.Context // nil unless this server leads
+	sweep  task
+	closed bool
+}
+
+// source is a followed datacenter.
+type source struct {
+	cfg             bridge.Config
+	transport       *http.Transport
+	memory          *followedCatalog // nil for the datacenter of the own name
+	bridge          atomic.Pointer[bridge.Bridge]
+	follow, publish task
+}
+
+// task is a goroutine that can be stopped. The zero value is stopped.
+type task struct {
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// start does nothing if the task was started and not stopped since.
+func (t *task) start(ctx context.Context, run func(context.Context)) {
+	if t.cancel == nil {
+		ctx, t.cancel = context.WithCancel(ctx)
+		t.wg.Go(func() { run(ctx) })
+	}
+}
+
+func (t *task) stop() {
+	if t.cancel != nil {
+		t.cancel()
+		t.wg.Wait()
+		t.cancel = nil
+	}
+}
+
+// newSources reads the certificates of the configured sources. network is optional.
+func newSources(s *configs.Settings, network Network) (map[string]*source, error) {
+	var dial consulhttp.Dial
+	if network != nil {
+		dial = network.Dial
+	}
+	out := map[string]*source{}
+	for _, cfg := range s.Federation.Followed {
+		t, err := cfg.Transport(dial)
+		if err != nil {
+			return nil, fmt.Errorf("federation.datacenter.%s: %w", cfg.Datacenter, err)
+		}
+		out[cfg.Datacenter] = &source{cfg: cfg, transport: t}
+	}
+	return out, nil
+}
+
+func (b *bridges) open(life context.Context, d *Daemon) error {
+	sources, err := newSources(d.settings, d.opts.Network)
+	if err != nil {
+		return err
+	}
+	b.d, b.life = d, life
+	b.set(sources)
+	d.store.RunLeader(b.lead)
+	d.onClose("followed datacenters", func() error {
+		b.mu.Lock()
+		b.closed = true
+		b.mu.Unlock()
+		b.set(nil)
+		return nil
+	})
+	return nil
+}
+
+// reload applies new sources on a server.
+func (b *bridges) reload(next map[string]*source) {
+	if b.d != nil {
+		for _, s := range next {
+			s.cfg.Own = b.d.settings.Node.Datacenter // changes only by a restart
+		}
+		b.set(next)
+		b.d.views.all.SetDatacenters(b.d.pools.Datacenters())
+	}
+}
+
+// set replaces the sources. Their names stay answered meanwhile.
+func (b *bridges) set(next map[string]*source) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		next = nil
+	}
+	for dc, old := range b.sources() {
+		s := next[dc]
+		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) { // files may have new content
+			next[dc] = old
+			continue
+		}
+		old.publish.stop()
+		old.follow.stop()
+		if s != nil {
+			s.memory = old.memory
+			continue
+		}
+		if old.memory != nil {
+			_ = old.memory.feed.Close() // always nil
+		}
+		if old.cfg.Publish && !b.closed {
+			b.d.log.Warn("a datacenter is no longer followed, but keeps the services that were published there: follow it with publish = false to remove them", zap.String("datacenter", dc))
+		}
+	}
+	for dc, s := range next {
+		if !s.cfg.Merged() && s.memory == nil {
+			s.memory = b.d.newFollowedCatalog(dc)
+		}
+	}
+	b.all.Store(&next)
+	b.adjust()
+}
+
+// lead is a duty of the leader.
+func (b *bridges) lead(ctx context.Context) {
+	b.setTerm(ctx)
+	<-ctx.Done()
+	var none context.Context
+	b.setTerm(none)
+}
+
+func (b *bridges) setTerm(term context.Context) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.term = term
+	b.adjust()
+}
+
+// adjust starts and stops the tasks that the sources and this server's role call for. mu is held.
+func (b *bridges) adjust() {
+	own, log := replicatedCatalog{b.d.store}, b.d.log.Named("federation")
+	b.sweep.stop()
+	for _, s := range b.sources() {
+		if b.term == nil {
+			s.publish.stop()
+		}
+		switch {
+		case s.memory == nil && b.term == nil:
+			s.follow.stop()
+			s.bridge.Store(nil)
+		case s.bridge.Load() != nil:
+		case s.memory == nil:
+			s.bridge.Store(bridge.New(s.cfg, bridge.Deps{Own: own, Into: own, Transport: s.transport, Log: log}))
+			s.follow.start(b.term, s.bridge.Load().Follow)
+		default:
+			s.bridge.Store(bridge.New(s.cfg, bridge.Deps{Own: own, Into: s.memory, Transport: s.transport, Loaded: s.memory.dir.SetReady, Log: log}))
+			s.memory.writer.Store(s.bridge.Load())
+			s.follow.start(b.life, s.bridge.Load().Follow)
+		}
+		if b.term != nil {
+			s.publish.start(b.term, s.bridge.Load().Publish)
+		}
+	}
+	if b.term != nil && !b.closed && b.sources()[b.d.settings.Node.Datacenter] == nil {
+		b.sweep.start(b.term, func(ctx context.Context) {
+			if found, err := bridge.Remove(ctx, own); err != nil && ctx.Err() == nil {
+				log.Error("could not remove the nodes of a datacenter that is no longer followed; \"consul reload\" tries again", zap.Error(err))
+			} else if found {
+				log.Warn("removed the nodes of a followed datacenter, because this leader has no federation block for it; if that is a mistake, add it on all servers")
+			}
+		})
+	}
+}
+
+func (b *bridges) sources() map[string]*source {
+	if all := b.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// catalog returns the copy of a followed datacenter of another name, or nil.
+func (b *bridges) catalog(datacenter string) *followedCatalog {
+	if s := b.sources()[datacenter]; s != nil {
+		return s.memory
+	}
+	return nil
+}
+
+// caller returns the Caller for such a datacenter, or nil.
+func (b *bridges) caller(datacenter string) rpc.Caller {
+	if c := b.catalog(datacenter); c != nil {
+		return c.caller
+	}
+	return nil
+}
+
+// addNames adds the followed datacenters to a list. They have no coordinates, so they are last.
+func (b *bridges) addNames(names []string) []string {
+	for _, dc := range slices.Sorted(maps.Keys(b.sources())) {
+		if !slices.Contains(names, dc) {
+			names = append(names, dc)
+		}
+	}
+	return names
+}
+
+// changed reports a change of this datacenter's catalog. It does not block.
+func (b *bridges) changed() {
+	for _, s := range b.sources() {
+		if running := s.bridge.Load(); running != nil {
+			running.Changed()
+		}
+	}
+}
+
+// reauthorize checks the tokens of all subscribers again.
+func (b *bridges) reauthorize(ctx context.Context) {
+	for _, s := range b.sources() {
+		if s.memory != nil {
+			s.memory.feed.Reauthorize(ctx)
+		}
+	}
+}
+
+func (b *bridges) status() (out []rpc.FollowedDatacenter) {
+	all := b.sources()
+	for _, dc := range slices.Sorted(maps.Keys(all)) {
+		status := rpc.FollowedDatacenter{Datacenter: dc, Stale: true, Problems: []string{}}
+		if running := all[dc].bridge.Load(); running != nil {
+			status = running.Status()
+		}
+		if all[dc].memory != nil && slices.Contains(b.d.pools.wanDatacenters(), dc) {
+			status.Problems = append(status.Problems, "the block hides a datacenter of the same name in the WAN pool: move the block to the servers of that datacenter")
+		}
+		out = append(out, status)
+	}
+	return out
+}

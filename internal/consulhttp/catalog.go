@@ -1,0 +1,39 @@
+package consulhttp
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"consul.internal/catalog"
+)
+
+// Doer is a Client, or a wrapper of one that adds time limits or retries.
+type Doer interface {
+	Do(ctx context.Context, method, path string, in, out any) (Meta, error)
+}
+
+// ReadNode returns a node with its services and checks, or nil if it does not exist. filtered
+// reports that ACLs hide some of its services.
+func ReadNode(ctx context.Context, c Doer, name string) (n *catalog.Inventory, filtered bool, err error) {
+	var node struct {
+		Node     *catalog.Node
+		Services map[string]*catalog.Service
+	}
+	meta, err := c.Do(ctx, http.MethodGet, "/v1/catalog/node/"+url.PathEscape(name), nil, &node)
+	if err != nil || node.Node == nil {
+		return nil, false, err
+	}
+	out := &catalog.Inventory{Node: node.Node}
+	if _, err := c.Do(ctx, http.MethodGet, "/v1/health/node/"+url.PathEscape(name), nil, &out.Checks); err != nil {
+		return nil, false, err
+	}
+	out.Checks = slices.DeleteFunc(out.Checks, func(c *catalog.Check) bool { return c == nil })
+	for _, s := range node.Services {
+		if s != nil {
+			out.Services = append(out.Services, s)
+		}
+	}
+	return out, meta.Filtered, nil
+}

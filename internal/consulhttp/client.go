@@ -1,0 +1,189 @@
+// Package consulhttp sends requests to the HTTP API of a cluster of any version of Consul.
+//
+// Unlike the official client it takes no token from the environment and follows no redirect, so
+// that the token of one cluster never reaches another. It bounds the size of answers, and leaves
+// their types to the caller.
+package consulhttp
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// TLS has the files for HTTPS.
+type TLS struct {
+	CAFile     string `hcl:"ca_file" doc:"authority of the agents' certificates; default is those of the system"`
+	CertFile   string `hcl:"cert_file" doc:"client certificate, if the agents require one"`
+	KeyFile    string `hcl:"key_file" doc:"key of the client certificate"`
+	ServerName string `hcl:"tls_server_name" doc:"name in the agents' certificates; default is the host of the address"`
+}
+
+// Dial opens a TCP connection.
+type Dial func(ctx context.Context, addr string) (net.Conn, error)
+
+// Transport reads the files and returns a transport. dial is optional.
+func (t TLS) Transport(dial Dial) (*http.Transport, error) {
+	cfg := &tls.Config{ServerName: t.ServerName}
+	if t.CAFile != "" {
+		text, err := os.ReadFile(t.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("could not read the certificate authority: %w", err)
+		}
+		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("%s has no certificate in PEM format", t.CAFile)
+		}
+	}
+	if t.CertFile != "" || t.KeyFile != "" {
+		cert, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("could not read the client certificate and its key: %w", err)
+		}
+		cfg.Certificates = []tls.Certificate{cert}
+	}
+	const connectTimeout = 10 * time.Second
+	return &http.Transport{
+		TLSClientConfig: cfg, TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+			defer cancel()
+			if dial != nil {
+				return dial(ctx, addr)
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	}, nil
+}
+
+// ParseAddress returns the URL for "HOST", "HOST:PORT" or a URL.
+func ParseAddress(text string) (string, error) {
+	if strings.ContainsAny(text, "@?#") { // not quoted, because it may have a password or token
+		return "", errors.New("the address has a user or parameters: write http://HOST:PORT or https://HOST:PORT, and give the token separately")
+	}
+	full, bare := text, !strings.Contains(text, "://")
+	if bare {
+		full = "http://" + text
+	}
+	u, err := url.Parse(full)
+	if err == nil && u.Port() != "" {
+		_, err = strconv.ParseUint(u.Port(), 10, 16)
+	}
+	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return "", fmt.Errorf("%.100q is not the address of an HTTP API: write http://HOST:PORT or https://HOST:PORT", text)
+	}
+	if bare && u.Port() == "" {
+		u.Host = net.JoinHostPort(u.Hostname(), "8500")
+	}
+	return strings.TrimRight(u.String(), "/"), nil
+}
+
+// Client sends requests to one agent.
+type Client struct {
+	URL        string
+	Token      string
+	Datacenter string // optional; default is the agent's
+	Transport  http.RoundTripper
+	MaxAnswer  int64 // in bytes; default 64 MiB, some 30,000 instances
+}
+
+// Meta has the headers of an answer.
+type Meta struct {
+	Index        uint64 // 0 if the answer has none
+	Filtered     bool   // ACLs have removed results
+	DefaultAllow bool   // the agent says that its default policy is "allow"
+}
+
+// StatusError is an answer with another status than 200.
+type StatusError struct {
+	Code       int
+	Text       string
+	RetryAfter time.Duration // 0 if the answer names none; a minute at most
+}
+
+func (e *StatusError) Error() string { return fmt.Sprintf("status %d %q", e.Code, e.Text) }
+
+// Status returns the answer that err reports. Its Code is 0 for other errors.
+func Status(err error) StatusError {
+	if e, ok := errors.AsType[*StatusError](err); ok {
+		return *e
+	}
+	return StatusError{}
+}
+
+// Do sends a request to an escaped path, which may have parameters. in is the body: nil, bytes, or
+// a value for JSON. The answer is decoded into out, unless that is nil.
+func (c *Client) Do(ctx context.Context, method, path string, in, out any) (Meta, error) {
+	req, err := c.request(ctx, method, path, in)
+	if err != nil {
+		return Meta{}, err
+	}
+	resp, err := c.Transport.RoundTrip(req)
+	if err != nil {
+		return Meta{}, err
+	}
+	defer resp.Body.Close()
+	meta := Meta{Filtered: resp.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true", DefaultAllow: resp.Header.Get("X-Consul-Default-Acl-Policy") == "allow"}
+	meta.Index, _ = strconv.ParseUint(resp.Header.Get("X-Consul-Index"), 10, 64) // 0 if it is missing
+	if resp.StatusCode != http.StatusOK {
+		return meta, c.refusal(resp)
+	}
+	limit := cmp.Or(c.MaxAnswer, 64<<20)
+	body := &io.LimitedReader{R: resp.Body, N: limit + 1}
+	if out != nil {
+		dec := json.NewDecoder(body)
+		dec.UseNumber()
+		err = dec.Decode(out)
+	}
+	if err == nil {
+		_, err = io.Copy(io.Discard, body) // so that the connection is used again
+	}
+	switch {
+	case body.N == 0:
+		return meta, fmt.Errorf("the answer is larger than %d MiB", limit>>20)
+	case err != nil:
+		return meta, fmt.Errorf("could not read the answer as JSON of Consul's API: %w", err)
+	}
+	return meta, nil
+}
+
+func (c *Client) request(ctx context.Context, method, path string, in any) (req *http.Request, err error) {
+	body, raw := in.([]byte)
+	if !raw && in != nil {
+		if body, err = json.Marshal(in); err != nil {
+			return nil, err
+		}
+	}
+	if req, err = http.NewRequestWithContext(ctx, method, c.URL+path, bytes.NewReader(body)); err != nil {
+		return nil, err
+	}
+	if c.Datacenter != "" {
+		req.URL.RawQuery = strings.TrimPrefix(req.URL.RawQuery+"&dc="+url.QueryEscape(c.Datacenter), "&")
+	}
+	if c.Token != "" {
+		req.Header.Set("X-Consul-Token", c.Token)
+	}
+	return req, nil
+}
+
+func (c *Client) refusal(resp *http.Response) error {
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // the status is enough
+	text := strings.TrimSpace(string(body))
+	if c.Token != "" {
+		text = strings.ReplaceAll(text, c.Token, "hidden")
+	}
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 for a date
+	return &StatusError{Code: resp.StatusCode, Text: text[:min(len(text), 400)], RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second}
+}

@@ -1,0 +1,100 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+)
+
+// hiddenSecret is what a token without acl:write reads in place of a secret.
+const hiddenSecret = "<hidden>"
+
+var errHidden = errors.New("its secret is hidden from the token: use a management token")
+
+func byName(_ *Cluster, e *entry) {
+	e.name = e.body.text("Name")
+	e.key = strings.ToLower(e.name)
+}
+
+func always(object) bool { return true }
+
+func policies() Kind {
+	return resource{name: "policies", listPath: "/v1/acl/policies", path: "/v1/acl/policy", idField: "ID", brief: always, describe: func(c *Cluster, e *entry) {
+		if !acl.IsBuiltin(e.id) {
+			byName(c, e)
+		}
+	}}.kind()
+}
+
+func roles() Kind {
+	return resource{name: "roles", listPath: "/v1/acl/roles", path: "/v1/acl/role", idField: "ID", describe: func(c *Cluster, e *entry) {
+		byName(c, e)
+		linkByName(e.body)
+	}}.kind()
+}
+
+// linkByName removes the IDs of policies and roles, which differ between the clusters. Builtin
+// policies have fixed IDs, and may have been renamed.
+func linkByName(o object) {
+	for _, link := range slices.Concat(o.children("Policies"), o.children("Roles")) {
+		if acl.IsBuiltin(link.text("ID")) {
+			delete(link, "Name")
+		} else {
+			delete(link, "ID")
+		}
+	}
+	for _, t := range o.children("TemplatedPolicies") {
+		delete(t, "TemplateID")
+	}
+}
+
+func authMethods() Kind {
+	return resource{name: "auth-methods", listPath: "/v1/acl/auth-methods", path: "/v1/acl/auth-method", idField: "Name", brief: always, describe: byName}.kind()
+}
+
+// bindingRules have no names. A rule is known by its description, so that a narrowed rule replaces
+// its copy.
+func bindingRules() Kind {
+	return resource{name: "binding-rules", listPath: "/v1/acl/binding-rules", path: "/v1/acl/binding-rule", idField: "ID", numbered: true, describe: func(_ *Cluster, e *entry) {
+		e.name = strings.TrimSpace(e.body.text("AuthMethod") + " " + e.body.text("Description"))
+		e.key = e.name
+	}}.kind()
+}
+
+// tokens are known by their secrets: with the same initial_management, the clusters have one secret
+// under two accessor IDs.
+func tokens() Kind {
+	return resource{
+		name: "tokens", listPath: "/v1/acl/tokens", path: "/v1/acl/token", idField: "AccessorID", describe: describeToken,
+		brief: func(o object) bool { return o.text("SecretID") == "" }, // older versions
+	}.kind()
+}
+
+func describeToken(c *Cluster, e *entry) {
+	const shortest = 70 * time.Second // a new token must last a minute
+	secret := e.body.text("SecretID")
+	e.key, e.name = secret, e.id
+	switch {
+	case secret == "" || secret == hiddenSecret:
+		e.key, e.err = "\x00"+e.id, cmp.Or(e.err, errHidden)
+	case e.body.text("AuthMethod") != "":
+		e.skip = "it comes from a login: its program logs in again"
+	case e.body.text("Rules") != "" || e.body["Legacy"] == true:
+		e.err = errors.New("it is a legacy token with rules of its own: give it a policy in the source")
+	case secret == c.Client.Token:
+		e.locked = "it is the token of this command"
+	}
+	if end, err := time.Parse(time.RFC3339Nano, e.body.text("ExpirationTime")); err == nil && !end.IsZero() {
+		e.body["ExpirationTime"] = end.UTC().Format(time.RFC3339) // seconds are stored
+		if time.Until(end) < shortest {
+			e.skip = "it is about to expire"
+		}
+	} else {
+		delete(e.body, "ExpirationTime")
+	}
+	linkByName(e.body.strip("AccessorID", "CreateTime", "ExpirationTTL", "Legacy", "Rules"))
+}

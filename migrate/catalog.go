@@ -1,0 +1,117 @@
+package migrate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/consulhttp"
+)
+
+// externalNodes are the nodes without an agent, and their services, each with its checks. Copies of
+// a bridge do not count.
+func externalNodes() Kind {
+	return Kind{Name: "catalog", list: listExternal, put: putExternal, remove: func(ctx context.Context, to *Cluster, e *entry) error {
+		return to.write(ctx, http.MethodPut, "/v1/catalog/deregister", object{"Node": e.body["Node"], "ServiceID": e.id})
+	}}
+}
+
+func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
+	var nodes []catalog.Node
+	var checks []struct{ Node, CheckID string }
+	l := new(listing)
+	if err := l.get(ctx, c, "/v1/catalog/nodes", &nodes); err != nil {
+		return nil, err
+	}
+	if err := l.get(ctx, c, "/v1/health/state/any", &checks); err != nil {
+		return nil, err
+	}
+	l.agents = map[string]bool{}
+	for _, check := range checks {
+		if check.CheckID == catalog.SerfHealth {
+			l.agents[catalog.Fold(check.Node)] = true
+		}
+	}
+	var external []int
+	for i, n := range nodes {
+		if !l.agents[catalog.Fold(n.Name)] && n.Meta[catalog.MetaFollowed] == "" && n.Meta[catalog.MetaPublished] == "" {
+			external = append(external, i)
+		}
+	}
+	found := make([][]*entry, len(nodes))
+	err := each(ctx, workers, external, func(ctx context.Context, i int) error {
+		n, filtered, err := consulhttp.ReadNode(ctx, c, nodes[i].Name)
+		if filtered {
+			err = errors.New("ACLs hide some of its services from the token: use a management token")
+		}
+		switch {
+		case Fatal(err):
+			return err
+		case err != nil:
+			found[i] = []*entry{{key: catalog.Fold(nodes[i].Name), name: nodes[i].Name, err: err}}
+		case n != nil:
+			found[i] = entriesOf(n)
+		}
+		return nil
+	})
+	l.entries = slices.Concat(found...)
+	l.partial = l.partial || slices.ContainsFunc(l.entries, func(e *entry) bool { return e.err != nil })
+	return l, err
+}
+
+// entriesOf returns the registrations of a node, then those of its services.
+func entriesOf(n *catalog.Inventory) []*entry {
+	checks := map[string][]catalog.Check{}
+	slices.SortFunc(n.Checks, func(a, b *catalog.Check) int { return cmp.Compare(a.CheckID, b.CheckID) })
+	for _, c := range n.Checks {
+		c.CreateIndex, c.ModifyIndex, c.ServiceName, c.ServiceTags, c.Type = 0, 0, "", nil, cmp.Or(c.Type, c.Definition.Type())
+		if !c.Status.Valid() {
+			c.Status = catalog.Critical
+		}
+		checks[catalog.Fold(c.ServiceID)] = append(checks[catalog.Fold(c.ServiceID)], *c)
+	}
+	node := catalog.Fold(n.Name)
+	out := []*entry{{key: node, node: node, name: n.Name, body: asJSON(object{
+		"ID": n.ID, "Node": n.Name, "Address": n.Address, "TaggedAddresses": n.TaggedAddresses, "NodeMeta": n.Meta, "Locality": n.Locality, "Checks": checks[""],
+	})}}
+	slices.SortFunc(n.Services, func(a, b *catalog.Service) int { return cmp.Compare(a.ID, b.ID) })
+	for _, s := range slices.DeleteFunc(n.Services, (*catalog.Service).Followed) {
+		s.CreateIndex, s.ModifyIndex, s.Weights = 0, 0, cmp.Or(s.Weights, catalog.DefaultWeights)
+		maps.DeleteFunc(s.TaggedAddresses, func(tag string, _ catalog.ServiceAddress) bool { return strings.HasPrefix(tag, "consul-virtual") }) // each cluster assigns its own
+		out = append(out, &entry{key: node + "\x00" + catalog.Fold(s.ID), node: node, name: n.Name + "/" + s.ID, id: s.ID, body: asJSON(object{
+			"Node": n.Name, "Address": n.Address, "SkipNodeUpdate": true, "Service": s, "Checks": checks[catalog.Fold(s.ID)],
+		})})
+	}
+	return out
+}
+
+// asJSON replaces the typed values of an object, which were decoded from JSON and cannot fail.
+func asJSON(typed object) (out object) {
+	text, _ := json.Marshal(typed)
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	_ = dec.Decode(&out)
+	return out
+}
+
+func putExternal(ctx context.Context, to *Cluster, e, old *entry) error {
+	if err := to.write(ctx, http.MethodPut, "/v1/catalog/register", e.body); err != nil || old == nil {
+		return err
+	}
+	for _, c := range old.body.children("Checks") {
+		id := c.text("CheckID")
+		if !slices.ContainsFunc(e.body.children("Checks"), func(o object) bool { return catalog.EqualFold(o.text("CheckID"), id) }) {
+			if err := to.write(ctx, http.MethodPut, "/v1/catalog/deregister", object{"Node": e.body["Node"], "CheckID": id}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

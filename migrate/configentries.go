@@ -1,0 +1,58 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"consul.internal/configentry"
+	"consul.internal/internal/consulhttp"
+)
+
+func configEntries() Kind {
+	return Kind{
+		Name: "config-entries", list: listConfigEntries, ordered: true,
+		put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
+			return to.write(ctx, http.MethodPut, "/v1/config", e.body)
+		},
+		remove: func(ctx context.Context, to *Cluster, e *entry) error {
+			return to.write(ctx, http.MethodDelete, "/v1/config/"+e.id, nil)
+		},
+	}
+}
+
+func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
+	l := new(listing)
+	for _, kind := range []string{ // those first that others need; bound-api-gateway is derived
+		configentry.KindMesh, configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindJWTProvider, configentry.KindSamenessGroup,
+		configentry.KindServiceResolver, configentry.KindServiceSplitter, configentry.KindServiceRouter, configentry.KindServiceIntentions,
+		configentry.KindIngressGateway, configentry.KindTerminatingGateway, configentry.KindExportedServices, configentry.KindInlineCertificate,
+		configentry.KindFileCertificate, configentry.KindAPIGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute, configentry.KindRequestLimit,
+	} {
+		var all []object
+		err := l.get(ctx, c, "/v1/config/"+kind, &all)
+		switch status := consulhttp.Status(err); {
+		case err == nil:
+		case strings.Contains(status.Text, "invalid config entry kind"), strings.Contains(strings.ToLower(status.Text), "enterprise"):
+			// This version does not have the kind.
+		case status.Code == http.StatusForbidden:
+			l.partial = true
+		default:
+			return nil, err
+		}
+		for _, o := range all {
+			if o == nil {
+				continue
+			}
+			name := cmp.Or(o.text("Name"), kind) // mesh has none
+			o["Kind"] = kind
+			for _, source := range o.children("Sources") {
+				source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
+			}
+			l.entries = append(l.entries, &entry{key: kind + "/" + strings.ToLower(name), name: kind + "/" + name, id: kind + "/" + url.PathEscape(name), body: o.strip("Status")})
+		}
+	}
+	return l, nil
+}

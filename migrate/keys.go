@@ -1,0 +1,70 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"consul.internal/internal/consulhttp"
+)
+
+func keys() Kind {
+	return Kind{Name: "keys", list: listKeys, put: putKey, putMany: putKeys, remove: func(ctx context.Context, to *Cluster, e *entry) error {
+		return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete", "Key": e.key}}})
+	}}
+}
+
+func keyPath(key string) string { return "/v1/kv/" + url.PathEscape(key) }
+
+func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
+	var all []struct {
+		Key, Session string
+		Value        []byte
+		Flags        uint64
+		CreateIndex  uint64
+	}
+	l := new(listing)
+	if err := l.get(ctx, c, "/v1/kv/?recurse", &all); err != nil {
+		return nil, err
+	}
+	for _, k := range all {
+		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags}
+		if k.Session != "" {
+			e.locked = "a session holds its lock"
+		}
+		if strings.Contains(k.Key, "\uFFFD") { // JSON has it in place of bytes that are not UTF-8
+			var found struct {
+				Results []struct{ KV struct{ CreateIndex uint64 } }
+			}
+			_, e.err = c.Do(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "get", "Key": k.Key}}}, &found)
+			if Fatal(e.err) {
+				return nil, e.err
+			}
+			if consulhttp.Status(e.err).Code == http.StatusConflict || len(found.Results) == 1 && found.Results[0].KV.CreateIndex != k.CreateIndex {
+				e.key, e.err = "\xff"+e.key, errors.New("its name is not UTF-8, so the API cannot list it: copy it with \"consul kv get\" and \"put\"")
+			}
+		}
+		l.entries = append(l.entries, e)
+	}
+	return l, nil
+}
+
+// putKeys uses a transaction, which also carries names such as "a//b" and "../c" unchanged.
+func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
+	ops := make([]object, len(batch))
+	for i, c := range batch {
+		ops[i] = object{"KV": object{"Verb": "set", "Key": c.from.key, "Value": c.from.value, "Flags": c.from.flags}}
+	}
+	return to.write(ctx, http.MethodPut, "/v1/txn", ops)
+}
+
+func putKey(ctx context.Context, to *Cluster, e, _ *entry) error {
+	const large = 256 << 10 // in base64 it may not fit into a transaction
+	if len(e.value) < large {
+		return putKeys(ctx, to, []*Change{{from: e}})
+	}
+	return to.write(ctx, http.MethodPut, fmt.Sprintf("%s?flags=%d", keyPath(e.key), e.flags), e.value)
+}

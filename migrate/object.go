@@ -1,0 +1,94 @@
+package migrate
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// object is an entry as JSON, so that fields of any version are copied or refused, never lost.
+type object map[string]any
+
+func (o object) text(field string) string {
+	s, _ := o[field].(string)
+	return s
+}
+
+func (o object) child(field string) object {
+	m, _ := o[field].(map[string]any)
+	return m
+}
+
+func (o object) children(field string) (out []object) {
+	list, _ := o[field].([]any)
+	for _, item := range list {
+		if m, ok := item.(map[string]any); ok {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// strip removes the given fields, and those that each cluster sets itself.
+func (o object) strip(fields ...string) object {
+	for _, f := range append(fields, "CreateIndex", "ModifyIndex", "Hash") {
+		delete(o, f)
+	}
+	for _, f := range []string{"Namespace", "Partition"} {
+		if o.text(f) == "default" {
+			delete(o, f)
+		}
+	}
+	return o
+}
+
+// differing returns the names of the fields with other values.
+func (o object) differing(other object) (out []string) {
+	both := object{}
+	maps.Copy(both, o)
+	maps.Copy(both, other)
+	for _, f := range slices.Sorted(maps.Keys(both)) {
+		if canonical(f, o[f]) != canonical(f, other[f]) {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// canonical returns the value of a field as text that is equal for equal meanings.
+func canonical(field string, v any) string {
+	text, _ := json.Marshal(withoutZeros(field, v)) // it was JSON
+	return string(text)
+}
+
+// withoutZeros removes fields with zero values: versions differ in which of them they write. In
+// maps with the user's keys, an empty value is not a missing one.
+func withoutZeros(field string, v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		out := map[string]any{}
+		keep := slices.Contains([]string{"Meta", "NodeMeta", "ServiceMeta", "Subsets", "Config"}, field)
+		for k, item := range v {
+			if item = withoutZeros(k, item); item != nil || keep {
+				out[k] = item
+			}
+		}
+		if len(out) == 0 {
+			return nil
+		}
+		return out
+	case []any:
+		if len(v) == 0 {
+			return nil
+		}
+		out := make([]any, len(v))
+		for i, item := range v {
+			out[i] = withoutZeros("", item)
+		}
+		return out
+	}
+	if v == "" || v == false || v == json.Number("0") || v == "0s" {
+		return nil
+	}
+	return v
+}

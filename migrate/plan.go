@@ -1,0 +1,273 @@
+package migrate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"consul.internal/internal/consulhttp"
+)
+
+// Kind is a kind of entries.
+type Kind struct {
+	Name string
+	// list reads all entries, in the order in which they can be written.
+	list func(context.Context, *Cluster) (*listing, error)
+	// put writes an entry. old is nil if the destination lacks it.
+	put    func(ctx context.Context, to *Cluster, e, old *entry) error
+	remove func(ctx context.Context, to *Cluster, e *entry) error
+	// putMany writes several entries, all or none; optional.
+	putMany func(context.Context, *Cluster, []*Change) error
+	// ordered entries depend on each other, or are known by their order.
+	ordered bool
+}
+
+// Kinds returns all kinds. None depends on a later one.
+func Kinds() []Kind {
+	return []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
+}
+
+// entry is one entry of a cluster.
+type entry struct {
+	key   string // the same in both clusters; may be a secret
+	name  string // for users
+	id    string // in the paths of its cluster
+	node  string // folded name of the node of a catalog entry
+	body  object
+	value []byte // of a key, which has no body
+	flags uint64
+
+	skip   string // why the entry is not meant to be copied
+	err    error  // why it could not be read
+	locked string // why it must not be replaced or deleted
+}
+
+// listing has the entries of one kind.
+type listing struct {
+	entries []*entry
+	partial bool            // ACLs have hidden some
+	off     bool            // the cluster has no ACLs
+	agents  map[string]bool // folded names of the nodes that are not external
+}
+
+// get reads a list. A cluster that does not have the feature has no entries.
+func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) error {
+	meta, err := c.Do(ctx, http.MethodGet, path, nil, out)
+	l.partial = l.partial || meta.Filtered
+	switch status := consulhttp.Status(err); {
+	case status.Code == http.StatusUnauthorized && strings.Contains(status.Text, "ACL support disabled"):
+		l.off = true
+		return nil
+	case status.Code == http.StatusNotFound && (meta.Index > 0 || !strings.HasPrefix(path, "/v1/kv/")): // no keys, or an older version
+		return nil
+	case status.Code == http.StatusForbidden:
+		return fmt.Errorf("%w: use a management token of that cluster", err)
+	}
+	return err
+}
+
+// Action is what a migration does with an entry.
+type Action string
+
+// Actions.
+const (
+	Create  Action = "create"
+	Update  Action = "update"
+	Extra   Action = "only here" // deleted on request
+	Skip    Action = "skip"      // belongs to the source's sessions or logins
+	Blocked Action = "blocked"   // should be copied, but cannot
+)
+
+// Change is a difference between the clusters. Its texts have no secrets.
+type Change struct {
+	Action Action
+	Name   string
+	Detail string // the fields that differ, or the reason
+	Err    error  // set by Apply
+
+	from, to *entry
+}
+
+// Plan has the differences of one kind.
+type Plan struct {
+	Kind    Kind
+	Total   int // entries of the source
+	Changes []*Change
+	Partial bool // the source's token does not see all entries
+}
+
+// Count returns the number of changes with one of the actions.
+func (p *Plan) Count(actions ...Action) (n int) {
+	for _, c := range p.Changes {
+		if slices.Contains(actions, c.Action) {
+			n++
+		}
+	}
+	return n
+}
+
+// Compare reads a kind in both clusters.
+func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
+	source, err := k.list(ctx, from)
+	if err != nil || source.off {
+		return &Plan{Kind: k}, err
+	}
+	dest, err := k.list(ctx, to)
+	switch {
+	case err != nil:
+		return nil, err
+	case dest.off && len(source.entries) > 0:
+		return nil, errors.New("the destination has no ACLs: enable them there, or leave this kind out with -only")
+	case dest.partial:
+		return nil, errors.New("the destination hides entries from its token: use a management token of that cluster")
+	}
+	p := &Plan{Kind: k, Total: len(source.entries), Partial: source.partial || from.limited}
+	rest := make(map[string]*entry, len(dest.entries))
+	for _, e := range dest.entries {
+		rest[e.key] = e
+	}
+	for _, e := range source.entries {
+		if dest.agents[e.node] {
+			e.err = errors.New("an agent of the destination has this node name: register the service at that agent")
+		}
+		if action, detail := decide(e, rest[e.key]); action != "" {
+			p.Changes = append(p.Changes, &Change{Action: action, Name: e.name, Detail: detail, from: e, to: rest[e.key]})
+		}
+		delete(rest, e.key)
+	}
+	for _, e := range slices.Backward(dest.entries) {
+		if rest[e.key] != nil && !p.Partial && e.skip == "" && e.locked == "" && e.err == nil {
+			p.Changes = append(p.Changes, &Change{Action: Extra, Name: e.name, to: e})
+		}
+	}
+	return p, nil
+}
+
+// decide returns what to do with an entry of the source, "" for nothing. old may be nil.
+func decide(e, old *entry) (Action, string) {
+	switch {
+	case e.skip != "":
+		return Skip, e.skip
+	case e.err != nil:
+		return Blocked, e.err.Error()
+	case old == nil:
+		return Create, ""
+	case old.err != nil:
+		return Blocked, old.err.Error()
+	}
+	var fields []string
+	if e.body != nil {
+		fields = e.body.differing(old.body)
+	}
+	if !bytes.Equal(e.value, old.value) {
+		fields = append(fields, "Value")
+	}
+	if e.flags != old.flags {
+		fields = append(fields, "Flags")
+	}
+	if len(fields) == 0 {
+		return "", ""
+	}
+	if why := cmp.Or(old.locked, old.skip); why != "" {
+		return Blocked, "in the destination " + why
+	}
+	return Update, strings.Join(fields, ", ")
+}
+
+// Apply creates and updates entries, and with prune deletes the extra ones. An entry that is refused
+// gets Change.Err. progress receives the number of changes that are done, never concurrently.
+func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func(done int)) error {
+	todo := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool {
+		return c.Action != Create && c.Action != Update && (c.Action != Extra || !prune)
+	})
+	limit := workers
+	if p.Kind.ordered {
+		limit = 1
+	}
+	var mu sync.Mutex
+	for done := 0; ; {
+		err := each(ctx, limit, p.batches(todo), func(ctx context.Context, batch []*Change) error {
+			n, err := p.applyBatch(ctx, to, batch)
+			mu.Lock()
+			defer mu.Unlock()
+			done += n
+			progress(done)
+			return err
+		})
+		before := len(todo)
+		todo = slices.DeleteFunc(todo, func(c *Change) bool { return c.Err == nil })
+		if err != nil || !p.Kind.ordered || len(todo) == before { // else a later entry may have helped
+			return err
+		}
+	}
+}
+
+func (c *Change) node() string { return cmp.Or(c.from, c.to).node }
+
+// batches groups the changes that share a request, or a node, whose entries are written in order.
+func (p *Plan) batches(todo []*Change) (out [][]*Change) {
+	// Older versions take 64 operations, and every version 512 KiB of JSON.
+	const maxOps, maxBytes = 64, 256 << 10
+	for len(todo) > 0 {
+		n, size := 0, 0
+		for ; p.Kind.putMany != nil && n < min(len(todo), maxOps) && todo[n].from != nil; n++ {
+			if size += len(todo[n].from.key) + len(todo[n].from.value); size > maxBytes {
+				break
+			}
+		}
+		n = max(n, 1)
+		for n < len(todo) && todo[0].node() != "" && todo[n].node() == todo[0].node() {
+			n++
+		}
+		out, todo = append(out, todo[:n]), todo[n:]
+	}
+	return out
+}
+
+// applyBatch returns how many changes were made.
+func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (done int, err error) {
+	if len(batch) > 1 && p.Kind.putMany != nil {
+		if err := p.Kind.putMany(ctx, to, batch); err == nil {
+			return len(batch), nil
+		} else if Fatal(err) {
+			return 0, err
+		}
+	}
+	for _, c := range batch {
+		if c.Action == Extra {
+			c.Err = p.Kind.remove(ctx, to, c.to)
+		} else {
+			c.Err = withoutSecrets(p.Kind.put(ctx, to, c.from, c.to), c.from.body)
+		}
+		if Fatal(c.Err) {
+			return done, c.Err
+		}
+		if c.Err == nil {
+			done++
+		}
+	}
+	return done, nil
+}
+
+// withoutSecrets hides the secrets of an entry in the error that has refused it.
+func withoutSecrets(err error, body object) error {
+	if err == nil {
+		return nil
+	}
+	text := err.Error()
+	for _, secret := range []string{body.text("SecretID"), body.text("Token"), body.child("Config").text("ServiceAccountJWT")} {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "hidden")
+		}
+	}
+	if Fatal(err) {
+		return unusable{errors.New(text)}
+	}
+	return errors.New(text)
+}

@@ -1,0 +1,23 @@
+package migrate
+
+import "net/http"
+
+// queries without a name are known by their content. Their IDs work like secrets and are not shown.
+func queries() Kind {
+	return resource{name: "queries", listPath: "/v1/query", path: "/v1/query", createMethod: http.MethodPost, idField: "ID", numbered: true, describe: func(c *Cluster, e *entry) {
+		e.body.strip("RaftIndex")
+		service := e.body.child("Service").strip()
+		switch byName(c, e); {
+		case e.name != "":
+		case e.body.child("Template").text("Type") != "":
+			e.key, e.name = "\x00", "(template for all names)"
+		default:
+			e.key, e.name = "\x00"+canonical("", map[string]any(e.body)), "(without a name, for "+service.text("Service")+")"
+		}
+		if e.body.text("Session") != "" {
+			e.skip = "it belongs to a session: its program creates it again"
+		} else if e.body.text("Token") == hiddenSecret {
+			e.err = errHidden
+		}
+	}}.kind()
+}

@@ -1,0 +1,87 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+)
+
+// resource is a kind with a path for its list, and one for each entry.
+type resource struct {
+	name, listPath, path string
+	createMethod         string
+	idField              string
+	// brief reports whether the list lacks fields of an entry; optional.
+	brief func(object) bool
+	// describe sets key and name, and prepares the body for another cluster. An entry without a key
+	// is left out.
+	describe func(*Cluster, *entry)
+	// numbered entries may have equal keys; they are told apart by their age.
+	numbered bool
+}
+
+func (r resource) kind() Kind {
+	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered, remove: func(ctx context.Context, to *Cluster, e *entry) error {
+		return to.write(ctx, http.MethodDelete, r.pathOf(e), nil)
+	}}
+}
+
+func (r resource) pathOf(e *entry) string { return r.path + "/" + url.PathEscape(e.id) }
+
+func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
+	var all []object
+	l := new(listing)
+	if err := l.get(ctx, c, r.listPath, &all); err != nil {
+		return nil, err
+	}
+	created := func(o object) int64 {
+		n, _ := o["CreateIndex"].(json.Number)
+		index, _ := n.Int64() // 0 if it is missing
+		return index
+	}
+	slices.SortStableFunc(all, func(a, b object) int { return cmp.Compare(created(a), created(b)) })
+	for _, o := range all {
+		if o != nil {
+			l.entries = append(l.entries, &entry{id: o.text(r.idField), body: o})
+		}
+	}
+	err := each(ctx, workers, l.entries, func(ctx context.Context, e *entry) error {
+		if r.brief != nil && r.brief(e.body) {
+			var whole object
+			if _, e.err = c.Do(ctx, http.MethodGet, r.pathOf(e), nil, &whole); Fatal(e.err) {
+				return e.err
+			}
+			maps.Copy(e.body, whole)
+		}
+		e.body.strip("ID")
+		r.describe(c, e)
+		return nil
+	})
+	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.key == "" })
+	seen := map[string]int{}
+	for _, e := range l.entries {
+		l.partial = l.partial || e.err != nil // its key may be wrong, so nothing must be deleted
+		if seen[e.key]++; r.numbered && seen[e.key] > 1 {
+			e.name += fmt.Sprintf(" #%d", seen[e.key])
+			e.key += fmt.Sprintf("\x00%d", seen[e.key])
+		}
+	}
+	return l, err
+}
+
+func (r resource) put(ctx context.Context, to *Cluster, e, old *entry) error {
+	body := maps.Clone(e.body)
+	if old != nil {
+		body[r.idField] = old.id
+		return to.write(ctx, http.MethodPut, r.pathOf(old), body)
+	}
+	if r.idField != "ID" { // the API lets nobody choose that one
+		body[r.idField] = e.id
+	}
+	return to.create(ctx, cmp.Or(r.createMethod, http.MethodPut), r.path, body)
+}

@@ -1,0 +1,255 @@
+package takeover
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"consul.internal/configs"
+	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
+)
+
+// configFile is a file of the new configuration.
+type configFile struct {
+	name      string
+	text      []byte
+	origin    string // path of the file that it comes from
+	rewritten bool   // its lines are not those of origin
+}
+
+// readFile reads a regular file that is not larger than a configuration may be.
+func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > hclconf.MaxInput) {
+		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", path, hclconf.MaxInput)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, hclconf.MaxInput))
+}
+
+func isConfig(path string) bool {
+	return slices.Contains([]string{".hcl", ".json"}, strings.ToLower(filepath.Ext(path)))
+}
+
+// readFiles returns the files of paths in the order in which an agent reads them.
+func readFiles(paths []string) (out []configFile, err error) {
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return nil, fmt.Errorf("could not read the configuration: %w", err)
+		}
+		names := []string{path}
+		if info.IsDir() {
+			entries, err := os.ReadDir(path)
+			if err != nil {
+				return nil, fmt.Errorf("could not read the configuration: %w", err)
+			}
+			names = nil
+			for _, e := range entries {
+				if !e.IsDir() && isConfig(e.Name()) {
+					names = append(names, filepath.Join(path, e.Name()))
+				}
+			}
+		} else if !isConfig(path) {
+			return nil, fmt.Errorf("%s must end in .hcl or .json: name a copy that does", path)
+		}
+		for _, name := range names {
+			text, err := readFile(name)
+			if err != nil {
+				return nil, fmt.Errorf("could not read the configuration: %w", err)
+			}
+			if len(bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")))) > 0 {
+				out = append(out, configFile{name: filepath.Base(name), text: text, origin: name})
+			}
+		}
+	}
+	return out, nil
+}
+
+// readConfig reads the old files. Those with keys of the old cluster become JSON without them.
+func (c *conversion) readConfig() (err error) {
+	if c.files, err = readFiles(c.Config); err != nil {
+		return err
+	}
+	given := c.DataDir
+	for i := range c.files {
+		f := &c.files[i]
+		opts := hclconf.Options{Loose: true, Warn: func(hclconf.Range, string) {}} // validate reports warnings
+		parse, ext := opts.Parse, filepath.Ext(f.name)
+		if strings.EqualFold(ext, ".json") {
+			parse = opts.ParseJSON
+		}
+		root, err := parse(f.origin, f.text)
+		if err != nil {
+			return err
+		}
+		configs.Renew(root)
+		if f.rewritten = c.removeKeys("", root); f.rewritten {
+			f.name = strings.TrimSuffix(f.name, ext) + ".json"
+			if f.text, err = indented(root.Any()); err != nil {
+				return fmt.Errorf("%s: %w", f.origin, err)
+			}
+		}
+	}
+	c.DataDir = cmp.Or(given, c.DataDir)
+	return nil
+}
+
+func indented(v any) ([]byte, error) {
+	var text bytes.Buffer
+	enc := json.NewEncoder(&text)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	err := enc.Encode(v)
+	return text.Bytes(), err
+}
+
+// removeKeys removes the keys that tie an agent to its cluster, and reports whether there were any.
+func (c *conversion) removeKeys(path string, n *hclconf.Node) (removed bool) {
+	for _, item := range n.Items {
+		removed = c.removeKeys(path, item) || removed
+	}
+	n.Fields = slices.DeleteFunc(n.Fields, func(f hclconf.Field) bool {
+		key := path + strings.ToLower(f.Key)
+		gone := c.belongsToOld(key, f.Value)
+		removed = gone || c.removeKeys(key+".", f.Value) || removed
+		return gone
+	})
+	return removed
+}
+
+// belongsToOld reports whether a key must not be copied, and notes what the conversion needs of it.
+func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
+	switch key {
+	case "data_dir":
+		c.DataDir = v.Text
+	case "encrypt":
+		c.oldKey = v.Text
+	case "retry_join", "retry_join_ec2", "retry_join_gce", "retry_join_azure":
+		for _, item := range append(v.Items, v) {
+			c.oldJoin = append(c.oldJoin, item.Text)
+		}
+		c.differs("retry_join names the new cluster instead of the old one")
+	case "server":
+		if v.Bool || v.Text == "true" {
+			c.differs("the old agent is a server, the new one a client: take over the servers last, after \"consul migrate\"")
+		}
+	case "bootstrap", "bootstrap_expect", "retry_join_wan", "read_replica", "non_voting_server", "config_entries", "restore", "federation",
+		"auto_encrypt.allow_tls", "acl.tokens.initial_management", "acl.tokens.master", "acl.tokens.replication":
+		c.differs("%s is left out: it is for servers", key)
+	case "encrypt_verify_incoming", "encrypt_verify_outgoing":
+		c.differs("%s is left out, so that the gossip key keeps the clusters apart", key)
+	case "auto_config":
+		c.differs("auto_config is left out: put gossip key, certificates and tokens into a file of -with")
+	case "acl.enable_token_persistence":
+		c.persist = v.Bool || v.Text == "true"
+		return false
+	default:
+		return false
+	}
+	return true
+}
+
+// addNewConfig adds the files for the new cluster. Names get numbers if their order needs it.
+func (c *conversion) addNewConfig() error {
+	own := map[string]any{"data_dir": c.NewDataDir}
+	if len(c.Join) > 0 {
+		own["retry_join"] = c.Join
+	}
+	tokens, err := c.persistedTokens()
+	if err != nil {
+		return err
+	}
+	if len(tokens) > 0 {
+		own["acl"] = map[string]any{"tokens": tokens}
+		c.differs("the tokens that were set over the API are in the configuration now")
+	}
+	text, err := indented(own)
+	if err != nil {
+		return err
+	}
+	c.files = append(c.files, configFile{name: "zz-migrate.json", text: text, origin: "the command's options", rewritten: true})
+	with, err := readFiles(c.With)
+	if err != nil {
+		return err
+	}
+	for _, f := range with {
+		f.name = "zz-with-" + f.name
+		c.files = append(c.files, f)
+	}
+	ascending := true
+	for i := 1; i < len(c.files); i++ {
+		ascending = ascending && c.files[i-1].name < c.files[i].name
+	}
+	for i := range c.files {
+		if !ascending {
+			c.files[i].name = fmt.Sprintf("%0*d-%s", len(strconv.Itoa(len(c.files))), i, c.files[i].name)
+		}
+	}
+	return nil
+}
+
+// persistedTokens returns the tokens that the old agent got over its API, by configuration key.
+func (c *conversion) persistedTokens() (map[string]string, error) {
+	if !c.persist {
+		return nil, nil
+	}
+	path := filepath.Join(c.DataDir, "acl-tokens.json")
+	text, err := readFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	var saved map[string]any
+	if json.Unmarshal(text, &saved) != nil { // the error may quote a secret
+		return nil, fmt.Errorf("%s is not JSON: set the old agent's tokens again", path)
+	}
+	if inner, ok := saved["tokens"].(map[string]any); ok { // this product's format
+		saved = inner
+	}
+	out := map[string]string{}
+	for _, name := range []string{"default", "agent", "agent_master", "agent_recovery", "dns", "config_file_service_registration"} {
+		if secret, _ := saved[name].(string); secret != "" {
+			out[strings.Replace(name, "master", "recovery", 1)] = secret
+		}
+	}
+	return out, nil
+}
+
+func (c *conversion) writeConfig(dir string) error {
+	if err := durable.MkdirAll(dir); err != nil {
+		return err
+	}
+	all := map[string][]byte{}
+	for _, f := range c.files {
+		all[filepath.Join(dir, f.name)] = f.text
+	}
+	return durable.WriteFiles(all)
+}
+
+// withOrigins makes a message about the files in dir name those that they come from.
+func (c *conversion) withOrigins(dir, message string) string {
+	for _, f := range c.files {
+		path := filepath.Join(dir, f.name)
+		if f.rewritten && strings.Contains(message, path) {
+			message = regexp.MustCompile(regexp.QuoteMeta(strings.ToValidUTF8(path, ""))+`:\d+:\d+`).ReplaceAllLiteralString(message, path)
+		}
+		message = strings.ReplaceAll(message, path, f.origin)
+	}
+	return message
+}

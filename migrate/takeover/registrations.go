@@ -1,0 +1,146 @@
+package takeover
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"consul.internal/agent"
+	"consul.internal/catalog"
+	"consul.internal/checks"
+	"consul.internal/configs"
+)
+
+// oldService is a file in services/.
+type oldService struct {
+	Token   string
+	Service *catalog.Service
+}
+
+// oldCheck is a file in checks/. Maintenance mode has no ChkType.
+type oldCheck struct {
+	Token string
+	Check struct {
+		CheckID, Name, Notes, ServiceID string
+	}
+	ChkType struct {
+		checks.Definition
+		ScriptArgs []string
+		Script     string // old versions
+	}
+	Definition *checks.Definition // instead of all others, in this product's format
+}
+
+// oldState is a file in checks/state/: the last report to a TTL check.
+type oldState struct {
+	CheckID, ID string
+	Status      catalog.Status
+	Output      string
+	Expires     json.RawMessage // Unix time; text in this product's format
+}
+
+// readRegistrations converts what programs have registered over the old agent's API. It stays
+// registered in that way, so that they can remove it.
+func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) error {
+	services := map[string]bool{"": true}
+	for _, svc := range s.Definitions.Services {
+		services[cmp.Or(svc.ID, svc.Name)] = true
+	}
+	return errors.Join(
+		eachFile(c, "services", func(old *oldService, _ time.Time) error {
+			if old.Service == nil || old.Service.Name == "" {
+				return errors.New("the file has no service")
+			}
+			svc := old.Service
+			svc.ID, svc.Weights = cmp.Or(svc.ID, svc.Name), cmp.Or(svc.Weights, catalog.DefaultWeights)
+			if services[svc.ID] {
+				return nil // the configuration takes precedence
+			}
+			if err := p.Service(svc, old.Token); err != nil {
+				return fmt.Errorf("service %q: %w", svc.ID, err)
+			}
+			if svc.Kind != "" {
+				c.differs("service %q is a %s: the meshes of the two clusters do not connect", svc.ID, svc.Kind)
+			}
+			services[svc.ID] = true
+			c.APIServices++
+			return nil
+		}),
+		eachFile(c, "checks", func(old *oldCheck, _ time.Time) error {
+			d := old.definition()
+			if !services[d.ServiceID] {
+				return fmt.Errorf("check %q: its service %q is not registered", d.ID, d.ServiceID)
+			}
+			if err := p.Check(d); err != nil {
+				// Without its check a failed service would count as healthy.
+				closed := checks.Definition{ID: d.ID, Name: cmp.Or(d.Name, d.ID), ServiceID: d.ServiceID, Token: d.Token, TTL: time.Hour, Notes: "not converted by consul migrate agent: register it again"}
+				if p.Check(closed) == nil {
+					return fmt.Errorf("check %q stays critical: %w", d.ID, err)
+				}
+				return fmt.Errorf("check %q: %w", d.ID, err)
+			}
+			c.APIChecks++
+			return nil
+		}),
+		eachFile(c, filepath.Join("checks", "state"), func(old *oldState, modified time.Time) error {
+			var expires time.Time
+			var unix int64
+			if json.Unmarshal(old.Expires, &unix) == nil {
+				expires = time.Unix(unix, 0)
+			} else if err := json.Unmarshal(old.Expires, &expires); err != nil {
+				return err
+			} else if modified.After(expires) {
+				expires = modified
+			}
+			return p.State(cmp.Or(old.CheckID, old.ID), old.Status, old.Output, expires)
+		}),
+	)
+}
+
+func (old *oldCheck) definition() checks.Definition {
+	if old.Definition != nil {
+		return *old.Definition
+	}
+	d := old.ChkType.Definition
+	d.ID, d.Name, d.Notes, d.ServiceID = old.Check.CheckID, cmp.Or(old.Check.Name, old.Check.CheckID), old.Check.Notes, old.Check.ServiceID
+	d.Token, d.Args = old.Token, old.ChkType.ScriptArgs
+	d.Status = "" // it was for the moment of the registration
+	if len(d.Args) == 0 && old.ChkType.Script != "" {
+		d.Args = []string{cmp.Or(d.Shell, "/bin/sh"), "-c", old.ChkType.Script}
+	}
+	if d.H2PING == "" {
+		d.H2PINGUseTLS = nil
+	}
+	return d
+}
+
+// eachFile decodes the files of a directory below the old data directory. Those that fail are
+// reported as lost.
+func eachFile[T any](c *conversion, sub string, convert func(content *T, modified time.Time) error) error {
+	dir := filepath.Join(c.DataDir, sub)
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("could not read the old data directory; run the command as root or as the agent's user: %w", err)
+	}
+	for _, e := range entries {
+		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), "tmp") { // of an interrupted write
+			continue
+		}
+		path, content := filepath.Join(dir, e.Name()), new(T)
+		info, gone := e.Info()
+		text, err := readFile(path)
+		if err = cmp.Or(gone, err, json.Unmarshal(text, content)); err == nil {
+			err = convert(content, info.ModTime())
+		}
+		if err != nil {
+			c.Lost = append(c.Lost, fmt.Sprintf("%s: %v", path, err))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,201 @@
+// Package takeover converts the configuration and data directory of an agent of Consul into those
+// of a client agent of the new cluster. It only reads the old files.
+package takeover
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"consul.internal/agent"
+	"consul.internal/configs"
+	"consul.internal/internal/durable"
+)
+
+// Options say what to convert.
+type Options struct {
+	Config  []string // the old agent's files and directories
+	DataDir string   // the old agent's; optional if its files name it
+	With    []string // files for the new cluster, which take precedence
+	Join    []string // agents of the new cluster
+
+	NewConfigDir, NewDataDir string
+	DryRun                   bool
+	Host                     configs.Host
+}
+
+// Report is the result of a conversion.
+type Report struct {
+	Node                     string
+	FileServices, FileChecks int
+	APIServices, APIChecks   int
+	Differences              []string
+	Lost                     []string // registrations that could not be converted
+}
+
+// conversion is the state of Run.
+type conversion struct {
+	Options
+	Report
+	files   []configFile
+	oldKey  string   // the old cluster's gossip key
+	oldJoin []string // its retry_join
+	persist bool     // the old agent has enable_token_persistence
+	owner   *syscall.Stat_t
+}
+
+func (c *conversion) differs(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(c.Differences, text) {
+		c.Differences = append(c.Differences, text)
+	}
+}
+
+// Run converts an agent. After an error the new directories are empty or do not exist.
+func Run(o Options) (*Report, error) {
+	c := &conversion{Options: o}
+	for _, step := range []func() error{c.readConfig, c.checkDirectories, c.addNewConfig} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	settings, err := c.validate()
+	if err != nil {
+		return nil, err
+	}
+	preload := agent.NewPreload(settings.Agent)
+	if err := c.readRegistrations(preload, settings); err != nil {
+		return nil, err
+	}
+	if c.DryRun {
+		return &c.Report, nil
+	}
+	if err := c.write(preload); err != nil {
+		return nil, errors.Join(fmt.Errorf("could not write the new directories: %w", err), empty(c.NewConfigDir), empty(c.NewDataDir))
+	}
+	return &c.Report, nil
+}
+
+func (c *conversion) checkDirectories() error {
+	if c.DataDir == "" {
+		return errors.New("the old configuration has no data_dir: give the old agent's -data-dir")
+	}
+	info, err := os.Stat(c.DataDir)
+	if err != nil {
+		return fmt.Errorf("could not read the old data directory: %w", err)
+	}
+	c.owner, _ = info.Sys().(*syscall.Stat_t)
+	for _, dir := range []*string{&c.DataDir, &c.NewConfigDir, &c.NewDataDir} {
+		if *dir, err = filepath.Abs(*dir); err != nil {
+			return err
+		}
+	}
+	if c.NewConfigDir == c.NewDataDir {
+		return errors.New("-new-config-dir and -new-data-dir are the same: choose two directories")
+	}
+	for _, dir := range []string{c.NewConfigDir, c.NewDataDir} {
+		entries, err := os.ReadDir(dir)
+		switch {
+		case strings.HasPrefix(dir+"/", c.DataDir+"/"):
+			return fmt.Errorf("%s is in the old data directory, which stays unchanged: choose another one", dir)
+		case len(entries) > 0:
+			return fmt.Errorf("%s is not empty: choose another directory, or remove it if it is from an earlier attempt", dir)
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return err
+		}
+	}
+	return nil
+}
+
+// validate loads the new configuration as the agent will.
+func (c *conversion) validate() (*configs.Settings, error) {
+	dir, err := os.MkdirTemp("", "consul-migrate")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	if err := c.writeConfig(dir); err != nil {
+		return nil, err
+	}
+	s, warnings, err := configs.Validate([]string{dir}, "", c.Host)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the new agent would not start; correct a copy of the old files, and name that: %s", c.withOrigins(dir, err.Error()))
+	case s.Paths.DataDir != c.NewDataDir:
+		return nil, errors.New("a file of -with sets data_dir: use -new-data-dir instead")
+	case len(s.Joining.LAN) == 0:
+		return nil, errors.New("no agent of the new cluster is named: give -retry-join, or retry_join in a file of -with")
+	case c.oldKey != "" && s.Gossip.Key == c.oldKey:
+		return nil, errors.New("the new gossip key is the old one, so the two clusters could mix: give the new cluster a key of its own")
+	case c.oldKey != "" && s.Gossip.Key == "":
+		c.differs("gossip is no longer encrypted: put the new cluster's encrypt into a file of -with")
+	case s.Gossip.Key == "":
+		c.differs("no gossip key keeps the clusters apart: end the old agent with \"consul leave\", so that its cluster does not contact this machine again")
+	}
+	if slices.ContainsFunc(s.Joining.LAN, func(item string) bool { return slices.Contains(c.oldJoin, item) }) {
+		c.differs("retry_join has an item of the old agent: it must lead to the new cluster only")
+	}
+	if s.TLS.InternalRPC.VerifyOutgoing {
+		c.differs("TLS: the new servers must have certificates of the authority in %s; certificates and keys are not copied", cmp.Or(s.TLS.InternalRPC.CAFile, s.TLS.InternalRPC.CAPath))
+	}
+	for _, w := range warnings {
+		c.differs("%s", c.withOrigins(dir, w))
+	}
+	c.Node, c.FileServices, c.FileChecks = s.Node.Name, len(s.Definitions.Services), len(s.Definitions.Checks)
+	for _, svc := range s.Definitions.Services {
+		c.FileChecks += len(svc.Checks)
+	}
+	return s, nil
+}
+
+// write creates the new directories, the configuration last. They belong to the owner of the old
+// data directory, who may only read the configuration.
+func (c *conversion) write(preload *agent.Preload) error {
+	for _, dir := range []string{c.NewDataDir, c.NewConfigDir} {
+		if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+			return err
+		}
+	}
+	if err := preload.Save(c.NewDataDir); err != nil {
+		return err
+	}
+	id, err := os.ReadFile(filepath.Join(c.DataDir, "node-id"))
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(c.NewDataDir, "node-id"), id)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := c.writeConfig(c.NewConfigDir); err != nil || os.Geteuid() != 0 || c.owner == nil {
+		return err
+	}
+	return errors.Join(handOver(c.NewConfigDir, 0, int(c.owner.Gid), 0o750), handOver(c.NewDataDir, int(c.owner.Uid), int(c.owner.Gid), 0o700))
+}
+
+// handOver sets owner and mode of a tree. A directory is last, so that its new owner cannot replace
+// an entry by a link meanwhile.
+func handOver(dir string, uid, gid int, mode fs.FileMode) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); e.IsDir() {
+			err = errors.Join(err, handOver(path, uid, gid, mode))
+		} else {
+			err = errors.Join(err, os.Chmod(path, mode&^0o111), os.Lchown(path, uid, gid))
+		}
+	}
+	return errors.Join(err, os.Chmod(dir, mode), os.Chown(dir, uid, gid))
+}
+
+// empty removes the content of a directory that was empty before Run.
+func empty(dir string) (err error) {
+	entries, _ := os.ReadDir(dir) // it may not exist
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	return err
+}

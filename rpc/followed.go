@@ -1,0 +1,25 @@
+package rpc
+
+// FederationStatus describes the datacenters of Consul that the leader follows.
+var FederationStatus = Method[FederationStatusRequest, FederationStatusReply]{Name: "Operator.Federation", Idempotent: true}
+
+// FederationStatusRequest asks for the followed datacenters.
+type FederationStatusRequest struct{ ReadOptions }
+
+// FederationStatusReply lists them by name.
+type FederationStatusReply struct {
+	ReadMeta
+	Followed []FollowedDatacenter
+}
+
+// FollowedDatacenter is the state of a followed datacenter of Consul.
+type FollowedDatacenter struct {
+	Datacenter string
+	Address    string // of the agent in use; "" while none answers
+	Stale      bool
+	// Nodes, Services and Instances count what is read from there.
+	Nodes, Services, Instances int
+	Publish                    bool
+	Published                  int // instances that were written there
+	Problems                   []string
+}

@@ -1,0 +1,87 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store/state"
+	"github.com/hashicorp/go-memdb"
+)
+
+// Followed is this server's copy of the catalog of a datacenter of Consul.
+type Followed struct {
+	Datacenter string
+	State      *state.State
+	Loaded     func() bool
+	// Silence returns the age of the copy, or 0 while it is current.
+	Silence func() time.Duration
+}
+
+// followedServer answers reads of catalog and health from a Followed.
+type followedServer struct{ *Server }
+
+// Serve returns a Caller for a followed datacenter. The tokens of this datacenter apply.
+func (s *Server) Serve(f Followed) rpc.Caller {
+	there := &Server{Authorizer: s.Authorizer, cfg: s.cfg, deps: s.deps, store: s.store, followed: &f, handlers: map[string]handler{}}
+	there.cfg.Datacenter = f.Datacenter
+	catalog, health := catalogOps{there}, healthOps{there}
+	handle(there, rpc.CatalogDatacenters, catalog.datacenters)
+	handle(there, rpc.CatalogNodes, catalog.nodes)
+	handle(there, rpc.CatalogServices, catalog.services)
+	handle(there, rpc.CatalogService, catalog.service)
+	handle(there, rpc.CatalogNode, catalog.node)
+	handle(there, rpc.CatalogInventory, catalog.inventory)
+	handle(there, rpc.CatalogOverview, catalog.overview)
+	handle(there, rpc.HealthService, health.service)
+	handle(there, rpc.HealthNode, health.node)
+	handle(there, rpc.HealthChecks, health.checks)
+	handle(there, rpc.HealthState, health.state)
+	handle(there, rpc.QueryExecuteRemote, queryOps{there}.executeRemote)
+	return followedServer{there}
+}
+
+// Call implements rpc.Caller.
+func (s followedServer) Call(ctx context.Context, name string, in, out any) error {
+	dc := s.followed.Datacenter
+	switch read := rpc.ReadOf(in); {
+	case name == rpc.PoolKeyring.Name, name == rpc.OperatorUsage.Name:
+		return nil // they go to all datacenters; this one adds nothing
+	case s.handlers[name] == nil:
+		return fault.Newf(fault.Invalid, "datacenter %s is a followed cluster of Consul, of which only catalog and health can be read here: send this request to one of its agents", dc)
+	case read != nil && read.Consistency == rpc.Consistent:
+		return fault.Newf(fault.Invalid, "datacenter %s is a followed cluster of Consul, whose copy cannot answer ?consistent: leave it out, or ask one of its agents", dc)
+	case !s.followed.Loaded():
+		return fault.Newf(fault.Unavailable, "this server has not read the followed datacenter %s yet: see \"consul federation status\"", dc)
+	}
+	return s.Server.Call(ctx, name, in, out)
+}
+
+// catalogState returns the state with the nodes, services and checks that this Server answers for.
+func (s *Server) catalogState() *state.State {
+	if s.followed != nil {
+		return s.followed.State
+	}
+	return s.store.State()
+}
+
+func (s poolOps) federationStatus(ctx context.Context, in *rpc.FederationStatusRequest) (*rpc.FederationStatusReply, error) {
+	out := new(rpc.FederationStatusReply)
+	return out, s.read(ctx, &rpc.ReadOptions{Target: in.Target}, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		if err := v.Need(acl.Operator, "", acl.Read); err != nil || s.deps.Followed == nil {
+			return 0, err
+		}
+		out.Followed = s.deps.Followed()
+		if !v.Under(acl.Node, "", acl.Read) || !v.Under(acl.Service, "", acl.Read) {
+			for i, f := range out.Followed {
+				if len(f.Problems) > 0 {
+					out.Followed[i].Problems = []string{"there are problems; a token that reads all nodes and services sees them"}
+				}
+			}
+		}
+		return 0, nil
+	})
+}
