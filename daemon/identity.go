@@ -52,7 +52,7 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 	}
 	d.ownServers.Store(new([]federation.Server))
 	d.leaves = leaf.New(cfg, leaf.Deps{
-		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll}, AgentToken: d.tokens.Agent, Log: d.log.Named("connect"),
+		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll}, AgentToken: d.tokens.Agent, Peers: d.otherServers, Log: d.log.Named("connect"),
 	})
 	d.onClose("certificates", d.leaves.Close)
 	d.opts.Metrics.OnCollect(d.certificateMetrics())
@@ -77,6 +77,16 @@ func (d *Daemon) serverAddrs() (addrs []string) {
 		addrs = append(addrs, sv.Addr)
 	}
 	return addrs
+}
+
+// otherServers returns the living servers of the datacenter besides this one; none on a client.
+func (d *Daemon) otherServers() (others []rpc.Caller) {
+	for _, sv := range *d.ownServers.Load() {
+		if d.srv != nil && !sv.Failed {
+			others = append(others, d.router.To(sv.ID))
+		}
+	}
+	return others
 }
 
 // meshTLS is tlsConfig with the certificates of auto_encrypt.

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"consul.internal/mesh/ca"
 )
 
 // TestNoSecretsShown gives an agent a marked secret under every key that takes one,
@@ -23,6 +25,10 @@ func TestNoSecretsShown(t *testing.T) {
 	secret := func(n int) string { return fmt.Sprintf("%s-%012d", mark, n) }
 	const key = "c2VjcmV0LWdvc3NpcC1rZXktMTIzNDU2Nzg5MGFiY2Q=" // 32 bytes, beginning with "secret-gossip"
 	management := secret(1)
+	_, caKey, err := ca.NewKey("ec", 256)
+	if err != nil {
+		t.Fatal(err)
+	}
 	config := write(t, filepath.Join(dir, "a.hcl"), fmt.Sprintf(`
 log_level = "TRACE"
 encrypt   = %q
@@ -49,12 +55,13 @@ service {
     header   = { Authorization = ["Bearer %s"] }
   }
 }
+connect { ca_config { private_key = %q } }
 watches = [{ type = "services" token = %q handler_type = "script" args = ["/bin/true"] }]
 audit {
   enabled = true
   sink "file" { type = "file" path = %q rotate_bytes = 1000000 }
 }
-`, key, management, secret(2), secret(3), secret(4), secret(5), secret(6), secret(7), secret(8), secret(9), secret(10), filepath.Join(dir, "audit.json")))
+`, key, management, secret(2), secret(3), secret(4), secret(5), secret(6), secret(7), secret(8), secret(9), caKey, secret(10), filepath.Join(dir, "audit.json")))
 	p := spawn(t, bin, addr, dir, "-config-file="+config)
 	p.client.AddHeader("X-Consul-Token", management)
 	p.await(t, "an agent that accepts its management token", func() bool {
@@ -90,6 +97,7 @@ audit {
 	for _, token := range []string{management, unknown} {
 		for _, path := range []string{
 			"/v1/agent/self", "/v1/agent/host", "/v1/agent/metrics", "/v1/agent/metrics?format=prometheus", "/v1/agent/checks",
+			"/v1/connect/ca/configuration", "/v1/connect/ca/roots", "/v1/agent/connect/ca/roots", "/v1/internal/connect/ca/status",
 			"/v1/agent/members", "/v1/catalog/nodes", "/v1/health/state/any", "/v1/kv/none", "/v1/acl/info/" + unknown,
 			"/v1/catalog/nodes?index=x&token=" + unknown, "/v1/catalog/nodes?filter=%zz&token=" + unknown,
 		} {
@@ -99,6 +107,7 @@ audit {
 		}
 		ask(http.MethodPut, "/v1/catalog/register", token, `{"Node": 7}`)
 		ask(http.MethodPut, "/v1/agent/token/default", token, `{"Token": "`+secret(11)+`"`)
+		ask(http.MethodPut, "/v1/connect/ca/configuration", token, `{"Provider": "vault", "Config": {"Address": "http://`+addr+`:1", "RootPKIPath": "a", "IntermediatePKIPath": "b", "Token": "`+secret(14)+`"}}`)
 		ask(http.MethodPut, "/v1/agent/reload", token, "")
 	}
 	ask(http.MethodPut, "/v1/agent/token/default", management, `{"Token": "`+secret(12)+`"}`)
@@ -127,7 +136,7 @@ audit {
 		said["file: "+name] = string(text)
 	}
 	for name, text := range said {
-		for _, bad := range []string{mark, key, "secret-gossip"} {
+		for _, bad := range []string{mark, key, "secret-gossip", "PRIVATE KEY"} {
 			if i := strings.Index(text, bad); i >= 0 {
 				t.Errorf("%s shows %q: ...%s...", name, bad, text[max(0, i-200):min(len(text), i+100)])
 			}

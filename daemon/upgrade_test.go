@@ -120,6 +120,12 @@ func TestRollingUpgrade(t *testing.T) {
 	if u.leader() != first {
 		t.Fatal("the new server did not take over")
 	}
+	const roots = "/v1/connect/ca/roots"
+	if status, _ := u.servers[(first+1)%3].request(t, http.MethodGet, roots, nil); status == http.StatusNotFound { // a release before the mesh
+		if _, text := u.servers[first].request(t, http.MethodGet, roots, nil); !strings.Contains(text, "earlier release") {
+			t.Errorf("roots beside servers of the former release: %s", text)
+		}
+	}
 	behind := (first + 1) % 3
 	u.servers[behind].kill(t)
 	for range 5 {
@@ -136,6 +142,9 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	w.some()
 	w.end()
+	for _, s := range u.servers {
+		s.await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
+	}
 	u.same("in the end")
 	for i, s := range u.servers {
 		w.check(s)

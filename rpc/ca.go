@@ -28,6 +28,7 @@ type CARootsRequest struct {
 type CARootsReply struct {
 	ReadMeta
 	Roots ca.Roots
+	Now   time.Time // the server's clock
 }
 
 // CASignRequest asks for a leaf certificate.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -60,7 +61,7 @@ func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsR
 	}
 	out := new(rpc.CARootsReply)
 	return out, s.watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		out.Roots = s.store.State().CA(ws).Clone().Roots
+		out.Roots, out.Now = s.store.State().CA(ws).Clone().Roots, time.Now()
 		return out.Roots.Index, nil
 	})
 }

@@ -29,6 +29,10 @@ const (
 	MaxLeafTTL = 8760 * time.Hour
 )
 
+// MaxSkew is how far the clocks of agent and server may differ. With more, one of them is wrong,
+// and a new certificate may be of less use than the old one.
+const MaxSkew = 15 * time.Minute
+
 // Config is the configuration of a datacenter's authority, as a user has written it.
 type Config struct {
 	Provider                 string

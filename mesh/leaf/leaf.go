@@ -78,6 +78,9 @@ func (e *entry) read(token string) (done func()) {
 	if e.denied && !slices.Contains(e.tokens(), token) {
 		e.demand(token)
 	}
+	if e.fromFuture() {
+		e.wakeUp()
+	}
 	e.readers[token]++
 	e.lastToken, e.lastRead = &token, time.Now()
 	return func() {

@@ -35,6 +35,8 @@ type Deps struct {
 	Caller rpc.Caller
 	// Enroll reaches the servers without a certificate; required with Config.Agent.
 	Enroll rpc.Caller
+	// Peers returns the other servers, if this agent is one; optional.
+	Peers func() []rpc.Caller
 	// AgentToken returns the token for the agent's certificate; required with Config.Agent.
 	AgentToken func() string
 	Log        *zap.Logger

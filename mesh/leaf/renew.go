@@ -38,7 +38,7 @@ func (m *Manager) keep(e *entry) {
 			m.remove(e)
 			return
 		}
-		if left := time.Until(e.due); left > 0 && !e.demanded {
+		if left := time.Until(e.due); left > 0 && !e.demanded && !e.fromFuture() {
 			m.pause(min(left, clockCheck), e.wake)
 			continue
 		}
@@ -108,6 +108,11 @@ func (m *Manager) renew(e *entry) error {
 // request has a server sign a new key. If the servers refuse the trust domain, it asks for
 // theirs and tries once more.
 func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Roots, error) {
+	if old != nil {
+		if err := m.compareClocks(); err != nil {
+			return nil, nil, err
+		}
+	}
 	caller := m.deps.Caller
 	if id.Agent != "" {
 		caller = m.deps.Enroll
@@ -169,7 +174,7 @@ func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, 
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := m.checkClock(out); err != nil {
+	if err := m.noteClock(out.Now, out.Chain != ""); err != nil {
 		return nil, nil, err
 	}
 	next, err := newLeaf(out.Chain, key, out.Roots.ActiveRootID, in.Token)
@@ -182,18 +187,6 @@ func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, 
 	return next, &out.Roots, nil
 }
 
-// checkClock returns an error if the server has refused this machine's time. Leaves then stay
-// in use until they have ended by both clocks.
-func (m *Manager) checkClock(out *rpc.CASignReply) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.ahead = 0; out.Chain != "" {
-		return nil
-	}
-	m.ahead = max(time.Since(out.Now), 0)
-	return fault.Newf(fault.Conflict, "this machine's clock shows %s and the server's %s: correct the wrong one; no certificate is signed until then", ca.Stamp(time.Now()), ca.Stamp(out.Now))
-}
-
 func checkLeaf(l *Leaf, id ca.ID, out *rpc.CASignReply) error {
 	chain, err := ca.ParseChain(l.CertPEM)
 	switch {
@@ -201,8 +194,8 @@ func checkLeaf(l *Leaf, id ca.ID, out *rpc.CASignReply) error {
 		return err
 	case l.ID != id || out.Roots.Active() == nil:
 		return fmt.Errorf("it is for %s, or lacks its root", l.ID.URI())
-	case !time.Now().Before(chain[0].NotAfter):
-		return fmt.Errorf("it has ended at %s", ca.Stamp(chain[0].NotAfter))
+	case !time.Now().Before(chain[0].NotAfter), time.Until(chain[0].NotBefore) > ca.MaxSkew:
+		return fmt.Errorf("it is valid from %s to %s; check the clocks", ca.Stamp(chain[0].NotBefore), ca.Stamp(chain[0].NotAfter))
 	}
 	return ca.Verify(chain, out.Roots.CertPool(), out.Now)
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// rootsStale is how long the server that is asked for changes may have been without a leader.
 	rootsStale = 10 * time.Second
-	// rootsPause is the least time between two requests for the roots.
+	// rootsPause follows a request for the roots that has brought nothing new.
 	rootsPause = 100 * time.Millisecond
 	// rootsRetryMax bounds the backoff while no server answers.
 	rootsRetryMax = 30 * time.Second
@@ -64,19 +64,24 @@ func (m *Manager) follow() {
 	m.following = true
 	m.wg.Go(func() {
 		var index uint64
-		for failures := 0; m.ctx.Err() == nil; sleep.For(m.ctx, rootsPause) {
+		for failures := 0; m.ctx.Err() == nil; {
+			before := index
 			var err error
 			if index, err = m.fetchRoots(m.deps.Caller, index); err == nil {
 				if failures > 0 {
 					m.retryFailed()
 				}
 				failures = 0
+				if index == before {
+					sleep.For(m.ctx, rootsPause)
+				}
 				continue
 			}
 			failures++
 			if m.cfg.Agent != "" { // the servers may not accept the agent's certificate
 				_, err = m.fetchRoots(m.deps.Enroll, 0)
 			}
+			sleep.For(m.ctx, rootsPause)
 			m.mu.Lock()
 			m.roots.finish(err)
 			m.pause(sleep.Backoff(failures, retryMin, rootsRetryMax), m.roots.wake)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
 )
 
 // withAgent runs a test in fake time, with the primary datacenter and an agent of it.
@@ -115,6 +116,47 @@ func TestWrongClock(t *testing.T) {
 			if a.leaf("web").CertPEM != first.CertPEM {
 				t.Errorf("clock %s ahead: the old leaf is not in use", skew)
 			}
+		})
+	}
+}
+
+// clock is a server whose clock is ahead by a duration.
+type clock time.Duration
+
+func (c clock) Call(_ context.Context, _ string, _, out any) error {
+	out.(*rpc.CARootsReply).Now = time.Now().Add(time.Duration(c))
+	return nil
+}
+
+// TestWrongClockOfAServer checks that a server, which signs for its own services, notices a
+// wrong clock by the others.
+func TestWrongClockOfAServer(t *testing.T) {
+	withAgent(t, func(t *testing.T, d *datacenter, a *agent) {
+		first := a.leaf("web")
+		d.update(func() { a.peers = []rpc.Caller{clock(-5 * day), clock(-5 * day)} })
+		time.Sleep(4 * day)
+		wantError(t, a.lastError(), "clock shows")
+		kept := a.leaf("web") == first
+		d.update(func() { a.peers = []rpc.Caller{clock(-5 * day), clock(0)} })
+		if time.Sleep(time.Hour); !kept || a.leaf("web") == first {
+			t.Errorf("kept while no server agrees: %t; want a new leaf once one does", kept)
+		}
+	})
+}
+
+// TestClockSetBack checks that a leaf that was signed while all clocks were ahead is replaced.
+func TestClockSetBack(t *testing.T) {
+	dir := t.TempDir()
+	var state *ca.State
+	for _, ahead := range []time.Duration{5 * day, 0} { // fake time starts again in each round
+		withAgent(t, func(t *testing.T, d *datacenter, a *agent) {
+			d.update(func() { d.state = state })
+			must(t, d.lead().Ensure(t.Context()))
+			time.Sleep(ahead)
+			a.dir, state = dir, d.stored()
+			a.restart()
+			synctest.Wait()
+			must(t, verify(a.leaf("web"), a.roots()))
 		})
 	}
 }

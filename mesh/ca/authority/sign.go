@@ -18,10 +18,6 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxSkew is how far the clocks of agent and server may differ. With more, one of them is wrong,
-// and a new certificate may be of less use than the old one.
-const maxSkew = 15 * time.Minute
-
 // issuer is a state, parsed for signing leaves.
 type issuer struct {
 	state    *ca.State
@@ -91,7 +87,7 @@ func (a *Authority) sign(ctx context.Context, in *rpc.CASignRequest, permit func
 		return nil, err
 	}
 	out := &rpc.CASignReply{Roots: i.state.Roots, Now: time.Now()}
-	if out.Now.Sub(in.Now).Abs() > maxSkew {
+	if out.Now.Sub(in.Now).Abs() > ca.MaxSkew {
 		return out, nil
 	}
 	template, err := a.leafTemplate(i, id, csr)

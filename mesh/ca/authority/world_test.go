@@ -229,8 +229,9 @@ func (d *datacenter) configure(provider string, v values) error {
 
 type agent struct {
 	*leaf.Manager
-	dc  *datacenter
-	dir string
+	dc    *datacenter
+	dir   string
+	peers []rpc.Caller
 }
 
 func (d *datacenter) agent() *agent {
@@ -244,7 +245,7 @@ func (a *agent) restart() {
 	if a.Manager != nil {
 		must(w.t, a.Close())
 	}
-	m := leaf.New(leaf.Config{Datacenter: a.dc.name, Dir: a.dir}, leaf.Deps{Caller: a.dc, Log: w.log, WriteFile: func(path string, data []byte) error {
+	m := leaf.New(leaf.Config{Datacenter: a.dc.name, Dir: a.dir}, leaf.Deps{Caller: a.dc, Peers: func() []rpc.Caller { return read(w, func() []rpc.Caller { return a.peers }) }, Log: w.log, WriteFile: func(path string, data []byte) error {
 		if read(w, func() bool { return w.full }) {
 			return errors.New("no space left on device")
 		}

@@ -49,6 +49,7 @@ type answer struct {
 		KeyID            string            `json:"key_id"`
 		Mapping          map[string]string // key IDs by issuer ID; since Vault 1.11
 		TTL              json.Number
+		CreationTTL      int64 `json:"creation_ttl"`
 		Renewable        bool
 	}
 	Auth struct {
@@ -165,15 +166,18 @@ func (p *Provider) KeepAccess(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	ttl, _ := out.Data.TTL.Int64() // 0 if missing
-	left := time.Duration(ttl) * time.Second
-	if !out.Data.Renewable {
-		if left > 0 && left < tokenWarning {
-			return 0, fmt.Errorf("the Vault token ends in %s and cannot be renewed: %s", left, newToken)
+	ending := true
+	if out.Data.Renewable {
+		renewed, err := p.call(ctx, "", "auth/token/renew-self", params{})
+		if err != nil {
+			return 0, err
 		}
-		return 0, nil
+		ttl = renewed.Auth.LeaseDuration
+		ending = ttl < out.Data.CreationTTL/2 // its maximum lifetime cuts the renewal short
 	}
-	if out, err = p.call(ctx, "", "auth/token/renew-self", params{}); err != nil {
-		return 0, err
+	left := time.Duration(ttl) * time.Second
+	if ending && left > 0 && left < tokenWarning {
+		return 0, fmt.Errorf("the Vault token ends in %s and cannot be renewed beyond that: %s", left, newToken)
 	}
-	return max(time.Duration(out.Auth.LeaseDuration)*time.Second/3, time.Second), nil
+	return left / 3, nil
 }

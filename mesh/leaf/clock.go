@@ -1,0 +1,51 @@
+package leaf
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/mesh/ca"
+	"consul.internal/rpc"
+)
+
+// peerTimeout bounds the question for another server's time.
+const peerTimeout = time.Second
+
+// noteClock records whether a server's time agrees with this machine's, and returns an error if
+// it does not. Leaves then stay in use until they have ended by both clocks.
+func (m *Manager) noteClock(server time.Time, agrees bool) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ahead = 0; agrees {
+		return nil
+	}
+	m.ahead = max(time.Since(server), 0)
+	return fault.Newf(fault.Conflict, "this machine's clock shows %s and a server's %s: correct the wrong one; no certificate is signed until then", ca.Stamp(time.Now()), ca.Stamp(server))
+}
+
+// compareClocks returns an error if other servers answer, and none has this machine's time. A
+// server signs for its own services, so its signing requests cannot reveal a wrong clock.
+func (m *Manager) compareClocks() error {
+	if m.deps.Peers == nil {
+		return nil
+	}
+	var other time.Time
+	for _, peer := range m.deps.Peers() {
+		ctx, cancel := context.WithTimeout(m.ctx, peerTimeout)
+		out, err := rpc.Call(ctx, peer, rpc.CARoots, &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
+		if cancel(); err != nil {
+			continue
+		}
+		if other = out.Now; time.Since(other).Abs() <= ca.MaxSkew {
+			return nil
+		}
+	}
+	return m.noteClock(other, other.IsZero())
+}
+
+// fromFuture reports whether the clock was set back since the leaf was signed, and no renewal
+// has been tried since.
+func (e *entry) fromFuture() bool {
+	return e.err == nil && e.value != nil && time.Until(e.value.TLS.Leaf.NotBefore) > ca.MaxSkew
+}
