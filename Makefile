@@ -94,6 +94,22 @@ interop-dns: ## run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Kn
 interop-ui: ## open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@GO=$(GO) scripts/interop-ui.sh
 
+.PHONY: interop-identity interop-traefik interop-vault test-identity
+interop: interop-identity
+
+interop-identity: build ## have OpenSSL, go-spiffe and HAProxy judge the mesh's certificates through a rotation (needs haproxy)
+	@GO=$(GO) scripts/interop-identity.sh rotation $(BINARY)
+
+interop-traefik: build ## have Traefik reach a native service (TRAEFIK=binary; otherwise one long build, which is cached)
+	@GO=$(GO) scripts/interop-identity.sh traefik $(BINARY)
+
+interop-vault: ## run the test of the CA provider vault against a real Vault (VAULT=binary)
+	@GO=$(GO) scripts/interop-identity.sh vault
+
+test-identity: ## renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
+	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/ca/authority -args -ca.days=365
+	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
+
 conformance: ## run the recorded cases against real agents (ARGS=-all for those of later parts too)
 	$(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./internal/conformance $(if $(ARGS),-args $(ARGS))
 
