@@ -36,6 +36,7 @@ func (s *Server) Serve(f Followed) rpc.Caller {
 	handle(there, rpc.CatalogNode, catalog.node)
 	handle(there, rpc.CatalogInventory, catalog.inventory)
 	handle(there, rpc.CatalogOverview, catalog.overview)
+	handle(there, rpc.CatalogSummary, catalog.summary)
 	handle(there, rpc.HealthService, health.service)
 	handle(there, rpc.HealthNode, health.node)
 	handle(there, rpc.HealthChecks, health.checks)

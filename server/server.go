@@ -138,6 +138,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.AutopilotState, autopilot.state)
 	handleQueries(s, queryOps{s})
 	handleKeys(s)
+	handlePages(s)
 	handleCA(s)
 	handleConfigEntries(s, configOps{s})
 	handleACLs(s, aclOps{s})

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
 	"consul.internal/catalog"
+	"consul.internal/history"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
@@ -116,6 +118,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		cfg: cfg, deps: deps, logger: deps.Logger, state: state.New(deps.Feed),
 		nonCommands: &disklog.NonCommands{}, failed: make(chan error, 1), stopped: make(chan struct{}), gate: disklog.NewGate(deps.Logger),
 	}
+	s.state.KeepHistory(history.New(time.Now))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var err error
 	if s.fsm, err = fsm.New(s.state, s.fail); err != nil {

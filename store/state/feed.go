@@ -28,6 +28,9 @@ func (s *State) ReleaseFeed() {
 }
 
 func (s *State) feedAll() {
+	if s.history != nil {
+		s.history.Reset() // it has missed changes
+	}
 	if !s.feedHeld {
 		s.feed(catalog.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/catalog"
+	"consul.internal/history"
 )
 
 // State is the set of all replicated tables. Any number of goroutines may read it, but only one
@@ -17,6 +18,7 @@ type State struct {
 	feedHeld bool // set by HoldFeed; used by the writer only
 	// feedEarly is set by FeedCatalogEarly; used by the writer only.
 	feedEarly bool
+	history   *history.Log // optional
 }
 
 // database has the tables. A restore replaces it as a whole.
@@ -26,6 +28,7 @@ type database struct {
 	immediate map[string]bool // tables with a unique secondary index; see records.immediate
 	restored  uint64          // see Restored
 	counts    atomic.Pointer[catalog.Counts]
+	summary   summaryCache
 }
 
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed

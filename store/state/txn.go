@@ -104,7 +104,8 @@ func (t *Txn) Commit() {
 		t.flush(table)
 	}
 	t.s.db.Load().counts.Store(&t.counts) // before the index, so that a reader of the new index sees the new counts
-	t.tx.Commit()
+	t.recordHistory()
+	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
 	if len(changes) > 0 {
 		t.s.feed(catalog.Batch{Index: t.index, Changes: changes})

@@ -1,0 +1,49 @@
+package server_test
+
+import (
+	"slices"
+	"time"
+
+	"consul.internal/catalog/summary"
+	"consul.internal/history"
+	"consul.internal/rpc"
+)
+
+func pageCalls() map[string]call {
+	rows := func(list, name string, least int) call {
+		return look(rpc.CatalogSummary, func(_ *matrix, s string) *rpc.SummaryRequest {
+			return &rpc.SummaryRequest{ReadOptions: asking(s), Query: summary.Query{List: list, Size: 100}}
+		}, func(_ *matrix, out *rpc.SummaryReply) bool {
+			return slices.ContainsFunc(out.Result.Rows, func(r summary.Row) bool { return r.Name == name && r.Health.All() >= least })
+		})
+	}
+	find := func(keys ...string) call {
+		return look(rpc.KeyFind, func(_ *matrix, s string) *rpc.KeyFindRequest {
+			return &rpc.KeyFindRequest{ReadOptions: asking(s), Keys: keys, Search: "K/A"}
+		}, func(_ *matrix, out *rpc.KeyFindReply) bool {
+			return slices.ContainsFunc(out.Keys, func(k rpc.KeyPreview) bool { return k.Key == "k/a" })
+		})
+	}
+	calls := map[string]call{
+		"Catalog.Summary services":  rows(summary.Services, "web", 0),
+		"Catalog.Summary instances": rows(summary.Services, "web", 1),
+		"Catalog.Summary nodes":     rows(summary.Nodes, "n1", 0),
+		"Key.Find search":           find(),
+		"Key.Find keys":             find("k/a"),
+		"Status.Primary":            plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest { return &rpc.PrimaryRequest{ReadOptions: asking(s)} }),
+	}
+	for kind, is := range map[history.Kind]func(*history.Change) bool{
+		history.Node:     func(c *history.Change) bool { return c.Node == "n1" },
+		history.Instance: func(c *history.Change) bool { return c.Node == "n1" && c.Service == "web" },
+		history.Key:      func(c *history.Change) bool { return c.Name == "k/a" },
+		history.Session:  func(c *history.Change) bool { return c.Node == "n1" },
+		history.Config:   func(c *history.Change) bool { return c.ID == "service-defaults" && c.Name == "web" },
+		history.Query:    func(c *history.Change) bool { return c.Name == "q" },
+		history.Token:    func(*history.Change) bool { return true },
+	} {
+		calls["History.List "+string(kind)] = look(rpc.HistoryList, func(_ *matrix, s string) *rpc.HistoryRequest {
+			return &rpc.HistoryRequest{ReadOptions: asking(s), Kind: kind, Last: time.Hour}
+		}, func(_ *matrix, out *rpc.HistoryReply) bool { return slices.ContainsFunc(out.Changes, is) })
+	}
+	return calls
+}

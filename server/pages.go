@@ -1,0 +1,151 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
+	"consul.internal/history"
+	"consul.internal/kv"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"github.com/hashicorp/go-memdb"
+)
+
+// previewBytes is the length of rpc.KeyPreview.Beginning.
+const previewBytes = 80
+
+func handlePages(s *Server) {
+	handle(s, rpc.CatalogSummary, catalogOps{s}.summary)
+	handle(s, rpc.HistoryList, s.history)
+	handle(s, rpc.KeyFind, kvOps{s}.find)
+	handle(s, rpc.StatusPrimary, func(_ context.Context, in *rpc.PrimaryRequest) (*rpc.PrimaryReply, error) {
+		return &rpc.PrimaryReply{Datacenter: s.primary()}, s.checkDatacenter(in.Target)
+	})
+}
+
+func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.SummaryReply, error) {
+	out := new(rpc.SummaryReply)
+	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		now := s.catalogState()
+		index := now.OverviewIndex(ws)
+		if in.Query.List == "" {
+			return index, nil
+		}
+		all := now.Summary()
+		switch in.Query.List { // a list needs no rights for the other one
+		case summary.Services, summary.Links:
+			all.Nodes = nil
+		case summary.Nodes:
+			all.Services = nil
+		}
+		if !v.Under(acl.Node, "", acl.Read) || !v.Under(acl.Service, "", acl.Read) {
+			readable := func(r acl.Resource) func(string) bool {
+				return func(name string) bool {
+					ok := v.MayRead(r, name)
+					v.Removed = v.Removed || !ok
+					return ok
+				}
+			}
+			all = all.Readable(readable(acl.Service), readable(acl.Node))
+		}
+		var since func(*catalog.Check) history.Moment
+		if log := now.History(); log != nil {
+			since = log.FailingSince
+		}
+		out.Result = all.Select(in.Query, since)
+		return index, nil
+	})
+}
+
+// history does not report hidden changes, since a search could otherwise guess their names.
+func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.HistoryReply, error) {
+	out := &rpc.HistoryReply{Now: time.Now()}
+	opts := in.ReadOptions
+	opts.MinIndex = 0
+	return out, s.read(ctx, &opts, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		log := s.store.State().History()
+		out.Moments = nil
+		for _, index := range in.Indexes[:min(len(in.Indexes), rpc.MaxListed)] {
+			out.Moments = append(out.Moments, log.When(index))
+		}
+		if in.Last <= 0 {
+			return 0, nil
+		}
+		hosts := map[string]bool{}
+		if in.Service != "" {
+			_, instances := s.store.State().CatalogService(nil, in.Service, false)
+			for _, i := range instances {
+				hosts[i.Node.Name] = hosts[i.Node.Name] || v.Instance(i)
+			}
+		}
+		search := strings.ToLower(in.Search)
+		found := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
+		out.Changes, out.Since = log.List(in.Kind, rpc.MaxListed, func(c *history.Change) bool {
+			return out.Now.Sub(c.At) <= in.Last &&
+				(in.Node == "" || catalog.EqualFold(c.Node, in.Node)) &&
+				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || c.Service == "" && hosts[c.Node]) &&
+				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
+		})
+		return 0, nil
+	})
+}
+
+// mayReadChange reports whether a token would see the changed object in its list.
+func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
+	switch c.Kind {
+	case history.Check, history.Instance, history.Node:
+		return v.MayRead(acl.Node, c.Node) && (c.Service == "" || v.MayRead(acl.Service, c.Service))
+	case history.Key:
+		return v.MayRead(acl.Key, c.Name) && s.NewChangeAuthorizer(v).List(c.Name) == nil
+	case history.Session:
+		return v.MayRead(acl.Session, c.Node)
+	case history.Config:
+		need := authz.ConfigRead(c.ID, c.Name)
+		return need.None || v.MayRead(need.Resource, need.Name)
+	case history.Query:
+		return v.MayRead(acl.Query, c.Name)
+	}
+	return v.MayRead(acl.ACL, "")
+}
+
+// find does not report hidden keys, since a search could otherwise guess their names.
+func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
+	out := new(rpc.KeyFindReply)
+	search := strings.ToLower(in.Search)
+	return out, s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		keys := s.store.State().Keys()
+		var entries []*kv.Entry
+		if len(in.Keys) == 0 {
+			if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
+				return 0, err
+			}
+			index, entries = keys.List(ws, in.Prefix)
+		}
+		for _, key := range in.Keys[:min(len(in.Keys), rpc.MaxListed)] {
+			if !v.MayRead(acl.Key, key) {
+				continue
+			}
+			at, e := keys.Get(ws, key)
+			if index = max(index, at); e != nil {
+				entries = append(entries, e)
+			}
+		}
+		out.Keys, out.Matches = nil, 0
+		for _, e := range entries {
+			if in.Locked && e.Session == "" || !strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
+				continue
+			}
+			if out.Matches++; out.Matches <= rpc.MaxListed {
+				out.Keys = append(out.Keys, rpc.KeyPreview{
+					Key: e.Key, Session: e.Session, Beginning: e.Value[:min(len(e.Value), previewBytes)], Size: len(e.Value), ModifyIndex: e.ModifyIndex,
+				})
+			}
+		}
+		return index, nil
+	})
+}
