@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 
 	"consul.internal/mesh/ca"
 	"consul.internal/mesh/ca/authority"
@@ -36,6 +37,16 @@ type AutoEncrypt struct {
 	TLS, AllowTLS bool
 	DNSSAN        []string
 	IPSAN         []net.IP
+}
+
+// hostNames returns the names in the agent's certificate, by which the HTTP API may be asked.
+func (a *AutoEncrypt) hostNames() (names []string) {
+	for _, name := range a.DNSSAN {
+		if a.TLS {
+			names = append(names, strings.ToLower(strings.TrimSuffix(name, ".")))
+		}
+	}
+	return names
 }
 
 // mesh resolves the blocks connect and auto_encrypt. It needs the settings of TLS.

@@ -36,6 +36,7 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 			h.WriteFrom = append(h.WriteFrom, p)
 		}
 	}
+	h.AllowedHosts = s.AutoEncrypt.hostNames()
 	for _, name := range f.HTTP.AllowedHosts {
 		plain := strings.TrimPrefix(name, "*.")
 		if name != "*" && (plain == "" || strings.ContainsAny(plain, "*/:@ ")) {

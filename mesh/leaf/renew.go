@@ -26,6 +26,8 @@ const (
 	clockCheck = 15 * time.Minute
 	// warnInterval is the least time between two log lines about one leaf and one kind of error.
 	warnInterval = time.Hour
+	// urgentWarnInterval replaces it while a missing certificate is waited for.
+	urgentWarnInterval = 30 * time.Second
 )
 
 // keep renews a leaf until it is removed.
@@ -53,17 +55,17 @@ func (m *Manager) keep(e *entry) {
 			continue
 		}
 		failures++
-		longest := retryMax
+		longest, quiet := retryMax, warnInterval
 		if m.usable(e.value) {
 			longest = max(longest, min(time.Until(e.value.TLS.Leaf.NotAfter)/32, time.Hour))
 		} else if e.wanted() {
-			longest = urgentRetryMax
+			longest, quiet = urgentRetryMax, urgentWarnInterval
 		}
 		e.due = time.Now().Add(sleep.Backoff(failures, retryMin, longest))
 		// The first reader of a service gets the error itself. A first failure is usual at the start.
-		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= warnInterval {
+		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= quiet {
 			warned[fault.Of(err)] = time.Now()
-			m.deps.Log.Warn("could not renew a certificate; retrying", zap.String(e.kind(), e.name()), zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
+			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()), zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
 		}
 	}
 }

@@ -62,7 +62,7 @@ type Authority struct {
 	cached   atomic.Pointer[issuer]
 
 	mu       sync.Mutex
-	failures map[string]error // by duty
+	failures map[string]outcome // by duty
 }
 
 // New returns an Authority. The leader must run Lead.
@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) *Authority {
 	if deps.Log == nil {
 		deps.Log = zap.NewNop()
 	}
-	return &Authority{cfg: cfg, deps: deps, changing: make(chan struct{}, 1), failures: map[string]error{}}
+	return &Authority{cfg: cfg, deps: deps, changing: make(chan struct{}, 1), failures: map[string]outcome{}}
 }
 
 func (a *Authority) isPrimary() bool { return a.cfg.Primary == "" || a.cfg.Primary == a.cfg.Datacenter }

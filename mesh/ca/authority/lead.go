@@ -21,6 +21,8 @@ const (
 	retryMin, retryMax = time.Second, 30 * time.Second
 	// warnInterval is the least time between two log lines about a duty that fails.
 	warnInterval = 10 * time.Minute
+	// failureMemory is shorter than the wait of the alert, which one failure must not raise.
+	failureMemory = 5 * time.Minute
 	// rootReserve is the rest of its life at which a generated root is rotated automatically.
 	rootReserve = 30 * 24 * time.Hour
 )
@@ -150,17 +152,28 @@ func (a *Authority) warnOfFile() {
 	}
 }
 
+// outcome is the last result of a duty.
+type outcome struct {
+	err error
+	at  time.Time
+}
+
 // setFailure records the result of a duty, and reports whether the duty has begun to fail.
 func (a *Authority) setFailure(duty string, err error) (began bool) {
+	began = err != nil && a.failure(duty) == nil
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	began = err != nil && a.failures[duty] == nil
-	a.failures[duty] = err
+	a.failures[duty] = outcome{err, time.Now()}
 	return began
 }
 
+// failure returns the error of a duty's last attempt, unless that is long ago: a server may not
+// be asked to sign for days.
 func (a *Authority) failure(duty string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.failures[duty]
+	if last := a.failures[duty]; time.Since(last.at) < failureMemory {
+		return last.err
+	}
+	return nil
 }

@@ -96,7 +96,7 @@ func TestFullDisk(t *testing.T) {
 		d.update(func() { d.full = true })
 		time.Sleep(70 * time.Minute)
 		wantError(t, a.lastError(), "old one stays in use: no space left")
-		if n := d.logs.FilterMessageSnippet("could not renew").Len(); a.leaf("web") != first || n != 1 {
+		if n := d.logs.FilterMessageSnippet("could not get a new").Len(); a.leaf("web") != first || n != 1 {
 			t.Errorf("want the old leaf and one log line, got %d", n)
 		}
 		time.Sleep(time.Hour)
