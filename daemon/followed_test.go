@@ -142,6 +142,22 @@ func (b *beside) always(what string, ok func() bool) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
+// awaitReplication waits until all servers have the leader's log. A server that has returned may
+// have the right answer by chance while raft has not resumed its replication.
+func (b *beside) awaitReplication() {
+	b.t.Helper()
+	began := time.Now()
+	if !b.await(30*time.Second, func() bool {
+		leader := b.leader()
+		return leader != nil && !slices.ContainsFunc(b.running(true), func(n *labNode) bool { return n.d.Store().Index() < leader.d.Store().Index() })
+	}) {
+		b.t.Fatal("a server does not catch up with the leader")
+	}
+	if took := time.Since(began); took > time.Second {
+		b.t.Logf("after %v: a server was behind the leader for %v", time.Since(b.began), took)
+	}
+}
+
 // TestFollowedUnderFaults changes a service every three seconds, while the source and the servers
 // fail. Each answer must be right or stale, and right after the fault.
 func TestFollowedUnderFaults(t *testing.T) {
@@ -195,6 +211,7 @@ func TestFollowedUnderFaults(t *testing.T) {
 				}
 			}
 			b.want(20*time.Second, name, b.old.dig("web"))
+			b.awaitReplication()
 		}
 		if t.Logf("%v: %d right answers, %d stale", time.Since(b.began).Round(time.Second), right, stale); stale == 0 {
 			t.Error("no fault had an effect")
