@@ -36,6 +36,7 @@ BENCHTIME ?= 1s
 BENCHCOUNT ?= 6
 REF       ?= HEAD
 
+.PHONY: interop-mesh interop-mesh-traefik bench-mesh
 .PHONY: discover install-discover test-discover test-migrate test-follow
 .PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-compare vulnerabilities lint fix check install uninstall clean
 
@@ -74,7 +75,7 @@ test: ## run all tests; the documents' commands and the recorded cases print the
 test-docs: ## run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
 	$(GO) test -count=1 -v -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./internal/doctest
 
-interop: interop-api interop-prometheus interop-metrics interop-keys interop-dns interop-ui ## run all of other people's programs against the agent (root; minutes)
+interop: interop-api interop-mesh interop-prometheus interop-metrics interop-keys interop-dns interop-ui ## run all of other people's programs against the agent (root; minutes)
 
 interop-prometheus: ## run the service discovery of the real Prometheus against the agent (a module of its own)
 	cd internal/interop/prometheus && $(GO) test -count=1 ./...
@@ -90,6 +91,12 @@ interop-api: build ## run the official Go client's own tests against the agent (
 
 interop-dns: ## run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Knot against the agent (root; installs them on Debian; RUN=regexp)
 	@GO=$(GO) scripts/interop-dns.sh '$(RUN)'
+
+interop-mesh: build ## run PostgreSQL, Redis, HTTP/2, HAProxy and other users through the built-in proxy, with kills (root; installs them on Debian; RUN=regexp)
+	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) '$(or $(RUN),.)' 'Speed|Traefik'
+
+interop-mesh-traefik: build ## have Traefik with connectAware connect into the built-in proxy (root; builds Traefik once, which takes long)
+	@TRAEFIK=$$(GO=$(GO) scripts/traefik.sh) GO=$(GO) scripts/interop-mesh.sh $(BINARY) Traefik
 
 interop-ui: ## open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@GO=$(GO) scripts/interop-ui.sh
@@ -167,6 +174,9 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 bench-dns: build ## measure DNS beside NSD and a bare echo: CPU, latency, floods (root for installing NSD; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
+bench-mesh: build ## measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)
+	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) 'Speed|Push|HundredServices'
+
 bench-scale: build ## measure what AGENTS (default 10000) cost SERVERS (default 3) in CPU and memory, beside 1,000 (root)
 	GO=$(GO) AGENTS=$(AGENTS) SERVERS=$(SERVERS) scripts/bench-scale.sh $(BINARY)
 
@@ -198,9 +208,10 @@ install: build ## put binary, units, users, directories and samples in place (DE
 	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) $(DESTDIR)$(TMPFILESDIR) $(DESTDIR)$(SAMPLEDIR)
 	install -d -m 0750 $(DESTDIR)$(SYSCONFDIR)/consul.d
 	install -m 0755 $(BINARY) $(DESTDIR)$(BINDIR)/consul
-	for u in consul.service consul@.service; do \
-		sed 's#/usr/bin/consul#$(BINDIR)/consul#' systemd/$$u > $(BUILD)/$$u && \
+	for u in consul.service consul@.service consul-mesh.service; do \
+		sed 's#/usr/bin/consul#$(BINDIR)/consul#; s#/usr/share/consul#$(PREFIX)/share/consul#' systemd/$$u > $(BUILD)/$$u && \
 		install -m 0644 $(BUILD)/$$u $(DESTDIR)$(UNITDIR)/$$u || exit 1; done
+	install -D -m 0755 systemd/mesh-redirect $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
 	install -m 0644 systemd/consul.sysusers $(DESTDIR)$(SYSUSERSDIR)/consul.conf
 	install -m 0644 systemd/consul.tmpfiles $(DESTDIR)$(TMPFILESDIR)/consul.conf
 	install -m 0644 $(SAMPLES) $(DESTDIR)$(SAMPLEDIR)/
@@ -213,6 +224,7 @@ install-discover: discover ## put consul-discover beside the binary (DESTDIR, PR
 
 uninstall: ## remove what install put in place; data and configuration stay
 	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(BINDIR)/consul-discover $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
+	rm -f $(DESTDIR)$(UNITDIR)/consul-mesh.service $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
 	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
 	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
 	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null

@@ -250,8 +250,7 @@ func (l *Local) info(svc *catalog.Service) *ServiceInfo {
 		Weights: svc.Weights, EnableTagOverride: svc.EnableTagOverride, Locality: svc.Locality, Datacenter: l.cfg.Datacenter,
 	}
 	if svc.Kind != "" || svc.Proxy.DestinationServiceName != "" {
-		p := ProxyInfo(svc.Proxy)
-		out.Proxy = &p
+		out.Proxy = proxyInfo(svc.Proxy)
 	}
 	if svc.Connect.Native {
 		out.Connect = &catalog.Connect{Native: true}

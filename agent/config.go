@@ -97,6 +97,9 @@ type Config struct {
 	SyncInterval            time.Duration  // 0 means DefaultSyncInterval
 	Systemd                 checks.Systemd // for os_service checks
 
+	SidecarPorts, ExposePorts PortRange
+	ProxyBind                 string // address of the built-in proxy, for the checks of sidecars; optional
+
 	Set Set // content of the configuration files; see Local.Reload
 }
 
@@ -115,6 +118,8 @@ func DefaultConfig() Config {
 		CheckUpdateInterval: DefaultCheckUpdateInterval,
 		CheckOutputMaxSize:  checks.DefaultOutputMaxSize,
 		SyncInterval:        DefaultSyncInterval,
+		SidecarPorts:        PortRange{21000, 21255},
+		ExposePorts:         PortRange{21500, 21755},
 	}
 }
 
@@ -132,7 +137,7 @@ func (c *Config) Validate() error {
 	case c.SyncInterval < 0:
 		return fmt.Errorf("the interval of synchronising services and checks with the catalog is %v; use 0 or more", c.SyncInterval)
 	}
-	plan, err := c.plan(&c.Set)
+	plan, err := c.plan(&c.Set, &ports{files: new(files)})
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	l.state = l.syncer.state
 	l.state.own = cfg.Server
 	l.reg = &registrar{cfg: &l.cfg, log: deps.Logger, state: l.state, files: &files{dir: cfg.DataDir, log: deps.Logger}}
+	l.reg.ports = &ports{files: l.reg.files, state: l.state}
 	l.ttl = newTTLStates(l.reg)
 	follower := &follower{node: cfg.NodeName, state: l.state, caller: deps.Caller, target: l.syncer.target}
 	runner, err := checks.New(checks.Config{OutputMaxSize: cfg.CheckOutputMaxSize, Systemd: cfg.Systemd},
@@ -51,10 +52,14 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	return l, nil
 }
 
+// UseProxy makes p run the sidecars. Call it before Open.
+func (l *Local) UseProxy(p Proxy) { l.reg.proxy = p }
+
 // Open loads the persisted registrations and starts the checks and the synchronisation.
 // It does not wait for a server. Everything stops when ctx ends or Close is called.
 func (l *Local) Open(ctx context.Context) error {
-	plan, err := l.cfg.plan(&l.cfg.Set)
+	l.reg.ports.load()
+	plan, err := l.cfg.plan(&l.cfg.Set, l.reg.ports)
 	if err != nil {
 		return err
 	}
@@ -66,6 +71,7 @@ func (l *Local) Open(ctx context.Context) error {
 	if err := errors.Join(l.reg.load(plan, &l.cfg.Set), l.reg.files.queue.flush()); err != nil {
 		return err
 	}
+	l.reg.ports.release()
 	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()
 	l.cancel = cancel
@@ -140,5 +146,9 @@ func (l *Local) reap(ctx context.Context) {
 func (l *Local) reapService(id string) error {
 	l.reg.mu.Lock()
 	defer l.reg.mu.Unlock()
-	return errors.Join(l.deregisterService(id), l.reg.files.queue.flush())
+	var err error
+	if car, ok := l.sidecarOf(id); ok {
+		err = l.deregisterService(car)
+	}
+	return errors.Join(err, l.deregisterService(id), l.reg.files.queue.flush())
 }

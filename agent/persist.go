@@ -38,6 +38,7 @@ type savedService struct {
 	Format  int
 	Token   string `json:",omitempty"`
 	Service *catalog.Service
+	Sidecar *definition.Sidecar `json:",omitempty"`
 }
 
 // savedCheck is the file of a check from the HTTP API. For maintenance mode, which its ID
@@ -117,7 +118,7 @@ func (f *files) write(path string, v any) error {
 }
 
 func (f *files) saveService(p *servicePlan) error {
-	return f.write(f.servicePath(p.service.ID), savedService{Format: fileFormat, Token: p.token, Service: p.service})
+	return f.write(f.servicePath(p.service.ID), savedService{Format: fileFormat, Token: p.token, Service: p.service, Sidecar: p.sidecar})
 }
 
 func (f *files) saveCheck(p *checkPlan) error {
@@ -185,12 +186,12 @@ func decodeSavedService(data []byte) (*servicePlan, error) {
 		Kind: svc.Kind, ID: svc.ID, Name: svc.Name, Tags: svc.Tags, Address: svc.Address,
 		TaggedAddresses: svc.TaggedAddresses, Meta: svc.Meta, Port: svc.Port, Ports: svc.Ports, SocketPath: svc.SocketPath,
 		Weights:           &definition.Weights{Passing: &svc.Weights.Passing, Warning: &svc.Weights.Warning},
-		EnableTagOverride: svc.EnableTagOverride, Token: s.Token, Proxy: svc.Proxy, Connect: svc.Connect, Locality: svc.Locality,
+		EnableTagOverride: svc.EnableTagOverride, Token: s.Token, Proxy: svc.Proxy, Connect: definition.Connect{Native: svc.Connect.Native}, Locality: svc.Locality,
 	}
 	if err := def.Validate(); err != nil {
 		return nil, err
 	}
-	return &servicePlan{service: serviceOf(&def), token: s.Token}, nil
+	return &servicePlan{service: serviceOf(&def), token: s.Token, sidecar: s.Sidecar}, nil
 }
 
 // loadChecks returns the persisted checks. It logs damaged files and skips them.

@@ -25,6 +25,7 @@ type servicePlan struct {
 	service *catalog.Service
 	token   string
 	checks  []*checkPlan
+	sidecar *definition.Sidecar // nil unless it comes from a sidecar_service block
 }
 
 // checkPlan is a validated check with its defaults.
@@ -44,18 +45,27 @@ type setPlan struct {
 }
 
 // plan validates a Set. It returns the first error.
-func (c *Config) plan(set *Set) (*setPlan, error) {
+func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 	files := definition.Set{Services: slices.Clone(set.Services), Checks: slices.Clone(set.Checks)}
 	found := files.Examine(definition.Rules{Scripts: c.EnableScriptChecks || c.EnableLocalScriptChecks, Systemd: c.Systemd})
 	if len(found.Errors) > 0 {
 		return nil, fault.Newf(fault.Invalid, "%s", found.Errors[0])
 	}
 	out := &setPlan{ids: make(map[string]bool, len(files.Services)+len(files.Checks))}
+	named := namedPorts(files.Services...)
 	for i := range files.Services {
 		p := planService(&files.Services[i])
 		c.completeServerService(p.service)
 		out.ids[p.service.ID] = true
 		out.services = append(out.services, p)
+		if def := &files.Services[i]; def.Connect.SidecarService != nil {
+			car, err := c.planSidecar(def, p, free, named)
+			if err != nil {
+				return nil, err
+			}
+			out.ids[car.service.ID] = true
+			out.services = append(out.services, car)
+		}
 	}
 	for i := range files.Checks {
 		out.checks = append(out.checks, planCheck(&files.Checks[i], fromFile))
@@ -65,7 +75,10 @@ func (c *Config) plan(set *Set) (*setPlan, error) {
 
 // planRegistered validates a service from the HTTP API.
 func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
-	if err := cmp.Or(def.Validate(), def.ValidateNames()); err != nil {
+	if def.Connect.Unit+def.Connect.User != "" {
+		return nil, fault.Newf(fault.Invalid, "Connect.Unit and Connect.User are taken only from the agent's configuration files")
+	}
+	if err := cmp.Or(def.Validate(), def.ValidateNames(), def.ValidateMesh()); err != nil {
 		return nil, err
 	}
 	p := planService(def)
@@ -166,7 +179,7 @@ func serviceOf(d *definition.Service) *catalog.Service {
 		Kind: d.Kind, ID: d.ID, Name: d.Name, Tags: slices.Clone(d.Tags), Address: d.Address,
 		TaggedAddresses: maps.Clone(d.TaggedAddresses), Meta: maps.Clone(d.Meta), Port: d.Port, Ports: slices.Clone(d.Ports),
 		SocketPath: d.SocketPath, Weights: d.SRVWeights(), EnableTagOverride: d.EnableTagOverride,
-		Proxy: d.Proxy, Connect: d.Connect, Locality: d.Locality,
+		Proxy: d.Proxy, Connect: catalog.Connect{Native: d.Connect.Native}, Locality: d.Locality,
 	}
 	if svc.ID == "" {
 		svc.ID = svc.Name

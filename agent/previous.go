@@ -79,7 +79,7 @@ func (r *registrar) restore(before, after previous) error {
 		r.dropService(before.serviceID, r.state.checkIDsOf(before.serviceID))
 	}
 	if e := before.service; e != nil && (after.service == nil || after.service.base != e.base || after.service.token != e.token) {
-		p := &servicePlan{service: e.base, token: e.token}
+		p := &servicePlan{service: e.base, token: e.token, sidecar: e.sidecar}
 		if e.from == fromAPI {
 			errs = append(errs, r.files.saveService(p))
 		}

@@ -23,6 +23,31 @@ func (l *Local) RegisterService(ctx context.Context, def *definition.Service, op
 	if err != nil {
 		return err
 	}
+	given := def.SidecarService("", 1) // any port, for the validation
+	if given == nil {
+		return l.register(ctx, p, opts)
+	}
+	if _, err := l.cfg.planRegistered(given); err != nil {
+		return err
+	}
+	if l.reg.proxy != nil && given.Proxy.LocalServiceSocketPath != "" && !l.cfg.EnableScriptChecks {
+		// The agent would open any socket that it may, such as Docker's, for the caller.
+		return fault.Newf(fault.Invalid, "The built-in proxy connects to a Unix socket only for services in the agent's configuration files, unless enable_script_checks is true")
+	}
+	l.reg.ports.planning.RLock()
+	defer l.reg.ports.planning.RUnlock()
+	defer l.reg.ports.release(given.ID)
+	car, err := l.cfg.planSidecar(def, p, l.reg.ports, namedPorts(*def))
+	if err == nil {
+		err = l.register(ctx, p, opts)
+	}
+	if err != nil {
+		return err
+	}
+	return l.register(ctx, car, opts)
+}
+
+func (l *Local) register(ctx context.Context, p *servicePlan, opts RegisterOptions) error {
 	l.reg.warnUndiscoverable(p)
 	ids := make([]string, len(p.checks))
 	for i, cp := range p.checks {
@@ -81,9 +106,16 @@ func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
 	return l.reg.start(c)
 }
 
-// DeregisterService deregisters a service and its checks. It waits as RegisterService
-// does.
+// DeregisterService deregisters a service with its checks and its sidecar. It waits as
+// RegisterService does.
 func (l *Local) DeregisterService(ctx context.Context, id string) error {
+	if _, exists := l.state.service(id); exists {
+		if car, ok := l.sidecarOf(id); ok {
+			if err := l.DeregisterService(ctx, car); err != nil {
+				return err
+			}
+		}
+	}
 	return l.change(ctx, id, nil, func() error { return l.deregisterService(id) })
 }
 

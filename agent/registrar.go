@@ -21,6 +21,8 @@ type registrar struct {
 	files  *files
 	state  *state
 	runner *checks.Runner
+	ports  *ports
+	proxy  Proxy // optional
 	// ttlStarted is called when a TTL check starts with a status better than critical.
 	ttlStarted func(id string, deadline time.Time)
 
@@ -61,6 +63,10 @@ func (r *registrar) start(c change) error {
 		return nil // unchanged services cause no work at a reload
 	}
 	r.state.apply(c)
+	if c.service != nil {
+		r.updateProxy(c.service.service.ID) // a sidecar listens before its check runs
+	}
+	sidecar := c.service != nil && c.service.sidecar != nil
 	for _, p := range add {
 		// A TTL that started before a restart continues.
 		var left = p.def.TTL
@@ -72,8 +78,10 @@ func (r *registrar) start(c change) error {
 			return err
 		}
 		// At the start of the agent the first runs are spread over the interval, unless
-		// there is an earlier result to verify.
-		if c.restored == nil || restored {
+		// there is an earlier result to verify, or the agent itself is the sidecar.
+		if sidecar && r.proxy == nil && !restored {
+			r.runner.RunAfter(p.id, proxyStart)
+		} else if c.restored == nil || restored || sidecar {
 			r.runner.RunNow(p.id)
 		}
 		if e, ok := r.state.check(p.id); ok && p.def.Kind() == checks.KindTTL && e.check.Status != catalog.Critical {
@@ -86,6 +94,7 @@ func (r *registrar) start(c change) error {
 // dropService removes a service from the state and stops its checks. mu must be held.
 func (r *registrar) dropService(id string, checkIDs []string) {
 	r.state.apply(change{dropService: id})
+	r.updateProxy(id)
 	for _, check := range checkIDs {
 		r.runner.Remove(check)
 	}

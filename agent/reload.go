@@ -10,7 +10,10 @@ import (
 // API stay, unless the Set defines the same ID. An invalid Set changes nothing. Unchanged
 // checks keep running.
 func (l *Local) Reload(set *Set) error {
-	plan, err := l.cfg.plan(set)
+	l.reg.ports.planning.Lock()
+	defer l.reg.ports.planning.Unlock()
+	defer l.reg.ports.release()
+	plan, err := l.cfg.plan(set, l.reg.ports)
 	if err != nil {
 		return err
 	}

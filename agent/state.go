@@ -10,6 +10,7 @@ import (
 	"consul.internal/agent/tokens"
 	"consul.internal/catalog"
 	"consul.internal/checks"
+	"consul.internal/definition"
 )
 
 // state has the services and checks of this node in memory, and whether each is
@@ -39,7 +40,8 @@ type state struct {
 
 type serviceEntry struct {
 	service *catalog.Service
-	base    *catalog.Service // as registered; service may have other tags from the catalog
+	base    *catalog.Service    // as registered; service may have other tags from the catalog
+	sidecar *definition.Sidecar // as in servicePlan
 	token   string
 	from    origin
 	synced  bool
@@ -178,7 +180,7 @@ func (s *state) has(c change) bool {
 		return false
 	}
 	e := s.services[c.service.service.ID]
-	if e == nil || e.from != c.from || e.token != c.service.token || e.refused || !e.base.SameContent(c.service.service) {
+	if e == nil || e.from != c.from || e.token != c.service.token || e.refused || !e.base.SameContent(c.service.service) || !reflect.DeepEqual(e.sidecar, c.service.sidecar) {
 		return false
 	}
 	for _, p := range c.checks {
@@ -226,7 +228,7 @@ func (s *state) apply(c change) {
 // be held.
 func (s *state) putService(p *servicePlan, from origin) {
 	svc := p.service
-	e := &serviceEntry{service: svc, base: svc, token: p.token, from: from}
+	e := &serviceEntry{service: svc, base: svc, sidecar: p.sidecar, token: p.token, from: from}
 	old := s.services[svc.ID]
 	e.known = old != nil && old.known
 	switch {

@@ -254,6 +254,7 @@ func sameNode(remote, own *catalog.Node) bool {
 func sameService(own, remote *catalog.Service) bool {
 	a, b := *own, *remote
 	a.Proxy, b.Proxy = catalog.Proxy{}, catalog.Proxy{}
+	a.TaggedAddresses, b.TaggedAddresses = withoutVirtual(own), withoutVirtual(remote)
 	if !a.SameContent(&b) {
 		return false
 	}

@@ -54,23 +54,22 @@ type Weights struct {
 // DefaultWeights apply if a registration has none.
 var DefaultWeights = Weights{Passing: 1, Warning: 1}
 
-// Proxy has the registration of a sidecar proxy. It is stored and returned, but has no effect,
-// as there is no service mesh.
+// Proxy has the registration of a sidecar proxy.
 type Proxy struct {
 	DestinationServiceName string         `json:"DestinationServiceName,omitempty" hcl:"destination_service_name,destination_service" doc:"service that the proxy is for"`
 	DestinationServiceID   string         `json:"DestinationServiceID,omitempty" hcl:"destination_service_id" doc:"ID of that service"`
 	LocalServiceAddress    string         `json:"LocalServiceAddress,omitempty" hcl:"local_service_address" doc:"address of that service"`
 	LocalServicePort       int            `json:"LocalServicePort,omitempty" hcl:"local_service_port" doc:"its port"`
 	LocalServiceSocketPath string         `json:"LocalServiceSocketPath,omitempty" level:"2" hcl:"local_service_socket_path" doc:"its socket"`
-	Mode                   string         `json:"Mode" hcl:"mode" doc:"direct or transparent"`
+	Mode                   string         `json:"Mode" hcl:"mode" later:"mesh" doc:"direct or transparent"`
 	Config                 map[string]any `json:"Config,omitempty" hcl:"config" doc:"settings of the proxy software"`
 	Upstreams              []any          `json:"Upstreams,omitempty" hcl:"upstreams" doc:"services that the proxy connects to"`
-	MeshGateway            Object         `json:"MeshGateway" hcl:"mesh_gateway" doc:"use of mesh gateways"`
+	MeshGateway            Object         `json:"MeshGateway" hcl:"mesh_gateway" later:"mesh" doc:"use of mesh gateways"`
 	Expose                 Object         `json:"Expose" hcl:"expose" doc:"paths reachable without the mesh"`
-	MutualTLSMode          string         `json:"MutualTLSMode,omitempty" hcl:"mutual_tls_mode" doc:"strict or permissive"`
-	TransparentProxy       Object         `json:"TransparentProxy,omitempty" hcl:"transparent_proxy" doc:"settings of the mode transparent"`
-	AccessLogs             Object         `json:"AccessLogs,omitempty" hcl:"access_logs" doc:"logs of the proxy software"`
-	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty" hcl:"envoy_extensions" doc:"extensions of the proxy software"`
+	MutualTLSMode          string         `json:"MutualTLSMode,omitempty" hcl:"mutual_tls_mode" later:"mesh" doc:"strict or permissive"`
+	TransparentProxy       Object         `json:"TransparentProxy,omitempty" hcl:"transparent_proxy" later:"mesh" doc:"settings of the mode transparent"`
+	AccessLogs             Object         `json:"AccessLogs,omitempty" hcl:"access_logs" later:"mesh" doc:"logs of the proxy software"`
+	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty" hcl:"envoy_extensions" later:"mesh" doc:"extensions of the proxy software"`
 }
 
 // Object is a JSON object that is stored unchanged. It is {} if missing.
@@ -84,11 +83,9 @@ func (o Object) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any(o))
 }
 
-// Connect has the mesh settings of a registration, which have no effect (see Proxy).
+// Connect has the mesh settings of a registration.
 type Connect struct {
-	Native bool     `json:"Native,omitempty" hcl:"native" doc:"the service supports the mesh without a proxy"`
-	_      struct{} `hcl:"sidecar_service" doc:"sidecar proxy to register with the service"`
-	_      struct{} `hcl:"peer_meta" doc:"metadata for peered clusters"`
+	Native bool `json:"Native,omitempty"`
 }
 
 // SameContent reports whether two services are equal except for their indexes.

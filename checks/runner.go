@@ -123,7 +123,10 @@ func (r *Runner) start(c *check, ttlLeft time.Duration) error {
 }
 
 // RunNow runs a new check immediately. It has no effect on TTL and alias checks.
-func (r *Runner) RunNow(id string) {
+func (r *Runner) RunNow(id string) { r.RunAfter(id, 0) }
+
+// RunAfter is RunNow after a delay.
+func (r *Runner) RunAfter(id string, delay time.Duration) {
 	r.mu.Lock()
 	c := r.checks[id]
 	r.mu.Unlock()
@@ -134,7 +137,7 @@ func (r *Runner) RunNow(id string) {
 	defer c.mu.Unlock()
 	if !c.removed && c.timer.Stop() { // otherwise it is already running
 		c.early = true
-		c.timer.Reset(0)
+		c.timer.Reset(delay)
 	}
 }
 

@@ -41,7 +41,7 @@ type ProxyDefaults struct {
 	PrioritizeByLocality *ByLocality      `json:",omitempty"`
 }
 
-// Parts of the defaults. They are stored for the service mesh but have no effect.
+// Parts of the defaults. docs/mesh.md lists those that the built-in proxy obeys.
 type (
 	// TransparentProxy configures transparent proxies.
 	TransparentProxy struct {

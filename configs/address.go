@@ -395,10 +395,10 @@ type portsFile struct {
 	RPC            *int `hcl:"rpc" later:"never" doc:"the command line's own protocol of old releases"`
 	ProxyMinPort   *int `hcl:"proxy_min_port" later:"never" doc:"managed proxies of old releases"`
 	ProxyMaxPort   *int `hcl:"proxy_max_port" later:"never" doc:"managed proxies of old releases"`
-	SidecarMinPort *int `hcl:"sidecar_min_port" later:"mesh" doc:"first port for sidecars"`
-	SidecarMaxPort *int `hcl:"sidecar_max_port" later:"mesh" doc:"last port for sidecars"`
-	ExposeMinPort  *int `hcl:"expose_min_port" later:"mesh" doc:"first port for exposed checks"`
-	ExposeMaxPort  *int `hcl:"expose_max_port" later:"mesh" doc:"last port for exposed checks"`
+	SidecarMinPort *int `hcl:"sidecar_min_port" doc:"first port for sidecars"`
+	SidecarMaxPort *int `hcl:"sidecar_max_port" doc:"last port for sidecars"`
+	ExposeMinPort  *int `hcl:"expose_min_port" doc:"first port for exposed checks"`
+	ExposeMaxPort  *int `hcl:"expose_max_port" doc:"last port for exposed checks"`
 }
 
 type unixSocketFile struct {

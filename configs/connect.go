@@ -8,10 +8,13 @@ import (
 
 	"consul.internal/mesh/ca"
 	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/proxy"
 )
 
 type connectFile struct {
 	Enabled               *bool          `hcl:"enabled" doc:"offer certificates and intentions; on unless set to false"`
+	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecars of this machine's services inside the agent"`
+	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 at which the built-in proxy takes connections to virtual addresses; -1 for none"`
 	CAProvider            *string        `hcl:"ca_provider" doc:"where the keys of the certificate authority are: consul or vault; read when the authority is created"`
 	CAConfig              map[string]any `hcl:"ca_config" doc:"settings of the authority, see docs/ca.md; read when it is created"`
 	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through gateways"`
@@ -30,6 +33,7 @@ type autoEncryptFile struct {
 // Connect has the settings of the service mesh.
 type Connect struct {
 	Enabled bool
+	Proxy   *proxy.Config // nil unless the built-in proxy is on
 }
 
 // AutoEncrypt has the settings for certificates that servers give to client agents.

@@ -144,7 +144,9 @@ cache {
 auto_reload_config = false
 
 connect {
-  enabled = true
+  enabled       = true
+  builtin_proxy = false
+  redirect_port = 21999
 }
 
 peering {

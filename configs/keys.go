@@ -73,7 +73,7 @@ func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Ke
 			k.Default = written(fv)
 		}
 		*out = append(*out, k)
-		if isBlock {
+		if isBlock && names[0] != "sidecar_service" { // it has the keys of its service again
 			walkKeys(k.Name+suffix, inner, fv, k, out)
 		}
 	}

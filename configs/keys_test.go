@@ -71,7 +71,7 @@ func TestFieldTypes(t *testing.T) {
 		n := &hclconf.Node{Kind: hclconf.Object}
 		for i := range typ.NumField() {
 			name, _, _ := strings.Cut(typ.Field(i).Tag.Get("hcl"), ",")
-			if name == "" || typ.Field(i).Tag.Get("removed") != "" {
+			if name == "" || typ.Field(i).Tag.Get("removed") != "" || name == "sidecar_service" && depth > 3 { // a sidecar is a service again
 				continue
 			}
 			n.Fields = append(n.Fields, hclconf.Field{Key: name, Value: sample(typ.Field(i).Type, fill, depth)})

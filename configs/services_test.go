@@ -52,10 +52,10 @@ checks = [ { name = "alias", alias_service = "web-1", service_id = "api" }, { na
 				{TCP: "x:1", Interval: 5 * sec},
 			},
 		},
-		{Name: "api", Connect: catalog.Connect{Native: true}},
+		{Name: "api", Connect: definition.Connect{Native: true}},
 		{
 			ID: "p", Name: "pasted", EnableTagOverride: true, Checks: []checks.Definition{{TTL: 5 * sec, DeregisterCriticalServiceAfter: time.Hour}},
-			Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{"DestinationName": "db", "LocalBindPort": int64(1), "Config": map[string]any{"a_b": int64(1)}}}},
+			Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{"DestinationType": "service", "Datacenter": "", "MeshGateway": map[string]any{}, "DestinationName": "db", "LocalBindPort": int64(1), "Config": map[string]any{"a_b": int64(1)}}}},
 		},
 	}
 	if !reflect.DeepEqual(s.Definitions.Services, wantServices) {
@@ -70,7 +70,7 @@ checks = [ { name = "alias", alias_service = "web-1", service_id = "api" }, { na
 	if !reflect.DeepEqual(s.Definitions.Checks, wantChecks) {
 		t.Errorf("got  %+v\nwant %+v", s.Definitions.Checks, wantChecks)
 	}
-	if got := strings.Join(warnings, "\n"); !strings.Contains(got, "a.hcl:13:30: services[0].connect has no effect") || !strings.Contains(got, "b.json:2:3: services.proxy has no effect") {
+	if got := strings.Join(warnings, "\n"); got != "" {
 		t.Errorf("warnings %s", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -41,7 +42,7 @@ func (r cachedHealth) Call(ctx context.Context, method string, in, out any) erro
 
 // canAnswer reports whether the view has all that a request needs.
 func (r cachedHealth) canAnswer(in *rpc.ServiceRequest) bool {
-	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.own) && in.Service != "" &&
+	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.own) && in.Service != "" && !catalog.IsDerived(in.Service) &&
 		!in.Connect && !in.Ingress && !in.Central && in.Near == "" && r.tokenFits(in.Token)
 }
 

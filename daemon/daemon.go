@@ -75,6 +75,7 @@ type Daemon struct {
 	http      *httpapi.Server // nil if its port is off
 	watch     watches
 
+	builtinProxy
 	shutdown
 }
 
@@ -180,6 +181,9 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		return err
 	}
 	d.onClose("pools", d.pools.Close)
+	if err := d.openProxy(life); err != nil {
+		return err
+	}
 	if err := d.local.Open(life); err != nil {
 		return err
 	}
@@ -280,6 +284,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.srv.WriteCoordinates)
 	d.store.RunLeader(d.srv.BootstrapConfig)
 	d.store.RunLeader(d.srv.ReplicateConfig)
+	d.store.RunLeader(d.srv.EnableVirtual)
 	d.store.RunLeader(d.srv.BootstrapACL)
 	d.store.RunLeader(d.srv.ReapTokens)
 	d.store.RunLeader(d.srv.ReplicateACL)
@@ -384,7 +389,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	d.wg.Go(func() { near.learn(ctx) })
 	var err error
 	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
-		Source: d.views.source, Logger: d.log.Named("dns"),
+		Source: d.views.source, Hides: d.hidesService, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.Datacenters, Near: near.byNode,
 		Services: newServiceNames(d.caller, d.tokens.DNS).list, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
@@ -406,7 +411,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
-		Caller: d.caller, Local: d.local, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
+		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
 		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
 	if d.dns != nil { // a nil *Server in the interface would not be nil
@@ -452,6 +457,7 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 func (d *Daemon) Close() error {
 	var errs []error
 	d.closing.Do(func() {
+		d.drainProxy(context.Background())
 		d.finish(nil) // nothing needs to drain any more
 		for i := len(d.closers) - 1; i >= 0; i-- {
 			if err := d.closers[i].close(); err != nil {

@@ -33,6 +33,7 @@ func (d *Daemon) leaveFor(client context.Context) error {
 	if alone := d.depart(ctx); !alone {
 		d.linger(ctx, d.settings.Leaving.DrainTime-leaveGrace)
 	}
+	d.drainProxy(ctx)
 	d.wg.Go(func() {
 		d.linger(ctx, leaveGrace)
 		d.finish(nil)
@@ -47,6 +48,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	alone = d.pools.Alone() // no other agent needs to know
 	d.leaving.Do(func() {
 		defer close(d.left)
+		defer d.wg.Go(func() { d.drainProxy(context.Background()) }) // after the services have left the catalog
 		d.log.Info("leaving the cluster: finishing the requests in progress, then closing")
 		if alone {
 			return
@@ -98,6 +100,7 @@ const handOverTimeout = 2 * time.Second
 // AnnounceRestart tells the cluster that this agent closes and returns at once, so that
 // its services stay in the answers and its sessions valid. A leader hands over.
 func (d *Daemon) AnnounceRestart(ctx context.Context) {
+	d.draining.Do(func() {}) // a drain would keep the sidecars away for longer
 	if d.pools.Others() == 0 {
 		return
 	}

@@ -22,6 +22,7 @@ func (d *Daemon) openTransfers() (err error) {
 // applyBatch passes changes of the state to the DNS answers first and then to the
 // zone transfers, which must not be ahead of them.
 func (d *Daemon) applyBatch(b catalog.Batch) {
+	d.addDefaultIntention(b)
 	d.views.feed.Apply(b)
 	d.transfers.Apply(b)
 	d.views.bridges.changed()

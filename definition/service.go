@@ -31,8 +31,8 @@ type Service struct {
 	Token             string                            `hcl:"token" doc:"ACL token to register with"`
 	Check             []checks.Definition               `hcl:"check" doc:"checks of the service"`
 	Checks            []checks.Definition               `hcl:"checks" doc:"checks of the service"`
-	Proxy             catalog.Proxy                     `hcl:"proxy" later:"mesh" doc:"settings of a proxy"`
-	Connect           catalog.Connect                   `hcl:"connect" later:"mesh" doc:"the service in the mesh"`
+	Proxy             catalog.Proxy                     `hcl:"proxy" doc:"settings of a proxy"`
+	Connect           Connect                           `hcl:"connect" doc:"the service in the mesh"`
 	Locality          *catalog.Locality                 `hcl:"locality" doc:"region and zone; shown with the service"`
 
 	_ [0]string `hcl:"namespace" absent:"Namespaces are a Consul Enterprise feature" later:"enterprise" doc:"namespace"`
@@ -109,6 +109,9 @@ func decode(r io.Reader, into any) error {
 // equal.
 func (s *Service) clearPositions() {
 	s.Pos = hclconf.Range{}
+	if car := s.Connect.SidecarService; car != nil {
+		car.clearPositions()
+	}
 	for i := range s.Checks {
 		s.Checks[i].Pos = hclconf.Range{}
 	}
@@ -138,6 +141,14 @@ func (s *Service) normalize() error {
 		p.Upstreams, _ = camelValue(p.Upstreams).([]any)
 	}
 	s.Port = cmp.Or(s.Port, s.Ports.Default())
+	completeProxy(p)
+	if s.Kind == KindProxy {
+		s.Connect.SidecarService = nil // a proxy needs none, and earlier releases have accepted the block
+	}
+	if car := s.Connect.SidecarService; car != nil {
+		s.Connect.SidecarService = new(*car) // copies of s share the original
+		return s.Connect.SidecarService.normalize()
+	}
 	return nil
 }
 

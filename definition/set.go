@@ -85,7 +85,7 @@ func (e *examiner) service(s *Service) {
 	if empty {
 		e.warnf(s.Pos, "service %q: an empty check is ignored", s.Name)
 	}
-	for _, err := range append(s.errors(), s.ValidateNames()) {
+	for _, err := range append(s.errors(), s.ValidateNames(), s.ValidateMesh()) {
 		if err != nil {
 			e.failf(s.Pos, "service %q: %s", s.Name, err)
 		}
@@ -110,6 +110,12 @@ func (e *examiner) service(s *Service) {
 	for i := range own {
 		s.Checks[i].Status = lower(s.Checks[i].Status)
 		e.check(fmt.Sprintf("service %q: ", s.Name), &own[i])
+	}
+	if car := s.SidecarService("", 1); car != nil && s.Name != "" { // any port: the agent assigns it
+		e.service(car)
+		for i := range s.Connect.SidecarService.Checks {
+			s.Connect.SidecarService.Checks[i].Status = car.Checks[i].Status
+		}
 	}
 	s.clearPositions()
 }

@@ -114,7 +114,7 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 	if name.Kind == zone.Query {
 		traceQuery(ctx, z, name, qtype, from, r, &a, out)
 	}
-	if name.Kind != zone.Service || w.FirstService == nil {
+	if name.Kind != zone.Service && !name.IsConnect() || w.FirstService == nil {
 		return
 	}
 	for _, i := range w.FirstService.Instances[:min(len(w.FirstService.Instances), MaxExplained)] {

@@ -33,8 +33,9 @@ import (
 type Deps struct {
 	Source  zone.Source
 	Logger  *zap.Logger
-	Shuffle zone.Shuffle // optional; the default is math/rand
-	Execute zone.Execute // optional; nil disables prepared queries
+	Shuffle zone.Shuffle                                   // optional; the default is math/rand
+	Execute zone.Execute                                   // optional; nil disables prepared queries
+	Hides   func(ctx context.Context, service string) bool // see zone.Options
 	// Datacenters lists all known datacenters, the nearest first. Optional; nil means the
 	// server's own datacenter only.
 	Datacenters func() []string
@@ -138,6 +139,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
+	opt.Hides = s.deps.Hides
 	if cfg.Sort == sortNear {
 		opt.Near = s.deps.Near
 	}

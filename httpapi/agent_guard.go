@@ -1,10 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
+	"consul.internal/definition"
 	"consul.internal/httpapi/edge"
 )
 
@@ -46,6 +48,27 @@ func (s agentGuard) need(what acl.Resource, want acl.Access, next edge.Handler) 
 		}
 		return next(w, r)
 	}
+}
+
+// needRegister returns an error unless the token may register a service and its sidecar. A proxy
+// acts in the name of its destination, and needs the right for that too.
+func (s agentGuard) needRegister(r *http.Request, def *definition.Service) error {
+	for ; def != nil; def = def.SidecarService("", 0) {
+		if err := s.needServiceWrite(r, cmp.Or(def.ID, def.Name), def.Name); err != nil {
+			return err
+		}
+		if to := def.Proxy.DestinationServiceName; to != "" {
+			if err := s.Need(r, acl.Service, to, acl.Write); err != nil {
+				return err
+			}
+		}
+		for _, id := range def.CheckIDs() { // the IDs may belong to another service or to the node now
+			if err := s.needCheckWrite(r, id); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // needServiceWrite returns an error unless the token may write the named service, and the

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -95,13 +94,8 @@ func (s agentAPI) serviceRegister(_ http.ResponseWriter, r *http.Request) (any, 
 	if def.Token == "" {
 		def.Token = edge.OwnToken(r) // the agent's default is looked up when it is needed
 	}
-	if err := s.guard().needServiceWrite(r, cmp.Or(def.ID, def.Name), def.Name); err != nil {
+	if err := s.guard().needRegister(r, def); err != nil {
 		return nil, err
-	}
-	for _, id := range def.CheckIDs() { // the IDs may belong to another service or to the node now
-		if err := s.guard().needCheckWrite(r, id); err != nil {
-			return nil, err
-		}
 	}
 	return nil, remoteError(s.deps.Local.RegisterService(r.Context(), def, agent.RegisterOptions{ReplaceExistingChecks: replace}))
 }
@@ -169,7 +163,7 @@ var statusOfHealth = map[catalog.Status]int{
 func health(w http.ResponseWriter, r *http.Request, status catalog.Status, v any) any {
 	w.Header().Set("X-Consul-Reason", string(status))
 	if r.URL.Query().Get("format") == "text" {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		w.Header().Set("Content-Type", "text/plain")
 		v = edge.Raw(status)
 	}
 	return edge.WithCode(statusOfHealth[status], v)

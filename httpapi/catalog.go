@@ -156,7 +156,7 @@ func (s catalogAPI) service(w http.ResponseWriter, r *http.Request) (any, error)
 }
 
 func (s catalogAPI) connect(w http.ResponseWriter, r *http.Request) (any, error) {
-	return s.instances(w, r, func(in *rpc.ServiceRequest) { in.Connect = true })
+	return s.instances(w, r, func(in *rpc.ServiceRequest) { in.Connect, in.Tags = true, nil }) // Consul ignores ?tag here
 }
 
 func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*rpc.ServiceRequest)) (any, error) {
@@ -173,12 +173,15 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 	flat := make([]*catalog.ServiceNode, len(out.Instances))
 	for i, inst := range out.Instances {
 		flat[i] = s.Translator().Instance(inst).Flat()
+		if flat[i].ServiceMeta == nil {
+			flat[i].ServiceMeta = map[string]string{} // as in Consul
+		}
 	}
 	return flat, nil
 }
 
 // gatewayServices answers /v1/catalog/gateway-services/. The list is always empty,
-// because there is no service mesh.
+// because gateways are not supported.
 func (s catalogAPI) gatewayServices(w http.ResponseWriter, r *http.Request) (any, error) {
 	in, err := s.serviceRequest(r)
 	if err != nil {

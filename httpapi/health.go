@@ -37,6 +37,9 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	if err != nil {
 		return nil, err
 	}
+	if in.Connect && in.MinIndex > 0 {
+		w.Header().Del("X-Consul-Query-Backend") // Consul has "streaming" here
+	}
 	// Instances are shared with the state, so checks are set in a copy.
 	instances := make([]*catalog.Instance, len(out.Instances))
 	for i, inst := range out.Instances {

@@ -80,6 +80,8 @@ func (s *Server) routes() []edge.Route {
 		edge.On("/v1/operator/raft/transfer-leader", opr.raftTransferLeader, http.MethodPost),
 		edge.Get("/v1/operator/usage", opr.usage),
 		edge.Get("/v1/internal/acl/agent", grd.agentRead(agt.reviewTokens)),
+		edge.Get("/v1/internal/connect/proxy", grd.agentRead(agt.proxyStatus)),
+		edge.Put("/v1/internal/service-virtual-ip", cat.assignVirtual),
 		edge.Put(lacksPath, agt.lacks),
 		edge.Get("/v1/internal/dns/explain", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/explain/", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),

@@ -26,6 +26,7 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
+	"consul.internal/mesh/proxy"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -55,6 +56,8 @@ type Deps struct {
 	Events keys.Events
 	// DNS answers DNS over HTTPS and explains answers; nil disables both.
 	DNS dns.Server
+	// Proxy is the built-in proxy. Optional.
+	Proxy *proxy.Proxy
 	// Connect has the agent's certificates of the mesh.
 	Connect connect.Deps
 }

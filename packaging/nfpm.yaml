@@ -30,6 +30,9 @@ contents:
     dst: /usr/lib/systemd/system/
     type: tree
     expand: true
+  - src: ../systemd/mesh-redirect
+    dst: /usr/share/consul/mesh-redirect
+    file_info: {mode: 0755}
   - src: ../systemd/consul.sysusers
     dst: /usr/lib/sysusers.d/consul.conf
     file_info: {mode: 0644}
@@ -102,11 +105,11 @@ overrides:
     # kill, for reloads, is procps there and util-linux here.
     depends: [passwd, procps]
     recommends: [ca-certificates]
-    suggests: [bind9-dnsutils]
+    suggests: [bind9-dnsutils, nftables, iproute2]
   rpm:
     depends: [shadow-utils, util-linux]
     recommends: [ca-certificates]
-    suggests: [bind-utils]
+    suggests: [bind-utils, nftables, iproute]
 rpm:
   group: System Environment/Daemons
   summary: DNS-first service discovery

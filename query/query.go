@@ -42,7 +42,7 @@ type DNS struct {
 // Service selects instances. In a template its texts can have variables.
 type Service struct {
 	Service        string            `json:"Service" hcl:"Service"`
-	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // stored without effect
+	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // refused in new queries
 	Failover       Failover          `json:"Failover" hcl:"Failover"`
 	OnlyPassing    bool              `json:"OnlyPassing" hcl:"OnlyPassing"`       // exclude instances in state warning
 	IgnoreCheckIDs []string          `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore

@@ -42,6 +42,7 @@ func All() Contract {
 		CatalogNode.Operation(),
 		CatalogInventory.Operation(),
 		CatalogOverview.Operation(),
+		CatalogAssignVirtual.Operation(),
 		CoordinateUpdate.Operation(),
 		CoordinateNodes.Operation(),
 		CoordinateNode.Operation(),

@@ -12,7 +12,9 @@ if (exec 3<>/dev/tcp/127.0.1.1/8500) 2>/dev/null; then
 fi
 rm -rf "$dir/dc1" "$dir/dc2"
 mkdir -p "$dir"
-pids=()
+here=$(dirname "$0")
+install "$here/../systemd/mesh-redirect" "$dir/"
+pids=() web=()
 
 # In process groups of their own Ctrl-C reaches only this script, which then tells
 # the agents: a second signal would end them by force.
@@ -27,7 +29,7 @@ agent() { # DATACENTER NAME ADDRESS FLAGS...
 
 finish() {
 	trap '' INT TERM
-	kill -TERM "${pids[@]}" 2>/dev/null || true
+	kill -TERM "${pids[@]}" "${web[@]}" 2>/dev/null || true
 	for _ in $(seq 100); do
 		kill -0 "${pids[@]}" 2>/dev/null || break
 		sleep 0.1
@@ -45,7 +47,7 @@ for n in 1 2; do
 		wan+=("-retry-join-wan=127.0.1.$i" "-retry-join-wan=127.0.2.$i")
 	done
 	for i in $(seq "$servers"); do
-		agent "dc$n" "server-$i" "127.0.$n.$i" -server -bootstrap-expect="$servers" "${join[@]}" "${wan[@]}"
+		agent "dc$n" "server-$i" "127.0.$n.$i" -server -bootstrap-expect="$servers" -hcl='primary_datacenter = "dc1"' "${join[@]}" "${wan[@]}"
 	done
 	mkdir -p "$dir/dc$n/client/config"
 	cat >"$dir/dc$n/client/config/services.hcl" <<HCL
@@ -58,8 +60,30 @@ service {
     ttl    = "8760h"
     status = "passing"
   }
+  connect {
+    sidecar_service {
+      proxy { local_service_address = "127.0.$n.100" }
+    }
+  }
 }
 HCL
+	# This machine has one redirect, and it leads to the client of dc1.
+	if [ $n = 1 ]; then cat <<HCL; else echo 'connect { builtin_proxy = true, redirect_port = -1 }'; fi >"$dir/dc$n/client/config/mesh.hcl"
+connect { builtin_proxy = true }
+service {
+  name = "shell"
+  connect {
+    user = "$(id -u)"
+    sidecar_service {
+      proxy {
+        upstreams = [{ destination_name = "web", datacenter = "dc2", local_bind_address = "127.0.1.100", local_bind_port = 9191 }]
+      }
+    }
+  }
+}
+HCL
+	"$here/demo-web.pl" "127.0.$n.100:8080" "hello from web in dc$n" &
+	web+=($!)
 	agent "dc$n" client "127.0.$n.100" "${join[@]}"
 done
 
@@ -100,6 +124,11 @@ Try in a second shell:
   dig @127.0.1.100 -p 8600 +short web.service.all.consul
   $binary members -wan -http-addr=127.0.1.1:8500
   $binary catalog services -datacenter=dc2 -http-addr=127.0.1.100:8500
+Your user is the service "shell" of dc1. Reach web of dc2 over mutual TLS, by port and by name, then deny it:
+  curl 127.0.1.100:9191
+  sudo $dir/mesh-redirect start      # afterwards: stop
+  curl --resolve web.virtual.dc2.consul:80:\$(dig @127.0.1.100 -p 8600 +short web.virtual.dc2.consul) web.virtual.dc2.consul
+  $binary intention create -http-addr=127.0.1.1:8500 -deny shell web
 Make the service of dc2 fail, ask for it at dc1 again, then heal it:
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/fail/service:web
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/pass/service:web

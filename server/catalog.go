@@ -40,6 +40,9 @@ func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest) (ui
 	if err != nil {
 		return 0, err
 	}
+	if reg.Service != nil && reg.Service.MeshService() != "" {
+		s.prepareVirtual(ctx)
+	}
 	return s.writeAt(ctx, func(ctx context.Context) (uint64, error) { return s.store.Register(ctx, reg) })
 }
 

@@ -22,7 +22,7 @@ func (s healthOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.In
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, instances := s.catalogState().ServiceInstances(ws, in.Service, in.Connect)
 		if in.Ingress {
-			instances = nil // without a service mesh no service is bound to an ingress gateway
+			instances = nil // ingress gateways are not supported
 		}
 		if in.Central {
 			c := centralConfig{s: s.Server, ws: ws, index: index}

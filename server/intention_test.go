@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/catalog"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/discover"
 	"consul.internal/cmd/consul/intentions"
@@ -152,6 +153,13 @@ func intentionCalls() map[string]call {
 		}),
 		"Intention.Get exact": plain(rpc.IntentionGet, func(_ *matrix, s string) *rpc.IntentionGetRequest {
 			return &rpc.IntentionGetRequest{ReadOptions: asking(s), Source: "db", Destination: "web"}
+		}),
+		"Catalog.AssignVirtual manual": plain(rpc.CatalogAssignVirtual, func(_ *matrix, s string) *rpc.AssignVirtualRequest {
+			return &rpc.AssignVirtualRequest{Target: by(s), Service: "web"}
+		}),
+		"Catalog.Register proxy": plain(rpc.CatalogRegister, func(_ *matrix, s string) *rpc.RegisterRequest {
+			return &rpc.RegisterRequest{Target: by(s), Registration: catalog.Registration{Node: &catalog.Node{Name: "n1", Address: "10.0.0.1"}, SkipNodeUpdate: true,
+				Service: &catalog.Service{ID: "web1", Name: "web", Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "db"}}}}
 		}),
 		"Intention.List all": list(), "Intention.List match": list("web"),
 		"Intention.Check pair": plain(rpc.IntentionCheck, func(_ *matrix, s string) *rpc.IntentionCheckRequest {

@@ -59,6 +59,9 @@ func (s queryOps) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.Qu
 	if err := q.Validate(); err != nil {
 		return nil, err
 	}
+	if q.Service.SamenessGroup != "" { // not in Validate: earlier releases have stored such queries
+		return nil, fault.Newf(fault.Invalid, "Invalid prepared query: sameness-groups are an enterprise-only feature")
+	}
 	if err := q.Compile(); err != nil {
 		return nil, fault.Newf(fault.Invalid, "raft apply failed: failed compiling template: %w", err)
 	}

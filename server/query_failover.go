@@ -55,7 +55,14 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 		}
 		out.Datacenter, out.Instances, out.Stale = dc, found.Instances, found.Stale || home
 		if len(out.Instances) > 0 {
-			return
+			break
+		}
+	}
+	for _, t := range q.Service.Failover.Targets { // a peer counts as a target that did not answer
+		if t.Peer != "" {
+			out.Failovers++
+		} else if len(out.Instances) > 0 && catalog.EqualFold(t.Datacenter, out.Datacenter) {
+			break
 		}
 	}
 }

@@ -105,6 +105,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.CatalogNode, catalog.node)
 	handle(s, rpc.CatalogInventory, catalog.inventory)
 	handle(s, rpc.CatalogOverview, catalog.overview)
+	handle(s, rpc.CatalogAssignVirtual, catalog.assignVirtual)
 	handle(s, rpc.OperatorUsage, catalog.usage)
 	handle(s, rpc.HealthService, health.service)
 	handle(s, rpc.HealthNode, health.node)

@@ -140,6 +140,9 @@ func (u *update) setInstance(i *catalog.Instance) {
 	byID[id] = i
 	k := key{node, id}
 	u.service(catalog.Fold(i.Service.Name))[k] = i
+	if name := endpointsOf(i); name != "" {
+		u.service(name)[k] = i
+	}
 	if a, ok := parseAddr(i.Service.Address); ok {
 		u.addr(a).services[k] = i
 	}
@@ -156,6 +159,9 @@ func (u *update) dropInstance(node, id string) {
 	}
 	k := key{node, id}
 	u.service(catalog.Fold(old.Service.Name))[k] = nil
+	if name := endpointsOf(old); name != "" {
+		u.service(name)[k] = nil
+	}
 	if a, ok := parseAddr(old.Service.Address); ok {
 		u.addr(a).services[k] = nil
 	}
@@ -193,7 +199,7 @@ func (u *update) publish(index uint64) {
 			u.d.services.delete(name)
 			u.d.names.remove(KindService, name)
 		} else {
-			next.named()
+			next.named(name)
 			u.d.names.add(KindService, name)
 			u.d.services.store(name, next)
 		}

@@ -220,6 +220,10 @@ func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
 	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) { // the instance before and after the change is mostly the same member
 		t.members = append(t.members, m)
 	}
+	if name := endpointsOf(i); name != "" {
+		f.note(t, Subject{KindService, name})
+		t.members = append(t.members, member{name, instanceKey(i)})
+	}
 	f.noteAddr(t, i.Service.Address)
 }
 

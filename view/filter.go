@@ -14,6 +14,10 @@ type Filter struct {
 	// Service and Node report whether a name, as the catalog spells it, may be read.
 	// Either both are set or none.
 	Service, Node func(name string) bool
+	// Intentions reports whether the catalog.Policy of a service may be read; nil allows all.
+	Intentions func(service string) bool
+	// DefaultDeny is set if the default policy of the ACLs is deny.
+	DefaultDeny bool
 	// Rules identifies the rights: filters with equal Rules allow the same names.
 	Rules string
 }
@@ -31,6 +35,9 @@ func (f *Filter) instance(i *catalog.Instance) bool {
 
 // service returns the part of a service that may be read, or nil.
 func (f *Filter) service(s *Service) *Service {
+	if s != nil && catalog.IsDerived(s.Name) {
+		return f.derived(s)
+	}
 	if f.allowsAll() || s == nil {
 		return s
 	}

@@ -197,6 +197,9 @@ func belongs(c catalog.Change, s Subject) bool {
 		if c.Resolver != nil {
 			return catalog.EqualFold(c.Resolver.Service, s.Name)
 		}
+		if c.Instance != nil && catalog.IsDerived(s.Name) {
+			return c.Op == catalog.InstanceGone || endpointsOf(c.Instance) == s.Name
+		}
 		return c.Instance != nil && catalog.EqualFold(c.Instance.Service.Name, s.Name)
 	case KindNode:
 		return c.Node != nil && catalog.EqualFold(c.Node.Name, s.Name)

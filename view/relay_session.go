@@ -45,6 +45,9 @@ func (s *relaySession) Send(a Ask) error {
 	if a.Stop {
 		return nil
 	}
+	if a.Subject.IsPolicy() { // the right to read all names does not include intentions
+		refusal = &Event{End: EndDenied}
+	}
 	if refusal != nil {
 		refusal.Subject, refusal.Seq = a.Subject, a.Seq
 		return s.end(*refusal)

@@ -83,6 +83,9 @@ func (r *Rules) change(service string) catalog.Change {
 func weighResolver(r *catalog.Resolver) int {
 	n := sizeNode + len(r.Service) + len(r.DefaultSubset)
 	target := func(t catalog.Target) int { return sizeEntry + len(t.Service) + len(t.Subset) + len(t.Datacenter) }
+	if r.Mesh != nil {
+		n += sizeNode + len(r.Mesh.Entries)
+	}
 	if r.Redirect != nil {
 		n += target(*r.Redirect)
 	}
@@ -102,8 +105,12 @@ func weighResolver(r *catalog.Resolver) int {
 // absent reports whether the service has neither instances nor rules.
 func (s *Service) absent() bool { return len(s.Instances) == 0 && s.Rules == nil }
 
-// named sets the name of the service.
-func (s *Service) named() {
+// named sets the name of the service, whose subject has the name key.
+func (s *Service) named(key string) {
+	if catalog.IsDerived(key) {
+		s.Name = key
+		return
+	}
 	if len(s.Instances) > 0 {
 		s.Name = s.Instances[0].Service.Name
 		return
@@ -140,6 +147,6 @@ func (s *Service) next(e *Event) *Service {
 	case slices.Equal(old.Instances, now.Instances) && now.Rules == old.Rules:
 		return s
 	}
-	now.named()
+	now.named(e.Subject.Name)
 	return now
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,7 +45,7 @@ type Subject struct {
 	Name string // folded; an IP address as text; empty for the index
 }
 
-func (s Subject) String() string { return s.Kind.String() + " " + s.Name }
+func (s Subject) String() string { return s.Kind.String() + " " + strings.TrimPrefix(s.Name, "\x00") }
 
 // maxName is the maximum length of a subject's name. DNS names have 255 bytes at most,
 // but services can be registered with longer ones.

@@ -17,6 +17,7 @@ import (
 	"consul.internal/cmd/consul/keys"
 	"consul.internal/cmd/consul/move"
 	"consul.internal/cmd/consul/operate"
+	"consul.internal/cmd/consul/sidecar"
 	"consul.internal/internal/version"
 )
 
@@ -42,7 +43,7 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), move.Commands(), operate.Commands())
+	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), move.Commands(), operate.Commands(), sidecar.Commands())
 }
 
 // manualCommand writes the manual pages. The packages are built with it.

@@ -45,7 +45,7 @@ func (k Kind) String() string {
 
 // Excluded returns why an instance is not among the candidates for an answer, or "" if it is.
 func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) string {
-	if r := svc.Rules; r != nil && name.Instance == "" {
+	if r := svc.Rules; r != nil && name.Instance == "" && name.Kind != Mesh {
 		subset := r.DefaultSubset
 		if to := r.Redirect; to != nil {
 			if to.Service != "" && !catalog.EqualFold(to.Service, svc.Name) || to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter) {

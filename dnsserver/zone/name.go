@@ -47,6 +47,7 @@ type Name struct {
 	Scheme     string // protocol on that port; folded, without underscore
 	Keywords   bool   // all labels before the domain's are keywords
 	Arpa       bool   // below arpa, and not in a domain of the zone
+	Mesh       string // keyword of a name of kind Mesh
 }
 
 // Keywords. The rightmost one in a name separates the service, node or query from the
@@ -72,7 +73,7 @@ func keyword(label string) Kind {
 		return Addr
 	case labelQuery:
 		return Query
-	case "connect", "virtual", "ingress":
+	case labelConnect, labelVirtual, labelIngress:
 		return Mesh
 	}
 	return Nothing
@@ -101,6 +102,9 @@ func (z *Zone) Parse(qname string) Name {
 	n.Kind, n.Zone = Nothing, d.name
 	n.Domain = strings.Join(labels[left:], ".") + "."
 	z.parseLabels(&n, folded[:left])
+	if n.Kind == Service && catalog.IsDerived(n.Label) {
+		n.Kind = Nothing
+	}
 	if n.Kind == Addr {
 		n.Owner = catalog.Fold(strings.Join(labels[:left], ".")) + "." + n.Domain
 	}
@@ -172,6 +176,10 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 		if a, ok := parseHex(what); ok {
 			n.Kind, n.Addr = Addr, a
 		}
+		return
+	}
+	if kind == Mesh && len(what) > 0 {
+		n.parseMesh(labels[at], what, where)
 		return
 	}
 	dc, ok := parseDatacenter(where)

@@ -55,7 +55,7 @@ func TestParse(t *testing.T) {
 		{"dc1.dc.consul.", zone.Name{Kind: zone.Empty, Datacenter: "dc1"}},
 		{"service.node.query.consul.", zone.Name{Kind: zone.Query, Label: "service.node", Keywords: true}},
 		{"a.b.query.consul.", zone.Name{Kind: zone.Query, Label: "a.b"}},
-		{"web.virtual.consul.", zone.Name{Kind: zone.Mesh, Label: "web"}},
+		{"web.virtual.consul.", zone.Name{Kind: zone.Mesh, Label: "web", Mesh: "virtual"}},
 		{"0A170001.ADDR.Consul.", zone.Name{Kind: zone.Addr, Addr: addr("10.23.0.1"), Domain: "Consul.", Owner: "0a170001.addr.Consul."}},
 		{"0a170001.addr.any.thing.consul.", zone.Name{Kind: zone.Addr, Addr: addr("10.23.0.1")}},
 		{"20010db8000000000000000000000001.addr.consul.", zone.Name{Kind: zone.Addr, Addr: addr("2001:db8::1")}},

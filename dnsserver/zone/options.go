@@ -37,6 +37,9 @@ type Options struct {
 	Near func() func(node string) (distance float64, known bool)
 	// Execute executes prepared queries. Optional; nil disables them.
 	Execute Execute
+	// Hides reports whether the ACLs hide a service. Its names of the mesh then fail, as in
+	// Consul. Optional.
+	Hides func(ctx context.Context, service string) bool
 }
 
 // Settings has the configured settings of a Zone. Fields with a tag are keys of dns_config.

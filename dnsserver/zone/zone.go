@@ -163,8 +163,10 @@ func (q *query) answer() Reply {
 		return q.prepared()
 	case Browse:
 		return q.browse()
+	case Mesh:
+		return q.mesh()
 	}
-	return q.missing() // names of the service mesh
+	return q.missing()
 }
 
 // missing answers that the name does not exist. A name that has only keywords exists without

@@ -7,14 +7,14 @@ import (
 
 // built is the last issue that is complete. The cases of this issue and of all earlier
 // ones must pass.
-const built = "I"
+const built = "J"
 
 // later is the owner of cases for which no issue is planned (Envoy, gateways, peering).
 const later = "later"
 
 // order lists the issues, which are the parts in which the project was built, from
 // first to last. testdata/OWNERS.md describes them.
-var order = []string{"A", "B", "C", "D", "E", "F", "G", "H", "I", later}
+var order = []string{"A", "B", "C", "D", "E", "F", "G", "H", "I", "J", later}
 
 func rank(issue string) int { return slices.Index(order, issue) }
 
@@ -42,6 +42,7 @@ var dnsFileOwners = map[string]string{
 	"outside-no-recursor":   "E",
 	"acl-anon-service-only": "G", "acl-anon-web": "G", "acl-bad-dns-token": "G",
 	"acl-deny-anonymous": "G", "acl-dns-over-default": "G", "acl-dns-token": "G",
+	"mesh-connect": "J", "mesh-virtual": "J", "mesh-acl": "J",
 }
 
 // DNSOwner returns the issue that a DNS case belongs to.
@@ -54,17 +55,13 @@ func DNSOwner(f *DNSFile, c *DNSCase) string {
 	if slices.Contains(labels, "query") {
 		owner = latest(owner, "D")
 	}
-	if (f.Name == "connect" || strings.HasPrefix(f.Name, "acl-")) && c.Kind != "better" && meshName(labels) {
-		owner = later
+	if (f.Name == "connect" || strings.HasPrefix(f.Name, "acl-")) && c.Kind != "better" && slices.Contains(labels, "ingress") || f.Name == "mesh-virtual" && labels[0] == "outside" {
+		owner = later // gateways
 	}
 	if f.Name == "reload" && strings.HasSuffix(strings.ToLower(c.Query.Name), "example.com.") {
 		owner = latest(owner, "E")
 	}
 	return owner
-}
-
-func meshName(labels []string) bool {
-	return slices.ContainsFunc(labels, func(l string) bool { return l == "connect" || l == "ingress" || l == "virtual" })
 }
 
 // areaOwners has the issue of each area of HTTP and command line files.
@@ -78,11 +75,11 @@ var areaOwners = map[string]string{
 	"acl": "G", "cli-acl": "G", "cli-login": "G",
 	"cli-help":           "H",
 	"connect-intentions": "I", "connect-ca": "I", "connect-leaf": "I", "connect-autoencrypt": "I",
-	"connect": later, "cli-connect": later, "peering": later,
+	"connect-service": "J", "connect": later, "cli-connect": later, "peering": later,
 }
 
 // scriptOwners has the issue of each file that is an exception in its area.
-var scriptOwners = map[string]string{"agent-connect": later, "authorize": "I", "intentions-acl": "I", "connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I"}
+var scriptOwners = map[string]string{"agent-connect": "J", "cli-connect-errors": "J", "authorize": "I", "intentions-acl": "I", "connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I"}
 
 // pathOwners has the issue that implements each endpoint. The first matching prefix
 // counts.
@@ -91,8 +88,8 @@ var pathOwners = []struct{ prefix, owner string }{
 	{"/v1/query", "D"}, {"/v1/coordinate", "D"}, {"/v1/config", "D"}, {"/v1/exported-services", later},
 	{"/v1/operator", "C"}, {"/v1/acl", "G"}, {"/v1/connect", "I"}, {"/v1/agent/connect", "I"},
 	{"/v1/discovery-chain", later}, {"/v1/peering", later}, {"/v1/internal/ui", "H"}, {"/ui", "H"},
-	{"/v1/agent/join", "C"}, {"/v1/agent/force-leave", "C"}, {"/v1/health/connect", later}, {"/v1/health/ingress", later},
-	{"/v1/catalog/connect", later}, {"/v1/catalog/gateway-services", later},
+	{"/v1/agent/join", "C"}, {"/v1/agent/force-leave", "C"}, {"/v1/health/connect", "J"}, {"/v1/health/ingress", later},
+	{"/v1/catalog/connect", "J"}, {"/v1/catalog/gateway-services", later},
 }
 
 // PathOwner returns the issue that implements an endpoint. It is "A" if pathOwners has
@@ -110,7 +107,7 @@ func PathOwner(path string) string {
 var commandOwners = map[string]string{
 	"join": "C", "force-leave": "C", "keyring": "C", "operator": "C", "tls": "C", "rtt": "D", "config": "D",
 	"kv": "F", "session": "F", "event": "F", "watch": "F", "exec": "F", "lock": "F", "snapshot": "F",
-	"acl": "G", "login": "G", "logout": "G", "connect": "I", "intention": "I", "peering": later,
+	"acl": "G", "login": "G", "logout": "G", "connect": "I", "intention": "I", "peering": later, "troubleshoot": later,
 }
 
 // StepOwner returns the issue that a step belongs to.
@@ -125,6 +122,9 @@ func StepOwner(s *Script, st *Step) string {
 	switch st.Do {
 	case "http":
 		owner = latest(owner, PathOwner(st.Path))
+		if s.Name == "cli-connect-errors" {
+			owner = later // these steps read what consul connect expose has written
+		}
 		if s.Name == "query-execute" && st.Name == "bound query gone" {
 			owner = latest(owner, "F") // the step needs a session that has ended
 		}
@@ -132,7 +132,7 @@ func StepOwner(s *Script, st *Step) string {
 		if len(st.Args) > 0 {
 			owner = latest(owner, commandOwners[st.Args[0]])
 		}
-		if len(st.Args) > 1 && st.Args[0] == "connect" && slices.Contains([]string{"proxy", "envoy", "expose", "redirect-traffic"}, st.Args[1]) {
+		if len(st.Args) > 1 && st.Args[0] == "connect" && slices.Contains([]string{"envoy", "expose", "redirect-traffic"}, st.Args[1]) {
 			owner = later
 		}
 		if s.Name == "cli-agent-banner" && st.Name == "client banner" {

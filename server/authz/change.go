@@ -87,6 +87,11 @@ func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 	if err := v.Need(acl.Service, svc.Name, acl.Write); err != nil {
 		return err
 	}
+	if to := svc.Proxy.DestinationServiceName; to != "" { // a proxy gets the connections of its destination
+		if err := v.Need(acl.Service, to, acl.Write); err != nil {
+			return err
+		}
+	}
 	id := svc.ID
 	if id == "" {
 		id = svc.Name

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/acl"
+	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/view"
 )
@@ -11,17 +12,21 @@ import (
 // nameFilter returns which service and node names an authorizer permits to read. rules is the
 // fingerprint of its rules.
 func nameFilter(a *acl.Authorizer, rules string) view.Filter {
-	if readsAll(a) {
-		return view.Filter{Rules: "all"}
+	f := view.Filter{Rules: "all", DefaultDeny: !a.DefaultAllow()}
+	if !readsAll(a) {
+		f.Service = func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
+		f.Node = func(name string) bool { return a.Allowed(acl.Node, name, acl.Read) }
+	}
+	if !readsAll(a) || !a.Under(acl.Intention, "", acl.Read) {
+		f.Rules = rules
+		f.Intentions = func(name string) bool {
+			return a.Allowed(acl.Intention, name, acl.Read) && (name == catalog.AllServices || a.Allowed(acl.Service, name, acl.Read))
+		}
 	}
 	if a.DefaultAllow() {
-		rules += " allow"
+		f.Rules += " allow"
 	}
-	return view.Filter{
-		Service: func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) },
-		Node:    func(name string) bool { return a.Allowed(acl.Node, name, acl.Read) },
-		Rules:   rules,
-	}
+	return f
 }
 
 func readsAll(a *acl.Authorizer) bool {

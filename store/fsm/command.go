@@ -33,6 +33,7 @@ const (
 	TypeACL         Type = 15 // tokens, policies and roles
 	TypeLogin       Type = 16 // auth methods, binding rules, and tokens created by a login
 	TypeCA          Type = 17 // the mesh's certificate authority
+	TypeVirtual     Type = 18 // virtual addresses of services
 )
 
 // Level is the newest level of commands that this version knows. Each release that adds a
@@ -150,6 +151,7 @@ func newCommands(c codec) map[Type]command {
 			return nil, in.apply(tx)
 		}),
 		TypeCA:         newCommand(MeshLevel, c, func(tx *state.Txn, in *ca.State) (any, error) { return nil, tx.SetCA(in) }),
+		TypeVirtual:    newCommand(MeshLevel, c, applyVirtual),
 		TypeCheckpoint: newCommand(FirstLevel, c, func(_ *state.Txn, in *Checkpoint) (any, error) { return *in, nil }),
 		TypeRegister: newCommand(FirstLevel, c, func(tx *state.Txn, in *catalog.Registration) (any, error) {
 			return nil, tx.EnsureRegistration(in)

@@ -112,6 +112,7 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 	if kind == configentry.KindServiceResolver {
 		t.resolvers.add(name)
 	}
+	t.entryChanged(kind, name)
 	if copied {
 		return nil
 	}

@@ -61,6 +61,12 @@ func allChanges(tx *memdb.Txn) []catalog.Change {
 			changes = append(changes, c)
 		}
 	}
+	for r := range withPrefix[*virtualRow](tx, tableVirtual, primary, "") {
+		changes = append(changes, r.changes(func(kind, name string) *configentry.Entry {
+			e, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(kind, name))
+			return e
+		})...)
+	}
 	return changes
 }
 

@@ -347,7 +347,7 @@ func copyState(t *testing.T, from, to *State) {
 // forgotten.
 func TestEveryTableIsSaved(t *testing.T) {
 	f := newFixture(t)
-	if _, err := f.do(func(tx *Txn) error { tx.InitCluster("c", 1); return nil }); err != nil {
+	if _, err := f.do(func(tx *Txn) error { tx.InitCluster("c", 1); tx.EnableVirtual(); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	f.register(reg("n1", "web", &catalog.Check{CheckID: "c"}))

@@ -34,7 +34,7 @@ func serviceTable() table {
 		schema: &memdb.TableSchema{Name: tableServices, Indexes: indexSchemas(
 			newIndex(primary, true, func(r *serviceRow) (string, bool) { return r.key(), true }),
 			newIndex(byConnect, false, func(r *serviceRow) (string, bool) {
-				return nameKey(meshService(r.Service)), meshService(r.Service) != ""
+				return nameKey(r.Service.MeshService()), r.Service.MeshService() != ""
 			}),
 		)},
 	}
@@ -53,18 +53,6 @@ func serviceKey(node, id string) string { return joinKey(catalog.Fold(node), cat
 func nameKey(name string) string        { return joinKey(catalog.Fold(name)) }
 
 func (r *serviceRow) key() string { return serviceKey(r.Node, r.Service.ID) }
-
-// meshService returns the service that mesh clients reach through s: the destination of a
-// sidecar proxy, or s itself if it is mesh-native; "" for others.
-func meshService(s *catalog.Service) string {
-	switch {
-	case s.Proxy.DestinationServiceName != "":
-		return s.Proxy.DestinationServiceName
-	case s.Connect.Native:
-		return s.Name
-	}
-	return ""
-}
 
 // Services returns all service names with the tags of their instances.
 func (s *State) Services(ws memdb.WatchSet) (uint64, map[string][]string) {
@@ -140,6 +128,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 	if s.Weights == (catalog.Weights{}) {
 		s.Weights = catalog.DefaultWeights
 	}
+	t.tagVirtual(&s)
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
 	row := &serviceRow{Node: node.Name, Service: &s}
 	old, exists := get[*serviceRow](t, tableServices, row.key())
@@ -151,7 +140,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 		if nameKey(old.Service.Name) != nameKey(s.Name) {
 			t.instanceChanged(old, true)
 			t.removed = append(t.removed, catalog.Change{Op: catalog.InstanceGone, Instance: t.bareInstance(old)})
-		} else if meshService(old.Service) != meshService(&s) {
+		} else if old.Service.MeshService() != s.MeshService() {
 			t.instanceChanged(old, true)
 		}
 	}
@@ -185,7 +174,7 @@ func (t *Txn) instanceChanged(row *serviceRow, record bool) {
 	if record {
 		t.raise(keyCatalog + catalog.Fold(row.Service.Name))
 	}
-	if to := meshService(row.Service); to != "" {
+	if to := row.Service.MeshService(); to != "" {
 		t.raise(keyConnect + catalog.Fold(to))
 	}
 }
@@ -216,17 +205,19 @@ func (t *Txn) tombstoneIfLast(old *serviceRow, existed bool) {
 		return
 	}
 	if _, ok := get[*nameRow](t, tableNames, nameKey(old.Service.Name)); !ok {
+		t.releaseVirtual(old.Service.Name)
 		t.tombstone(keyHealth + catalog.Fold(old.Service.Name))
 		t.tombstone(keyCatalog + catalog.Fold(old.Service.Name))
 		if key := keyOwnChecks + catalog.Fold(old.Service.Name); t.hasRow(key) {
 			t.tombstone(key)
 		}
 	}
-	to := meshService(old.Service)
+	to := old.Service.MeshService()
 	if to == "" {
 		return
 	}
 	if _, ok := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(to)); !ok {
+		t.releaseVirtual(to)
 		t.tombstone(keyConnect + catalog.Fold(to))
 	}
 }

@@ -28,6 +28,7 @@ func tables() []table {
 		queryTable(),
 		coordinateTable(),
 		configTable(),
+		virtualTable(),
 		tokenTable(),
 		policyTable(),
 		roleTable(),

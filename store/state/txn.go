@@ -23,6 +23,7 @@ type Txn struct {
 	// Keys of changed records, whose final values are sent to the feed.
 	nodes, instances ordered
 	resolvers        ordered // by service name
+	mesh             ordered // services whose derived names have changed
 }
 
 // records are the tables as a transaction reads and writes them.
@@ -133,6 +134,9 @@ func (t *Txn) changes() []catalog.Change {
 	}
 	for _, service := range t.resolvers.list {
 		changes = append(changes, resolverChange(configSet{ConfigWriter{t}}.Get(configentry.KindServiceResolver, service), service))
+	}
+	for _, service := range t.mesh.list {
+		changes = append(changes, t.virtual(service).changes(configSet{ConfigWriter{t}}.Get)...)
 	}
 	return changes
 }

@@ -204,8 +204,19 @@ func registration(d *definition.Service) (*api.AgentServiceRegistration, error) 
 	if d.Locality != nil {
 		reg.Locality = &api.Locality{Region: d.Locality.Region, Zone: d.Locality.Zone}
 	}
-	if d.Connect.Native {
-		reg.Connect = &api.AgentServiceConnect{Native: true}
+	if d.Connect.Unit+d.Connect.User != "" {
+		return nil, fmt.Errorf("service %q: connect.unit and connect.user must be in the agent's own configuration", d.Name)
+	}
+	if d.Connect != (definition.Connect{}) {
+		reg.Connect = &api.AgentServiceConnect{Native: d.Connect.Native}
+	}
+	if given := d.Connect.SidecarService; given != nil {
+		car := *given
+		car.Kind = definition.KindProxy
+		var err error
+		if reg.Connect.SidecarService, err = registration(&car); err != nil {
+			return nil, err
+		}
 	}
 	if d.Kind != "" { // ordinary services have no Proxy
 		raw, err := json.Marshal(d.Proxy)

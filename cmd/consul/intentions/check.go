@@ -81,5 +81,7 @@ func Explain(c *command.Command, client *api.Client, args []string) int {
 	if !d.Allowed {
 		c.Say("\nTo allow it, give the source %q the action allow in the service-intentions entry %q.", names[0], names[1])
 	}
+	explainInstances(c, client, names[1])
+	explainProxy(c, client, names[0], names[1])
 	return 0
 }

@@ -45,6 +45,10 @@ CONSUL_INDEX. Without a program the command prints the current data and ends.
 			c.Fail("Unsupported watch type: %s; it must be one of %s", q.Type, strings.Join(watch.Types(), ", "))
 			return 1
 		}
+		if strings.HasPrefix(q.Type, "connect_") && len(args) == 0 {
+			c.Fail("Type %s needs a program to run: this command does not print certificates and keys", q.Type)
+			return 1
+		}
 		if err := q.Check(); err != nil {
 			c.Fail("%s", err)
 			return 1

@@ -1,0 +1,116 @@
+package agent
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"consul.internal/definition"
+)
+
+// PortRange has the ports that the agent may assign. Min 0 means none.
+type PortRange struct{ Min, Max int }
+
+// assignedPort is the port of a sidecar, or of a check that it exposes.
+type assignedPort struct {
+	Sidecar string // its ID
+	Check   string `json:",omitempty"`
+	Port    int
+}
+
+// savedPorts is the file of the assigned ports.
+type savedPorts struct {
+	Format int
+	Ports  []assignedPort
+}
+
+// ports assigns ports to sidecars. They are saved, because other agents keep their last known
+// ports while the servers are away.
+type ports struct {
+	files *files
+	state *state // nil for a validation
+
+	// planning is held from take until the registration. A reload excludes all others, because it
+	// releases the ports of every sidecar.
+	planning sync.RWMutex
+
+	mu       sync.Mutex
+	assigned []assignedPort
+}
+
+func (p *ports) path() string { return filepath.Join(p.files.dir, "sidecar-ports") }
+
+func (p *ports) load() {
+	if p.files.dir == "" {
+		return
+	}
+	var saved savedPorts
+	data, err := os.ReadFile(p.path())
+	if err == nil {
+		err = readSaved(data, &saved)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.files.log.Warn("Could not read the ports of sidecars; they may get other ones", zap.String("file", p.path()), zap.Error(err))
+	}
+	p.assigned = saved.Ports
+}
+
+// save is called with mu held.
+func (p *ports) save() error { return p.files.write(p.path(), savedPorts{fileFormat, p.assigned}) }
+
+// take returns the port that a sidecar or its check had before, else the lowest free one.
+// reserved has the ports that definitions name.
+func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]bool) (int, error) {
+	busy := maps.Clone(reserved)
+	if p.state != nil {
+		for id, e := range p.state.allServices() {
+			busy[e.service.Port] = busy[e.service.Port] || id != sidecar
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	own := func(a assignedPort) bool { return a.Sidecar == sidecar && a.Check == check }
+	for _, a := range p.assigned {
+		if own(a) && a.Port >= from.Min && a.Port <= from.Max && !reserved[a.Port] {
+			return a.Port, nil
+		}
+		busy[a.Port] = true
+	}
+	for port := from.Min; port > 0 && port <= from.Max; port++ {
+		if !busy[port] {
+			p.assigned = append(slices.DeleteFunc(p.assigned, own), assignedPort{sidecar, check, port})
+			return port, p.save()
+		}
+	}
+	keys := "ports.sidecar_min_port and sidecar_max_port"
+	if check != "" {
+		keys = "ports.expose_min_port and expose_max_port"
+	}
+	return 0, fmt.Errorf("no port provided for %q and none left in the configured range [%d, %d]: see %s", cmp.Or(check, sidecar), from.Min, from.Max, keys)
+}
+
+// release frees those ports of some sidecars that their registrations do not use, or that have
+// no registration. Without IDs it looks at all sidecars.
+func (p *ports) release(ids ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := len(p.assigned)
+	p.assigned = slices.DeleteFunc(p.assigned, func(a assignedPort) bool {
+		if len(ids) > 0 && !slices.Contains(ids, a.Sidecar) {
+			return false
+		}
+		e, ok := p.state.service(a.Sidecar)
+		return !ok || e.sidecar == nil || e.service.Port != a.Port && !slices.ContainsFunc(e.sidecar.Checks, func(x definition.Exposed) bool { return x.ListenerPort == a.Port })
+	})
+	if len(p.assigned) < before {
+		_ = p.save() // numbers and names can be encoded
+	}
+}

@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/definition"
+)
+
+// proxyStart delays the first check of a sidecar that is a process of its own, which can start only
+// after the registration.
+const proxyStart = 5 * time.Second
+
+// Proxy runs the sidecars of this machine. Its methods do not block.
+type Proxy interface {
+	Set(svc *catalog.Service, local definition.Sidecar, token func() string)
+	Remove(id string)
+}
+
+// namedPorts returns the ports that definitions and their sidecars name.
+func namedPorts(defs ...definition.Service) map[int]bool {
+	named := map[int]bool{}
+	for i := range defs {
+		named[defs[i].Port] = true
+		if car := defs[i].Connect.SidecarService; car != nil {
+			named[car.Port] = true
+			for _, e := range definition.ExposedPaths(&car.Proxy) {
+				named[e.ListenerPort] = true
+			}
+		}
+	}
+	return named
+}
+
+// planSidecar assigns ports and returns the plan for the valid sidecar of def. It sets the
+// exposed ports in parent, the plan for def itself.
+func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free *ports, named map[int]bool) (_ *servicePlan, err error) {
+	id, given, port := parent.service.ID+definition.SidecarSuffix, def.Connect.SidecarService, 0
+	if given.Port == 0 && given.SocketPath == "" {
+		if port, err = free.take(id, "", c.SidecarPorts, named); err != nil {
+			return nil, err
+		}
+	}
+	p := planService(def.SidecarService(c.ProxyBind, port))
+	p.sidecar = &definition.Sidecar{Unit: def.Connect.Unit, User: def.Connect.User}
+	for _, cp := range parent.checks {
+		e, ok := definition.ExposedCheck(cp.def)
+		if !ok || given.Proxy.Expose.Text("Checks") != "true" {
+			continue
+		}
+		if e.ListenerPort, err = free.take(id, cp.id, c.ExposePorts, named); err != nil {
+			return nil, err
+		}
+		cp.def.ExposedPort, cp.check.ExposedPort = e.ListenerPort, e.ListenerPort
+		p.sidecar.Checks = append(p.sidecar.Checks, e)
+	}
+	return p, nil
+}
+
+// updateProxy passes the present registration of an ID to the proxy. mu must be held.
+func (r *registrar) updateProxy(id string) {
+	r.ports.release(id)
+	switch e, _ := r.state.service(id); {
+	case r.proxy == nil:
+	case e.sidecar == nil:
+		r.proxy.Remove(id)
+	default:
+		r.proxy.Set(e.base, *e.sidecar, func() string { return cmp.Or(r.state.tokenFor(e.token, e.from, false), r.state.tokens.Agent()) })
+	}
+}
+
+// sidecarOf returns the ID of the sidecar that was registered with a service.
+func (l *Local) sidecarOf(id string) (string, bool) {
+	e, _ := l.state.service(id + definition.SidecarSuffix)
+	return id + definition.SidecarSuffix, e.sidecar != nil
+}
+
+// proxyInfo returns a proxy as the agent's endpoints show it. As in Consul, that differs from the
+// catalog in two members.
+func proxyInfo(p catalog.Proxy) *ProxyInfo {
+	each := func(list []catalog.Object, change func(catalog.Object)) (out []any) {
+		for _, o := range list {
+			o = maps.Clone(o)
+			change(o)
+			out = append(out, map[string]any(o))
+		}
+		return out
+	}
+	p.Upstreams = each(catalog.Objects(p.Upstreams), func(o catalog.Object) {
+		if o.Text("Datacenter") == "" {
+			delete(o, "Datacenter")
+		}
+	})
+	if paths := p.Expose.List("Paths"); len(paths) > 0 {
+		p.Expose = maps.Clone(p.Expose)
+		p.Expose["Paths"] = each(paths, func(o catalog.Object) { o["ParsedFromCheck"] = o.Text("ParsedFromCheck") == "true" })
+	}
+	return (*ProxyInfo)(&p)
+}
+
+// withoutVirtual returns the tagged addresses of a service without the one that the servers add.
+func withoutVirtual(s *catalog.Service) map[string]catalog.ServiceAddress {
+	if s.MeshService() == "" {
+		return s.TaggedAddresses
+	}
+	tagged := maps.Clone(s.TaggedAddresses)
+	delete(tagged, catalog.TaggedVirtual)
+	return tagged
+}

@@ -1,0 +1,63 @@
+package catalog
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+)
+
+// member returns the value of a key in CamelCase or snake_case, or nil.
+func (o Object) member(key string) any {
+	if v, ok := o[key]; ok {
+		return v
+	}
+	key = strings.ReplaceAll(key, "_", "")
+	for k, v := range o {
+		if strings.EqualFold(strings.ReplaceAll(k, "_", ""), key) {
+			return v
+		}
+	}
+	return nil
+}
+
+// Text returns a member as text, or "" if it is missing.
+func (o Object) Text(key string) string {
+	if v := o.member(key); v != nil {
+		return fmt.Sprint(v)
+	}
+	return ""
+}
+
+// Int returns a member as a number, or 0. The types of numbers differ between HCL, JSON and CBOR.
+func (o Object) Int(key string) int {
+	f, err := strconv.ParseFloat(o.Text(key), 64)
+	if err != nil || !(math.Abs(f) < math.MaxInt) {
+		return 0
+	}
+	return int(f)
+}
+
+// List returns the objects of a member, which may be one object or a list.
+func (o Object) List(key string) []Object { return Objects(o.member(key)) }
+
+// Child returns the first object of a member, or nil.
+func (o Object) Child(key string) Object {
+	if list := o.List(key); len(list) > 0 {
+		return list[0]
+	}
+	return nil
+}
+
+// Objects returns the objects in a value, which may be one object or a list.
+func Objects(v any) (out []Object) {
+	switch v := v.(type) {
+	case map[string]any:
+		return []Object{v}
+	case []any:
+		for _, item := range v {
+			out = append(out, Objects(item)...)
+		}
+	}
+	return out
+}

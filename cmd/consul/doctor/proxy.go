@@ -1,0 +1,38 @@
+package doctor
+
+import (
+	"context"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/mesh/proxy"
+)
+
+// builtinProxy checks the sidecars and the redirect of virtual addresses, if the proxy is on.
+func (p *examination) builtinProxy(ctx context.Context) {
+	if p.self == nil || p.Connect.Proxy == nil {
+		return
+	}
+	var status *proxy.Status
+	if _, err := p.client.Raw().Query("/v1/internal/connect/proxy", &status, new(api.QueryOptions).WithContext(ctx)); err != nil {
+		p.advise("proxy", "give a token with agent:read", "the built-in proxy was not checked: %v", err)
+		return
+	}
+	if status == nil {
+		p.fault("proxy", "restart the agent", "connect.builtin_proxy is set, but the agent runs without the proxy")
+		return
+	}
+	for _, s := range status.Sidecars {
+		for _, problem := range s.Problems {
+			p.fault("proxy", `see "Troubleshooting" in docs/mesh.md`, "%s: %s", s.ID, problem)
+		}
+	}
+	switch status.Names {
+	case "missing":
+		p.advise("proxy", "systemctl enable --now consul-mesh; if it is active, restart it", "connections to virtual addresses do not reach the proxy at %s: only explicit upstreams work", p.Connect.Proxy.Redirect)
+	case "on":
+		p.ok("proxy", "%d sidecars; connections to virtual addresses reach the proxy", len(status.Sidecars))
+	default:
+		p.ok("proxy", "%d sidecars, with explicit upstreams only", len(status.Sidecars))
+	}
+}

@@ -1,0 +1,218 @@
+// Package sidecar has consul connect proxy, which runs the built-in proxy for one service.
+package sidecar
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"go.uber.org/zap"
+
+	"consul.internal/catalog"
+	"consul.internal/cmd/consul/command"
+	"consul.internal/definition"
+	"consul.internal/internal/logx"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/proxy"
+)
+
+const (
+	// drainTime is how long connections may take after a signal, as by default in an agent.
+	drainTime = 5 * time.Second
+	// heartbeat is the interval at which -register reports, a third of its check's TTL.
+	heartbeat = 10 * time.Second
+)
+
+// Commands returns the commands of this package.
+func Commands() command.Set { return command.Set{"connect proxy": proxyCommand} }
+
+func proxyCommand(a *command.App) *command.Command {
+	c := a.New("consul connect proxy [options]", "Runs the proxy of one service",
+		`Runs the built-in proxy as a process of its own, until it is interrupted. The token needs
+service:write for the service. Every local user can connect to its upstream ports.
+
+    $ consul connect proxy -sidecar-for web
+    $ consul connect proxy -service operator -upstream db:5432`).WithClient(true)
+	var o options
+	o.declare(c.Flags)
+	c.Exclusive("service", "proxy-id")
+	c.Exclusive("service", "sidecar-for")
+	return c.DoWithClient(func(client *api.Client) int {
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		context.AfterFunc(ctx, stop) // a second signal ends the process at once
+		c.Say("==> Consul Connect proxy starting...")
+		p := &process{options: o, client: client}
+		if err := p.configure(ctx); err != nil {
+			c.Fail("==> Error preparing configuration: %s", err)
+			return 1
+		}
+		p.describe(c)
+		if err := p.run(ctx, c); err != nil {
+			c.Fail("==> Error running the proxy: %s", err)
+			return 1
+		}
+		c.Say("Consul Connect proxy shutdown")
+		return 0
+	})
+}
+
+// process is one run of the command.
+type process struct {
+	options
+	client     *api.Client
+	svc        *catalog.Service
+	hash       string // of the registration; "" if flags configure the proxy
+	datacenter string
+	log        *logx.Logger
+}
+
+func (p *process) configure(ctx context.Context) error {
+	id, err := p.registeredID(p.client)
+	switch {
+	case err != nil:
+		return err
+	case id != "":
+		return p.read(ctx, id)
+	}
+	if p.svc, err = p.fromFlags(); err != nil {
+		return err
+	}
+	all, err := p.client.Catalog().Datacenters() // the agent's own is the first
+	if len(all) > 0 {
+		p.datacenter = all[0]
+	}
+	return err
+}
+
+// read reads the registration, when it differs from the last one.
+func (p *process) read(ctx context.Context, id string) error {
+	var got struct {
+		catalog.Service
+		Datacenter, ContentHash string
+	}
+	if _, err := p.client.Raw().Query("/v1/agent/service/"+id, &got, (&api.QueryOptions{WaitHash: p.hash}).WithContext(ctx)); err != nil {
+		return err
+	}
+	if got.Kind != definition.KindProxy {
+		return fmt.Errorf("the service %q is not a proxy; try -sidecar-for", id)
+	}
+	p.svc, p.hash, p.datacenter = &got.Service, got.ContentHash, got.Datacenter
+	return nil
+}
+
+func (p *process) describe(c *command.Command) {
+	line := func(name, value string) { c.Say("%22s: %s", name, value) }
+	if p.hash != "" {
+		line("Configuration mode", "Agent API")
+		if p.sidecarFor != "" {
+			line("Sidecar for ID", p.sidecarFor)
+		}
+		line("Proxy ID", p.svc.ID)
+		return
+	}
+	line("Configuration mode", "Flags")
+	line("Service", p.service)
+	for _, u := range definition.Upstreams(&p.svc.Proxy) {
+		line("Upstream", u.Name+" => "+u.Address)
+	}
+	if p.listen == "" {
+		line("Public listener", "Disabled")
+	} else {
+		line("Public listener", p.listen+" => "+p.serviceAddr)
+	}
+}
+
+// run runs the proxy until ctx ends, and drains it.
+func (p *process) run(ctx context.Context, c *command.Command) (err error) {
+	c.Say("\n==> Log data will now stream in as it occurs:\n")
+	if p.log, err = logx.New(logx.Config{Level: p.logLevel, JSON: p.logJSON, Name: "proxy"}, c.Out); err != nil {
+		return err
+	}
+	defer p.log.Close()
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	src := &source{client: p.client, life: life, watches: map[string]*watch{}}
+	defer src.wg.Wait()
+	defer end()
+	if p.pprof != "" {
+		l, err := net.Listen("tcp", p.pprof)
+		if err != nil {
+			return err
+		}
+		mux := http.NewServeMux()
+		mux.HandleFunc("/debug/pprof/", pprof.Index)
+		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+		server := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
+		defer server.Close()
+		src.wg.Go(func() { _ = server.Serve(l) })
+	}
+	running := proxy.New(proxy.Config{Datacenter: p.datacenter}, proxy.Deps{Source: src, Log: p.log.Logger})
+	src.changed = running.PolicyChanged
+	defer running.Close()
+	set := func() { running.Set(p.svc, definition.Sidecar{}, func() string { return "" }) }
+	set()
+	if problems := running.Status(ctx).Sidecars[0].Problems; len(problems) > 0 {
+		return fmt.Errorf("%s", problems[0])
+	}
+	if err := running.Open(ctx); err != nil {
+		return err
+	}
+	switch {
+	case p.register:
+		err = p.stayRegistered(ctx)
+	case p.hash != "":
+		p.followRegistration(ctx, set)
+	default:
+		<-ctx.Done()
+	}
+	draining, cancel := context.WithTimeout(life, drainTime)
+	defer cancel()
+	running.Drain(draining)
+	return err
+}
+
+// followRegistration calls set after each change of the registration, until ctx ends.
+func (p *process) followRegistration(ctx context.Context, set func()) {
+	for failed := false; ctx.Err() == nil; {
+		err := p.read(ctx, p.svc.ID)
+		if err == nil {
+			set()
+		} else if sleep.For(ctx, errorPause) && !failed {
+			p.log.Warn("could not read the proxy's registration; the last one stays in use", zap.Error(err))
+		}
+		failed = err != nil
+	}
+}
+
+// stayRegistered keeps the proxy registered and healthy until ctx ends.
+func (p *process) stayRegistered(ctx context.Context) error {
+	agent, svc := p.client.Agent(), p.svc
+	reg := &api.AgentServiceRegistration{
+		Kind: api.ServiceKindConnectProxy, ID: svc.ID, Name: svc.Name, Address: svc.Address, Port: svc.Port,
+		Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: p.service},
+		Check: &api.AgentServiceCheck{CheckID: svc.ID + "-ttl", Name: "proxy heartbeat", TTL: (3 * heartbeat).String(), Status: api.HealthPassing},
+	}
+	report := func() error {
+		return cmp.Or(agent.ServiceRegister(reg), agent.UpdateTTL(reg.Check.CheckID, "", api.HealthPassing))
+	}
+	if err := report(); err != nil {
+		return err
+	}
+	for sleep.For(ctx, heartbeat) {
+		if agent.UpdateTTL(reg.Check.CheckID, "", api.HealthPassing) == nil {
+			continue
+		}
+		if err := report(); err != nil {
+			p.log.Warn("could not register the proxy; retrying", zap.Error(err))
+		}
+	}
+	return agent.ServiceDeregister(svc.ID)
+}

@@ -1,0 +1,207 @@
+package sidecar
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/intention"
+	"consul.internal/mesh/proxy"
+	"consul.internal/view"
+)
+
+// Pauses between two blocking queries for one path: after an answer, and after an error.
+const (
+	answerPause = 10 * time.Millisecond
+	errorPause  = time.Second
+)
+
+// source is the proxy.Source of a process of its own. It follows the agent's HTTP API with
+// blocking queries, and keeps the last answers while the agent is away.
+type source struct {
+	client  *api.Client
+	life    context.Context
+	changed func() // called after each new answer
+	wg      sync.WaitGroup
+
+	mu      sync.Mutex // guards the fields below, and the watches
+	watches map[string]*watch
+	policy  *proxy.Policy
+	madeOf  [4]*entries
+}
+
+// watch has the last answer for one key.
+type watch struct {
+	first chan struct{} // closed after the first attempt
+	value any
+	err   error
+}
+
+// follow returns the last result of fetch, which it repeats as a blocking query from the first
+// call on.
+func follow[T any](ctx context.Context, s *source, key string, fetch func(*api.QueryOptions) (*T, *api.QueryMeta, error)) (*T, error) {
+	s.mu.Lock()
+	w := s.watches[key]
+	if w == nil {
+		w = &watch{first: make(chan struct{})}
+		s.watches[key] = w
+		s.wg.Go(func() { s.run(w, func(q *api.QueryOptions) (any, *api.QueryMeta, error) { return fetch(q) }) })
+	}
+	s.mu.Unlock()
+	select {
+	case <-w.first:
+	case <-ctx.Done():
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v, ok := w.value.(*T); ok {
+		return v, nil
+	}
+	return nil, cmp.Or(w.err, ctx.Err())
+}
+
+func (s *source) run(w *watch, fetch func(*api.QueryOptions) (any, *api.QueryMeta, error)) {
+	attempted := sync.OnceFunc(func() { close(w.first) })
+	for q := (&api.QueryOptions{AllowStale: true}).WithContext(s.life); ; {
+		v, meta, err := fetch(q)
+		pause := errorPause
+		s.mu.Lock()
+		if q.WaitIndex, w.err = 0, err; err == nil {
+			w.value, q.WaitIndex, pause = v, max(meta.LastIndex, 1), answerPause
+		} else if statusOf(err) == http.StatusForbidden {
+			w.value = nil
+		}
+		s.mu.Unlock()
+		attempted()
+		if s.changed(); !sleep.For(s.life, pause) {
+			return
+		}
+	}
+}
+
+func statusOf(err error) int {
+	e, _ := errors.AsType[api.StatusError](err)
+	return e.Code
+}
+
+// Identity implements proxy.Source.
+func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identity, error) {
+	leaf, err := follow(ctx, s, "leaf/"+service, func(q *api.QueryOptions) (*tls.Certificate, *api.QueryMeta, error) {
+		l, meta, err := s.client.Agent().ConnectCALeaf(service, q)
+		if err != nil {
+			return nil, nil, err
+		}
+		pair, err := tls.X509KeyPair([]byte(l.CertPEM), []byte(l.PrivateKeyPEM))
+		return &pair, meta, err
+	})
+	if err != nil {
+		return proxy.Identity{}, err
+	}
+	trust, err := follow(ctx, s, "roots", func(q *api.QueryOptions) (*proxy.Identity, *api.QueryMeta, error) {
+		list, meta, err := s.client.Agent().ConnectCARoots(q)
+		if err != nil {
+			return nil, nil, err
+		}
+		id := &proxy.Identity{Roots: x509.NewCertPool(), TrustDomain: list.TrustDomain}
+		for _, r := range list.Roots {
+			id.Roots.AppendCertsFromPEM([]byte(r.RootCertPEM))
+		}
+		return id, meta, nil
+	})
+	if err != nil {
+		return proxy.Identity{}, err
+	}
+	return proxy.Identity{Leaf: leaf, Roots: trust.Roots, TrustDomain: trust.TrustDomain}, nil
+}
+
+// entries are the config entries of a kind.
+type entries struct {
+	list     []*configentry.Entry
+	fallback intention.Default // for service-intentions
+}
+
+// entries follows a whole kind, because a query for a missing entry does not block.
+func (s *source) entries(ctx context.Context, kind, service string) (*entries, error) {
+	return follow(ctx, s, kind+"/"+service, func(q *api.QueryOptions) (*entries, *api.QueryMeta, error) {
+		out := new(entries)
+		meta, err := s.client.Raw().Query("/v1/config/"+kind, &out.list, q)
+		if err != nil || kind != configentry.KindServiceIntentions {
+			return out, meta, err
+		}
+		// The list leaves out what the token may not read, whereas a match is refused.
+		now := (&api.QueryOptions{AllowStale: true}).WithContext(s.life)
+		_, _, err = s.client.Connect().IntentionMatch(&api.IntentionMatch{By: api.IntentionMatchDestination, Names: []string{service}}, now)
+		var d intention.Decision
+		if err == nil {
+			_, err = s.client.Raw().Query("/v1/internal/intentions/explain/*/"+service, &d, now)
+		}
+		out.fallback = d.Default
+		return out, meta, err
+	})
+}
+
+// Policy implements proxy.Source.
+func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, err error) {
+	var all [len(s.madeOf)]*entries
+	for i, kind := range []string{configentry.KindServiceIntentions, configentry.KindServiceDefaults, configentry.KindProxyDefaults, configentry.KindMesh} {
+		if all[i], err = s.entries(ctx, kind, service); err != nil {
+			return nil, err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if all != s.madeOf {
+		s.madeOf, s.policy = all, proxy.NewPolicy(service, slices.Concat(all[0].list, all[1].list, all[2].list, all[3].list), all[0].fallback)
+	}
+	return s.policy, nil
+}
+
+// Endpoints implements proxy.Source.
+func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error) {
+	resolvers, err := s.entries(ctx, configentry.KindServiceResolver, "")
+	if err != nil {
+		return nil, err
+	}
+	instances, err := follow(ctx, s, "health/"+datacenter+"/"+service, func(q *api.QueryOptions) (*[]*catalog.Instance, *api.QueryMeta, error) {
+		var list []*catalog.Instance
+		q.Datacenter = datacenter
+		meta, err := s.client.Raw().Query("/v1/health/connect/"+service, &list, q)
+		return &list, meta, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var rules *catalog.Resolver
+	for _, e := range resolvers.list {
+		if catalog.EqualFold(e.Name, service) {
+			rules = cmp.Or(e.Names(), new(catalog.Resolver))
+			rules.Mesh = &catalog.Mesh{ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout)}
+		}
+	}
+	return view.NewService(service, *instances, rules), nil
+}
+
+// Query implements proxy.Source.
+func (s *source) Query(ctx context.Context, datacenter, name, _ string) (proxy.Result, error) {
+	var out struct {
+		Datacenter, Service string
+		Nodes               []*catalog.Instance
+	}
+	_, err := s.client.Raw().Query("/v1/query/"+name+"/execute", &out, (&api.QueryOptions{Datacenter: datacenter, AllowStale: true, Connect: true}).WithContext(ctx))
+	if status := statusOf(err); status == http.StatusNotFound || status == http.StatusForbidden {
+		err = fault.With(fault.NotFound, err)
+	}
+	return proxy.Result{Datacenter: out.Datacenter, Service: out.Service, Instances: out.Nodes}, err
+}

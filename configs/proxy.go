@@ -1,0 +1,37 @@
+package configs
+
+import (
+	"net"
+	"strconv"
+
+	"consul.internal/agent"
+	"consul.internal/definition"
+	"consul.internal/mesh/proxy"
+)
+
+// builtinProxy resolves the settings of sidecars and of the built-in proxy. It needs those of the
+// agent.
+func (r *resolver) builtinProxy(s *Settings) {
+	f := r.f
+	s.Agent.SidecarPorts = agent.PortRange{Min: value(f.Ports.SidecarMinPort), Max: value(f.Ports.SidecarMaxPort)}
+	s.Agent.ExposePorts = agent.PortRange{Min: value(f.Ports.ExposeMinPort), Max: value(f.Ports.ExposeMaxPort)}
+	if !value(f.Connect.BuiltinProxy) {
+		for _, svc := range s.Definitions.Services {
+			if svc.Connect.Unit+svc.Connect.User != "" {
+				r.warnf("connect.builtin_proxy", "service %q: connect.unit and connect.user have no effect without connect.builtin_proxy = true", svc.Name)
+			}
+		}
+		return
+	}
+	if !s.Connect.Enabled {
+		r.errorf("connect.builtin_proxy", "connect.builtin_proxy needs connect.enabled = true")
+	}
+	s.Agent.ProxyBind = s.Addresses.Bind.String()
+	s.Connect.Proxy = &proxy.Config{Datacenter: s.Node.Datacenter, Bind: s.Agent.ProxyBind, TranslateWAN: s.Node.TranslateWANAddrs}
+	switch port := value(f.Connect.RedirectPort); {
+	case port > 65535 || port == 0:
+		r.errorf("connect.redirect_port", "connect.redirect_port cannot be %d: use 1 to 65535, or -1 for none", port)
+	case port > 0:
+		s.Connect.Proxy.Redirect = net.JoinHostPort(definition.Loopback, strconv.Itoa(port))
+	}
+}

@@ -1,0 +1,73 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+
+	"consul.internal/acl"
+	"consul.internal/catalog"
+	"consul.internal/mesh/intention"
+	"consul.internal/mesh/proxy"
+	"consul.internal/view"
+)
+
+// builtinProxy is the proxy inside the agent.
+type builtinProxy struct {
+	proxy    *proxy.Proxy // nil unless connect.builtin_proxy is set
+	draining sync.Once
+}
+
+// openProxy starts the built-in proxy, before the agent loads its services.
+func (d *Daemon) openProxy(ctx context.Context) error {
+	s := d.settings
+	if s.Connect.Proxy == nil {
+		return nil
+	}
+	source := &proxy.AgentSource{
+		Names: d.views.all, Leaves: d.leaves, Caller: d.caller, Node: s.Node.Name,
+		Datacenters: func() []string { return append(d.views.all.Mirrored(), d.pools.Datacenters()...) },
+		Default: func() intention.Default {
+			return intention.Default{Policy: s.Operations.DefaultIntention, ACLAllow: d.latest.Load().HTTP.ACLDefaultPolicy != intention.Deny}
+		},
+	}
+	d.proxy = proxy.New(*s.Connect.Proxy, proxy.Deps{Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics})
+	d.views.all.OnChange(func(_ string, changed view.Subject) {
+		if changed.IsPolicy() {
+			d.proxy.PolicyChanged()
+		}
+	})
+	d.local.UseProxy(d.proxy)
+	d.onClose("proxy", d.proxy.Close)
+	return d.proxy.Open(ctx)
+}
+
+// drainProxy gives the proxy's connections leave_drain_time to finish. A second call waits for
+// the first one.
+func (d *Daemon) drainProxy(ctx context.Context) {
+	if d.proxy == nil {
+		return
+	}
+	d.draining.Do(func() {
+		ctx, cancel := context.WithTimeout(ctx, d.settings.Leaving.DrainTime)
+		defer cancel()
+		d.proxy.Drain(ctx)
+	})
+}
+
+// addDefaultIntention adds this server's default_intention_policy to the policy that it pushes.
+func (d *Daemon) addDefaultIntention(b catalog.Batch) {
+	for _, c := range b.Changes {
+		if r := c.Resolver; r != nil && r.Mesh != nil && r.Mesh.Service == catalog.AllServices {
+			r.Mesh.DefaultIntention = d.settings.Operations.DefaultIntention
+		}
+	}
+}
+
+// hidesService reports whether the DNS token is known to lack the right to read a service.
+func (d *Daemon) hidesService(ctx context.Context, name string) bool {
+	if d.guard == nil {
+		return false
+	}
+	who, err := d.guard.Principal(ctx, d.tokens.DNS())
+	return err == nil && !who.Authorizer.Allowed(acl.Service, name, acl.Read)
+}

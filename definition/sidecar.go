@@ -1,0 +1,107 @@
+package definition
+
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/checks"
+)
+
+// Connect has the mesh settings of a service.
+type Connect struct {
+	Native         bool     `hcl:"native" doc:"the program does mutual TLS itself, without a proxy"`
+	SidecarService *Service `hcl:"sidecar_service" doc:"proxy to register with the service; takes the keys of a service, except id, kind and connect"`
+	Unit           string   `hcl:"unit" doc:"systemd unit or cgroup path of the programs that connect as this service; only in the agent's files"`
+	User           string   `hcl:"user" doc:"Unix user of the programs that connect as this service; only in the agent's files"`
+	_              struct{} `hcl:"peer_meta" later:"mesh" doc:"metadata for peered clusters"`
+}
+
+// Sidecar has the settings of a sidecar that stay on its machine.
+type Sidecar struct {
+	Unit, User string    `json:"-"`
+	Checks     []Exposed `json:",omitempty"`
+}
+
+const (
+	// SidecarSuffix follows the ID and name of a service in those of its sidecar.
+	SidecarSuffix = "-sidecar-proxy"
+	// Loopback is the default address of programs and upstreams.
+	Loopback = "127.0.0.1"
+)
+
+// SidecarService returns the service's sidecar with its defaults, or nil. port is the default
+// for its port, and host for the address of its TCP check.
+func (s *Service) SidecarService(host string, port int) *Service {
+	if s.Connect.SidecarService == nil {
+		return nil
+	}
+	id, car := cmp.Or(s.ID, s.Name), *s.Connect.SidecarService
+	car.Kind, car.ID, car.Name, car.Connect = KindProxy, id+SidecarSuffix, cmp.Or(car.Name, s.Name+SidecarSuffix), Connect{}
+	car.Token, car.Locality, car.Pos = cmp.Or(car.Token, s.Token), cmp.Or(car.Locality, s.Locality), s.Pos
+	if car.SocketPath == "" {
+		car.Address, car.Port = cmp.Or(car.Address, s.Address), cmp.Or(car.Port, port)
+	}
+	if len(car.Tags) == 0 {
+		car.Tags = s.Tags
+	}
+	if len(car.Meta) == 0 {
+		car.Meta = s.Meta
+	}
+	p := &car.Proxy
+	p.DestinationServiceName, p.DestinationServiceID = cmp.Or(p.DestinationServiceName, s.Name), cmp.Or(p.DestinationServiceID, id)
+	if p.LocalServiceAddress == "" && p.LocalServicePort == 0 {
+		p.LocalServiceSocketPath = cmp.Or(p.LocalServiceSocketPath, s.SocketPath)
+	}
+	if p.LocalServiceSocketPath == "" {
+		p.LocalServiceAddress, p.LocalServicePort = cmp.Or(p.LocalServiceAddress, Loopback), cmp.Or(p.LocalServicePort, s.Port)
+	}
+	if car.Checks = slices.Clone(car.Checks); len(car.Checks) == 0 {
+		if host, port = ProxyAddress(cmp.Or(car.Address, host), car.Port, p); host == "" || isUnspecified(host) {
+			host = cmp.Or(car.Address, Loopback)
+		}
+		car.Checks = []checks.Definition{
+			{Name: "Connect Sidecar Listening", TCP: net.JoinHostPort(host, strconv.Itoa(port)), Interval: 10 * time.Second},
+			{Name: "Connect Sidecar Aliasing " + id, AliasService: id},
+		}
+	}
+	return &car
+}
+
+// ProxyAddress returns where a proxy listens that is registered with an address and port.
+func ProxyAddress(host string, port int, p *catalog.Proxy) (string, int) {
+	config := catalog.Object(p.Config)
+	return cmp.Or(config.Text("bind_address"), host), cmp.Or(config.Int("bind_port"), port)
+}
+
+// Exposed is a path of a program that its proxy offers without TLS.
+type Exposed struct {
+	Path         string
+	ListenerPort int
+	Target       string // host:port of the program
+	HTTP2        bool
+	Check        bool // it is the path of a check
+}
+
+// ExposedPaths returns the paths in a proxy's expose block.
+func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
+	for _, o := range p.Expose.List("Paths") {
+		target := net.JoinHostPort(cmp.Or(p.LocalServiceAddress, Loopback), strconv.Itoa(cmp.Or(o.Int("LocalPathPort"), p.LocalServicePort)))
+		all = append(all, Exposed{Path: o.Text("Path"), ListenerPort: o.Int("ListenerPort"), Target: target, HTTP2: strings.EqualFold(o.Text("Protocol"), "http2")})
+	}
+	return all
+}
+
+// ExposedCheck returns the path of an HTTP or gRPC check without TLS. Its listener has no port yet.
+func ExposedCheck(d *checks.Definition) (Exposed, bool) {
+	if u, err := url.Parse(d.HTTP); err == nil && u.Scheme == "http" {
+		return Exposed{Path: cmp.Or(u.Path, "/"), Target: u.Host, Check: true}, true
+	}
+	target, _, _ := strings.Cut(d.GRPC, "/")
+	return Exposed{Path: "/grpc.health.v1.Health/Check", Target: target, HTTP2: true, Check: true}, d.GRPC != "" && !d.GRPCUseTLS
+}

@@ -1,0 +1,84 @@
+package zone
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/fault"
+	"consul.internal/view"
+)
+
+// Keywords of the service mesh.
+const (
+	labelConnect = "connect"
+	labelVirtual = "virtual"
+	labelIngress = "ingress"
+	labelPeer    = "peer"
+)
+
+// parseMesh parses the labels on both sides of a keyword of the mesh. As in Consul, tags are
+// ignored, and so is a peer after connect.
+func (n *Name) parseMesh(keyword string, what, where []string) {
+	if len(where) == 2 && where[1] == labelPeer {
+		if where = nil; keyword == labelVirtual {
+			n.Kind = Empty // there are no peers
+			return
+		}
+	}
+	if dc, ok := parseDatacenter(where); ok {
+		n.Kind, n.Mesh, n.Label, n.Datacenter = Mesh, keyword, what[len(what)-1], dc
+	}
+}
+
+// IsConnect reports whether a name asks for the proxies and native instances of a service.
+func (n *Name) IsConnect() bool { return n.Mesh == labelConnect }
+
+// mesh answers queries for names of the service mesh.
+func (q *query) mesh() Reply {
+	if q.name.Mesh == labelIngress {
+		return q.missing() // there are no gateways
+	}
+	svc, st, err := q.z.src.Service(q.ctx, q.name.Datacenter, catalog.Endpoints.Of(q.name.Label))
+	if err != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
+		return q.failed(err)
+	}
+	if hides := q.z.opt.Hides; svc == nil && hides != nil && !q.z.Remote(q.name) && hides(q.ctx, q.name.Label) {
+		return Reply{Rcode: dns.RcodeServerFailure, Err: fmt.Errorf("the DNS token of this agent may not read the service %q", q.name.Label)}
+	}
+	if err == nil {
+		q.note(st)
+	}
+	if q.name.Mesh == labelVirtual {
+		return q.virtual(svc)
+	}
+	instances := q.healthyOf(svc)
+	if len(instances) == 0 {
+		return q.missing()
+	}
+	return q.endpoints(instances, ttlOf(instances, q.z.ttls.of(q.name.Label)))
+}
+
+// virtual answers with the virtual address of a service, which may be nil, whatever its health.
+func (q *query) virtual(svc *view.Service) Reply {
+	if svc.Mesh() == nil || q.qtype != dns.TypeA && q.qtype != dns.TypeANY {
+		return q.nodata()
+	}
+	a, err := netip.ParseAddr(svc.Mesh().Virtual)
+	if err != nil {
+		return q.failed(err)
+	}
+	if q.z.Remote(q.name) {
+		known, ok := []string{q.name.Datacenter}, false
+		if q.z.opt.Datacenters != nil {
+			known = append(known, q.z.opt.Datacenters()...)
+		}
+		if a, ok = catalog.RemoteVirtual(q.name.Datacenter, a, known); !ok {
+			return q.failed(fmt.Errorf("%q of datacenter %s has no virtual address of its own here; write a service-resolver that redirects to it", q.name.Label, q.name.Datacenter))
+		}
+	}
+	return Reply{Answer: []dns.RR{addrRR(q.name.Owner, a, q.z.nodeTTL)}}
+}

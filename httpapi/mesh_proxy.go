@@ -1,0 +1,45 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/mesh/proxy"
+	"consul.internal/rpc"
+)
+
+// proxyStatus describes the built-in proxy, as far as the token may read the services of this
+// machine. The answer is null if the proxy is off.
+func (s agentAPI) proxyStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	who, err := s.Principal(r)
+	if err != nil || s.deps.Proxy == nil {
+		return (*proxy.Status)(nil), err
+	}
+	hidden := func(service string) bool { return !who.Allowed(acl.Service, service, acl.Read) }
+	status := s.deps.Proxy.Status(r.Context())
+	status.Sidecars = slices.DeleteFunc(status.Sidecars, func(s proxy.SidecarStatus) bool { return hidden(s.Service) })
+	status.Traffic = slices.DeleteFunc(status.Traffic, func(p proxy.PairStatus) bool { return hidden(p.Source) && hidden(p.Destination) })
+	return status, nil
+}
+
+// assignVirtual stores the manual virtual addresses of a service.
+func (s catalogAPI) assignVirtual(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var in struct {
+		Service    string
+		ManualVIPs []string
+	}
+	if err := edge.Decode(r, &in); err != nil {
+		return nil, err
+	}
+	out, err := rpc.Call(r.Context(), s.Caller, rpc.CatalogAssignVirtual, &rpc.AssignVirtualRequest{Target: edge.Target(r), Service: in.Service, Addresses: in.ManualVIPs})
+	if err != nil {
+		return nil, edge.Remote(err)
+	}
+	var from []any
+	for _, name := range out.From {
+		from = append(from, map[string]any{"ServiceName": map[string]string{"Name": name}})
+	}
+	return map[string]any{"Found": out.Found, "UnassignedFrom": from}, nil
+}

@@ -1,0 +1,3 @@
+module consul.internal/internal/interop/mesh
+
+go 1.26

@@ -1,0 +1,116 @@
+// Package caller asks the kernel which program is at the other end of a local connection.
+package caller
+
+import (
+	"cmp"
+	"fmt"
+	"os/user"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// overflowUID is what the kernel reports for users of another user namespace.
+const overflowUID = 65534
+
+// Caller is a program on this machine.
+type Caller struct {
+	UID    uint32
+	Cgroup string // path in the cgroup2 hierarchy; "" if it is not known
+}
+
+// Unit returns the systemd unit of the caller, or "". It is the first part of the cgroup that
+// is not a slice. Deeper parts do not count, because users choose the names of their own units.
+func (c Caller) Unit() string {
+	for part := range strings.SplitSeq(c.Cgroup, "/") {
+		if part != "" && !strings.HasSuffix(part, ".slice") {
+			return part
+		}
+	}
+	return ""
+}
+
+// inContainer reports whether a container runtime has created the cgroup. A user ID there is
+// not the host's user of that number.
+func (c Caller) inContainer() bool {
+	for part := range strings.SplitSeq(c.Cgroup, "/") {
+		if slices.Contains([]string{"docker", "lxc", "machine.slice", "nomad", "nomad.slice", "libpod_parent"}, part) || strings.HasPrefix(part, "kubepods") || strings.HasPrefix(part, "lxc.payload") {
+			return true
+		}
+		runtime, _, _ := strings.Cut(part, "-")
+		if strings.HasSuffix(part, ".scope") && slices.Contains([]string{"docker", "libpod", "cri", "crio", "nerdctl"}, runtime) {
+			return true
+		}
+	}
+	return false
+}
+
+// String names user and unit, for log lines.
+func (c Caller) String() string {
+	name := strconv.FormatUint(uint64(c.UID), 10)
+	if u, err := user.LookupId(name); err == nil {
+		name += " (" + u.Username + ")"
+	}
+	return fmt.Sprintf("user %s, unit %s", name, cmp.Or(c.Unit(), "none"))
+}
+
+// Rule says which programs are a service.
+type Rule struct {
+	Service string
+	unit    string
+	uid     int64 // -1 for none
+}
+
+// NewRule returns the rule for a unit or cgroup path, and a user's name or number. Either may be
+// "". If the user does not exist, it returns an error and a rule that matches no user.
+func NewRule(service, unit, name string) (Rule, error) {
+	r := Rule{service, strings.TrimSuffix(unit, "/"), -1}
+	if name == "" {
+		return r, nil
+	}
+	if u, err := user.Lookup(name); err == nil {
+		name = u.Uid
+	}
+	uid, err := strconv.ParseUint(name, 10, 32)
+	if err != nil {
+		return r, fmt.Errorf("connect.user: /etc/passwd has no user %q; create the user, or write its number", name)
+	}
+	r.uid = int64(uid)
+	return r, nil
+}
+
+func (r Rule) hasUnit(c Caller) bool {
+	if strings.HasPrefix(r.unit, "/") {
+		return strings.HasPrefix(c.Cgroup+"/", r.unit+"/")
+	}
+	return r.unit != "" && (r.unit == c.Unit() || r.unit+".service" == c.Unit())
+}
+
+// Match returns the index of the caller's rule: by its unit, else by its user. Rules of two
+// services must not both fit.
+func Match(rules []Rule, c Caller) (int, error) {
+	if c.UID == overflowUID {
+		return 0, fmt.Errorf("the caller (%s) is nobody or in another user namespace; run it as a user of its own", c)
+	}
+	found, err := find(rules, c, func(r Rule) bool { return r.hasUnit(c) })
+	switch {
+	case found >= 0:
+		return found, err
+	case c.inContainer():
+		return 0, fmt.Errorf("the caller (%s) is in a container, where user IDs do not count; set connect.unit = %q in its service", c, c.Cgroup)
+	}
+	if found, err = find(rules, c, func(r Rule) bool { return r.uid == int64(c.UID) }); found < 0 {
+		return 0, fmt.Errorf("the caller (%s) is no service of this agent; set connect.unit or connect.user in its service", c)
+	}
+	return found, err
+}
+
+func find(rules []Rule, c Caller, fits func(Rule) bool) (int, error) {
+	first := slices.IndexFunc(rules, fits)
+	for _, r := range rules[first+1:] {
+		if fits(r) && r.Service != rules[first].Service {
+			return first, fmt.Errorf("the caller (%s) fits both %q and %q; give each service its own connect.unit", c, rules[first].Service, r.Service)
+		}
+	}
+	return first, nil
+}

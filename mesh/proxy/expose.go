@@ -1,0 +1,83 @@
+package proxy
+
+import (
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/definition"
+)
+
+// exposedTimeout bounds each request to an exposed path, and the pause between two.
+const exposedTimeout = time.Minute
+
+// serveExposed passes HTTP requests for one path to the program, without TLS and intentions.
+func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
+	l.pair = Pair{Inbound, unknown, s.name}
+	from, own := l.accepted.RemoteAddr().(*net.TCPAddr).IP, l.accepted.LocalAddr().(*net.TCPAddr).IP
+	if e.Check && !from.IsLoopback() && !from.Equal(own) {
+		l.finish(refuse(reasonDenied, "exposed checks are for this machine only; list %s in expose.paths for others", e.Path))
+		return
+	}
+	l.unverified()
+	defer l.release()
+	var in, out http.Protocols
+	in.SetHTTP1(true)
+	in.SetUnencryptedHTTP2(e.HTTP2)
+	out.SetHTTP1(!e.HTTP2)
+	out.SetUnencryptedHTTP2(e.HTTP2)
+	transport := &http.Transport{Protocols: &out, DisableCompression: true, ResponseHeaderTimeout: exposedTimeout, MaxConnsPerHost: 1}
+	defer transport.CloseIdleConnections()
+	quiet := zap.NewStdLog(zap.NewNop())
+	forward := &httputil.ReverseProxy{
+		Transport: transport, ErrorLog: quiet,
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL = &url.URL{Scheme: "http", Host: e.Target, Path: e.Path, RawQuery: r.Out.URL.RawQuery}
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			p.traffic.fail(l.pair, refuse(reasonProgram, "the local program does not answer for %s: %w", e.Path, err))
+			w.WriteHeader(http.StatusServiceUnavailable)
+		},
+	}
+	server := &http.Server{
+		Protocols: &in, ErrorLog: quiet, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: connectTimeout, ReadTimeout: exposedTimeout, WriteTimeout: exposedTimeout,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != e.Path || r.Method == http.MethodConnect {
+				http.NotFound(w, r)
+				return
+			}
+			r.Header.Del("Upgrade") // an upgraded connection would reach every path
+			forward.ServeHTTP(w, r)
+		}),
+	}
+	_ = server.Serve(&single{Conn: l.accepted, closed: make(chan struct{})})
+}
+
+// single is a connection, and a listener that has only this one.
+type single struct {
+	net.Conn
+	taken  bool
+	once   sync.Once
+	closed chan struct{}
+}
+
+func (s *single) Accept() (net.Conn, error) {
+	if !s.taken {
+		s.taken = true
+		return s, nil
+	}
+	<-s.closed
+	return nil, net.ErrClosed
+}
+
+func (s *single) Addr() net.Addr { return s.LocalAddr() }
+
+func (s *single) Close() error {
+	s.once.Do(func() { close(s.closed) })
+	return s.Conn.Close()
+}

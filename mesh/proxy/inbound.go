@@ -1,0 +1,175 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"time"
+)
+
+// protocol is the ALPN name that two built-in proxies agree on. The inbound one then sends one
+// status byte when it has reached its program, or failed to. Until then the outbound one sends
+// no data, so that it can still go to another instance.
+const protocol = "consul-mesh/1"
+
+// Values of the status byte.
+const (
+	statusConnected = iota
+	statusUnreachable
+	statusFull
+)
+
+// denial is the refusal of a verified peer by the intentions.
+type denial struct {
+	error
+	source string
+}
+
+func (d denial) Unwrap() error { return d.error }
+
+// authorize returns an error unless the intentions allow connections from source.
+func (p *Policy) authorize(source string) error {
+	if d := p.Decide(source); !d.Allowed {
+		return denial{refuse(reasonDenied, "%s; see: consul explain %s %s", d.Why(), source, p.service), source}
+	}
+	return nil
+}
+
+func (p *Proxy) serverConfig(st *state) *tls.Config {
+	others := &tls.Config{
+		Certificates: []tls.Certificate{*st.Leaf}, ClientAuth: tls.RequireAnyClientCert,
+		MinVersion: st.policy.minVersion(Inbound), DynamicRecordSizingDisabled: true,
+		VerifyConnection: func(cs tls.ConnectionState) error { // also called for resumed sessions
+			id, err := p.verifier.verify(st.Identity, cs.PeerCertificates)
+			if err != nil {
+				return err
+			}
+			return st.policy.authorize(id.Service)
+		},
+	}
+	ours := others.Clone()
+	ours.NextProtos = []string{protocol}
+	// With NextProtos, crypto/tls would refuse clients that offer only h2 and http/1.1.
+	others.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if slices.Contains(hello.SupportedProtos, protocol) {
+			return ours, nil
+		}
+		return nil, nil
+	}
+	return others
+}
+
+// serveInbound sets up a connection from a peer to the sidecar's program.
+func (p *Proxy) serveInbound(l *link, s *sidecar) {
+	l.sidecar, l.pair, l.wire = s, Pair{Inbound, unknown, s.name}, &wire{stream: l.accepted}
+	l.unverified()
+	ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
+	defer cancel()
+	st, err := await(ctx, func() (*state, error) { return p.current(ctx, s) })
+	if err != nil {
+		l.finish(refuse(reasonNotReady, "%w", err))
+		return
+	}
+	err = l.acceptPeer(st)
+	if err != nil && !l.wire.heard && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, net.ErrClosed) {
+		l.release() // a TCP check
+		return
+	}
+	// The peer chooses how long its handshake takes, and the intentions may have changed since.
+	enforced := p.enforced.Load()
+	if err == nil {
+		err = p.reauthorize(l)
+	}
+	if err == nil {
+		err = l.reachProgram(st)
+	}
+	if l.finish(err); enforced != p.enforced.Load() {
+		p.PolicyChanged() // that pass has skipped the link
+	}
+}
+
+// acceptPeer performs the handshake and sets the link's source.
+func (l *link) acceptPeer(st *state) error {
+	_ = l.accepted.SetDeadline(time.Now().Add(st.handshakeTimeout))
+	l.tls = tls.Server(l.wire, st.server)
+	err := l.tls.Handshake()
+	if err == nil {
+		l.verified()
+		cs := l.tls.ConnectionState()
+		id, err := l.p.verifier.verify(st.Identity, cs.PeerCertificates)
+		if err == nil {
+			l.pair.Source, l.wire.ours = id.Service, cs.NegotiatedProtocol == protocol
+		}
+		_ = l.accepted.SetDeadline(time.Time{})
+		return err
+	}
+	from := l.accepted.RemoteAddr()
+	if d, ok := errors.AsType[denial](err); ok {
+		l.pair.Source = d.source
+		return err
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return refuse(reasonHandshake, "%s does not speak TLS; programs reach this port through their own proxy", from)
+	}
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return refuse(reasonHandshake, "%s did not finish the handshake within %v (handshake_timeout_ms): %w", from, st.handshakeTimeout, err)
+	case errors.Is(err, net.ErrClosed):
+		return refuse(reasonLimit, "%s was the slowest of too many handshakes: %w", from, err)
+	case reasonOf(err) == reasonCertificate:
+		return refuse(reasonCertificate, "%s: %w", from, err)
+	}
+	return refuse(reasonHandshake, "%s: %w", from, err)
+}
+
+// reachProgram applies the limits, connects to the program and sends the status byte.
+func (l *link) reachProgram(st *state) (err error) {
+	status, now := byte(statusFull), time.Now()
+	switch s := l.sidecar; {
+	case !l.admit(&s.inbound, st.maxInbound):
+		err = refuse(reasonLimit, "the instance has %d connections (MaxInboundConnections)", st.maxInbound)
+	case !st.rate.Allow(now):
+		err = refuse(reasonLimit, "the instance gets too many new connections (RateLimits.InstanceLevel)")
+	default:
+		status = statusConnected
+		if l.plain, err = l.dial(s.local, now.Add(st.localTimeout)); err != nil {
+			status, err = statusUnreachable, refuse(reasonProgram, "the local program does not accept connections: %w", err)
+		}
+	}
+	if l.wire.ours {
+		_, _ = l.tls.Write([]byte{status}) // the first read fails too
+	}
+	return err
+}
+
+// reauthorize returns an error if the present intentions deny an inbound link. While they are
+// not known, as after the agent has left the catalog, the last decision stays.
+func (p *Proxy) reauthorize(l *link) error {
+	policy, err := p.deps.Source.Policy(p.life, l.pair.Destination)
+	if err != nil {
+		return nil
+	}
+	return policy.authorize(l.pair.Source)
+}
+
+// enforce closes the inbound connections that the intentions deny.
+func (p *Proxy) enforce() {
+	p.enforced.Add(1)
+	verdicts := map[Pair]error{}
+	for _, l := range p.allLinks() {
+		if !l.established.Load() || l.pair.Side != Inbound {
+			continue
+		}
+		err, known := verdicts[l.pair]
+		if !known {
+			err = p.reauthorize(l)
+			verdicts[l.pair] = err
+		}
+		if err != nil {
+			l.end(refuse(reasonRevoked, "%w", err))
+		}
+	}
+}

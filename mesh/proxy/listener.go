@@ -1,0 +1,152 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/sleep"
+)
+
+// listener is an address that the proxy should listen on. Proxy.setup guards it.
+type listener struct {
+	address
+	fallback      string      // used if the machine does not have the address; optional
+	mode          os.FileMode // of a Unix socket; 0 leaves it to the umask
+	service, role string      // for messages
+	serve         func(*link)
+
+	socket *socket // nil while it is not open
+	err    error   // why it is not
+}
+
+// socket is an open listener. It outlives a sidecar whose next version has the same address.
+type socket struct {
+	net.Listener
+	owner atomic.Pointer[listener]
+}
+
+// handOver gives the socket to next if that has the same address, and reports whether it did.
+func (l *listener) handOver(next *listener) bool {
+	if l.socket == nil || l.address != next.address || l.mode != next.mode {
+		return false
+	}
+	next.socket, l.socket = l.socket, nil
+	next.socket.owner.Store(next)
+	return true
+}
+
+func (l *listener) close() {
+	if l != nil && l.socket != nil {
+		_ = l.socket.Close()
+		l.socket = nil
+	}
+}
+
+// listen opens a listener, which may be nil, unless it is open.
+func (p *Proxy) listen(l *listener) {
+	if l == nil || l.socket != nil || p.life.Err() != nil || p.draining && l.role == Inbound {
+		return
+	}
+	opened, err := p.open(l)
+	if err != nil && l.err == nil {
+		p.deps.Log.Error("the proxy cannot listen; it tries again until the address is free", zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
+	}
+	if l.err = err; err != nil {
+		return
+	}
+	s := &socket{Listener: opened}
+	s.owner.Store(l)
+	l.socket = s
+	p.wg.Go(func() { p.accept(s) })
+}
+
+func (p *Proxy) open(l *listener) (net.Listener, error) {
+	if l.network == "unix" {
+		return listenUnix(l.at, l.mode)
+	}
+	lc := net.ListenConfig{KeepAlive: -1} // see link.inspect
+	lc.SetMultipathTCP(false)
+	opened, err := lc.Listen(p.life, l.network, l.at)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) && l.fallback != "" {
+		return lc.Listen(p.life, l.network, l.fallback)
+	}
+	return opened, err
+}
+
+// unixListener keeps the directory of its socket open. That may belong to a user, who must not
+// direct the change of mode or the removal to another file by a symbolic link.
+type unixListener struct {
+	*net.UnixListener
+	dir  *os.Root
+	name string
+}
+
+// listenUnix replaces a socket that a killed process has left, but no other file.
+func listenUnix(path string, mode os.FileMode) (_ net.Listener, err error) {
+	l := unixListener{name: filepath.Base(path)}
+	if l.dir, err = os.OpenRoot(filepath.Dir(path)); err != nil {
+		return nil, err
+	}
+	if info, missing := l.dir.Lstat(l.name); missing == nil {
+		if err = fmt.Errorf("%s: %w", path, syscall.EADDRINUSE); info.Mode().Type() == os.ModeSocket && refuses(path) {
+			err = l.dir.Remove(l.name)
+		}
+	}
+	if err == nil {
+		l.UnixListener, err = net.ListenUnix("unix", &net.UnixAddr{Name: path})
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.dir.Close())
+	}
+	if l.SetUnlinkOnClose(false); mode != 0 {
+		if err := l.dir.Chmod(l.name, mode); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	return l, nil
+}
+
+func (l unixListener) Close() error {
+	return errors.Join(l.dir.Remove(l.name), l.dir.Close(), l.UnixListener.Close())
+}
+
+func refuses(path string) bool {
+	c, err := net.Dial("unix", path)
+	if err == nil {
+		_ = c.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+func (p *Proxy) accept(s *socket) {
+	for {
+		c, err := s.Accept()
+		owner := s.owner.Load()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		var l *link
+		if err == nil {
+			l, err = p.newLink(c.(stream))
+		} else {
+			sleep.For(p.life, retryPause) // out of files
+		}
+		switch {
+		case err == nil:
+			p.run(func() { owner.serve(l) })
+		case p.life.Err() != nil:
+			return
+		case owner.role == Inbound:
+			p.traffic.fail(Pair{Inbound, unknown, owner.service}, refuse(reasonLimit, "%w", err))
+		default:
+			p.traffic.fail(Pair{Outbound, unknown, unknown}, refuse(reasonLimit, "%s: %w", owner.role, err))
+		}
+	}
+}

@@ -1,0 +1,232 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/caller"
+)
+
+const (
+	// connectTimeout is the default for the last instance that a connection can try, and
+	// hastyTimeout for the others. That leaves time for one lost packet.
+	connectTimeout = 10 * time.Second
+	hastyTimeout   = 2 * time.Second
+	// maxSetup is the time after which a connection tries no further instance.
+	maxSetup = 30 * time.Second
+	// maxRejections is how many instances may reject the caller's certificate. One may lack the
+	// newest intention or root, but asking all of them would multiply each denial.
+	maxRejections = 2
+)
+
+// serveUpstream sets up a connection to an upstream's port or socket.
+func (p *Proxy) serveUpstream(l *link, s *sidecar, to target) {
+	l.pair = Pair{Outbound, unknown, to.name}
+	if s.identifies() {
+		is, who, err := p.identify(l, netip.AddrPort{})
+		if err == nil && is.name != s.name {
+			err = refuse(reasonCaller, "the caller (%s) is %s, but this upstream belongs to %s", who, is.name, s.name)
+		}
+		if err != nil {
+			l.finish(err)
+			return
+		}
+	}
+	ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
+	defer cancel()
+	l.finish(p.connect(ctx, l, s, to))
+}
+
+// serveVirtual sets up a connection that was redirected from a virtual address.
+func (p *Proxy) serveVirtual(l *link) {
+	l.pair = Pair{Outbound, unknown, unknown}
+	dialed, err := caller.Destination(l.accepted)
+	switch {
+	case err != nil || dialed.Addr().IsLoopback():
+		l.finish(refuse(reasonNoInstance, "a program has connected to %s itself; it must connect to SERVICE.virtual in the agent's domain", p.cfg.Redirect))
+		return
+	case dialed == probeAddress():
+		_, _ = l.accepted.Write([]byte(protocol))
+		l.release()
+		return
+	}
+	s, _, err := p.identify(l, dialed)
+	if err != nil {
+		l.finish(err)
+		return
+	}
+	l.pair.Source = s.name
+	ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
+	defer cancel()
+	to, err := await(ctx, func() (target, error) {
+		dc, name, err := p.deps.Owner(ctx, dialed.Addr())
+		return target{datacenter: p.datacenter(dc), name: catalog.Fold(name)}, err
+	})
+	if err != nil {
+		l.finish(refuse(reasonNoInstance, "%w", err))
+		return
+	}
+	l.finish(p.connect(ctx, l, s, to))
+}
+
+// identify returns the sidecar of the program that has opened a link.
+func (p *Proxy) identify(l *link, dialed netip.AddrPort) (*sidecar, caller.Caller, error) {
+	all, at := p.callers.Load(), 0
+	who, err := p.kernel.Of(l.accepted, dialed)
+	if err == nil {
+		at, err = caller.Match(all.rules, who)
+	}
+	if err != nil {
+		return nil, who, refuse(reasonCaller, "%w", err)
+	}
+	return all.sidecars[at], who, nil
+}
+
+// connect connects a link to an instance of a target. It waits for the Source until ctx ends.
+func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) error {
+	l.sidecar, l.plain, l.pair = s, l.accepted, Pair{Outbound, s.name, to.name}
+	if to.peer != "" {
+		return refuse(reasonNoInstance, "the upstream is at the peer %q, and there are no cluster peers", to.peer)
+	}
+	st, err := await(ctx, func() (*state, error) { return p.current(ctx, s) })
+	if err != nil {
+		return refuse(reasonNotReady, "%w", err)
+	}
+	r, limits := p.route(s, to, st)
+	defer r.pending.Add(-1)
+	if n := r.pending.Add(1); limits.pending > 0 && n > int64(limits.pending) {
+		return refuse(reasonLimit, "%d connections wait for the upstream (MaxPendingRequests)", limits.pending)
+	}
+	if !l.admit(&r.open, limits.connections) {
+		return refuse(reasonLimit, "the upstream has %d connections (MaxConnections)", limits.connections)
+	}
+	a := &attempts{link: l, state: st, route: r, limits: limits}
+	found, err := await(ctx, func() ([]Result, error) { return a.find(ctx, to, r.degraded()) })
+	if err != nil {
+		return refuse(reasonNoInstance, "%w", err)
+	}
+	if err = a.try(found); err == nil || a.exhausted() {
+		return err
+	}
+	// Failover targets, and instances that have become healthy meanwhile.
+	again, cancel := context.WithTimeout(p.life, p.cfg.Wait)
+	defer cancel()
+	found, _ = a.find(again, to, true)
+	return a.try(found)
+}
+
+// attempts are those of one link.
+type attempts struct {
+	*link
+	state  *state
+	route  *route
+	limits limits
+
+	failed     map[*endpoint]bool
+	rejections int
+	last       error
+}
+
+// find returns the healthy instances of a target, or an error if it has none.
+func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result, error) {
+	if !to.query {
+		found, timeout, err := a.p.resolve(ctx, to, failover)
+		a.limits.timeout = cmp.Or(a.limits.timeout, timeout)
+		return found, err
+	}
+	known := a.route.lastQuery.Load()
+	if known != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Second)
+		defer cancel()
+	}
+	res, err := a.p.deps.Source.Query(ctx, to.datacenter, to.name, a.sidecar.token())
+	if err != nil && known != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
+		res, err = *known, nil
+	}
+	if err == nil && len(res.Instances) == 0 {
+		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh", to.name)
+	}
+	if err != nil {
+		sleep.For(ctx, time.Second) // unlike a service's name, each look costs a call
+		return nil, err
+	}
+	res.Datacenter = a.p.datacenter(res.Datacenter)
+	a.route.lastQuery.Store(&res)
+	found := make([]Result, len(res.Instances)) // one for each keeps the order of the query
+	for i := range found {
+		found[i] = Result{res.Datacenter, res.Service, res.Instances[i : i+1]}
+	}
+	return found, nil
+}
+
+func (a *attempts) exhausted() bool {
+	return a.rejections >= maxRejections || time.Since(a.began) > maxSetup || a.p.life.Err() != nil
+}
+
+// try connects to the first instance that accepts, and else returns the last error.
+func (a *attempts) try(found []Result) error {
+	for {
+		e, more := a.route.pick(a.p, found, a.failed)
+		if e == nil {
+			return a.last
+		}
+		timeout := connectTimeout
+		if more {
+			timeout = hastyTimeout
+		}
+		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))
+		if a.route.report(e, err); err == nil {
+			return nil
+		}
+		if a.failed == nil {
+			a.failed = map[*endpoint]bool{}
+		}
+		if a.failed[e], a.last = true, err; reasonOf(err) == reasonDenied {
+			a.rejections++
+		}
+		if a.exhausted() {
+			return err
+		}
+	}
+}
+
+// reach connects to one instance.
+func (a *attempts) reach(e *endpoint, deadline time.Time) error {
+	c, err := a.dial(hostPort(e.host, e.port), deadline)
+	if err != nil {
+		return refuse(reasonUnreachable, "no instance accepts the connection; the last one: %w", err)
+	}
+	_ = c.SetDeadline(deadline)
+	a.wire = &wire{stream: c}
+	a.tls = tls.Client(a.wire, a.route.clientConfig(a.p, e, a.state))
+	status := []byte{statusConnected}
+	if err = a.tls.Handshake(); err == nil && a.tls.ConnectionState().NegotiatedProtocol == protocol {
+		a.wire.ours = true
+		_, err = io.ReadFull(a.tls, status)
+	}
+	_ = c.SetDeadline(time.Time{})
+	switch alert, _ := errors.AsType[*net.OpError](err); {
+	case alert != nil && alert.Op == "remote error" && a.wire.ours:
+		return refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s", c.RemoteAddr(), a.pair.Source, e.service)
+	case reasonOf(err) == reasonCertificate:
+		return refuse(reasonCertificate, "%s: %w", c.RemoteAddr(), err)
+	case err != nil:
+		return refuse(reasonUnreachable, "no instance accepts the connection; the handshake with %s failed: %w", c.RemoteAddr(), err)
+	case status[0] == statusFull:
+		return refuse(reasonLimit, "%s has reached a limit of its service-defaults", c.RemoteAddr())
+	case status[0] != statusConnected:
+		return refuse(reasonUnreachable, "no instance accepts the connection; the proxy at %s cannot reach its program", c.RemoteAddr())
+	}
+	return nil
+}

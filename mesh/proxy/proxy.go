@@ -1,0 +1,255 @@
+// Package proxy carries TCP connections between services over mutual TLS.
+//
+// One Proxy serves all sidecars of a machine. Outbound, it accepts a local program on an
+// upstream's port or socket, or at a virtual address, and connects to a healthy instance.
+// Inbound, it verifies the peer, applies the intentions and connects to the local program.
+// Certificates, instances and intentions come from a Source.
+package proxy
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/connlimit"
+	"consul.internal/internal/metrics"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/caller"
+)
+
+// Config has the settings of a Proxy. Zero limits mean their defaults.
+type Config struct {
+	Datacenter   string
+	Bind         string // address for sidecars that have none of their own
+	Redirect     string // host:port to which virtual addresses are redirected; "" disables them
+	TranslateWAN bool   // reach remote datacenters at their WAN addresses
+
+	Wait           time.Duration // how long a connection waits for certificates, intentions and instances
+	HalfClosed     time.Duration // how long a connection may be silent after one direction has ended
+	Sweep          time.Duration // interval of retries and of the checks of open connections
+	MaxConnections int
+}
+
+// Deps are the components that a Proxy uses.
+type Deps struct {
+	Source  Source
+	Owner   OwnerFunc // required with Config.Redirect
+	Log     *zap.Logger
+	Metrics *metrics.Registry // optional
+}
+
+// Proxy is the proxy of any number of services.
+type Proxy struct {
+	cfg  Config
+	deps Deps
+	life context.Context // ends with Close
+	end  context.CancelFunc
+	wg   sync.WaitGroup
+
+	kernel   caller.Kernel
+	verifier verifier
+	traffic  traffic
+	buffers  sync.Pool     // *buffer
+	work     chan func()   // to idle workers
+	idle     atomic.Int32  // number of them
+	changed  chan struct{} // a policy may have changed
+	added    chan struct{} // a sidecar was set
+	enforced atomic.Uint64 // calls of enforce
+
+	setup    sync.Mutex // guards the fields below, and the listeners of all sidecars
+	sidecars map[string]*sidecar
+	redirect *listener
+	draining bool
+	callers  atomic.Pointer[callers]
+
+	mu         sync.Mutex // guards the fields below
+	links      map[*link]struct{}
+	handshakes list.List // *link of peers that are not verified yet, oldest first
+}
+
+// New returns a Proxy without sidecars. Open starts it.
+func New(cfg Config, deps Deps) *Proxy {
+	cfg.Wait, cfg.Sweep = cmp.Or(cfg.Wait, 5*time.Second), cmp.Or(cfg.Sweep, 5*time.Second)
+	cfg.HalfClosed = cmp.Or(cfg.HalfClosed, 15*time.Minute)
+	// Each connection has two sockets, so that half of the files stay for the rest of the agent.
+	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, connlimit.FileShare(4, 1<<18))
+	p := &Proxy{
+		cfg: cfg, deps: deps, sidecars: map[string]*sidecar{}, links: map[*link]struct{}{},
+		work: make(chan func()), changed: make(chan struct{}, 1), added: make(chan struct{}, 1),
+	}
+	p.life, p.end = context.WithCancel(context.Background())
+	p.traffic.log, p.traffic.metrics = deps.Log, deps.Metrics
+	p.buffers.New = func() any { return new(buffer) }
+	p.callers.Store(new(callers))
+	return p
+}
+
+// Open starts the proxy. A port that is in use is logged and tried again, so that it does not
+// keep the agent from starting.
+func (p *Proxy) Open(context.Context) error {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	if p.cfg.Redirect != "" {
+		p.redirect = &listener{address: address{"tcp", p.cfg.Redirect}, role: "virtual addresses", serve: p.serveVirtual}
+		p.listen(p.redirect)
+	}
+	p.deps.Metrics.OnCollect(p.traffic.publish)
+	p.wg.Go(func() { p.every(p.changed, p.enforce) })
+	p.wg.Go(func() { p.every(p.added, p.prepare) })
+	p.wg.Go(func() { p.every(nil, p.sweep) })
+	return nil
+}
+
+// Close resets all connections and closes the listeners.
+func (p *Proxy) Close() error {
+	p.end()
+	p.setup.Lock()
+	p.redirect.close()
+	for _, s := range p.sidecars {
+		s.closeListeners(nil)
+	}
+	p.setup.Unlock()
+	for _, l := range p.allLinks() {
+		l.abort()
+	}
+	p.wg.Wait()
+	return p.kernel.Close()
+}
+
+// Drain refuses new inbound connections, and waits until all connections have ended or ctx ends.
+// Programs can still connect to their upstreams, to finish their work.
+func (p *Proxy) Drain(ctx context.Context) {
+	p.setup.Lock()
+	p.draining = true
+	for _, s := range p.sidecars {
+		s.closeListeners(func(l *listener) bool { return l.role != Inbound })
+	}
+	p.setup.Unlock()
+	for len(p.allLinks()) > 0 && sleep.For(ctx, retryPause) {
+	}
+}
+
+// PolicyChanged makes the proxy close the connections that are denied now. It does not block.
+func (p *Proxy) PolicyChanged() { ring(p.changed) }
+
+func ring(bell chan struct{}) {
+	select {
+	case bell <- struct{}{}:
+	default:
+	}
+}
+
+// every calls do after each Config.Sweep and each ring of bell, until Close.
+func (p *Proxy) every(bell <-chan struct{}, do func()) {
+	tick := time.NewTicker(p.cfg.Sweep)
+	defer tick.Stop()
+	for {
+		select {
+		case <-p.life.Done():
+			return
+		case <-tick.C:
+		case <-bell:
+		}
+		do()
+	}
+}
+
+func (p *Proxy) allSidecars() []*sidecar {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	return slices.Collect(maps.Values(p.sidecars))
+}
+
+func (p *Proxy) allLinks() []*link {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.links))
+}
+
+// prepare asks the Source for what each sidecar needs, so that it is there for the first
+// connection, and stays subscribed while the sidecar is idle.
+func (p *Proxy) prepare() {
+	for _, s := range p.allSidecars() {
+		ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
+		_, err := p.current(ctx, s)
+		s.problem.Store(&err)
+		for _, to := range s.upstreams {
+			if err == nil && !to.query {
+				_, _, _ = p.resolve(ctx, to, true) // a connection reports the error
+			}
+		}
+		cancel()
+	}
+}
+
+// sweep retries listeners and users, and checks the open connections.
+func (p *Proxy) sweep() {
+	p.setup.Lock()
+	p.listen(p.redirect)
+	for _, s := range p.sidecars {
+		for _, l := range s.listeners {
+			p.listen(l)
+		}
+		if s.ruleErr != nil {
+			s.loadRule()
+			p.publishCallers()
+		}
+	}
+	p.setup.Unlock()
+	now := time.Now()
+	for _, l := range p.allLinks() {
+		if l.established.Load() {
+			l.inspect(now)
+		}
+	}
+}
+
+// retryPause is the pause of a waiting connection between two looks into the Source's memory.
+const retryPause = 25 * time.Millisecond
+
+// await calls get until it succeeds or ctx ends. It then returns the last error that the end of
+// ctx did not cause.
+func await[T any](ctx context.Context, get func() (T, error)) (v T, err error) {
+	for {
+		before := err
+		if v, err = get(); err != nil && ctx.Err() != nil {
+			return v, cmp.Or(before, err)
+		}
+		if err == nil || !sleep.For(ctx, retryPause) {
+			return v, err
+		}
+	}
+}
+
+// maxIdleWorkers is how many goroutines wait for the next connection.
+const maxIdleWorkers = 16
+
+// run calls job in a goroutine that has run others before, if one is idle. A handshake needs a
+// large stack, which is expensive to grow.
+func (p *Proxy) run(job func()) {
+	select {
+	case p.work <- job:
+		return
+	default:
+	}
+	p.wg.Go(func() {
+		for job != nil {
+			job()
+			job = nil
+			if p.idle.Add(1) <= maxIdleWorkers {
+				select {
+				case job = <-p.work:
+				case <-p.life.Done():
+				}
+			}
+			p.idle.Add(-1)
+		}
+	})
+}

@@ -1,0 +1,220 @@
+package proxy
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/definition"
+)
+
+const (
+	// ejectionTime is how long an instance is avoided after a failure, unless PassiveHealthCheck
+	// says otherwise.
+	ejectionTime = 10 * time.Second
+	// unusedTime is how long a route remembers an instance that is not offered any more.
+	unusedTime = time.Minute
+	// maxRoutes is the number of targets of one sidecar above which the idle ones are forgotten.
+	maxRoutes = 1024
+)
+
+// route balances the connections of one sidecar over the instances of one target.
+type route struct {
+	open, pending atomic.Int64
+	lastQuery     atomic.Pointer[Result]
+	first         int // offset of the first instance, so that not all machines begin with the same one
+
+	mu        sync.Mutex // guards the fields below, and the endpoints
+	state     *state     // that limits belong to
+	limits    limits
+	endpoints map[instance]*endpoint
+	pruned    time.Time
+	ejected   time.Time // end of the latest ejection
+}
+
+// limits are the settings of an upstream. Zero means none.
+type limits struct {
+	connections, pending int
+	timeout              time.Duration
+	failures             int
+	ejection             time.Duration
+}
+
+// instance is the address of an instance, and the identity that it must prove.
+type instance struct {
+	datacenter, service, host string
+	port                      int
+	native                    bool
+}
+
+// endpoint is what a route knows about an instance.
+type endpoint struct {
+	instance
+	offered  time.Time
+	credit   int // of the smooth weighted round robin
+	failures int // in a row
+	ejected  time.Time
+
+	state  *state // that config belongs to
+	config *tls.Config
+}
+
+// route returns the route of a sidecar to a target, and its present limits.
+func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
+	s.mu.Lock()
+	r := s.routes[to]
+	if r == nil {
+		if len(s.routes) >= maxRoutes {
+			maps.DeleteFunc(s.routes, func(_ target, r *route) bool { return r.open.Load() == 0 })
+		}
+		r = &route{first: rand.IntN(1 << 16), endpoints: map[instance]*endpoint{}}
+		s.routes[to] = r
+	}
+	s.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state != st {
+		r.state, r.limits = st, s.limitsOf(to, st.policy)
+	}
+	return r, r.limits
+}
+
+// limitsOf merges the settings of an upstream with those in service-defaults.
+func (s *sidecar) limitsOf(to target, policy *Policy) limits {
+	svc := *s.service
+	svc.Proxy.Upstreams = []any{map[string]any{"DestinationName": to.name}}
+	for i, declared := range s.upstreams {
+		if declared == to {
+			svc.Proxy.Upstreams[0] = map[string]any(catalog.Objects(s.service.Proxy.Upstreams)[i])
+		}
+	}
+	config := catalog.Objects(configentry.Merge(&svc, policy.entry).Proxy.Upstreams)[0].Child("Config")
+	most, health := config.Child("limits"), config.Child("passive_health_check")
+	ejection, err := time.ParseDuration(health.Text("BaseEjectionTime"))
+	if err != nil {
+		ejection = cmp.Or(time.Duration(health.Int("BaseEjectionTime")), ejectionTime)
+	}
+	return limits{most.Int("MaxConnections"), most.Int("MaxPendingRequests"), milliseconds(config, "connect_timeout_ms"), health.Int("MaxFailures"), ejection}
+}
+
+// degraded reports whether an instance is ejected, so that failover targets may be better.
+func (r *route) degraded() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Now().Before(r.ejected)
+}
+
+// pick returns the next instance that has not failed, or nil, and whether there are more. It
+// takes turns by weight within the first result that has one. Ejected instances come last.
+func (r *route) pick(p *Proxy, found []Result, failed map[*endpoint]bool) (best *endpoint, more bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now, left := time.Now(), 0
+	var ejected *endpoint
+	for _, res := range found {
+		if best != nil {
+			left += len(res.Instances)
+			break
+		}
+		total := 0
+		for n := range res.Instances {
+			i := res.Instances[(n+r.first)%len(res.Instances)]
+			e := r.endpoint(p.instanceOf(res, i))
+			if e.offered = now; failed[e] {
+				continue
+			}
+			if left++; now.Before(e.ejected) {
+				if ejected == nil || e.ejected.Before(ejected.ejected) {
+					ejected = e
+				}
+				continue
+			}
+			total += i.Weight()
+			if e.credit += i.Weight(); best == nil || e.credit > best.credit {
+				best = e
+			}
+		}
+		if best != nil {
+			best.credit -= total
+		}
+	}
+	if now.Sub(r.pruned) > unusedTime {
+		r.pruned = now
+		maps.DeleteFunc(r.endpoints, func(_ instance, e *endpoint) bool { return now.Sub(e.offered) > unusedTime })
+	}
+	return cmp.Or(best, ejected), left > 1
+}
+
+func (r *route) endpoint(i instance) *endpoint {
+	e := r.endpoints[i]
+	if e == nil {
+		e = &endpoint{instance: i}
+		r.endpoints[i] = e
+	}
+	return e
+}
+
+func (p *Proxy) instanceOf(res Result, i *catalog.Instance) instance {
+	svc := i.Service
+	out := instance{cmp.Or(res.Datacenter, p.cfg.Datacenter), res.Service, cmp.Or(svc.Address, i.Node.Address), svc.Port, svc.Kind != definition.KindProxy}
+	if res.Datacenter != "" && p.cfg.TranslateWAN {
+		wan := svc.TaggedAddresses[catalog.TaggedWAN]
+		out.host, out.port = cmp.Or(wan.Address, svc.Address, i.Node.TaggedAddresses[catalog.TaggedWAN], out.host), cmp.Or(wan.Port, out.port)
+	}
+	return out
+}
+
+// report records the result of an attempt. An instance that answers with a denial or a limit
+// works, and is not ejected.
+func (r *route) report(e *endpoint, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err == nil {
+		e.failures, e.ejected = 0, time.Time{}
+		return
+	}
+	if reason := reasonOf(err); reason == reasonDenied || reason == reasonLimit {
+		return
+	}
+	if e.failures++; e.failures >= r.limits.failures {
+		e.ejected = time.Now().Add(r.limits.ejection)
+		r.ejected = e.ejected
+	}
+}
+
+// clientConfig returns the TLS settings for an instance, which keep its last session.
+func (r *route) clientConfig(p *Proxy, e *endpoint, st *state) *tls.Config {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e.state == st {
+		return e.config
+	}
+	e.state, e.config = st, &tls.Config{
+		ServerName:           fmt.Sprintf("%s.default.%s.internal.%s", e.service, e.datacenter, st.TrustDomain),
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return st.Leaf, nil },
+		ClientSessionCache:   tls.NewLRUClientSessionCache(1),
+		MinVersion:           st.policy.minVersion(Outbound),
+		CurvePreferences:     []tls.CurveID{tls.CurveP256}, // every peer has it, and it is the fastest one in Go
+
+		DynamicRecordSizingDisabled: true,
+		InsecureSkipVerify:          true, // the identity is a URI, which VerifyConnection checks
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			id, err := p.verifier.verify(st.Identity, cs.PeerCertificates)
+			if err == nil && !(catalog.EqualFold(id.Service, e.service) && catalog.EqualFold(id.Datacenter, e.datacenter)) {
+				return refuse(reasonCertificate, "the peer is %q of %s, not %q of %s", id.Service, id.Datacenter, e.service, e.datacenter)
+			}
+			return err
+		},
+	}
+	if !e.native { // a native HTTP server would refuse an unknown protocol
+		e.config.NextProtos = []string{protocol}
+	}
+	return e.config
+}

@@ -1,0 +1,212 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"reflect"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/definition"
+	"consul.internal/internal/connlimit"
+	"consul.internal/mesh/caller"
+)
+
+// sidecar is one version of a registered sidecar.
+type sidecar struct {
+	definition.Sidecar
+	*usage           // shared with earlier versions
+	name      string // of the service that it is the proxy of
+	service   *catalog.Service
+	token     func() string
+	local     address // of the program
+	upstreams []target
+
+	listeners []*listener
+	rule      caller.Rule
+	ruleErr   error
+
+	state   atomic.Pointer[state]
+	problem atomic.Pointer[error] // result of the last Proxy.prepare
+}
+
+// usage has the counts that limits apply to.
+type usage struct {
+	inbound atomic.Int64
+	removed atomic.Bool
+
+	mu     sync.Mutex
+	routes map[target]*route
+}
+
+// state has the settings of a sidecar for one Identity and Policy. TLS sessions do not outlive it.
+type state struct {
+	Identity
+	policy *Policy
+	server *tls.Config
+
+	handshakeTimeout, localTimeout time.Duration
+	maxInbound                     int
+	rate                           *connlimit.Rate
+}
+
+// callers has the sidecars whose programs are identified, each at the index of its rule.
+type callers struct {
+	rules    []caller.Rule
+	sidecars []*sidecar
+}
+
+// Set adds or replaces a sidecar, and returns when it listens. Connections stay open while its
+// service is the same. token returns the ACL token for its certificate.
+func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func() string) {
+	s := &sidecar{Sidecar: local, usage: &usage{routes: map[target]*route{}}, name: svc.Proxy.DestinationServiceName, service: svc, token: token}
+	s.local = hostPort(cmp.Or(svc.Proxy.LocalServiceAddress, definition.Loopback), svc.Proxy.LocalServicePort)
+	if path := svc.Proxy.LocalServiceSocketPath; path != "" {
+		s.local = address{"unix", path}
+	}
+	if s.loadRule(); s.ruleErr != nil {
+		p.deps.Log.Warn("the programs of a service cannot be identified", zap.String("service", s.name), zap.Error(s.ruleErr))
+	}
+	p.planListeners(s)
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	if old := p.sidecars[svc.ID]; old != nil && old.name == s.name {
+		if s.usage = old.usage; reflect.DeepEqual(old.service.Proxy, svc.Proxy) {
+			s.state.Store(old.state.Load()) // some programs register again every few seconds
+		}
+		old.closeListeners(func(l *listener) bool { return slices.ContainsFunc(s.listeners, l.handOver) })
+	} else {
+		p.remove(svc.ID)
+	}
+	p.sidecars[svc.ID] = s
+	p.publishCallers()
+	for _, l := range s.listeners {
+		p.listen(l)
+	}
+	ring(p.added)
+}
+
+// Remove removes a sidecar, if it exists. Its connections have one or two Config.Sweep to finish.
+func (p *Proxy) Remove(id string) {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	p.remove(id)
+}
+
+func (p *Proxy) remove(id string) {
+	if s := p.sidecars[id]; s != nil {
+		s.closeListeners(nil)
+		s.removed.Store(true)
+		delete(p.sidecars, id)
+		p.publishCallers()
+	}
+}
+
+// closeListeners closes those listeners for which keep, which may be nil, returns false.
+func (s *sidecar) closeListeners(keep func(*listener) bool) {
+	for _, l := range s.listeners {
+		if keep == nil || !keep(l) {
+			l.close()
+		}
+	}
+}
+
+func (s *sidecar) identifies() bool { return s.Unit != "" || s.User != "" }
+
+func (s *sidecar) loadRule() { s.rule, s.ruleErr = caller.NewRule(s.name, s.Unit, s.User) }
+
+// publishCallers is called with setup held.
+func (p *Proxy) publishCallers() {
+	next := new(callers)
+	for _, id := range slices.Sorted(maps.Keys(p.sidecars)) {
+		if s := p.sidecars[id]; s.identifies() {
+			next.rules, next.sidecars = append(next.rules, s.rule), append(next.sidecars, s)
+		}
+	}
+	p.callers.Store(next)
+}
+
+// planListeners sets the listeners and upstreams of a new sidecar.
+func (p *Proxy) planListeners(s *sidecar) {
+	svc := s.service
+	host, port := definition.ProxyAddress(svc.Address, svc.Port, &svc.Proxy)
+	public := func(role string, port int, serve func(*link)) {
+		l := &listener{address: hostPort(host, port), service: s.name, role: role, serve: serve}
+		if host == svc.Address { // it may be a name, or an address that a router translates
+			l.fallback = hostPort(p.cfg.Bind, port).at
+			if _, err := netip.ParseAddr(host); err != nil {
+				l.at = l.fallback
+			}
+		}
+		s.listeners = append(s.listeners, l)
+	}
+	if port != 0 {
+		public(Inbound, port, func(l *link) { p.serveInbound(l, s) })
+	}
+	for _, e := range append(definition.ExposedPaths(&svc.Proxy), s.Checks...) {
+		public("path "+e.Path, e.ListenerPort, func(l *link) { p.serveExposed(l, s, e) })
+	}
+	for _, u := range definition.Upstreams(&svc.Proxy) {
+		to := p.targetOf(u)
+		l := &listener{address: address{u.Network, u.Address}, service: s.name, role: "upstream " + u.Name, serve: func(l *link) { p.serveUpstream(l, s, to) }}
+		if mode, err := strconv.ParseUint(u.Mode, 8, 9); err == nil {
+			l.mode = os.FileMode(mode)
+		} else if s.identifies() {
+			l.mode = 0o666 // the proxy checks the caller
+		}
+		s.listeners, s.upstreams = append(s.listeners, l), append(s.upstreams, to)
+	}
+}
+
+// address is a TCP address or the path of a Unix socket.
+type address struct{ network, at string }
+
+func hostPort(host string, port int) address {
+	return address{"tcp", net.JoinHostPort(host, strconv.Itoa(port))}
+}
+
+// current returns the state of a sidecar for what the Source has now.
+func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
+	id, err := p.deps.Source.Identity(ctx, s.name, s.token())
+	if err != nil {
+		return nil, fmt.Errorf("%s has no certificate: %w", s.name, err)
+	}
+	policy, err := p.deps.Source.Policy(ctx, s.name)
+	if err != nil {
+		return nil, fmt.Errorf("the intentions of %s are not known: %w", s.name, err)
+	}
+	old := s.state.Load()
+	if old != nil && old.Identity == id && old.policy == policy {
+		return old, nil
+	}
+	config := catalog.Object(configentry.Merge(s.service, policy.entry).Proxy.Config)
+	st := &state{
+		Identity: id, policy: policy, maxInbound: config.Int("max_inbound_connections"),
+		handshakeTimeout: cmp.Or(milliseconds(config, "handshake_timeout_ms"), 10*time.Second),
+		localTimeout:     cmp.Or(milliseconds(config, "local_connect_timeout_ms"), time.Second),
+	}
+	if limit := config.Child("rateLimits").Child("InstanceLevel"); limit.Int("RequestsPerSecond") > 0 {
+		st.rate = connlimit.NewRate(float64(limit.Int("RequestsPerSecond")), limit.Int("RequestsMaxBurst"))
+	}
+	st.server = p.serverConfig(st)
+	s.state.CompareAndSwap(old, st)
+	return st, nil
+}
+
+func milliseconds(o catalog.Object, key string) time.Duration {
+	const day = 24 * 3600 * 1000
+	return time.Duration(min(max(o.Int(key), 0), day)) * time.Millisecond
+}

@@ -1,0 +1,21 @@
+//go:build !linux
+
+package proxy
+
+import (
+	"io"
+	"syscall"
+)
+
+func readNow(fd uintptr, p []byte) (int, error) {
+	n, err := syscall.Read(int(fd), p)
+	if n == 0 && err == nil {
+		err = io.EOF
+	}
+	return max(n, 0), err
+}
+
+func writeNow(fd uintptr, p []byte) (int, error) {
+	n, err := syscall.Write(int(fd), p)
+	return max(n, 0), err
+}

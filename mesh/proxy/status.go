@@ -1,0 +1,96 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"consul.internal/catalog"
+)
+
+// Status describes a Proxy, for consul doctor and consul explain.
+type Status struct {
+	// Names is "on" if connections to virtual addresses arrive, "missing" if they do not, and
+	// "off" without Config.Redirect.
+	Names    string
+	Sidecars []SidecarStatus
+	Traffic  []PairStatus
+}
+
+// SidecarStatus describes one sidecar.
+type SidecarStatus struct {
+	ID, Service, Unit, User string
+	Problems                []string
+}
+
+// PairStatus has the counts of a Pair since the start.
+type PairStatus struct {
+	Pair
+	Open                                int64
+	Connections, Errors, Sent, Received uint64
+	LastError                           string
+}
+
+// Status returns the present status.
+func (p *Proxy) Status(ctx context.Context) *Status {
+	return &Status{p.probe(ctx), p.sidecarStatus(), p.traffic.status()}
+}
+
+func (p *Proxy) sidecarStatus() (all []SidecarStatus) {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(p.sidecars)) {
+		s := p.sidecars[id]
+		errs := []error{s.ruleErr, *cmp.Or(s.problem.Load(), new(error))}
+		for _, l := range s.listeners {
+			errs = append(errs, l.err)
+		}
+		one := SidecarStatus{ID: id, Service: s.name, Unit: s.Unit, User: s.User}
+		for _, err := range errs {
+			if err != nil {
+				one.Problems = append(one.Problems, err.Error())
+			}
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+func (t *traffic) status() (all []PairStatus) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for p, c := range t.pairs {
+		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(), c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string))})
+	}
+	slices.SortFunc(all, func(a, b PairStatus) int {
+		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(b.Side, a.Side))
+	})
+	return all
+}
+
+// probeAddress is a virtual address that no service gets. The proxy answers there itself.
+func probeAddress() netip.AddrPort { return netip.AddrPortFrom(catalog.VirtualAddress(0), 1) }
+
+// probe returns Status.Names. It connects from a loopback address, which the kernel never
+// routes to another machine.
+func (p *Proxy) probe(ctx context.Context) string {
+	if p.cfg.Redirect == "" {
+		return "off"
+	}
+	d := net.Dialer{Deadline: time.Now().Add(hastyTimeout), LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	c, err := d.DialContext(ctx, "tcp", probeAddress().String())
+	if err != nil {
+		return "missing"
+	}
+	defer c.Close()
+	_ = c.SetDeadline(d.Deadline)
+	if answer, _ := io.ReadAll(io.LimitReader(c, int64(len(protocol)))); string(answer) != protocol {
+		return "missing"
+	}
+	return "on"
+}

@@ -1,0 +1,132 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/internal/sleep"
+	"consul.internal/mesh/intention"
+	"consul.internal/mesh/leaf"
+	"consul.internal/rpc"
+	"consul.internal/view"
+)
+
+const (
+	// signPause follows a failed request for a certificate, because the next one calls a server.
+	signPause = 500 * time.Millisecond
+	// maxPolicies limits the decoded policies. It is more than the services of a machine.
+	maxPolicies = 4096
+)
+
+// AgentSource is the Source inside an agent. It reads the views that DNS reads, which the
+// servers update by push and which survive their loss and a restart.
+type AgentSource struct {
+	Names interface {
+		Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	}
+	Leaves      *leaf.Manager
+	Caller      rpc.Caller
+	Node        string
+	Default     func() intention.Default // the agent's own
+	Datacenters func() []string
+
+	mu       sync.Mutex
+	policies map[string]decoded
+}
+
+// decoded is a Policy with what it was made of.
+type decoded struct {
+	own, all catalog.Mesh
+	*Policy
+}
+
+// Identity implements Source.
+func (s *AgentSource) Identity(ctx context.Context, service, token string) (Identity, error) {
+	var roots *leaf.Roots
+	own, err := s.Leaves.Leaf(ctx, service, token, 0)
+	if err == nil {
+		roots, err = s.Leaves.Roots(ctx, 0)
+	}
+	if err != nil {
+		sleep.For(ctx, signPause)
+		return Identity{}, err
+	}
+	return Identity{own.TLS, roots.Pool, roots.TrustDomain}, nil
+}
+
+// mesh returns the content of a derived name, or nil.
+func (s *AgentSource) mesh(ctx context.Context, datacenter, name string) (*catalog.Mesh, error) {
+	svc, _, err := s.Names.Service(ctx, datacenter, name)
+	return svc.Mesh(), err
+}
+
+var errNoPolicy = errors.New("the servers do not send them: its sidecar must be in the catalog, this agent's DNS token must read the service, and all servers must run this release")
+
+// Policy implements Source.
+func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, error) {
+	own, err := s.mesh(ctx, "", catalog.Policy.Of(service))
+	if own == nil {
+		return nil, cmp.Or(err, errNoPolicy)
+	}
+	all, err := s.mesh(ctx, "", catalog.Policy.Of(catalog.AllServices))
+	if all == nil {
+		return nil, cmp.Or(err, errNoPolicy)
+	}
+	fallback := s.Default().With(intention.Default{Policy: all.DefaultIntention, ACLAllow: !all.ACLDeny})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d, ok := s.policies[service]; ok && d.own == *own && d.all == *all && d.fallback == fallback {
+		return d.Policy, nil
+	}
+	var first, second []*configentry.Entry
+	if err := errors.Join(json.Unmarshal([]byte(own.Entries), &first), json.Unmarshal([]byte(all.Entries), &second)); err != nil {
+		return nil, fmt.Errorf("this agent cannot read the config entries of the servers; upgrade it: %w", err)
+	}
+	if s.policies == nil || len(s.policies) >= maxPolicies {
+		s.policies = map[string]decoded{}
+	}
+	s.policies[service] = decoded{*own, *all, NewPolicy(service, append(first, second...), fallback)}
+	return s.policies[service].Policy, nil
+}
+
+// Endpoints implements Source.
+func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error) {
+	svc, _, err := s.Names.Service(ctx, datacenter, catalog.Endpoints.Of(service))
+	return svc, err
+}
+
+// Query implements Source.
+func (s *AgentSource) Query(ctx context.Context, datacenter, name, token string) (Result, error) {
+	out, err := rpc.Call(ctx, s.Caller, rpc.QueryExecute, &rpc.QueryExecuteRequest{
+		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter, Token: token}, Consistency: rpc.Stale},
+		Query:       name, Connect: true, Origin: rpc.QueryOrigin{Node: s.Node},
+	})
+	if err != nil {
+		return Result{}, err
+	}
+	return Result{out.Datacenter, out.Service, out.Instances}, nil
+}
+
+// Owner is an OwnerFunc.
+func (s *AgentSource) Owner(ctx context.Context, a netip.Addr) (datacenter, service string, err error) {
+	datacenter, there, ok := catalog.ParseVirtual(a, nil)
+	if !ok {
+		datacenter, there, ok = catalog.ParseVirtual(a, s.Datacenters())
+	}
+	var owner *catalog.Mesh
+	if ok {
+		owner, err = s.mesh(ctx, datacenter, catalog.Owner.Of(there.String()))
+	}
+	if owner == nil {
+		return "", "", cmp.Or(err, fmt.Errorf("no service has the virtual address %s; the program must resolve the name again", a))
+	}
+	return datacenter, owner.Service, nil
+}

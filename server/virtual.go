@@ -1,0 +1,86 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"consul.internal/store/state"
+	"github.com/hashicorp/go-memdb"
+	"go.uber.org/zap"
+)
+
+const (
+	// upgradePause is how often the leader looks whether all servers can have virtual addresses.
+	upgradePause = 2 * time.Second
+	// maxManual limits the addresses that users assign to one service.
+	maxManual = 64
+)
+
+// changeVirtual applies a change, which also turns virtual addresses on.
+func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out state.ManualResult, err error) {
+	if err := s.checkMesh(); err != nil {
+		return out, err
+	}
+	if on, _ := s.store.State().Virtual(nil); !on {
+		if err := s.store.RequireLevel(fsm.MeshLevel); err != nil {
+			return out, err
+		}
+	}
+	err = s.write(ctx, func(ctx context.Context) (uint64, error) {
+		result, index, err := store.Apply(ctx, s.store, fsm.TypeVirtual, c)
+		out, _ = result.(state.ManualResult)
+		return index, err
+	})
+	return out, err
+}
+
+// prepareVirtual turns virtual addresses on before the first registration that needs one. If that
+// fails, as during an upgrade, EnableVirtual does it later.
+func (s *Server) prepareVirtual(ctx context.Context) {
+	if on, _ := s.store.State().Virtual(nil); !on {
+		_, _ = s.changeVirtual(ctx, new(fsm.ChangeVirtual))
+	}
+}
+
+// EnableVirtual turns virtual addresses on for services that were registered while some servers
+// ran an earlier release. It is a duty of the leader. A cluster without such services stays
+// readable for that release.
+func (s *Server) EnableVirtual(ctx context.Context) {
+	for logged := false; ctx.Err() == nil && s.checkMesh() == nil; {
+		ws := memdb.NewWatchSet()
+		if _, needed := s.store.State().Virtual(ws); !needed {
+			_ = ws.WatchCtx(ctx) // a restore may turn them off again
+			continue
+		}
+		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, upgradePause) && !logged {
+			logged = true
+			s.deps.Log.Warn("the services of the mesh have no virtual addresses yet, and built-in proxies refuse connections", zap.Error(err))
+		}
+	}
+}
+
+func (s catalogOps) assignVirtual(ctx context.Context, in *rpc.AssignVirtualRequest) (*rpc.AssignVirtualReply, error) {
+	if err := s.checkDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if err := s.AuthorizeWrite(ctx, in.Target, acl.Mesh, ""); err != nil {
+		return nil, err
+	}
+	if len(in.Addresses) > maxManual {
+		return nil, fault.Newf(fault.Invalid, "a service can have %d manual virtual addresses, not %d", maxManual, len(in.Addresses))
+	}
+	for _, text := range in.Addresses {
+		if a, err := netip.ParseAddr(text); err != nil || !a.Is4() {
+			return nil, fault.Newf(fault.Invalid, "%q is not a valid IPv4 address", text)
+		}
+	}
+	out, err := s.changeVirtual(ctx, &fsm.ChangeVirtual{Service: in.Service, Manual: in.Addresses})
+	return (*rpc.AssignVirtualReply)(&out), err
+}

@@ -1,0 +1,65 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+)
+
+// entryChanged updates the virtual addresses and the feed of the mesh for a config entry.
+func (t ConfigWriter) entryChanged(kind, name string) {
+	switch kind {
+	case configentry.KindServiceResolver:
+		if (configSet{t}).Get(kind, name) != nil {
+			t.assignVirtual(name)
+		}
+		t.releaseVirtual(name)
+		t.mesh.add(name)
+	case configentry.KindServiceIntentions, configentry.KindServiceDefaults:
+		t.mesh.add(name)
+	case configentry.KindProxyDefaults, configentry.KindMesh:
+		t.mesh.add(catalog.AllServices)
+	}
+}
+
+// changes returns the derived names of the row's service for the feed. r may be nil.
+func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []catalog.Change {
+	if r == nil {
+		return nil
+	}
+	set := func(d catalog.Derived, name string, rules *catalog.Resolver, mesh catalog.Mesh) catalog.Change {
+		mesh.Service, rules = r.Service, cmp.Or(rules, new(catalog.Resolver))
+		rules.Service, rules.Mesh = d.Of(name), &mesh
+		return catalog.Change{Op: catalog.ResolverSet, Resolver: rules}
+	}
+	policy := func(entries ...*configentry.Entry) catalog.Change {
+		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
+		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })) // without it, proxies refuse
+		return set(catalog.Policy, r.Service, nil, catalog.Mesh{Entries: string(text)})
+	}
+	if r.Number == 0 {
+		return []catalog.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName), onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
+	}
+	var rules *catalog.Resolver
+	endpoints := catalog.Mesh{Virtual: r.address()}
+	if e := entry(configentry.KindServiceResolver, r.Service); e != nil {
+		rules, endpoints.ConnectTimeout = e.Names(), time.Duration(e.Body.ServiceResolver.ConnectTimeout)
+	}
+	return []catalog.Change{
+		policy(entry(configentry.KindServiceDefaults, r.Service)),
+		set(catalog.Owner, r.address(), nil, catalog.Mesh{}),
+		set(catalog.Endpoints, r.Service, rules, endpoints),
+	}
+}
+
+// onlyTLS returns the part of the entry of kind mesh that any peer can see. The rest needs mesh:read.
+func onlyTLS(e *configentry.Entry) *configentry.Entry {
+	if e == nil {
+		return nil
+	}
+	return &configentry.Entry{Kind: e.Kind, Body: configentry.Body{Mesh: &configentry.Mesh{TLS: e.Body.Mesh.TLS}}}
+}

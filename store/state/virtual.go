@@ -1,0 +1,143 @@
+package state
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/go-memdb"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+)
+
+// virtualRow is the virtual address of a service of the mesh.
+//
+// The row of catalog.AllServices has the number 0 and turns the table on. Only after it do
+// registrations give out addresses. A command that earlier releases cannot read creates it, so
+// that all servers apply each registration alike.
+type virtualRow struct {
+	Service string   // folded
+	Number  uint32   // see catalog.VirtualAddress
+	Manual  []string `cbor:",omitempty"` // further addresses, which users assign
+}
+
+const (
+	tableVirtual = "virtual-ips"
+	byNumber     = "number"
+)
+
+func virtualTable() table {
+	return table{
+		mesh:   true,
+		record: func() any { return new(virtualRow) },
+		schema: &memdb.TableSchema{Name: tableVirtual, Indexes: indexSchemas(
+			newIndex(primary, true, func(r *virtualRow) (string, bool) { return nameKey(r.Service), true }),
+			newIndex(byNumber, false, func(r *virtualRow) (string, bool) { return string(binary.BigEndian.AppendUint32(nil, r.Number)), true }),
+		)},
+	}
+}
+
+func (r *virtualRow) address() string { return catalog.VirtualAddress(r.Number).String() }
+
+// Virtual reports whether virtual addresses are on and, if not, whether an instance needs one.
+func (s *State) Virtual(ws memdb.WatchSet) (on, needed bool) {
+	tx := s.read(ws)
+	if _, on = firstWatched[*virtualRow](tx, ws, tableVirtual, primary, nameKey(catalog.AllServices)); !on {
+		_, needed = firstWatched[*serviceRow](tx, ws, tableServices, byConnect+"_prefix", "")
+	}
+	return on, needed
+}
+
+func (t *Txn) virtual(service string) *virtualRow {
+	r, _ := get[*virtualRow](t, tableVirtual, nameKey(service))
+	return r
+}
+
+// EnableVirtual turns virtual addresses on, and gives them to the present services of the mesh.
+func (t *Txn) EnableVirtual() {
+	if t.virtual(catalog.AllServices) != nil {
+		return
+	}
+	t.put(tableVirtual, nameKey(catalog.AllServices), &virtualRow{Service: catalog.AllServices})
+	t.mesh.add(catalog.AllServices)
+	for _, row := range slices.Collect(withPrefix[*serviceRow](t.reader(tableServices), tableServices, byConnect, "")) {
+		t.ensureService(t.bareInstance(row).Node, row.Service)
+	}
+	for _, e := range slices.Collect(configSet{ConfigWriter{t}}.List(configentry.KindServiceResolver)) {
+		t.assignVirtual(e.Name)
+	}
+}
+
+// assignVirtual returns the row of a service, or nil while addresses are off. A new one gets the
+// lowest free number.
+func (t *Txn) assignVirtual(service string) *virtualRow {
+	if service == "" || service == catalog.AllServices || t.virtual(catalog.AllServices) == nil {
+		return nil
+	}
+	if r := t.virtual(service); r != nil {
+		return r
+	}
+	r := &virtualRow{Service: catalog.Fold(service)}
+	for other := range withPrefix[*virtualRow](t.reader(tableVirtual), tableVirtual, byNumber, "") {
+		if other.Number != r.Number {
+			break
+		}
+		r.Number++
+	}
+	t.put(tableVirtual, nameKey(service), r)
+	t.mesh.add(r.Service)
+	return r
+}
+
+// tagVirtual adds the virtual address to a new record of a proxy or native instance.
+func (t *Txn) tagVirtual(s *catalog.Service) {
+	if r := t.assignVirtual(s.MeshService()); r != nil {
+		tagged := make(map[string]catalog.ServiceAddress, len(s.TaggedAddresses)+1)
+		maps.Copy(tagged, s.TaggedAddresses)
+		tagged[catalog.TaggedVirtual] = catalog.ServiceAddress{Address: r.address(), Port: s.Port}
+		s.TaggedAddresses = tagged
+	}
+}
+
+// releaseVirtual frees the address of a service that has no instance, proxy or resolver left.
+func (t *Txn) releaseVirtual(service string) {
+	r := t.virtual(service)
+	if r == nil || r.Number == 0 {
+		return
+	}
+	if _, used := get[*nameRow](t, tableNames, nameKey(service)); used || (configSet{ConfigWriter{t}}).Get(configentry.KindServiceResolver, service) != nil {
+		return
+	}
+	if _, used := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(service)); used {
+		return
+	}
+	t.remove(tableVirtual, nameKey(service), r)
+	for _, name := range []string{catalog.Endpoints.Of(r.Service), catalog.Policy.Of(r.Service), catalog.Owner.Of(r.address())} {
+		t.removed = append(t.removed, resolverChange(nil, name))
+	}
+}
+
+// ManualResult is the result of SetManual.
+type ManualResult struct {
+	Found bool     // the service has a virtual address
+	From  []string // services that have lost an address
+}
+
+// SetManual replaces the addresses that users have assigned to a service, and takes them from
+// other services.
+func (t *Txn) SetManual(service string, addresses []string) (out ManualResult) {
+	own := t.virtual(service)
+	if out.Found = own != nil && own.Number != 0; !out.Found {
+		return out
+	}
+	for _, r := range slices.Collect(withPrefix[*virtualRow](t.reader(tableVirtual), tableVirtual, primary, "")) {
+		left := slices.DeleteFunc(slices.Clone(r.Manual), func(a string) bool { return slices.Contains(addresses, a) })
+		if r.Number != own.Number && len(left) < len(r.Manual) {
+			t.put(tableVirtual, nameKey(r.Service), &virtualRow{r.Service, r.Number, left})
+			out.From = append(out.From, r.Service)
+		}
+	}
+	t.put(tableVirtual, nameKey(service), &virtualRow{own.Service, own.Number, addresses})
+	return out
+}
