@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -100,23 +101,52 @@ func write(to stream, p []byte) error {
 // because that socket may still have the answer.
 type writeError struct{ error }
 
-// carry runs one direction. move passes on what the socket has, until an error: errEmpty, or
-// io.EOF at the regular end.
-func (l *link) carry(from stream, move func(fd uintptr, b *buffer) error) {
-	raw, err := from.SyscallConn()
-	if err == nil {
-		closed := raw.Read(func(fd uintptr) bool {
-			b := l.p.buffers.Get().(*buffer)
-			err = move(fd, b)
-			l.p.buffers.Put(b)
+// direction is one half of an established link.
+type direction struct {
+	*link
+	from stream
+	// move passes on what the socket has, until an error: errEmpty, or io.EOF at the regular end.
+	move func(l *link, fd uintptr, b *buffer) error
+	fd   int32 // of from; for parking
+}
+
+// start runs the direction in a new goroutine, whose stack is small, unlike that of a handshake.
+func (d *direction) start() { d.p.wg.Go(d.carry) }
+
+// carry moves data until the direction ends or is parked.
+func (d *direction) carry() {
+	raw, err := d.from.SyscallConn()
+	for err == nil {
+		wakes := 0
+		_ = d.from.SetReadDeadline(time.Now().Add(d.p.cfg.Park))
+		stopped := raw.Read(func(fd uintptr) bool {
+			b := d.p.buffers.Get().(*buffer)
+			err = d.move(d.link, fd, b)
+			d.p.buffers.Put(b)
+			wakes++
 			return err != errEmpty
 		})
-		err = cmp.Or(closed, err)
+		if err = cmp.Or(stopped, err); errors.Is(stopped, os.ErrDeadlineExceeded) {
+			if err = nil; wakes == 1 && d.park(raw) { // only the first call, which found the socket empty at last
+				return
+			}
+		}
 	}
+	d.ended(err)
+}
+
+func (d *direction) park(raw syscall.RawConn) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.aborted && d.p.parking.park(d, raw)
+}
+
+func (d *direction) ended(err error) {
+	l := d.link
 	switch _, writing := err.(writeError); {
 	case err == io.EOF || writing:
 	case errors.Is(err, syscall.ETIMEDOUT), err == io.ErrUnexpectedEOF:
-		l.end(refuse(reasonBroken, "the peer at %s has vanished or reset the connection: %w", from.RemoteAddr(), err))
+		l.end(refuse(reasonBroken, "the peer at %s has vanished or reset the connection: %w", d.from.RemoteAddr(), err))
 	default:
 		l.abort()
 	}

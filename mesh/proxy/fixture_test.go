@@ -62,7 +62,7 @@ func newFixture(t *testing.T, cfg Config) *fixture {
 	f := &fixture{T: t, logs: logs, roots: x509.NewCertPool(), root: issue(nil, "spiffe://td.consul", 0)}
 	f.roots.AddCert(f.root.Leaf)
 	f.leaves = map[string]*tls.Certificate{"web": issue(f.root, uri("web"), 0), "db": issue(f.root, uri("db"), 0)}
-	cfg.Datacenter, cfg.Bind = "dc1", "127.0.0.1"
+	cfg.Datacenter, cfg.Bind, cfg.Park = "dc1", "127.0.0.1", time.Millisecond // so that all tests park and resume
 	f.Proxy = New(cfg, Deps{Source: f, Log: zap.New(core)})
 	f.write()
 	must(0, f.Open(t.Context()))

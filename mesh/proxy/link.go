@@ -33,6 +33,7 @@ type link struct {
 	plain   stream // to the program
 	wire    *wire  // to the peer
 	tls     *tls.Conn
+	halves  [2]direction
 
 	established atomic.Bool
 	directions  atomic.Int32 // that have not ended
@@ -124,6 +125,8 @@ func (l *link) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.aborted = true
+	l.p.parking.resume(&l.halves[0])
+	l.p.parking.resume(&l.halves[1])
 	// Close waits for the socket's reader, which may be blocked in a write to the other socket.
 	if l.dialed != nil {
 		_ = l.dialed.SetDeadline(l.began)
@@ -168,10 +171,11 @@ func (l *link) finish(err error) {
 	l.counts.opened(time.Since(l.began))
 	l.directions.Store(2)
 	l.wire.streaming = true
+	l.halves[0].link, l.halves[0].from, l.halves[0].move = l, l.wire.stream, (*link).decrypt
+	l.halves[1].link, l.halves[1].from, l.halves[1].move = l, l.plain, (*link).encrypt
 	l.established.Store(true)
-	// New goroutines have small stacks, unlike that of the handshake.
-	l.p.wg.Go(func() { l.carry(l.wire.stream, l.decrypt) })
-	l.p.wg.Go(func() { l.carry(l.plain, l.encrypt) })
+	l.halves[0].start()
+	l.halves[1].start()
 }
 
 // end aborts an established link and reports why.

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -34,6 +35,7 @@ type Config struct {
 	Wait           time.Duration // how long a connection waits for certificates, intentions and instances
 	HalfClosed     time.Duration // how long a connection may be silent after one direction has ended
 	Sweep          time.Duration // interval of retries and of the checks of open connections
+	Park           time.Duration // how long a silent direction keeps its goroutine
 	MaxConnections int
 }
 
@@ -54,6 +56,7 @@ type Proxy struct {
 	wg   sync.WaitGroup
 
 	kernel   caller.Kernel
+	parking  parking
 	verifier verifier
 	traffic  traffic
 	buffers  sync.Pool     // *buffer
@@ -78,6 +81,7 @@ type Proxy struct {
 func New(cfg Config, deps Deps) *Proxy {
 	cfg.Wait, cfg.Sweep = cmp.Or(cfg.Wait, 5*time.Second), cmp.Or(cfg.Sweep, 5*time.Second)
 	cfg.HalfClosed = cmp.Or(cfg.HalfClosed, 15*time.Minute)
+	cfg.Park = cmp.Or(cfg.Park, 100*time.Millisecond)
 	// Each connection has two sockets, so that half of the files stay for the rest of the agent.
 	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, connlimit.FileShare(4, 1<<18))
 	p := &Proxy{
@@ -94,6 +98,10 @@ func New(cfg Config, deps Deps) *Proxy {
 // Open starts the proxy. A port that is in use is logged and tried again, so that it does not
 // keep the agent from starting.
 func (p *Proxy) Open(context.Context) error {
+	if err := p.parking.open(); err != nil {
+		return fmt.Errorf("could not start the proxy: %w", err)
+	}
+	p.wg.Go(p.parking.run)
 	p.setup.Lock()
 	defer p.setup.Unlock()
 	if p.cfg.Redirect != "" {
@@ -119,6 +127,7 @@ func (p *Proxy) Close() error {
 	for _, l := range p.allLinks() {
 		l.abort()
 	}
+	p.parking.close()
 	p.wg.Wait()
 	return p.kernel.Close()
 }

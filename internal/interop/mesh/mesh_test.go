@@ -233,3 +233,19 @@ func TestTraefik(t *testing.T) {
 	}
 	server.logs(t, "intention traefik => site (deny)")
 }
+
+// TestHalfOpen drops the packets between two proxies, as if each other's machine had vanished.
+func TestHalfOpen(t *testing.T) {
+	_, web, db := pair(t)
+	c, _, err := greeted(byName)
+	must(0, err)
+	must(run("nft", "add table ip cut; add chain ip cut in { type filter hook input priority 0; }; add rule ip cut in tcp dport 21000 drop; add rule ip cut in tcp sport 21000 drop"))
+	defer run("nft", "delete table ip cut")
+	began := time.Now()
+	if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
+		t.Fatalf("the connection stays: %v", err)
+	}
+	t.Log("closed after", time.Since(began).Round(time.Second))
+	web.logs(t, "has vanished")
+	db.logs(t, "has vanished")
+}

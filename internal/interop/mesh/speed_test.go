@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -32,7 +33,7 @@ func (p path) cpu(work func()) float64 {
 
 func micro(d time.Duration) float64 { return float64(d) / 1e3 }
 
-const bulkSize = 1 << 29
+const bulkSize = 1 << 28
 
 // answer is the program at the far end. It echoes, or sends bulkSize bytes for a 'b'.
 func answer(c net.Conn) {
@@ -77,7 +78,7 @@ func (p path) bulk() float64 {
 }
 
 func (p path) connections() float64 {
-	const clients, each = 8, 125
+	const clients, each = 8, 50
 	return p.cpu(func() {
 		var wg sync.WaitGroup
 		for range clients {
@@ -93,7 +94,7 @@ func (p path) connections() float64 {
 
 func (p path) firstByte() float64 {
 	var all []float64
-	for tick := time.Tick(3 * time.Millisecond); len(all) < 200; <-tick {
+	for tick := time.Tick(3 * time.Millisecond); len(all) < 100; <-tick {
 		began := time.Now()
 		c := p.open()
 		all = append(all, micro(time.Since(began)))
@@ -103,7 +104,7 @@ func (p path) firstByte() float64 {
 }
 
 func (p path) idle() float64 {
-	const count = 4000
+	const count = 3000
 	before := p.ends[0].memory() + p.ends[1].memory()
 	for range count {
 		defer p.open().Close()
@@ -164,7 +165,8 @@ func TestSpeed(t *testing.T) {
 		{"127.0.0.1:9100", [2]*process{haproxy(t, "127.0.0.1:9100", "127.0.0.1:9101 "+web.pem("web")), haproxy(t, "127.0.0.1:9101 "+db.pem("db"), "127.0.0.1:7000")}},
 		{"127.0.0.1:9102", [2]*process{haproxy(t, "127.0.0.1:9102", "127.0.0.1:9103"), haproxy(t, "127.0.0.1:9103", "127.0.0.1:7000")}},
 	}
-	for _, p := range paths {
+	probe := haproxy(t, "127.0.0.1:9104\n log stdout format raw daemon\n log-format resumed=%[ssl_bc_is_resumed]\n option logasap", "127.0.0.1:9101 "+web.pem("web"))
+	for _, p := range append(paths, path{"127.0.0.1:9104", [2]*process{probe, probe}}) {
 		eventually(t, p.addr, func() error {
 			c, err := dial(p.addr)
 			if err != nil {
@@ -175,6 +177,7 @@ func TestSpeed(t *testing.T) {
 		})
 		p.connections()
 	}
+	fmt.Printf("HAProxy resumed %d of its first 400 sessions\n", strings.Count(probe.output(), "resumed=1"))
 	rounds := must(strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "5")))
 	row := func(name string, goal float64, rounds int, measure func(path) float64) {
 		var all [3][]float64

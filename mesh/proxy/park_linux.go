@@ -1,0 +1,83 @@
+package proxy
+
+import (
+	"errors"
+	"os"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// parking waits for the sockets of idle directions, so that these need no goroutine. Their stacks
+// would be half of an idle connection's memory.
+type parking struct {
+	epoll *os.File // nil before open
+	fd    int
+
+	mu     sync.Mutex
+	parked map[int32]*direction // by socket
+}
+
+func (k *parking) open() (err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.fd, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return err
+	}
+	if err := unix.SetNonblock(k.fd, true); err != nil { // the runtime then polls it like a socket
+		return errors.Join(err, unix.Close(k.fd))
+	}
+	k.epoll, k.parked = os.NewFile(uintptr(k.fd), "epoll"), map[int32]*direction{}
+	return nil
+}
+
+// close ends run. All links must have been aborted.
+func (k *parking) close() { _ = k.epoll.Close() }
+
+// run resumes the directions whose sockets have data or an error, until close.
+func (k *parking) run() {
+	raw, err := k.epoll.SyscallConn()
+	if err != nil {
+		return
+	}
+	events := make([]unix.EpollEvent, 128)
+	_ = raw.Read(func(fd uintptr) bool {
+		for {
+			n, err := unix.EpollWait(int(fd), events, 0)
+			if n <= 0 && err != unix.EINTR {
+				return false
+			}
+			for _, e := range events[:max(n, 0)] {
+				k.mu.Lock()
+				d := k.parked[e.Fd]
+				k.mu.Unlock()
+				k.resume(d)
+			}
+		}
+	})
+}
+
+// park takes over a direction, and reports whether it could.
+func (k *parking) park(d *direction, socket syscall.RawConn) (ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_ = socket.Control(func(fd uintptr) {
+		d.fd = int32(fd)
+		if ok = k.epoll != nil && unix.EpollCtl(k.fd, unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN, Fd: d.fd}) == nil; ok {
+			k.parked[d.fd] = d
+		}
+	})
+	return ok
+}
+
+// resume gives a parked direction a goroutine again, and ignores others. Its socket is still open.
+func (k *parking) resume(d *direction) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if d != nil && k.parked[d.fd] == d {
+		delete(k.parked, d.fd)
+		_ = unix.EpollCtl(k.fd, unix.EPOLL_CTL_DEL, int(d.fd), nil)
+		d.start()
+	}
+}

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package proxy
+
+import "syscall"
+
+// parking does nothing: idle directions keep their goroutines.
+type parking struct{}
+
+func (*parking) open() error                           { return nil }
+func (*parking) close()                                {}
+func (*parking) run()                                  {}
+func (*parking) park(*direction, syscall.RawConn) bool { return false }
+func (*parking) resume(*direction)                     {}
