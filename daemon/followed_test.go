@@ -142,19 +142,14 @@ func (b *beside) always(what string, ok func() bool) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// awaitReplication waits until all servers have the leader's log. A server that has returned may
-// have the right answer by chance while raft has not resumed its replication.
+// awaitReplication waits until all servers have the leader's log.
 func (b *beside) awaitReplication() {
 	b.t.Helper()
-	began := time.Now()
-	if !b.await(30*time.Second, func() bool {
+	if !b.await(2*time.Second, func() bool {
 		leader := b.leader()
 		return leader != nil && !slices.ContainsFunc(b.running(true), func(n *labNode) bool { return n.d.Store().Index() < leader.d.Store().Index() })
 	}) {
 		b.t.Fatal("a server does not catch up with the leader")
-	}
-	if took := time.Since(began); took > time.Second {
-		b.t.Logf("after %v: a server was behind the leader for %v", time.Since(b.began), took)
 	}
 }
 

@@ -215,6 +215,7 @@ func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	m.s.lastTransfer.Store(new(time.Now()))
 	if id == "" {
 		return m.awaitTransfer(ctx, n, n.LeadershipTransfer())
 	}
@@ -304,4 +305,16 @@ func (m Members) awaitChange(ctx context.Context, f raft.Future) error {
 		return err
 	}
 	return m.s.classify(err)
+}
+
+// awaitsFollower reports whether this server still leads in a term and replicates to a follower.
+// It returns false for a while after the start of a transfer: raft refuses writes until the
+// replication to the transfer's target has succeeded or failed.
+func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
+	if began := s.lastTransfer.Load(); began != nil && time.Since(*began) < time.Minute {
+		return false
+	}
+	n := s.node.Load()
+	return n != nil && n.State() == raft.Leader && n.CurrentTerm() == term &&
+		slices.ContainsFunc(n.GetConfiguration().Configuration().Servers, func(sv raft.Server) bool { return sv.ID == id && sv.Address == addr })
 }

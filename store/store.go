@@ -63,10 +63,11 @@ type Store struct {
 	state  *state.State
 	fsm    *fsm.FSM
 
-	node        atomic.Pointer[node] // nil while raft does not run
-	disk        *disk                // nil in memory
-	nonCommands *disklog.NonCommands
-	gate        *disklog.Gate
+	node         atomic.Pointer[node] // nil while raft does not run
+	disk         *disk                // nil in memory
+	nonCommands  *disklog.NonCommands
+	gate         *disklog.Gate
+	lastTransfer atomic.Pointer[time.Time] // start of the last transfer of leadership; nil if none
 
 	failed       chan error
 	ctx          context.Context // ends when the store closes
@@ -188,6 +189,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address, Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
+		Redial: s.awaitsFollower,
 	})
 }
 

@@ -95,7 +95,11 @@ func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.C
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	at := strings.LastIndexByte(string(addr), '@')
-	return s.Layer.Dial(ctx, string(addr[at+1:]), string(addr[:max(at, 0)]))
+	c, err := s.Layer.Dial(ctx, string(addr[at+1:]), string(addr[:max(at, 0)]))
+	if err != nil {
+		return nil, dialError{err}
+	}
+	return c, nil
 }
 
 // Config configures a Guard.
@@ -106,6 +110,8 @@ type Config struct {
 	Votes     func(raft.RPC, func(raft.RPC))     // passes a vote request on or answers it; optional
 	Run       func(func()) bool                  // runs a goroutine that the owner waits for
 	Elections Elections                          // optional
+	// Redial reports whether the leader of a term still waits for a follower that is down. Optional.
+	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
 }
 
 // Elections observes the messages that a leader's lease depends on.
@@ -277,8 +283,7 @@ func (d *Guard) ClosePipelines() {
 	}
 }
 
-// AppendEntries implements raft.Transport.
-func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}

@@ -1,0 +1,37 @@
+package transport
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// redialPause is the pause between attempts to replicate to a follower that is down.
+const redialPause = 200 * time.Millisecond
+
+// dialError is the error of a call for which no connection could be opened.
+type dialError struct{ error }
+
+func (e dialError) Unwrap() error { return e.error }
+
+// AppendEntries implements raft.Transport. It repeats a call with entries while the follower is
+// down, because raft would pause for up to 10 s after such errors. Heartbeats have no such pause:
+// a follower that is back would count as up to date, and answer from its old state.
+func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0
+	for {
+		err := d.appendEntries(id, addr, in, out)
+		if err == nil || heartbeat || d.cfg.Redial == nil || !errors.As(err, new(dialError)) {
+			return err
+		}
+		if !d.cfg.Redial(id, addr, in.Term) {
+			return err
+		}
+		select {
+		case <-time.After(redialPause):
+		case <-d.closed:
+			return err
+		}
+	}
+}
