@@ -101,7 +101,7 @@ type file struct {
 	GossipLAN            gossipFile        `hcl:"gossip_lan" doc:"timing of gossip inside the datacenter"`
 	GossipWAN            gossipFile        `hcl:"gossip_wan" doc:"timing of gossip between datacenters"`
 	Federation           federationFile    `hcl:"federation" doc:"names of other datacenters that this agent subscribes to"`
-	Autopilot            autopilotFile     `hcl:"autopilot" doc:"first settings of dead server cleanup"`
+	Autopilot            autopilotFile     `hcl:"autopilot" doc:"promotion and removal of servers, until consul operator autopilot set-config is used"`
 	PrimaryGateways      []string          `hcl:"primary_gateways" later:"mesh" doc:"mesh gateways of the primary datacenter"`
 	PrimaryGatewaysEvery *time.Duration    `hcl:"primary_gateways_interval" later:"mesh" doc:"pause between attempts to reach them"`
 	Segment              *string           `hcl:"segment" later:"enterprise" doc:"network segment of this agent"`

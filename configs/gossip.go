@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/bridge"
+	"consul.internal/catalog"
 	"consul.internal/internal/cloudjoin"
 	"consul.internal/internal/gossip"
 	"consul.internal/view/datacenters"
@@ -95,19 +96,19 @@ func (r *resolver) timing(key string, f *gossipFile) GossipTiming {
 	return t
 }
 
-func (r *resolver) autopilot() Autopilot {
+func (r *resolver) autopilot() catalog.Autopilot {
 	f := r.f.Autopilot
-	a := Autopilot{
+	trailing, quorum := value(f.MaxTrailingLogs), value(f.MinQuorum)
+	if trailing < 0 {
+		r.errorf("autopilot.max_trailing_logs", "autopilot.max_trailing_logs cannot be %d. Must be greater than or equal to zero", trailing)
+	}
+	if quorum < 0 {
+		r.errorf("autopilot.min_quorum", "autopilot.min_quorum cannot be %d. Must be greater than or equal to zero", quorum)
+	}
+	return catalog.Autopilot{
 		CleanupDeadServers: value(f.CleanupDeadServers), LastContactThreshold: value(f.LastContactThreshold),
-		MaxTrailingLogs: value(f.MaxTrailingLogs), MinQuorum: value(f.MinQuorum), ServerStabilizationTime: value(f.ServerStabilizationTime),
+		MaxTrailingLogs: uint64(trailing), MinQuorum: uint(quorum), ServerStabilizationTime: value(f.ServerStabilizationTime),
 	}
-	if a.MaxTrailingLogs < 0 {
-		r.errorf("autopilot.max_trailing_logs", "autopilot.max_trailing_logs cannot be %d. Must be greater than or equal to zero", a.MaxTrailingLogs)
-	}
-	if a.MinQuorum < 0 {
-		r.errorf("autopilot.min_quorum", "autopilot.min_quorum cannot be %d. Must be greater than or equal to zero", a.MinQuorum)
-	}
-	return a
 }
 
 func (r *resolver) gossipKey() {
@@ -192,14 +193,4 @@ type GossipTiming struct {
 type Federation struct {
 	Prefetch []string        // services to subscribe to before anyone asks for them
 	Followed []bridge.Config // by name; on servers only
-}
-
-// Autopilot is the initial configuration of autopilot; later changes are in the
-// replicated state.
-type Autopilot struct {
-	CleanupDeadServers      bool
-	LastContactThreshold    time.Duration
-	MaxTrailingLogs         int
-	MinQuorum               int
-	ServerStabilizationTime time.Duration
 }

@@ -80,7 +80,7 @@ func TestDefaults(t *testing.T) {
 	want := &Settings{
 		Server: Server{RejoinAgeMax: 168 * time.Hour},
 		Node:   Node{Name: "machine", Datacenter: "dc1", PrimaryDatacenter: "dc1"},
-		Raft:   store.Config{DataDir: "d", Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240},
+		Raft:   store.Config{Autopilot: store.DefaultConfig().Autopilot, DataDir: "d", Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240},
 		Paths:  Paths{DataDir: "d"},
 		Ports:  Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100, RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,
@@ -93,7 +93,6 @@ func TestDefaults(t *testing.T) {
 		Leaving:   Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
 		Joining:   Joining{Interval: 30 * time.Second, IntervalWAN: 30 * time.Second},
 		Gossip:    Gossip{ReconnectTimeout: 72 * time.Hour, ReconnectWAN: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
-		Autopilot: Autopilot{CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250, ServerStabilizationTime: 10 * time.Second},
 		ACL:       ACL{DefaultPolicy: "allow", DownPolicy: "extend-cache", TokenTTL: 30 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second},
 		Log:       Log{Level: "INFO", RotateDuration: 24 * time.Hour, SyslogFacility: "LOCAL0"},
 		Telemetry: Telemetry{Prefix: "consul", FilterDefault: true, PrometheusRetention: time.Minute, RetryFailed: true},

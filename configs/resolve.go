@@ -68,7 +68,6 @@ func (r *resolver) settings() *Settings {
 	}
 	s.Gossip = r.gossip()
 	s.Federation = r.federation(s)
-	s.Autopilot = r.autopilot()
 	s.TLS = r.tls()
 	r.mesh(s)
 	s.ACL = r.acl()
@@ -232,6 +231,7 @@ func (r *resolver) paths() Paths {
 func (r *resolver) raft(s *Settings) store.Config {
 	f := r.f
 	c := store.DefaultConfig()
+	c.Autopilot = r.autopilot()
 	if !r.dev {
 		c.DataDir = s.Paths.DataDir
 	}

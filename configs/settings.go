@@ -37,7 +37,6 @@ type Settings struct {
 	Joining     Joining
 	Gossip      Gossip
 	Federation  Federation
-	Autopilot   Autopilot
 	TLS         TLS
 	AutoEncrypt AutoEncrypt
 	Connect     Connect

@@ -6,6 +6,28 @@ import (
 	"time"
 )
 
+// TestAutopilotBlock checks that the settings of a file take effect: the new server votes
+// early, and stays after its death.
+func TestAutopilotBlock(t *testing.T) {
+	const text = `server s1 bootstrap flag=-hcl=autopilot{cleanup_dead_servers=false} flag=-hcl=autopilot{server_stabilization_time="1s"}
+server s2 join=s1
+server s3 join=s1
+start s1 s2 s3
+await 8s peers s1 == s1 voter | s2 voter | s3 voter
+kill s3
+advance 20s
+await 1s peers s1 == s1 voter | s2 voter | s3 voter
+----
+await 8s peers s1: within 8s
+await 1s peers s1: within 1s
+`
+	synctest.Test(t, func(t *testing.T) {
+		if got := (&script{c: newCluster(t)}).play(text); got != text {
+			t.Error(diff(text, got))
+		}
+	})
+}
+
 // TestReturningServerCatchesUp checks that a server gets the log that it has missed within a
 // second, however long it was down.
 func TestReturningServerCatchesUp(t *testing.T) {

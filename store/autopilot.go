@@ -66,8 +66,7 @@ func (a *Autopilot) Run(ctx context.Context) {
 func (a *Autopilot) Config() catalog.Autopilot {
 	c := a.s.state.Cluster().Autopilot
 	if c == nil {
-		d := defaultAutopilot()
-		c = &d
+		return a.s.cfg.Autopilot
 	}
 	return *c
 }

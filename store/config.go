@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"consul.internal/catalog"
 )
 
 // Config configures a Store.
@@ -33,6 +35,8 @@ type Config struct {
 	// TrailingLogs is the number of entries that are kept before a snapshot, for followers that
 	// lag (raft_trailing_logs).
 	TrailingLogs uint64
+	// Autopilot applies while the replicated state has no configuration of autopilot.
+	Autopilot catalog.Autopilot
 
 	slowElection bool                  // for tests: a single server waits for its election timeout
 	segmentSize  int                   // of the log's files; small in tests
@@ -69,7 +73,7 @@ const (
 
 // DefaultConfig returns the defaults of all settings that do not depend on the machine.
 func DefaultConfig() Config {
-	return Config{Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240}
+	return Config{Autopilot: defaultAutopilot(), Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240}
 }
 
 // Validate returns all errors of the configuration, joined.
