@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Prints the path of a Traefik binary: $TRAEFIK, or one that is built once and then cached.
+# Prints the path of a Traefik binary: $TRAEFIK, that on the PATH, or one that is built once and then cached.
 # The build downloads some gigabytes of modules and takes many minutes.
 set -euo pipefail
 module=github.com/traefik/traefik/v3 version=v3.6.12
-binary=${TRAEFIK:-${XDG_CACHE_HOME:-$HOME/.cache}/consul-interop/traefik-$version}
+binary=${TRAEFIK:-$(command -v traefik || echo "${XDG_CACHE_HOME:-$HOME/.cache}/consul-interop/traefik-$version")}
 if [ ! -x "$binary" ]; then
 	# "go install" refuses Traefik's replace lines, so it is built as the main module, in Go's module cache.
 	cd "$(dirname "$0")/.."

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
+	"consul.internal/mesh/ca"
 )
 
 // model is a naive catalog of maps without indexes.
@@ -351,6 +352,11 @@ func TestEveryTableIsSaved(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.register(reg("n1", "web", &catalog.Check{CheckID: "c"}))
+	if _, err := f.do(func(tx *Txn) error {
+		return tx.SetCA(&ca.State{Roots: ca.Roots{ActiveRootID: "r", Roots: []ca.Root{{ID: "r"}}}})
+	}); err != nil {
+		t.Fatal(err)
+	}
 	f.setCoordinate("n1", 1)
 	if err := f.putQuery(definition("id-1", "q"), false); err != nil {
 		t.Fatal(err)
