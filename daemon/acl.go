@@ -169,12 +169,15 @@ func (d *Daemon) openGuard() error {
 	return nil
 }
 
-// dnsTokenChanged restarts all subscriptions of names with the new DNS token.
+// dnsTokenChanged restarts all subscriptions of names with the new DNS token. It is also called
+// for other tokens and for each reload, which must keep the last known answers.
 func (d *Daemon) dnsTokenChanged() {
 	d.views.turn.Lock() // of two changes the later one must win
 	defer d.views.turn.Unlock()
 	secret := d.tokens.DNS()
-	if d.views.saved != nil {
+	other := secret != d.views.secret
+	d.views.secret = secret
+	if d.views.saved != nil && other {
 		d.views.saved.SetOwner(nobody) // for records that arrive while the names are dropped one by one
 		defer d.views.saved.SetOwner(d.tokenOwner(secret))
 	}
@@ -188,7 +191,9 @@ func (d *Daemon) dnsTokenChanged() {
 	}
 	d.views.all.SetSecret(secret)
 	d.views.all.Reauthorize(context.Background()) // subscriptions to the index of names outlive SetSecret
-	d.views.queries.Forget(d.tokenOwner(secret))
+	if other {
+		d.views.queries.Forget(d.tokenOwner(secret))
+	}
 }
 
 // viewsDir returns the directory that keeps names across restarts, or "" for none.

@@ -340,6 +340,7 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	d.views.secret = d.tokens.DNS()
 	d.tokens.Changed(func() {
 		d.dnsTokenChanged()
 		d.watcher.Check()

@@ -34,3 +34,5 @@ func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resu
 
 // Datacenters lists the datacenters as the DNS server gets them.
 func (d *Daemon) Datacenters() []string { return d.pools.Datacenters() }
+
+func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }

@@ -27,6 +27,7 @@ type views struct {
 	bridges    bridges            // followed datacenters of Consul; on servers only
 	saved      *saved.Saved       // keeps names across restarts; optional
 	turn       sync.Mutex         // held while the DNS token changes
+	secret     string             // the DNS token that the names were read with; guarded by turn
 	filtered   *view.Local        // dir as the DNS token may read it; on servers with ACLs only
 	rights     sync.Mutex         // held while the filter changes
 }

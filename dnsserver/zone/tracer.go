@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 
 	"consul.internal/view"
@@ -55,7 +56,7 @@ func (w *Tracer) note(kind, dc, name string, st view.State, err error) {
 // Service implements Source.
 func (w *Tracer) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	v, st, err := w.Source.Service(ctx, dc, name)
-	w.note("service", dc, name, st, err)
+	w.note("service", dc, strings.TrimPrefix(name, "\x00"), st, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.asked {

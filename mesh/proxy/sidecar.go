@@ -40,7 +40,7 @@ type sidecar struct {
 	ruleErr   error
 
 	state   atomic.Pointer[state]
-	problem atomic.Pointer[error] // result of the last Proxy.prepare
+	problem atomic.Pointer[error] // why there is no current state
 }
 
 // usage has the counts that limits apply to.
@@ -203,6 +203,7 @@ func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 	}
 	st.server = p.serverConfig(st)
 	s.state.CompareAndSwap(old, st)
+	s.problem.Store(nil)
 	return st, nil
 }
 

@@ -94,7 +94,8 @@ func TestCallers(t *testing.T) {
 		t.Error("db has received A's message")
 	}
 
-	t.Log("without servers, after a restart")
+	t.Log("without servers, after a reload and a restart")
+	machine.put("/v1/agent/reload", "")
 	server.kill()
 	machine.stop(syscall.SIGUSR2)
 	machine.start()
@@ -115,5 +116,35 @@ func TestChangedSourcePort(t *testing.T) {
 	_, err := d.Dial("tcp4", "240.0.9.9:81")
 	if t.Log(err); err == nil {
 		t.Error("the second connection from one port was accepted")
+	}
+}
+
+// TestDefaults checks that an agent whose own files allow everything obeys its servers, and
+// allows nothing while it may not read the intentions.
+func TestDefaults(t *testing.T) {
+	const acls = `acl { enabled = true default_policy = "deny" tokens { initial_management = "` + root + `" } }`
+	for reason, config := range map[string]string{"default_intention_policy is deny": `default_intention_policy = "deny"`, "acl.default_policy is deny": acls} {
+		t.Run(reason, func(t *testing.T) {
+			listen(t, "127.0.0.1:7000", echo('a'))
+			server := newAgent(t, 1, config)
+			machine := newAgent(t, 2, fmt.Sprintf(`acl { enabled = %v tokens { default = %q } }`, config == acls, root), caller("db"), service("db", 7000))
+			refused := func(reason string) {
+				eventually(t, reason, func() error {
+					_, err := call(byPort, 1)
+					return expect(err != nil && strings.Contains(machine.output(), reason), "no such refusal: %v", err)
+				})
+			}
+			refused(reason)
+			server.intend("web", "db", "allow")
+			if reaches(t, byPort, 'a'); config != acls {
+				return
+			}
+			server.put("/v1/acl/policy", `{"Name":"p","Rules":"service \"db\" { policy = \"read\" intentions = \"deny\" }"}`)
+			secret := decode[struct{ SecretID string }](server.put("/v1/acl/token", `{"Policies":[{"Name":"p"}],"TemplatedPolicies":[{"TemplateName":"builtin/dns"}]}`)).SecretID
+			machine.put("/v1/agent/token/dns", `{"Token":"`+secret+`"}`)
+			refused("the intentions of db are not known")
+			machine.put("/v1/agent/token/dns", `{"Token":"`+root+`"}`)
+			reaches(t, byPort, 'a')
+		})
 	}
 }

@@ -208,6 +208,7 @@ func (p *process) start() {
 	args := within(p.cgroup, p.args...)
 	p.cmd = exec.Command(args[0], args[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, "/"
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	must(0, p.cmd.Start())
 }
 
