@@ -52,6 +52,9 @@ const explainedSize = 1232
 // MaxExplained is the maximum number of instances in an Explanation.
 const MaxExplained = 4096
 
+// Addrs returns the addresses at which clients get the same answers.
+func (d Direct) Addrs() []netip.AddrPort { return d.s.Addrs() }
+
 // Explain answers a query like one over UDP with EDNS, and describes how the answer was made.
 func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr) (*Explanation, error) {
 	s := d.s

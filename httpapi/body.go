@@ -48,6 +48,8 @@ func limitOf(cfg *Config, r *http.Request) bodyLimit {
 		return bodyLimit{cfg.KVMaxValueSize, "kv_max_value_size"}
 	case r.URL.Path == "/v1/txn":
 		return bodyLimit{max(cfg.TxnMaxReqLen, cfg.KVMaxValueSize), "txn_max_req_len"}
+	case cfg.UI && strings.HasPrefix(r.URL.Path, cfg.Pages.At()) && strings.HasSuffix(r.URL.Path, "/kv/"):
+		return bodyLimit{bytes: maxBody + 6*cfg.KVMaxValueSize} // a form sends a line end as %0D%0A
 	default:
 		return bodyLimit{bytes: maxBody}
 	}

@@ -15,7 +15,14 @@ func (s *Server) pages() []edge.Route {
 	if !cfg.UI {
 		return nil
 	}
-	routes, err := ui.Routes(cfg.Pages, ui.Deps{Base: s.Base, Events: s.deps.Events, DNS: s.deps.DNS, Log: s.log})
+	deps := ui.Deps{
+		Base: s.Base, Events: s.deps.Events, DNS: s.deps.DNS, Proxy: s.deps.Proxy, Log: s.log,
+		Blocked: func(path string) bool { return s.config().blocks(path) },
+	}
+	if s.deps.Local != nil {
+		deps.Local = s.deps.Local
+	}
+	routes, err := ui.Routes(cfg.Pages, deps)
 	if err != nil {
 		s.log.Error("could not load the web pages; the HTTP API works without them", zap.Error(err))
 	}

@@ -108,12 +108,10 @@ func (s *Server) front(next http.Handler) http.Handler {
 			edge.Plain(w, edge.StatusOf(err), err.Error())
 			return
 		}
-		for _, prefix := range cfg.BlockEndpoints {
-			if r.URL.Path == prefix || strings.HasPrefix(r.URL.Path, strings.TrimSuffix(prefix, "/")+"/") {
-				h.Set(aclPolicyHeader, s.aclPolicy())
-				edge.Plain(w, http.StatusForbidden, "Endpoint is blocked by agent configuration")
-				return
-			}
+		if cfg.blocks(r.URL.Path) {
+			h.Set(aclPolicyHeader, s.aclPolicy())
+			edge.Plain(w, http.StatusForbidden, "Endpoint is blocked by agent configuration")
+			return
 		}
 		if err := refuseTenancy(r); err != nil {
 			h.Set(aclPolicyHeader, s.aclPolicy())
@@ -138,6 +136,13 @@ func (s *Server) front(next http.Handler) http.Handler {
 		}
 		connOf(r).Busy()
 		next.ServeHTTP(w, r)
+	})
+}
+
+// blocks reports whether http_config.block_endpoints covers a path.
+func (c *Config) blocks(path string) bool {
+	return slices.ContainsFunc(c.BlockEndpoints, func(prefix string) bool {
+		return path == prefix || strings.HasPrefix(path, strings.TrimSuffix(prefix, "/")+"/")
 	})
 }
 

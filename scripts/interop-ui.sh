@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Opens the web pages in headless Chromium against two real datacenters. Installs
 # Chromium and its driver where it may (root, Debian); without them the tests are
-# skipped and say so. Screenshots are left in build/ui.
+# skipped and say so. Screenshots are left in build/ui. RUN selects tests.
 set -euo pipefail
 
 cd "$(dirname "$0")/../internal/interop/ui"
@@ -12,4 +12,4 @@ if [ ${#missing[@]} -gt 0 ] && command -v apt-get >/dev/null && [ "$(id -u)" = 0
 	apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null ||
 		echo "interop-ui: could not install ${missing[*]}" >&2
 fi
-${GO:-go} test -count=1 -v ./... | grep -v '^=== '
+${GO:-go} test -count=1 -timeout=30m -v -run "${RUN:-}" ./... | grep --line-buffered -v '^=== '

@@ -76,12 +76,10 @@ func (r *Result) selectRows(all []*Item, q Query) {
 			continue
 		}
 		state := it.Health.State()
-		if it.node != nil && it.Health.All() == 0 {
+		if it.Health.All() == 0 { // a node without checks
 			state = string(catalog.Passing)
 		}
-		if state != "none" {
-			r.States.Add(catalog.Status(state))
-		}
+		r.States.Add(catalog.Status(state))
 		if q.State == "" || q.State == state {
 			list = append(list, it)
 		}
@@ -143,11 +141,9 @@ type Link struct{ Source, Destination string }
 func (c Catalog) links(search string) (all []Link) {
 	for _, it := range c.Services {
 		for _, i := range it.instances {
-			for _, u := range i.Service.Proxy.Upstreams {
-				fields, _ := u.(map[string]any)
-				name, _ := fields["DestinationName"].(string)
-				l := Link{i.Service.Proxy.DestinationServiceName, name}
-				if name != "" && fields["DestinationType"] != "prepared_query" && contains(search, l.Source, l.Destination) {
+			for _, u := range catalog.Objects(i.Service.Proxy.Upstreams) {
+				l := Link{i.Service.Proxy.DestinationServiceName, u.Text("DestinationName")}
+				if u.Text("DestinationType") != "prepared_query" && contains(search, l.Source, l.Destination) {
 					all = append(all, l)
 				}
 			}

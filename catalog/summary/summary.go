@@ -120,15 +120,12 @@ func Of(inventory []*catalog.Inventory) (c Catalog) {
 func (c Catalog) Readable(service, node func(name string) bool) (part Catalog) {
 	hiddenInstance := func(i *catalog.Instance) bool { return !node(i.Node.Name) || !service(i.Service.Name) }
 	for _, it := range c.Services {
-		name := it.Name
 		if slices.ContainsFunc(it.instances, hiddenInstance) {
 			left := slices.DeleteFunc(slices.Clone(it.instances), hiddenInstance)
-			if len(left) > 0 {
-				name = left[0].Service.Name // rules tell cases apart, the catalog does not
-			} else if !service(name) {
+			if len(left) == 0 {
 				continue
 			}
-			it = Service(name, left)
+			it = Service(left[0].Service.Name, left)
 		}
 		part.Services = append(part.Services, it)
 	}

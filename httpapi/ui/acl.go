@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"consul.internal/acl"
 	"consul.internal/rpc"
@@ -16,6 +15,9 @@ type aclRow struct {
 	Links                 []string
 	Note                  string
 }
+
+// Title returns the text by which the row is shown and sorted.
+func (r aclRow) Title() string { return cmp.Or(r.Name, r.Description, r.ID) }
 
 type accessData struct {
 	filters
@@ -67,21 +69,21 @@ func tokensMeta(o *rpc.ACLTokensReply) *rpc.ReadMeta     { return &o.ReadMeta }
 func policiesMeta(o *rpc.ACLPoliciesReply) *rpc.ReadMeta { return &o.ReadMeta }
 func rolesMeta(o *rpc.ACLRolesReply) *rpc.ReadMeta       { return &o.ReadMeta }
 
-// accessList loads the list of tokens, policies or roles. It never shows secrets.
-func accessList(c *call, pg *page) error {
-	d := &accessData{filters: filtersOf(c), Kind: c.part(1)}
-	pg.Data = d
-	pg.Title = map[string]string{"tokens": "Tokens", "policies": "Policies", "roles": "Roles"}[d.Kind]
-	if !c.Settings().ACLs {
-		d.Off, pg.static = true, true
-		return nil
-	}
+// accessSections returns the tabs of the section.
+func accessSections() []section {
+	return []section{{"acls/tokens", "Tokens"}, {"acls/policies", "Policies"}, {"acls/roles", "Roles"}, {"acls/tester", "Tester"}}
+}
+
+func accessTitle(kind string) string { return strings.ToUpper(kind[:1]) + kind[1:] }
+
+// accessRows reads all "tokens", "policies" or "roles".
+func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 	var all []aclRow
-	switch d.Kind {
+	switch kind {
 	case "tokens":
 		out, err := follow(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, t := range out.Tokens {
 			all = append(all, tokenRow(t))
@@ -89,7 +91,7 @@ func accessList(c *call, pg *page) error {
 	case "policies":
 		out, err := follow(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, p := range out.Policies {
 			all = append(all, aclRow{ID: p.ID, Name: p.Name, Description: p.Description, Links: p.Datacenters})
@@ -97,16 +99,43 @@ func accessList(c *call, pg *page) error {
 	case "roles":
 		out, err := follow(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, r := range out.Roles {
 			all = append(all, aclRow{ID: r.ID, Name: r.Name, Description: r.Description,
 				Links: linked(r.Policies, nil, r.ServiceIdentities, r.NodeIdentities, r.TemplatedPolicies)})
 		}
 	}
+	return all, nil
+}
+
+// accessList loads the list of tokens, policies or roles. It never shows secrets.
+func accessList(c *call, pg *page) error {
+	d := &accessData{filters: filtersOf(c), Kind: c.part(1)}
+	pg.Data = d
+	pg.Title = accessTitle(d.Kind)
+	if !c.Settings().ACLs {
+		d.Off, pg.static = true, true
+		return nil
+	}
+	if d.Kind == "tester" {
+		return tester(c, pg)
+	}
+	pg.MayWrite = c.allowed(acl.ACL, "", acl.Write)
+	all, err := accessRows(c, pg, d.Kind)
+	if err != nil {
+		return err
+	}
 	d.Total = len(all)
-	all = slices.DeleteFunc(all, func(r aclRow) bool { return !matches(d.Search, append(r.Links, r.ID, r.Name, r.Description)...) })
-	slices.SortFunc(all, func(a, b aclRow) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	all = slices.DeleteFunc(all, func(r aclRow) bool {
+		return !matches(d.Search, r.ID, r.Name, r.Description) && !matches(d.Search, r.Links...)
+	})
+	sortRows(c, pg, all, func(r aclRow, column string) string {
+		if column == "id" {
+			return r.ID
+		}
+		return r.Title()
+	})
 	d.Rows, d.pager = paginate(c, all, itemsPerPage/2)
 	for i := range d.Rows {
 		if r := &d.Rows[i]; len(r.Links) > tagsShown {
@@ -125,14 +154,14 @@ type oneAccessData struct {
 	Roles    []acl.Link
 	Others   []string // identities and templated policies
 	Rules    string
-	Created  time.Time
+	Rights   *rights // of a token or role
 }
 
 // accessItem loads one token, policy or role.
 func accessItem(c *call, pg *page) error {
 	d := &oneAccessData{Kind: c.part(1)}
 	id := c.part(2)
-	pg.Data, pg.Title = d, id
+	pg.Data, pg.Title, pg.MayWrite = d, id, c.allowed(acl.ACL, "", acl.Write)
 	opts := c.options()
 	switch d.Kind {
 	case "tokens":
@@ -146,6 +175,8 @@ func accessItem(c *call, pg *page) error {
 		d.Policies, d.Roles = d.Token.Policies, d.Token.Roles
 		d.Others = linked(nil, nil, d.Token.ServiceIdentities, d.Token.NodeIdentities, d.Token.TemplatedPolicies)
 		pg.Title = cmp.Or(d.Token.Description, d.Token.AccessorID)
+		d.Rights, err = readRights(c, pg, d.Token)
+		return err
 	case "policies":
 		out, err := follow(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id}, func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
@@ -154,7 +185,7 @@ func accessItem(c *call, pg *page) error {
 		if d.Policy = out.Policy; d.Policy == nil {
 			return missing("This policy does not exist.")
 		}
-		d.Rules, pg.Title = shorten(d.Policy.Rules, maxEditedValue), d.Policy.Name
+		d.Rules, pg.Title = shorten(d.Policy.Rules, c.limit(maxShownText)), d.Policy.Name
 	case "roles":
 		out, err := follow(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id}, func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
@@ -165,6 +196,10 @@ func accessItem(c *call, pg *page) error {
 		}
 		d.Policies, pg.Title = d.Role.Policies, d.Role.Name
 		d.Others = linked(nil, nil, d.Role.ServiceIdentities, d.Role.NodeIdentities, d.Role.TemplatedPolicies)
+		d.Rights, err = readRights(c, pg, &acl.Token{Roles: []acl.Link{{ID: d.Role.ID}}})
+		return err
+	default:
+		return missing("This page does not exist.")
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
 	"consul.internal/kv"
+	"consul.internal/mesh/proxy"
 	"go.uber.org/zap"
 )
 
@@ -61,7 +62,11 @@ type Deps struct {
 	*edge.Base
 	Events Events             // optional
 	DNS    dnsnames.Explainer // optional
+	Local  Local              // optional
+	Proxy  *proxy.Proxy       // optional
 	Log    *zap.Logger
+	// Blocked reports whether the configuration blocks a path of the HTTP API. Optional.
+	Blocked func(path string) bool
 }
 
 const (
@@ -70,11 +75,10 @@ const (
 	liveWait = 50 * time.Second
 	// liveInterval is the least time between two updates of a page in the browser.
 	liveInterval = time.Second
-	// livePause is the least time between two renderings of a page, so that a burst of
-	// changes is rendered once. After a slow rendering the pause is livePauseFactor times
-	// its duration, so that a page uses at most an eighth of a CPU.
-	livePause       = 300 * time.Millisecond
+	// livePauseFactor times the duration of a rendering is the time until the next one, so that
+	// a page uses at most an eighth of a CPU. maxLivePause bounds it for slow networks.
 	livePauseFactor = 8
+	maxLivePause    = 10 * time.Second
 	// liveNew is the value of ?.live with which a page's script requests an update
 	// immediately.
 	liveNew = "new"
@@ -86,11 +90,6 @@ const (
 	// pageTimeout bounds the rendering of a page, which then shows an error.
 	pageTimeout = 20 * time.Second
 
-	// maxServicesWithHealth is the largest number of services whose health the list reads
-	// in one call. If there are more, it reads only those on the page, one by one, every
-	// manyServicesInterval.
-	maxServicesWithHealth = 2000
-	manyServicesInterval  = 10 * time.Second
 	// parallel is the number of concurrent reads for one page.
 	parallel = 8
 
@@ -101,8 +100,8 @@ const (
 	// Limits for rows on a page and characters of a text, so that a page stays below 100 KB.
 	servicesPerPage  = 60
 	instancesPerPage = 20
-	nodesPerPage     = 100
-	keysPerPage      = 150
+	nodesPerPage     = 60
+	keysPerPage      = 100
 	itemsPerPage     = 100
 	checksShown      = 12
 	tagsShown        = 8
@@ -110,6 +109,6 @@ const (
 	shortText        = 120
 	outputShort      = 240
 	outputLong       = 2000
-	maxEditedValue   = 32 << 10 // longer values can only be edited on the command line
+	maxShownText     = 32 << 10 // longer texts are shown by their editors only
 	maxPreview       = 2 << 10
 )

@@ -56,7 +56,7 @@ func medianRTT(a, b []*catalog.NodeCoordinate) (time.Duration, bool) {
 	var all []float64
 	for _, x := range a {
 		for _, y := range b {
-			if x.Coord != nil && y.Coord != nil && len(x.Coord.Vec) == len(y.Coord.Vec) {
+			if x != y && x.Coord != nil && y.Coord != nil && len(x.Coord.Vec) == len(y.Coord.Vec) {
 				all = append(all, x.Coord.Distance(y.Coord))
 			}
 		}

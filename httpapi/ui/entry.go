@@ -1,9 +1,10 @@
 package ui
 
 import (
-	"cmp"
+	"fmt"
 	"slices"
 
+	"consul.internal/acl"
 	"consul.internal/configentry"
 	"consul.internal/rpc"
 )
@@ -28,11 +29,28 @@ func entries(c *call, pg *page) error {
 	}
 	d.Total = len(out.Entries)
 	rows := slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool { return !matches(d.Search, e.Kind, e.Name) })
-	slices.SortFunc(rows, func(a, b *configentry.Entry) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	sortRows(c, pg, rows, func(e *configentry.Entry, column string) string {
+		switch column {
+		case "kind":
+			return e.Kind
+		case "changed":
+			return fmt.Sprintf("%020d", e.ModifyIndex)
+		}
+		return e.Name
 	})
 	d.Rows, d.pager = paginate(c, rows, itemsPerPage)
+	var indexes []uint64
+	for _, e := range d.Rows {
+		indexes = append(indexes, e.ModifyIndex)
+	}
+	readTimes(c, pg, indexes...)
+	pg.MayWrite = c.writesEntries()
 	return nil
+}
+
+// writesEntries reports whether the token may write some config entries. Servers decide which.
+func (c *call) writesEntries() bool {
+	return c.writesAny(acl.Service) || c.writesAny(acl.Intention) || c.allowed(acl.Mesh, "", acl.Write) || c.allowed(acl.Operator, "", acl.Write)
 }
 
 type entryData struct {
@@ -54,6 +72,9 @@ func entry(c *call, pg *page) error {
 	if len(out.Entries) == 0 {
 		return missing("This config entry does not exist, or your token may not read it.")
 	}
-	pg.Data = &entryData{out.Entries[0], asJSON(out.Entries[0])}
+	pg.Data = &entryData{out.Entries[0], shorten(documentOf(out.Entries[0]), c.limit(maxShownText))}
+	pg.MayWrite = c.writesEntries()
+	readTimes(c, pg, out.Entries[0].ModifyIndex)
+	c.addCurl(pg, "/v1/config/"+kind+"/"+name, "pretty")
 	return nil
 }

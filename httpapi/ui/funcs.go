@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"encoding/json"
 	"fmt"
 	"html/template"
 	"maps"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"consul.internal/catalog/summary"
 )
 
 func text(n int) string { return strconv.Itoa(n) }
@@ -27,16 +28,25 @@ func number(s string) int {
 // funcs returns the functions for templates.
 func (a *app) funcs() template.FuncMap {
 	return template.FuncMap{
-		"link":   a.link,
-		"key":    a.keyLink,
-		"asset":  func(name string) string { return a.path + ".static/" + name },
-		"short":  func(s string) string { return shorten(s, shortText) },
-		"pairs":  pairs,
-		"when":   when,
-		"rtt":    rtt,
-		"asJSON": asJSON,
-		"query":  func(k, v string) string { return "?" + url.Values{k: {v}}.Encode() },
-		"add":    func(a, b float64) float64 { return a + b },
+		"link":    a.link,
+		"key":     a.keyLink,
+		"asset":   func(name string) string { return a.path + ".static/" + a.version + "/" + name },
+		"scripts": func() []string { return a.scripts },
+		"short":   func(s string) string { return shorten(s, shortText) },
+		"pairs":   pairs,
+		"when":    when,
+		"rtt":     rtt,
+		"health":  healthHTML,
+		"few":     few,
+		"count":   count,
+		"size":    byteSize[int],
+		"volume":  byteSize[uint64],
+		"tabs":    accessSections,
+		"output":  func(s string) string { return shorten(strings.TrimSpace(s), outputShort) },
+		"stamp":   func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+		"rowKey":  func(parts ...any) string { return sum(fmt.Appendln(nil, parts...)) },
+		"query":   func(k, v string) string { return "?" + url.Values{k: {v}}.Encode() },
+		"add":     func(a, b float64) float64 { return a + b },
 	}
 }
 
@@ -87,13 +97,28 @@ func rtt(d time.Duration) string {
 	return strconv.FormatFloat(ms, 'f', 0, 64) + " ms"
 }
 
-// asJSON returns v as indented JSON.
-func asJSON(v any) string {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err.Error()
+// byteSize formats a number of bytes.
+func byteSize[T int | uint64](n T) string {
+	size, unit := float64(n), "B"
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if size >= 1024 {
+			size, unit = size/1024, larger
+		}
 	}
-	return shorten(string(b), maxEditedValue)
+	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + " " + unit
+}
+
+// count returns a number with its noun, such as "2 nodes".
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return text(n) + " " + noun
+}
+
+// few returns the beginning of a list of tags or keys.
+func few(all []string) summary.Names {
+	return summary.Names{First: all[:min(len(all), tagsShown)], Count: len(all)}
 }
 
 // themeCookie stores the theme, light or dark. A script sets it.

@@ -1,14 +1,19 @@
 package ui
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/hex"
+	"mime"
 	"net/url"
-	"slices"
+	"path"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/kv"
 	"consul.internal/rpc"
 )
@@ -48,12 +53,6 @@ func (c *call) key() (string, bool) {
 	return k, k != "" && !strings.HasSuffix(k, "/")
 }
 
-type keyRow struct {
-	Name   string // relative to the folder
-	Key    string
-	Folder bool
-}
-
 type crumb struct{ Name, Key string }
 
 // crumbs returns the folders above a key.
@@ -70,23 +69,16 @@ func crumbs(key string) []crumb {
 	}
 }
 
-type keysData struct {
-	filters
-	pager
-	Folder   string
-	Crumbs   []crumb
-	Rows     []keyRow
-	MayWrite bool
-	Said     string
-}
-
 // notice returns the message about the result of a form. The address has only its name.
 func notice(c *call) string {
 	return map[string]string{
 		"saved": "Saved.", "deleted": "Deleted.",
-		"conflict": "Not saved: somebody else has changed this key in the meantime. This is the new value.",
-		"exists":   "Not created: a key with this name already exists.",
-		"unnamed":  "A key needs a name.",
+		"conflict": "Nothing was changed: somebody else has changed this in the meantime. This is the new version.",
+		"exists":   "Not created: a folder with this name already exists.",
+		"released": "The lock was released.", "ended": "The session was ended.",
+		"maintain": "Maintenance was started.", "resume": "Maintenance was ended.",
+		"primary": "This is stored in the primary datacenter, and is edited there.",
+		"unnamed": "A key needs a name.",
 	}[c.q.Get("said")]
 }
 
@@ -106,58 +98,20 @@ func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *
 	return follow(c, pg, m, in, meta)
 }
 
-// keys loads the content of a folder.
-func keys(c *call, pg *page) error {
-	folder, _ := c.key()
-	pg.Title, pg.samePath = "Key/value", []string{"kv", ""}
-	if folder != "" {
-		pg.Title = folder
-	}
-	d := &keysData{filters: filtersOf(c), Folder: folder, Crumbs: crumbs(folder), Said: notice(c)}
-	pg.Data = d
-	d.MayWrite = c.allowed(acl.Key, folder, acl.Write) || c.allowed(acl.Key, folder+"new", acl.Write)
-	out, err := readCurrent(c, pg, rpc.KeyNames, &rpc.KeyListRequest{ReadOptions: c.options(), Prefix: folder, Separator: "/"},
-		func(o *rpc.KeyNamesReply) *rpc.ReadMeta { return &o.ReadMeta })
-	if err != nil {
-		return err
-	}
-	var rows []keyRow
-	for _, name := range out.Names {
-		row := keyRow{Name: strings.TrimPrefix(name, folder), Key: name, Folder: strings.HasSuffix(name, "/")}
-		if row.Name != "" && matches(d.Search, row.Name) {
-			rows = append(rows, row)
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b keyRow) int {
-		switch {
-		case a.Folder == b.Folder:
-			return 0
-		case a.Folder:
-			return -1
-		}
-		return 1
-	})
-	d.Rows, d.pager = paginate(c, rows, keysPerPage)
-	return nil
-}
-
 type keyData struct {
 	*kv.Entry
-	Crumbs   []crumb
-	Folder   string
-	MayWrite bool
-	Edited   bool // the value can be edited in a form
-	Text     string
-	CRLF     bool
-	Dump     string // beginning of a value that is binary or too long
-	Said     string
-	Size     int
+	Crumbs []crumb
+	Draft  *draft      // nil if the value cannot be edited on this page
+	Text   string      // the value, or its beginning
+	Binary bool        // a form would damage the value
+	Large  bool        // Text is only the beginning
+	Holder *kv.Session // nil if there is none that the token may read
 }
 
 // key loads one key with its value.
 func key(c *call, pg *page) error {
 	name, _ := c.key()
-	pg.Title, pg.samePath = name, []string{"kv", ""}
+	pg.Title, pg.samePath, pg.static = name, c.at, c.q.Has("whole")
 	if c.q.Has("edit") && c.q.Get("key") == "" {
 		return missing("The address must have the name of a key.")
 	}
@@ -170,18 +124,70 @@ func key(c *call, pg *page) error {
 		return missing("This key does not exist, or your token may not read it.")
 	}
 	e := out.Entries[0]
-	d := &keyData{Entry: e, Crumbs: crumbs(name), Said: notice(c), Size: len(e.Value), MayWrite: c.allowed(acl.Key, name, acl.Write)}
-	d.Folder = name[:strings.LastIndexByte(name, '/')+1]
-	value := string(e.Value)
-	if d.Edited = len(value) <= maxEditedValue && editable(value); d.Edited {
-		d.Text, d.CRLF = strings.ReplaceAll(value, "\r\n", "\n"), strings.Contains(value, "\r\n")
-	} else if utf8.ValidString(value) {
-		d.Dump = shorten(value, maxPreview)
-	} else {
-		d.Dump = hex.Dump(e.Value[:min(len(e.Value), maxPreview/4)])
+	d := &keyData{Entry: e, Crumbs: crumbs(name), Text: string(e.Value)}
+	pg.Data, pg.MayWrite = d, c.allowed(acl.Key, name, acl.Write)
+	d.Binary, d.Large = !editable(d.Text), !pg.static && len(e.Value) > c.limit(2*maxShownText)
+	switch {
+	case d.Binary || d.Large:
+		d.Text = beginning(e.Value)
+	case pg.MayWrite:
+		d.Draft = c.keyDraft(e)
 	}
-	pg.Data = d
+	if e.Session != "" {
+		held, err := rpc.Call(c.r.Context(), c.Caller, rpc.SessionGet, &rpc.SessionGetRequest{ReadOptions: c.options(), ID: e.Session})
+		if err == nil && len(held.Sessions) > 0 {
+			d.Holder = held.Sessions[0]
+		}
+	}
+	readTimes(c, pg, e.CreateIndex, e.ModifyIndex)
+	c.addCurl(pg, "/v1/kv/"+name, "raw")
 	return nil
+}
+
+// beginning returns the beginning of a value as text, or as a hex dump.
+func beginning(value []byte) string {
+	if utf8.Valid(value) && !bytes.ContainsRune(value, 0) {
+		return shorten(string(value), maxPreview)
+	}
+	return hex.Dump(value[:min(len(value), maxPreview/4)])
+}
+
+// keyDraft returns the editor of a key. Without a ModifyIndex it creates the key.
+func (c *call) keyDraft(e *kv.Entry) *draft {
+	value := string(e.Value)
+	if !editable(value) {
+		value = beginning(e.Value) // shown beside the user's text after a conflict
+	}
+	return &draft{
+		Noun: "key", Name: e.Key, Index: e.ModifyIndex, Action: c.keyLink(c.dc, ""), Back: c.keyLink(c.dc, e.Key[:strings.LastIndexByte(e.Key, '/')+1]),
+		Fields: []field{
+			{Kind: "hidden", Name: "key", Value: e.Key},
+			{Kind: "hidden", Name: "flags", Value: strconv.FormatUint(e.Flags, 10)},
+			{Kind: "hidden", Name: "crlf", Value: strconv.FormatBool(strings.Contains(value, "\r\n"))},
+			{Kind: "code", Name: "value", Label: "Value", Value: strings.ReplaceAll(value, "\r\n", "\n")},
+		},
+	}
+}
+
+// readKey reads a key from the leader. One that does not exist has no ModifyIndex.
+func readKey(c *call, name string) (*kv.Entry, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: c.current(), Key: name})
+	if err != nil || len(out.Entries) == 0 {
+		return &kv.Entry{Key: name}, err
+	}
+	return out.Entries[0], nil
+}
+
+// download sends the value of a key as a file.
+func download(c *call) (any, error) {
+	name, _ := c.key()
+	e, err := readKey(c, name)
+	if err != nil || e.ModifyIndex == 0 {
+		return c.failed(cmp.Or(err, missing("This key does not exist.")))
+	}
+	c.w.Header().Set("Content-Type", "application/octet-stream")
+	c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": shorten(path.Base(name), shortText)}))
+	return edge.Raw(e.Value), nil
 }
 
 // editable reports whether a form returns the text unchanged. Browsers change line ends
@@ -216,9 +222,14 @@ func changeKey(c *call) (any, error) {
 	case "save":
 		in.Value = valueOf(f)
 		in.Flags, in.Index = parse(f.Get("flags")), parse(f.Get("index"))
-		if in.Index == 0 { // index 0 would create a key
+		if !f.Has("index") { // index 0 creates a key
 			return c.redirect(withNotice(c.keyLink(c.dc, to), no))
 		}
+	case "release":
+		if err := releaseLock(c, name, f.Get("session")); err != nil {
+			return c.failed(err)
+		}
+		return c.redirect(withNotice(c.keyLink(c.dc, name), "released"))
 	case "delete":
 		in.Verb, in.Index = kv.DeleteCAS, parse(f.Get("index"))
 		ok, to = "deleted", folder
@@ -231,9 +242,22 @@ func changeKey(c *call) (any, error) {
 	default:
 		return nil, missing("Unknown action.")
 	}
+	if most := c.Settings().KVMaxValueSize; most > 0 && int64(len(in.Value)) > most {
+		return c.failed(fault.Newf(fault.Invalid, "The value has %d bytes; kv_max_value_size allows %d.", len(in.Value), most))
+	}
+	if err := c.unblocked("/v1/kv/" + in.Key); err != nil {
+		return c.failed(err)
+	}
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyApply, in)
 	if err != nil {
 		return c.failed(err)
+	}
+	if !out.Done && in.Verb == kv.CAS && in.Value != nil {
+		theirs, err := readKey(c, in.Key)
+		if err != nil {
+			return c.failed(err)
+		}
+		return c.reject(c.keyDraft(theirs), errConflict)
 	}
 	if !out.Done {
 		ok, to = no, in.Key

@@ -20,16 +20,24 @@ func follow[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, 
 	if err != nil {
 		return nil, err
 	}
-	got := meta(out)
+	addWatch(c, pg, m, *in, meta(out))
+	return out, nil
+}
+
+// addWatch adds a blocking query for changes after a result to the page.
+func addWatch[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in Req, got *rpc.ReadMeta) {
 	pg.Filtered = pg.Filtered || got.Filtered
-	next := *in
-	opts := rpc.ReadOf(&next)
+	pg.Leaderless = pg.Leaderless || got.Consistency == rpc.Stale && !got.KnownLeader
+	opts := rpc.ReadOf(&in)
 	opts.MinIndex, opts.MaxWait = max(got.Index, 1), liveWait
+	if pg.Leaderless {
+		opts.MaxWait = serversInterval // an election changes no index
+	}
+	caller := c.Caller
 	pg.watches = append(pg.watches, func(ctx context.Context) error {
-		_, err := rpc.Call(ctx, c.Caller, m, &next)
+		_, err := rpc.Call(ctx, caller, m, new(in)) // a copy, since viewers share the watch
 		return err
 	})
-	return out, nil
 }
 
 // live sends the page when it differs from what the script shows, or status 204 after
@@ -45,29 +53,41 @@ func (a *app) live(c *call) (any, error) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), liveWait)
 	defer cancel()
 	c = c.with(ctx)
-	if seen != liveNew {
-		sleep.For(ctx, liveInterval) // the script sends the next request immediately
-	}
-	for {
-		began := time.Now()
-		pg, body, err := c.render()
-		took := time.Since(began)
+	if seen == liveNew {
+		d, err := c.draw()
 		if err != nil {
 			return nil, err
 		}
-		if ctx.Err() != nil {
-			break // the page may be incomplete
-		}
-		if now := pg.sum(body); now != seen {
-			h := c.w.Header()
-			h.Set("Content-Type", "text/html; charset=utf-8")
-			h.Set("X-Live", now)
-			return edge.Raw(body), nil // status 200 even if the page shows an error
-		}
-		pg.wait(ctx)
-		sleep.For(ctx, max(livePause, livePauseFactor*took))
+		return c.update(d), nil
 	}
-	return edge.WithCode(http.StatusNoContent, nil), nil
+	shared, leave := a.drawings.join(c.viewKey())
+	defer leave()
+	since := time.Now()
+	sleep.For(ctx, liveInterval) // the script sends the next request immediately
+	for {
+		d, err := shared.after(ctx, since, c.draw)
+		switch {
+		case err != nil:
+			return nil, err
+		case d == nil:
+			return edge.WithCode(http.StatusNoContent, nil), nil
+		case d.hash != seen:
+			return c.update(d), nil
+		}
+		d.wait(ctx)
+		since = d.began
+	}
+}
+
+// update returns a live update. Its status is 200 even if the page shows an error.
+func (c *call) update(d *drawing) edge.Raw {
+	h := c.w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("X-Live", d.hash)
+	if d.outage() {
+		h.Set("X-Outage", text(int(time.Since(d.began).Seconds()))) // the script keeps what it shows
+	}
+	return d.body
 }
 
 // wait returns when data on the page changes.
@@ -84,7 +104,7 @@ func (pg *page) wait(ctx context.Context) {
 		})
 	}
 	every := pg.interval
-	if every == 0 && len(pg.watches) == 0 {
+	if every == 0 && len(pg.watches) == 0 || pg.outage() {
 		every = liveRetry
 	}
 	if every > 0 {

@@ -92,7 +92,7 @@ func (c *call) next(to string) string {
 // post handles forms.
 func (a *app) post(c *call) (any, error) {
 	if err := c.r.ParseForm(); err != nil {
-		return nil, edge.BadRequest("the login form could not be read; send it again")
+		return nil, edge.BadRequest("the form could not be read; send it again")
 	}
 	switch {
 	case c.dc == ".login":
@@ -102,6 +102,12 @@ func (a *app) post(c *call) (any, error) {
 		return c.redirect(a.path)
 	case c.section() == "kv":
 		return changeKey(c)
+	case c.section() == "sessions":
+		return endSession(c)
+	case c.section() == "nodes", c.section() == "services":
+		return changeMaintenance(c)
+	case c.editor() != nil:
+		return submit(c)
 	}
 	return nil, edge.Failed(http.StatusMethodNotAllowed, "method POST not allowed")
 }

@@ -6,72 +6,21 @@ import (
 	"slices"
 
 	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
 	"consul.internal/kv"
 	"consul.internal/rpc"
 )
-
-type nodeRow struct {
-	*catalog.Node
-	Health health // of all checks on the node
-	Leader bool
-}
-
-type nodesData struct {
-	filters
-	pager
-	Rows    []*nodeRow
-	Total   int
-	Summary health
-}
 
 func checksMeta(o *rpc.ChecksReply) *rpc.ReadMeta { return &o.ReadMeta }
 
 // nodes loads the list of nodes with their health.
 func nodes(c *call, pg *page) error {
 	pg.Title = "Nodes"
-	d := &nodesData{filters: filtersOf(c)}
-	pg.Data = d
-	out, err := follow(c, pg, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: c.options()},
-		func(o *rpc.NodesReply) *rpc.ReadMeta { return &o.ReadMeta })
-	if err != nil {
-		return err
+	d, err := summaryPage(c, pg, summary.Nodes, nodesPerPage)
+	if err == nil {
+		d.Leader = leaderAddress(c)
 	}
-	checks, err := follow(c, pg, rpc.HealthState, &rpc.StateRequest{ReadOptions: c.options(), State: catalog.Any}, checksMeta)
-	if err != nil {
-		return err
-	}
-	d.Total = len(out.Nodes)
-	byName := make(map[string]*nodeRow, len(out.Nodes))
-	for _, n := range out.Nodes {
-		byName[n.Name] = &nodeRow{Node: n}
-	}
-	for _, ch := range checks.Checks {
-		if row := byName[ch.Node]; row != nil {
-			row.Health.add(ch.Status)
-		}
-	}
-	var rows []*nodeRow
-	leader := leaderAddress(c)
-	for _, n := range out.Nodes {
-		row := byName[n.Name]
-		row.Leader = leader != "" && n.Address == leader
-		switch row.Health.State() {
-		case "critical":
-			d.Summary.Critical++
-		case "warning":
-			d.Summary.Warning++
-		default:
-			d.Summary.Passing++
-		}
-		if (d.State == "" || row.Health.State() == d.State) && matches(d.Search, n.Name, n.Address, n.ID) {
-			rows = append(rows, row)
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b *nodeRow) int {
-		return cmp.Or(cmp.Compare(severity(a.Health.State()), severity(b.Health.State())), cmp.Compare(a.Name, b.Name))
-	})
-	d.Rows, d.pager = paginate(c, rows, nodesPerPage)
-	return nil
+	return err
 }
 
 // leaderAddress returns the address of the leader's node, or "" if it is unknown.
@@ -90,12 +39,13 @@ func leaderAddress(c *call) string {
 type nodeData struct {
 	pager
 	*catalog.Node
-	Health   health
-	Checks   []checkRow // of the node itself
-	Others   int
-	Services []nodeService
-	Sessions []*kv.Session
-	More     int // number of sessions that are not shown
+	Health      health
+	Checks      []checkRow // of the node itself
+	Others      int
+	Maintenance *maintenance
+	Services    []nodeService
+	Sessions    []*kv.Session
+	More        int // number of sessions that are not shown
 }
 
 type nodeService struct {
@@ -125,14 +75,18 @@ func node(c *call, pg *page) error {
 	pg.Data = d
 	own, byService := []*catalog.Check(nil), map[string][]*catalog.Check{}
 	for _, ch := range checks.Checks {
-		d.Health.add(ch.Status)
+		d.Health.Add(ch.Status)
 		if ch.ServiceID == "" {
 			own = append(own, ch)
 			continue
 		}
 		byService[ch.ServiceID] = append(byService[ch.ServiceID], ch)
 	}
-	d.Checks, d.Others = checksOf(own, checksShown, outputLong, true)
+	d.Checks, d.Others = checksOf(own, c.limit(checksShown), outputLong, true)
+	readLastHour(c, "", out.Node.Name).addStrips(d.Checks)
+	d.Maintenance = c.maintenanceOf(out.Node, nil, own)
+	c.addDig(pg, c.dnsName(out.Node.Name, "node"), "A")
+	c.addCurl(pg, "/v1/health/node/"+out.Node.Name, "pretty")
 	list := slices.Clone(out.Services)
 	slices.SortFunc(list, func(a, b *catalog.Service) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	list, d.pager = paginate(c, list, itemsPerPage)
@@ -143,10 +97,9 @@ func node(c *call, pg *page) error {
 		}
 		d.Services = append(d.Services, row)
 	}
-	sessions, err := follow(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name},
-		func(o *rpc.SessionsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	sessions, err := follow(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name}, sessionsMeta)
 	if err == nil { // without session:read the page omits them
-		d.Sessions = sessions.Sessions[:min(len(sessions.Sessions), metaShown)]
+		d.Sessions = sessions.Sessions[:min(len(sessions.Sessions), c.limit(metaShown))]
 		d.More = len(sessions.Sessions) - len(d.Sessions)
 	}
 	return nil

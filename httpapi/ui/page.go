@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/history"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
@@ -27,6 +28,8 @@ type call struct {
 	// shrink divides the lengths of lists, if names are so long that the page would be
 	// too large.
 	shrink int
+	// afterWrite makes the leader answer, so that the page shows what a form has just written.
+	afterWrite bool
 }
 
 // limit returns the length of a list whose normal length is usual.
@@ -63,8 +66,14 @@ func (c *call) target() rpc.Target {
 // options returns the options for a read from any server, so that pages work without a
 // leader.
 func (c *call) options() rpc.ReadOptions {
+	if c.afterWrite {
+		return c.current()
+	}
 	return rpc.ReadOptions{Target: c.target(), Consistency: rpc.Stale}
 }
+
+// current returns the options for a read from the leader.
+func (c *call) current() rpc.ReadOptions { return rpc.ReadOptions{Target: c.target()} }
 
 func (c *call) redirect(to string) (any, error) {
 	http.Redirect(c.w, c.r, to, http.StatusSeeOther)
@@ -77,12 +86,22 @@ func (c *call) allowed(what acl.Resource, name string, want acl.Access) bool {
 	return err == nil && who.Authorizer.Allowed(what, name, want) // without the dry run: nothing is done
 }
 
+// writesAny reports whether the user's token may write some name of a resource.
+func (c *call) writesAny(what acl.Resource) bool {
+	who, err := c.Principal(c.r)
+	return err == nil && who.Any(what, "", acl.Write)
+}
+
 // page is the result of a loader.
 type page struct {
-	Title    string
-	Data     any
-	Problem  *problem
-	Filtered bool // the token may not read all of the data
+	Title      string
+	Data       any
+	Problem    *problem
+	Filtered   bool      // the token may not read all of the data
+	MayWrite   bool      // the page offers changes
+	Leaderless bool      // a server without a leader has answered
+	Old        time.Time // when the content was read, if it is the last known one
+	Commands   []string  // that show the same in a terminal
 
 	section  string
 	template string
@@ -92,13 +111,22 @@ type page struct {
 	interval time.Duration // how often to update, for data without watches
 	static   bool          // no live updates, as for a form
 	anyOrder bool          // lines in another order are no change
+	order    string        // column by which the list is sorted without ?sort
+	waited   time.Duration // part of the loading that cost no work
+	times    map[uint64]history.Moment
 }
+
+// outage reports whether the page could not be loaded because no server answered.
+func (pg *page) outage() bool { return pg.Problem != nil && pg.Problem.Outage }
 
 func (pg *page) live() bool { return !pg.static }
 
 // sum returns a hash of the page. With anyOrder the lines of HTML are sorted first, so
 // elements in random order must have their own lines.
 func (pg *page) sum(body []byte) string {
+	if pg.outage() {
+		return "outage"
+	}
 	if pg.anyOrder {
 		lines := bytes.Split(body, []byte("\n"))
 		slices.SortFunc(lines, bytes.Compare)
@@ -110,20 +138,46 @@ func (pg *page) sum(body []byte) string {
 // problem is an error that a page shows.
 type problem struct {
 	Title, Text string
-	Denied      bool
+	Denied      bool // another token may help
+	Outage      bool
+	Input       string // text of a form that was not saved
+}
+
+// setProblem makes a page show an error.
+func (c *call) setProblem(pg *page, err error) {
+	pg.Problem, pg.status = problemOf(err)
+	p, cfg := pg.Problem, c.Settings()
+	hidden := pg.status == http.StatusNotFound && pg.template != "problem" && cfg.ACLDefaultPolicy != "allow"
+	switch loggedIn := edge.OwnToken(c.r) != ""; {
+	case !cfg.ACLs:
+	case !loggedIn && (p.Denied || hidden) && c.r.Method == http.MethodGet:
+		p.Title, p.Denied = "Log in to see it", true
+	case loggedIn && p.Denied && strings.Contains(p.Text, acl.ErrNoToken().Error()):
+		// The same text answers a question about another token that does not exist.
+		if _, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.options()}); err == nil {
+			*p = problem{Title: "Not found", Text: "This token does not exist in " + c.dc + "."}
+		} else {
+			p.Title, p.Text = "Log in to see it", "Your token was deleted, has expired, or is not valid in "+c.dc+" (ACL not found)."
+		}
+	}
 }
 
 func problemOf(err error) (*problem, int) {
 	if e, ok := errors.AsType[*edge.Status](err); ok && e.Code == http.StatusNotFound {
 		return &problem{Title: "Not found", Text: e.Text}, http.StatusNotFound
 	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		err = fault.With(fault.Unavailable, err)
+	}
 	switch fault.Of(err) {
+	case fault.NotFound:
+		return &problem{Title: "Not found", Text: err.Error()}, http.StatusNotFound
 	case fault.Denied:
 		return &problem{Title: "Not allowed", Text: err.Error(), Denied: true}, http.StatusForbidden
 	case fault.NoLeader:
-		return &problem{Title: "No leader", Text: "The servers of this datacenter currently have no leader: " + err.Error()}, http.StatusInternalServerError
+		return &problem{Title: "No leader", Outage: true, Text: "The servers of this datacenter currently have no leader: " + err.Error()}, http.StatusInternalServerError
 	case fault.NoRoute, fault.Unavailable:
-		return &problem{Title: "Not reachable", Text: err.Error()}, http.StatusInternalServerError
+		return &problem{Title: "Not reachable", Outage: true, Text: err.Error()}, http.StatusInternalServerError
 	case fault.Invalid:
 		return &problem{Title: "Invalid request", Text: err.Error()}, http.StatusBadRequest
 	}
@@ -137,7 +191,8 @@ type section struct{ Path, Title string }
 
 func sections() []section {
 	return []section{
-		{"services", "Services"}, {"nodes", "Nodes"}, {"kv", "Key/value"}, {"dns", "DNS"}, {"queries", "Queries"}, {"acls", "Access"},
+		{"overview", "Overview"}, {"services", "Services"}, {"nodes", "Nodes"}, {"changes", "Changes"}, {"kv", "Key/value"}, {"sessions", "Locks"},
+		{"dns", "DNS"}, {"queries", "Queries"}, {"mesh", "Mesh"}, {"intentions", "Intentions"}, {"acls", "Access"},
 		{"config", "Config entries"}, {"events", "Events"}, {"datacenters", "Datacenters"}, {"servers", "Servers"},
 	}
 }
@@ -155,6 +210,12 @@ func loaders() map[string][2]struct {
 		load     loader
 	}
 	return map[string][2]one{
+		"overview":    {{"overview", overview}, {}},
+		"search":      {{"search", search}, {}},
+		"changes":     {{"changes", changes}, {}},
+		"sessions":    {{"sessions", sessions}, {}},
+		"mesh":        {{"mesh", mesh}, {}},
+		"intentions":  {{"intentions", intentions}, {}},
 		"services":    {{"services", services}, {"service", service}},
 		"nodes":       {{"nodes", nodes}, {"node", node}},
 		"kv":          {{"keys", keys}, {"key", key}},
@@ -173,7 +234,7 @@ func (c *call) load() *page {
 	pg := &page{section: c.section(), template: "problem", status: http.StatusOK, samePath: []string{c.section()}}
 	err := c.fill(pg)
 	if err != nil {
-		pg.Problem, pg.status = problemOf(err)
+		c.setProblem(pg, err)
 		if pg.Title == "" {
 			pg.Title = pg.Problem.Title
 		}
@@ -257,17 +318,21 @@ func (a *app) redirectTarget(c *call) string {
 	}
 	switch c.section() {
 	case "acls":
-		if !slices.Contains([]string{"tokens", "policies", "roles"}, c.part(1)) {
+		if !slices.Contains([]string{"tokens", "policies", "roles", "tester"}, c.part(1)) {
 			return a.link(c.dc, "acls", "tokens")
 		}
 	case "overview", "operator":
-		return a.link(c.dc, "servers")
+		if c.section() == "operator" || len(c.at) > 1 {
+			return a.link(c.dc, "servers")
+		}
 	case "kv":
 		if len(c.at) == 1 {
 			return a.link(c.dc, "kv") + "/"
 		}
-	case "queries", "config", "services", "nodes":
-		return ""
+	case "services":
+		if c.part(2) == "intentions" {
+			return a.link(c.dc, "intentions") + "?q=" + url.QueryEscape(c.part(1))
+		}
 	}
 	return ""
 }
@@ -281,45 +346,6 @@ func (a *app) link(parts ...string) string {
 	return a.path + strings.Join(escaped, "/")
 }
 
-// paginate returns the part of a list that ?page selects, counted from 1.
-func paginate[T any](c *call, all []T, size int) ([]T, pager) {
-	size = c.limit(size)
-	if n := number(c.q.Get("per")); n > 0 {
-		size = min(size, n) // as on the previous page
-	}
-	p := pager{All: len(all), Pages: max(1, (len(all)+size-1)/size), Page: 1}
-	if n := number(c.q.Get("page")); n > 0 {
-		p.Page = min(n, p.Pages)
-	}
-	from := (p.Page - 1) * size
-	part := all[min(from, len(all)):min(from+size, len(all))]
-	p.From, p.To = from+min(1, len(part)), from+len(part)
-	at := func(n int) string {
-		q := url.Values{}
-		for k, v := range c.q {
-			q[k] = v
-		}
-		q.Set("page", text(n))
-		if c.shrink > 1 || q.Has("per") {
-			q.Set("per", text(size))
-		}
-		return "?" + q.Encode()
-	}
-	if p.Page > 1 {
-		p.Before = at(p.Page - 1)
-	}
-	if p.Page < p.Pages {
-		p.After = at(p.Page + 1)
-	}
-	return part, p
-}
-
-// pager describes the part of a list that is shown.
-type pager struct {
-	All, Pages, Page, From, To int
-	Before, After              string // addresses of the adjacent parts
-}
-
 // matches reports whether one of the texts contains search, ignoring case.
 func matches(search string, texts ...string) bool {
 	search = strings.ToLower(strings.TrimSpace(search))
@@ -329,10 +355,9 @@ func matches(search string, texts ...string) bool {
 // failed returns a page with the error of a form.
 func (c *call) failed(err error) (any, error) {
 	pg := &page{section: c.section(), template: "problem", static: true, samePath: []string{c.section()}, Title: "Nothing was changed"}
-	pg.Problem, pg.status = problemOf(err)
-	body, err := c.body(pg)
-	if err != nil {
-		return nil, err
+	c.setProblem(pg, err)
+	if pg.Problem.Input = c.r.PostForm.Get("value"); c.r.Method == http.MethodGet {
+		pg.Title = pg.Problem.Title
 	}
-	return c.write(pg, body)
+	return c.show(pg)
 }

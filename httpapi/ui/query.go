@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"net"
 	"slices"
-	"strings"
 
+	"consul.internal/acl"
 	"consul.internal/catalog"
 	"consul.internal/query"
 	"consul.internal/rpc"
@@ -36,7 +36,13 @@ func queries(c *call, pg *page) error {
 			rows = append(rows, q)
 		}
 	}
-	slices.SortFunc(rows, func(a, b *query.Query) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	pg.MayWrite = c.writesAny(acl.Query)
+	sortRows(c, pg, rows, func(q *query.Query, column string) string {
+		if column == "service" {
+			return q.Service.Service
+		}
+		return cmp.Or(q.Name, q.ID)
+	})
 	d.Rows, d.pager = paginate(c, rows, itemsPerPage)
 	return nil
 }
@@ -64,10 +70,14 @@ func preparedQuery(c *call, pg *page) error {
 	}
 	q := out.Queries[0].Clone()
 	pg.Title = cmp.Or(q.Name, q.ID)
-	q.Token = "" // pages never show secrets
-	d := &queryData{Query: q, Definition: shorten(asJSON(q), maxEditedValue/2)}
+	if q.Token != "" {
+		q.Token = hiddenToken
+	}
+	d := &queryData{Query: q, Definition: shorten(documentOf(q), maxShownText/2)}
 	pg.Data = d
-	d.DNSName = cmp.Or(q.Name, q.ID) + ".query." + c.dc + "." + strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".")
+	d.DNSName, pg.MayWrite = c.dnsName(pg.Title, "query"), c.allowed(acl.Query, q.Name, acl.Write)
+	c.addDig(pg, d.DNSName, "SRV")
+	c.addCurl(pg, "/v1/query/"+pg.Title+"/execute", "pretty")
 	if q.IsTemplate() {
 		d.Failed = "This is a template: its result depends on the queried name. Enter a name on the page DNS explain."
 		return nil

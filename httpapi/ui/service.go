@@ -2,67 +2,37 @@ package ui
 
 import (
 	"cmp"
+	"fmt"
+	"html/template"
 	"maps"
 	"net"
 	"slices"
 	"strings"
 
 	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
 	"consul.internal/httpapi/metricsproxy"
 	"consul.internal/rpc"
-	"golang.org/x/sync/errgroup"
 )
 
 // health counts checks or instances by state.
-type health struct{ Passing, Warning, Critical int }
+type health = summary.Health
 
-func (h *health) add(s catalog.Status) {
-	switch s {
-	case catalog.Critical, catalog.Maintenance:
-		h.Critical++
-	case catalog.Warning:
-		h.Warning++
-	default:
-		h.Passing++
-	}
-}
-
-func (h health) All() int { return h.Passing + h.Warning + h.Critical }
-
-// State returns the worst state.
-func (h health) State() string {
-	switch {
-	case h.Critical > 0:
-		return "critical"
-	case h.Warning > 0:
-		return "warning"
-	case h.Passing > 0:
-		return "passing"
-	}
-	return "none"
-}
-
-// part is a segment of a bar of width 100.
-type part struct {
-	State    string
-	At, Wide float64
-}
-
-// Bar returns a segment for each state.
-func (h health) Bar() []part {
-	all, at := float64(max(1, h.All())), 0.0
-	var out []part
-	for _, one := range []struct {
-		state string
-		n     int
-	}{{"passing", h.Passing}, {"warning", h.Warning}, {"critical", h.Critical}} {
-		if one.n > 0 {
-			wide := 100 * float64(one.n) / all
-			out = append(out, part{one.state, at, wide})
-			at += wide
+// healthHTML returns a bar and the counts by state. As a template it took most of the time for
+// rendering a list.
+func healthHTML(h health) template.HTML {
+	var bar, counts string
+	at, states := 0, []string{"passing", "warning", "critical"}
+	for i, n := range []int{h.Passing, h.Warning, h.Critical} {
+		if n > 0 {
+			bar += fmt.Sprintf(`<rect class="%s" x="%d" width="%d" height="1"/>`, states[i], at, n)
+			counts = fmt.Sprintf(`<span class="st %s"><span class="sr">%[1]s </span>%d</span>`, states[i], n) + counts
+			at += n
 		}
 	}
-	return out
+	return template.HTML(fmt.Sprintf( //nolint:gosec // only constants and numbers
+		`<span class="health"><svg class="bar" viewBox="0 0 %d 1" preserveAspectRatio="none" aria-hidden="true">%s</svg><span class="counts">%s</span></span>`,
+		max(at, 1), bar, cmp.Or(counts, `<span class="dim">none</span>`)))
 }
 
 // severity orders states, worst first.
@@ -73,7 +43,6 @@ func severity(state string) int {
 // filters are the filters of a list.
 type filters struct {
 	Search, State, Tag string
-	States             []choice
 }
 
 type choice struct {
@@ -86,28 +55,7 @@ func filtersOf(c *call) filters {
 	if f.Search == "" {
 		f.Search = c.q.Get("filter") // as in Consul's own interface
 	}
-	for _, one := range []choice{{"", "any state", false}, {"passing", "passing", false}, {"warning", "warning", false}, {"critical", "critical", false}} {
-		one.Chosen = one.Value == f.State
-		f.States = append(f.States, one)
-	}
 	return f
-}
-
-type serviceRow struct {
-	Name   string
-	Tags   []string
-	More   int // number of tags that are not shown
-	Nodes  int
-	Health health
-}
-
-type servicesData struct {
-	filters
-	pager
-	Rows    []*serviceRow
-	Total   int
-	Summary health // services by their worst state
-	TooMany bool   // too many services to read the health of all
 }
 
 func instancesMeta(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta }
@@ -115,111 +63,8 @@ func instancesMeta(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta }
 // services loads the list of services with their health.
 func services(c *call, pg *page) error {
 	pg.Title = "Services"
-	d := &servicesData{filters: filtersOf(c)}
-	pg.Data = d
-	out, err := follow(c, pg, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: c.options()},
-		func(o *rpc.ServicesReply) *rpc.ReadMeta { return &o.ReadMeta })
-	if err != nil {
-		return err
-	}
-	d.Total = len(out.Services)
-	var rows []*serviceRow
-	for _, name := range slices.Sorted(maps.Keys(out.Services)) {
-		tags := out.Services[name]
-		if d.Tag != "" && !slices.ContainsFunc(tags, func(t string) bool { return strings.EqualFold(t, d.Tag) }) {
-			continue
-		}
-		if matches(d.Search, append([]string{name}, tags...)...) {
-			rows = append(rows, &serviceRow{Name: name, Tags: tags})
-		}
-	}
-	if d.TooMany = len(rows) > maxServicesWithHealth; d.TooMany {
-		rows, d.pager = paginate(c, rows, servicesPerPage)
-		if err := readHealth(c, rows); err != nil {
-			return err
-		}
-		pg.interval = manyServicesInterval
-	} else {
-		out, err := follow(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()},
-			func(o *rpc.InventoryReply) *rpc.ReadMeta { return &o.ReadMeta })
-		if err != nil {
-			return err
-		}
-		countHealth(out.Nodes, rows)
-	}
-	for _, row := range rows {
-		switch row.Health.State() {
-		case "critical":
-			d.Summary.Critical++
-		case "warning":
-			d.Summary.Warning++
-		case "passing":
-			d.Summary.Passing++
-		}
-		if len(row.Tags) > tagsShown {
-			row.Tags, row.More = row.Tags[:tagsShown], len(row.Tags)-tagsShown
-		}
-	}
-	rows = slices.DeleteFunc(rows, func(r *serviceRow) bool { return d.State != "" && r.Health.State() != d.State })
-	if !d.TooMany {
-		slices.SortStableFunc(rows, func(a, b *serviceRow) int {
-			return cmp.Compare(severity(a.Health.State()), severity(b.Health.State()))
-		})
-		rows, d.pager = paginate(c, rows, servicesPerPage)
-	}
-	d.Rows = rows
-	return nil
-}
-
-// countHealth counts the instances of all services.
-func countHealth(all []*catalog.Inventory, rows []*serviceRow) {
-	byName := make(map[string]*serviceRow, len(rows))
-	for _, row := range rows {
-		byName[catalog.Fold(row.Name)] = row
-	}
-	for _, node := range all {
-		checks := map[string][]*catalog.Check{} // by service ID
-		for _, check := range node.Checks {
-			checks[check.ServiceID] = append(checks[check.ServiceID], check)
-		}
-		here := map[*serviceRow]bool{}
-		for _, svc := range node.Services {
-			row := byName[catalog.Fold(svc.Name)]
-			if row == nil {
-				continue
-			}
-			row.Health.add(catalog.Worst(slices.Concat(checks[""], checks[svc.ID])))
-			if !here[row] {
-				here[row] = true
-				row.Nodes++
-			}
-		}
-	}
-}
-
-// readHealth reads the instances of each service concurrently, until the first error.
-func readHealth(c *call, rows []*serviceRow) error {
-	g, ctx := errgroup.WithContext(c.r.Context())
-	g.SetLimit(parallel)
-	for _, row := range rows {
-		g.Go(func() error {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			out, err := rpc.Call(ctx, c.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: row.Name})
-			if err != nil {
-				return err
-			}
-			seen := map[string]struct{}{}
-			for _, inst := range out.Instances {
-				row.Health.add(inst.Status())
-				seen[inst.Node.Name] = struct{}{}
-			}
-			row.Nodes = len(seen)
-			return nil
-		})
-	}
-	return g.Wait()
+	_, err := summaryPage(c, pg, summary.Services, servicesPerPage)
+	return err
 }
 
 // checkRow is a check on a page.
@@ -228,12 +73,13 @@ type checkRow struct {
 	State string
 	Of    string // "node" for checks of the node
 	Text  string // shortened output
+	Strip *strip // optional
 }
 
 // stateOf returns the CSS class of a status.
 func stateOf(s catalog.Status) string {
 	var h health
-	h.add(s)
+	h.Add(s)
 	return h.State()
 }
 
@@ -287,7 +133,9 @@ type serviceData struct {
 	Name    string
 	DNSName string
 	Charts  string // address of the dashboard; optional
-	Health  health
+	Health  health // of the instances that match all filters but the state
+	Total   health
+	Strip   *strip
 	Rows    []instanceRow
 	Tags    []string
 }
@@ -299,9 +147,6 @@ func service(c *call, pg *page) error {
 	if c.part(2) == "instances" && c.part(3) != "" && c.part(4) != "" {
 		return instance(c, pg, name)
 	}
-	if c.part(2) == "intentions" {
-		return missing("Intentions belong to the service mesh, which is not supported.")
-	}
 	pg.samePath = c.at[:2]
 	d := &serviceData{filters: filtersOf(c), Name: name}
 	pg.Data = d
@@ -312,22 +157,28 @@ func service(c *call, pg *page) error {
 	if len(out.Instances) == 0 {
 		return missing("This service is not registered in " + c.dc + ", or your token may not read it.")
 	}
-	d.DNSName = name + ".service." + c.dc + "." + strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".")
+	d.DNSName = c.dnsName(name, "service")
+	c.addDig(pg, d.DNSName, "SRV")
+	c.addCurl(pg, "/v1/health/service/"+name, "pretty")
 	d.Charts = metricsproxy.Link(c.cfg.Dashboard, c.dc, out.Instances[0].Service.Name)
 	tags := map[string]struct{}{}
 	var kept []*catalog.Instance
+	var checks []*catalog.Check
 	for _, i := range out.Instances {
-		d.Health.add(i.Status())
+		d.Total.Add(i.Status())
+		checks = append(checks, i.Checks...)
 		for _, t := range i.Service.Tags {
 			if len(t) <= shortText {
 				tags[t] = struct{}{}
 			}
 		}
-		if d.State != "" && stateOf(i.Status()) != d.State || d.Tag != "" && !i.HasTag(d.Tag) ||
+		if d.Tag != "" && !i.HasTag(d.Tag) ||
 			!matches(d.Search, i.Node.Name, i.Service.ID, i.Service.Address, i.Node.Address, strings.Join(i.Service.Tags, " ")) {
 			continue
 		}
-		kept = append(kept, i)
+		if d.Health.Add(i.Status()); d.State == "" || stateOf(i.Status()) == d.State {
+			kept = append(kept, i)
+		}
 	}
 	d.Tags = slices.Sorted(maps.Keys(tags))
 	d.Tags = d.Tags[:min(len(d.Tags), metaShown)]
@@ -336,10 +187,19 @@ func service(c *call, pg *page) error {
 			cmp.Compare(a.Node.Name, b.Node.Name), cmp.Compare(a.Service.ID, b.Service.ID))
 	})
 	kept, d.pager = paginate(c, kept, instancesPerPage)
+	hour := readLastHour(c, name, "")
+	d.Strip = hour.strip(checks, nil)
 	for _, i := range kept {
-		d.Rows = append(d.Rows, instanceOf(i, checksShown, outputShort, false))
+		row := instanceOf(i, checksShown, outputShort, false)
+		hour.addStrips(row.Checks)
+		d.Rows = append(d.Rows, row)
 	}
 	return nil
+}
+
+type instanceData struct {
+	instanceRow
+	Maintenance *maintenance
 }
 
 // instance loads one instance with all its data.
@@ -352,7 +212,10 @@ func instance(c *call, pg *page, name string) error {
 	}
 	for _, i := range out.Instances {
 		if strings.EqualFold(i.Node.Name, node) && i.Service.ID == id {
-			pg.Data = instanceOf(i, 2*checksShown, outputLong, true)
+			d := instanceData{instanceOf(i, c.limit(2*checksShown), outputLong, true), c.maintenanceOf(i.Node, i.Service, i.Checks)}
+			pg.Data = d
+			readLastHour(c, name, node).addStrips(d.Checks)
+			readTimes(c, pg, i.Service.CreateIndex, i.Service.ModifyIndex)
 			return nil
 		}
 	}

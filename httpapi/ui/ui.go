@@ -16,6 +16,7 @@ import (
 	"path"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"consul.internal/httpapi/edge"
 )
@@ -32,8 +33,12 @@ type app struct {
 	Deps
 	cfg       Config
 	path      string
+	version   string   // hash of all static files
+	scripts   []string // their names
 	templates map[string]*template.Template
 	waiting   atomic.Int64 // number of pages that wait for changes
+	drawings  drawings
+	known     lastKnown
 }
 
 // Routes returns the route of the pages.
@@ -49,7 +54,11 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 		return []edge.Route{edge.Get(cfg.At(), own)}, nil
 	}
 	a := &app{Deps: deps, cfg: cfg, path: cfg.At(), templates: map[string]*template.Template{}}
-	common, err := template.New("layout.html").Funcs(a.funcs()).ParseFS(embedded, "pages/layout.html", "pages/parts.html")
+	a.drawings.slots = map[viewKey]*slot{}
+	if err := a.readStatic(); err != nil {
+		return nil, err
+	}
+	common, err := template.New("layout.html").Funcs(a.funcs()).ParseFS(embedded, "pages/layout.html", "pages/parts.html", "pages/forms.html")
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +68,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	}
 	for _, name := range names {
 		short := strings.TrimSuffix(path.Base(name), ".html")
-		if short == "layout" || short == "parts" {
+		if short == "layout" || short == "parts" || short == "forms" {
 			continue
 		}
 		page, err := common.Clone()
@@ -90,8 +99,8 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		parts[i] = text
 	}
-	if parts[0] == ".static" && len(parts) == 2 && r.Method == http.MethodGet {
-		return a.static(w, r, parts[1])
+	if parts[0] == ".static" && (len(parts) == 2 || len(parts) == 3) && r.Method == http.MethodGet {
+		return a.static(w, r, parts[len(parts)-1], parts[1] == a.version)
 	}
 	h.Set("Cache-Control", "no-store")
 	c := &call{app: a, w: w, r: r, q: r.URL.Query(), dc: parts[0], at: parts[1:]}
@@ -102,7 +111,7 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	case ".login":
 		c.dc, c.at = a.Settings().Datacenter, []string{".login"}
 	case "":
-		c.dc, c.at = a.Settings().Datacenter, []string{"services"}
+		c.dc, c.at = a.Settings().Datacenter, []string{"overview"}
 	}
 	for len(c.at) > 0 && c.at[len(c.at)-1] == "" && c.section() != "kv" {
 		c.at = c.at[:len(c.at)-1]
@@ -113,8 +122,23 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	return a.page(c)
 }
 
-// static serves a file that the pages load.
-func (a *app) static(w http.ResponseWriter, r *http.Request, name string) (any, error) {
+// readStatic sets version and scripts.
+func (a *app) readStatic() error {
+	files, err := embedded.ReadDir("static")
+	for _, f := range files {
+		content, err := embedded.ReadFile("static/" + f.Name())
+		if err != nil {
+			return err
+		}
+		if a.version = sum(append(content, a.version...)); path.Ext(f.Name()) == ".js" {
+			a.scripts = append(a.scripts, f.Name())
+		}
+	}
+	return err
+}
+
+// static serves a file that the pages load. Browsers may keep it if its address has the version.
+func (a *app) static(w http.ResponseWriter, r *http.Request, name string, versioned bool) (any, error) {
 	file, err := fs.ReadFile(embedded, "static/"+path.Base(name))
 	if err != nil {
 		return nil, edge.Failed(http.StatusNotFound, "the web pages have no file with this name")
@@ -123,6 +147,9 @@ func (a *app) static(w http.ResponseWriter, r *http.Request, name string) (any, 
 	tag := `"` + sum(file) + `"`
 	h.Set("ETag", tag)
 	h.Set("Cache-Control", "no-cache") // browsers must revalidate it
+	if versioned {
+		h.Set("Cache-Control", "max-age=31536000, immutable")
+	}
 	if r.Header.Get("If-None-Match") == tag {
 		w.WriteHeader(http.StatusNotModified)
 		return edge.Sent{}, nil
@@ -151,6 +178,7 @@ type layoutData struct {
 	Seen                        string
 	Body                        template.HTML
 	Query                       url.Values
+	Said                        string // result of a form
 }
 
 type datacenterLink struct {
@@ -163,25 +191,52 @@ func (a *app) page(c *call) (any, error) {
 	if c.q.Has(".live") {
 		return a.live(c)
 	}
-	ctx, cancel := context.WithTimeout(c.r.Context(), pageTimeout)
+	whole := c.r.Context()
+	ctx, cancel := context.WithTimeout(whole, pageTimeout)
 	defer cancel()
 	c = c.with(ctx)
-	pg, body, err := c.render()
+	switch {
+	case c.section() == "kv" && c.q.Has("download"):
+		return download(c)
+	case c.editor() != nil && (c.q.Has("edit") || c.q.Has("new")):
+		return edit(c)
+	}
+	c.afterWrite = c.q.Has("said")
+	d, err := c.draw()
+	if err != nil {
+		return nil, err
+	}
+	if d.outage() {
+		if old, ok := c.with(whole).recall(); ok {
+			d.body, d.Old, d.status = old.body, old.at, http.StatusOK
+		}
+	}
+	return c.write(d.page, d.body)
+}
+
+// draw renders a page. It shortens the lists until the page is small enough.
+func (c *call) draw() (_ *drawing, err error) {
+	d := &drawing{began: time.Now()}
+	for c.shrink = 1; ; c.shrink *= 2 {
+		d.page = c.load()
+		if d.body, err = c.body(d.page); err != nil {
+			return nil, err
+		}
+		if len(d.body) <= maxBody || d.static || c.shrink > keysPerPage {
+			d.hash = d.sum(d.body)
+			c.remember(d)
+			return d, nil
+		}
+	}
+}
+
+// show renders and sends a page that has no loader.
+func (c *call) show(pg *page) (any, error) {
+	body, err := c.body(pg)
 	if err != nil {
 		return nil, err
 	}
 	return c.write(pg, body)
-}
-
-// render renders a page. It shortens the lists until the page is small enough.
-func (c *call) render() (*page, []byte, error) {
-	for c.shrink = 1; ; c.shrink *= 4 {
-		pg := c.load()
-		body, err := c.body(pg)
-		if err != nil || len(body) <= maxBody || c.shrink > keysPerPage {
-			return pg, body, err
-		}
-	}
 }
 
 // write sends a complete page.
@@ -192,8 +247,16 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 		Sections: sections(), ACLs: cfg.ACLs, Token: edge.OwnToken(c.r) != "", Live: pg.live(), Seen: pg.sum(body),
 		Body: template.HTML(body), Query: c.q, //nolint:gosec // output of a template
 	}
-	for _, dc := range a.datacenters(c) {
-		s.Datacenters = append(s.Datacenters, datacenterLink{dc, a.link(append([]string{dc}, pg.samePath...)...), dc == c.dc})
+	filters := strings.TrimSuffix(withParameter(c.q, "edit"), "?")
+	if len(filters) > outputShort {
+		filters = "" // it is repeated for each datacenter; the script adds it
+	}
+	names := []string{c.dc}
+	if !pg.outage() || c.dc != cfg.Datacenter { // else that call would wait in vain, too
+		names = a.datacenters(c)
+	}
+	for _, dc := range names {
+		s.Datacenters = append(s.Datacenters, datacenterLink{dc, a.link(append([]string{dc}, pg.samePath...)...) + filters, dc == c.dc})
 	}
 	var b bytes.Buffer
 	if err := a.templates[pg.template].ExecuteTemplate(&b, "layout.html", &s); err != nil {
@@ -207,13 +270,9 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 func (c *call) body(pg *page) ([]byte, error) {
 	var b bytes.Buffer
 	s := layoutData{
-		page: pg, Base: c.path, DC: c.dc, Query: c.q, ACLs: c.Settings().ACLs, Token: edge.OwnToken(c.r) != "", Here: c.address(),
+		page: pg, Base: c.path, DC: c.dc, Query: c.q, ACLs: c.Settings().ACLs, Token: edge.OwnToken(c.r) != "", Here: c.address(), Said: notice(c),
 	}
-	name := "body"
-	if pg.Problem != nil {
-		name = "problem"
-	}
-	if err := c.templates[pg.template].ExecuteTemplate(&b, name, &s); err != nil {
+	if err := c.templates[pg.template].ExecuteTemplate(&b, "content", &s); err != nil {
 		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 	}
 	return b.Bytes(), nil

@@ -21,11 +21,14 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
 	"consul.internal/configentry"
 	"consul.internal/dnsserver"
+	"consul.internal/history"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/kv"
+	"consul.internal/mesh/intention"
 	"consul.internal/query"
 	"consul.internal/rpc"
 	"go.uber.org/zap/zaptest"
@@ -36,19 +39,23 @@ const evil = `"><script>alert('x')</script><img src=x onerror=alert(1)>`
 
 // world is a fake Caller with many objects of each kind.
 type world struct {
-	many     int    // of each thing
-	name     string // of them
-	denied   bool
-	blocked  chan struct{} // what waits for a change waits for this
-	applied  *rpc.KeyApplyRequest
-	refuse   bool // writes are not done
-	mu       sync.Mutex
-	token    string
-	calls    int
-	failing  string // an operation that does not work
-	status   catalog.Status
-	restless bool // checks and explanations are others each time
-	shuffled bool // what comes in any order does so
+	many      int    // of each thing
+	name      string // of them
+	denied    bool
+	blocked   chan struct{} // what waits for a change waits for this
+	applied   *rpc.KeyApplyRequest
+	refuse    bool // writes are not done
+	mu        sync.Mutex
+	token     string
+	calls     int
+	failing   string // an operation that does not work
+	status    catalog.Status
+	restless  bool          // checks and explanations are others each time
+	shuffled  bool          // what comes in any order does so
+	earlier   bool          // the servers run a release without summaries
+	closed    string        // blocked endpoint
+	cost      time.Duration // of a summary
+	summaries int
 }
 
 // news returns a text that differs at each call if restless is set.
@@ -103,6 +110,17 @@ func (w *world) instances(service string) (out []*catalog.Instance) {
 	return out
 }
 
+func (w *world) inventory() (all []*catalog.Inventory) {
+	w.names(func(n string) {
+		sidecar := catalog.Proxy{DestinationServiceName: n, Upstreams: []any{map[string]any{"DestinationName": n}}}
+		all = append(all, &catalog.Inventory{
+			Node: &catalog.Node{ID: n, Name: n, Address: n}, Services: []*catalog.Service{{ID: n, Name: n, Tags: []string{n, "v1" + w.news()}, Proxy: sidecar}},
+			Checks: []*catalog.Check{w.check(n), w.check(n)},
+		})
+	})
+	return all
+}
+
 func (w *world) Call(ctx context.Context, method string, in, out any) error {
 	w.mu.Lock()
 	w.calls++
@@ -128,22 +146,34 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 	switch out := out.(type) {
 	case *rpc.DatacentersReply:
 		out.Datacenters = []string{"dc1", "dc2", w.name}
-	case *rpc.ServicesReply:
-		out.Services = map[string][]string{}
-		w.names(func(n string) { out.Services[n] = []string{n, "v1"} })
+	case *rpc.SummaryReply:
+		if w.earlier {
+			return fault.Newf(fault.NotFound, "unknown operation")
+		}
+		<-time.After(w.cost)
+		out.Result = summary.Of(w.inventory()).Select(in.(*rpc.SummaryRequest).Query, nil)
+		w.mu.Lock()
+		w.summaries++
+		w.mu.Unlock()
+	case *rpc.HistoryReply:
+		out.Now = time.Unix(7200, 0)
+		w.names(func(n string) {
+			out.Changes = append(out.Changes, &history.Change{At: out.Now, Kind: history.Check, ID: n, Name: n, Node: n, Service: n, Detail: evil})
+		})
+	case *rpc.KeyFindReply:
+		w.names(func(n string) {
+			out.Keys = append(out.Keys, rpc.KeyPreview{Key: n, Session: n, Beginning: []byte(evil)})
+		})
+	case *rpc.IntentionsReply:
+		w.names(func(n string) {
+			out.Intentions = append(out.Intentions, &intention.Intention{SourceName: n, DestinationName: n, Description: n})
+		})
 	case *rpc.InstancesReply:
 		out.Instances = w.instances(in.(*rpc.ServiceRequest).Service)
 	case *rpc.InventoryReply:
-		w.names(func(n string) {
-			out.Nodes = append(out.Nodes, &catalog.Inventory{
-				Node: &catalog.Node{ID: n, Name: n, Address: n}, Services: []*catalog.Service{{ID: n, Name: n}},
-				Checks: []*catalog.Check{w.check(n), w.check(n)},
-			})
-		})
+		out.Nodes = w.inventory()
 	case *rpc.ChecksReply:
 		w.names(func(n string) { out.Checks = append(out.Checks, w.check(n)) })
-	case *rpc.NodesReply:
-		w.names(func(n string) { out.Nodes = append(out.Nodes, &catalog.Node{ID: n, Name: n, Address: n}) })
 	case *rpc.NodeReply:
 		out.Node = &catalog.Node{Name: in.(*rpc.NodeRequest).Node, Meta: map[string]string{evil: evil}, TaggedAddresses: map[string]string{evil: evil}}
 		w.names(func(n string) {
@@ -231,9 +261,10 @@ func (w *world) Explain(_ context.Context, name, qtype string, _ netip.Addr) (*d
 func serve(t *testing.T, w *world, acls bool, cfg Config) http.HandlerFunc {
 	t.Helper()
 	base := &edge.Base{Caller: w, Settings: func() edge.Settings {
-		return edge.Settings{Datacenter: "dc1", NodeName: "here", ACLs: acls}
+		return edge.Settings{Datacenter: "dc1", NodeName: "here", ACLs: acls, KVMaxValueSize: 1000}
 	}}
-	routes, err := Routes(cfg, Deps{Base: base, Events: w, DNS: w, Log: zaptest.NewLogger(t)})
+	blocked := func(path string) bool { return w.closed != "" && strings.HasPrefix(path, w.closed) }
+	routes, err := Routes(cfg, Deps{Base: base, Blocked: blocked, Events: w, DNS: w, Log: zaptest.NewLogger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -282,6 +313,9 @@ func everyPage(name string) []string {
 		"dc1/kv/", "dc1/kv/" + n + "/", "dc1/kv/" + n + "/edit", "dc1/dns", "dc1/dns?name=" + url.QueryEscape(name), "dc1/queries", "dc1/queries/" + n,
 		"dc1/acls/tokens", "dc1/acls/policies", "dc1/acls/roles", "dc1/acls/tokens/" + n, "dc1/acls/policies/" + n, "dc1/acls/roles/" + n,
 		"dc1/config", "dc1/config/" + n + "/" + n, "dc1/events", "dc1/datacenters", "dc1/servers", ".login",
+		"dc1/overview", "dc1/changes?node=" + n, "dc1/sessions", "dc1/search?q=" + n, "dc1/mesh", "dc1/intentions?source=a&destination=" + n, "dc1/kv/?q=" + n,
+		"dc1/acls/tester?resource=key&name=" + n, "dc1/acls/tokens?new", "dc1/acls/tokens/a?edit", "dc1/acls/roles/a?edit", "dc1/acls/policies/a?edit",
+		"dc1/queries/a?edit", "dc1/config/a/b?edit", "dc1/intentions/a/b?edit",
 		"dc1/services?q=" + url.QueryEscape(name) + "&tag=&state=", "dc1/nothing?q=" + url.QueryEscape(name), n + "/services",
 	}
 }
@@ -326,7 +360,7 @@ func TestHostileNames(t *testing.T) {
 func TestAssets(t *testing.T) {
 	h := serve(t, &world{many: 3, name: "web"}, false, Config{Path: "pages"})
 	sum := get(h, "/pages/dc1/services").Body.Len()
-	for _, name := range []string{"app.css", "icon.svg", "app.js", "live.js", "find.js", "keyboard.js", "theme.js"} {
+	for _, name := range []string{"app.css", "icon.svg", "app.js", "live.js", "find.js", "keyboard.js", "theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js"} {
 		w := get(h, "/pages/.static/"+name)
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
 			t.Errorf("%s: %d %v", name, w.Code, w.Header())
@@ -359,8 +393,8 @@ func TestOldPaths(t *testing.T) {
 		"": "", "dc1": "/ui/dc1/services", "dc1/": "/ui/dc1/services", "dc2": "/ui/dc2/services", "services": "/ui/dc1/services", "nodes": "/ui/dc1/nodes",
 		"dc1/services": "", "dc1/services/": "", "dc1/services/web": "", "dc1/services/web/instances": "", "dc1/services/web/instances/web-0/web-0/health-checks": "",
 		"dc1/nodes": "", "dc1/nodes/web/health-checks": "", "dc1/kv": "/ui/dc1/kv/", "dc1/kv/": "", "dc1/kv/a/b/": "", "dc1/kv/a/b/edit": "", "dc1/kv/a/create": "",
-		"dc1/acls": "/ui/dc1/acls/tokens", "dc1/acls/tokens": "", "dc1/overview": "/ui/dc1/servers", "dc1/overview/server-status": "/ui/dc1/servers",
-		"dc1/intentions": "404", "dc1/services/web/intentions": "404", "dc9/services": "404", "%zz": "400",
+		"dc1/acls": "/ui/dc1/acls/tokens", "dc1/acls/tokens": "", "dc1/overview": "", "dc1/overview/server-status": "/ui/dc1/servers",
+		"dc1/intentions": "", "dc1/services/web/intentions": "/ui/dc1/intentions?q=web", "dc9/services": "404", "%zz": "400",
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/ui/", nil)
 		r.URL.Path, r.URL.RawPath = "/ui/"+path, "/ui/"+path
@@ -410,12 +444,12 @@ func TestChangeKey(t *testing.T) {
 		to     string
 	}{
 		{"action=create&folder=a/&name=b&value=x%0D%0Ay", false, "cas a/b x\ny 0", "/ui/dc1/kv/a/b/edit?said=saved"},
-		{"action=create&folder=a/&name=b&value=x", true, "cas a/b x 0", "/ui/dc1/kv/a/b/edit?said=exists"},
+		{"action=create&folder=a/&name=b&value=x", true, "cas a/b x 0", ""}, // shows both texts
 		{"action=create&folder=a/&name=+&value=x", false, "", "/ui/dc1/kv/a/?said=unnamed"},
 		{"action=create&folder=a/&name=b/&value=x", false, "cas a/b/  0", "/ui/dc1/kv/a/b/?said=saved"},
 		{"action=save&key=a&value=x%0D%0A&index=7", false, "cas a x\n 7", "/ui/dc1/kv/a/edit?said=saved"},
 		{"action=save&key=a&value=x%0D%0A&index=7&crlf=true", false, "cas a x\r\n 7", "/ui/dc1/kv/a/edit?said=saved"},
-		{"action=save&key=a&value=x&index=7", true, "cas a x 7", "/ui/dc1/kv/a/edit?said=conflict"},
+		{"action=save&key=a&value=x&index=7", true, "cas a x 7", ""},
 		{"action=save&key=a&value=x", false, "", "/ui/dc1/kv/a/edit?said=conflict"},
 		{"action=delete&key=f/a&index=7", false, "delete-cas f/a  7", "/ui/dc1/kv/f/?said=deleted"},
 		{"action=delete&key=f/a&index=7", true, "delete-cas f/a  7", "/ui/dc1/kv/f/a/edit?said=conflict"},
@@ -618,15 +652,16 @@ func TestLook(t *testing.T) {
 func TestServicesCost(t *testing.T) {
 	for _, tt := range []struct {
 		many    int
+		earlier bool
 		failing string
 		code    int
 		most    int
 	}{
-		{1500, "", 200, 4},
-		{maxServicesWithHealth + 1, "", 200, 4 + servicesPerPage},
-		{maxServicesWithHealth + 1, rpc.HealthService.Name, 500, 4 + 2*parallel},
+		{2500, false, "", 200, 2},
+		{2500, true, "", 200, 3},
+		{2500, false, rpc.CatalogSummary.Name, 500, 1},
 	} {
-		w := &world{many: tt.many, name: "web", status: catalog.Warning, failing: tt.failing}
+		w := &world{many: tt.many, name: "web", status: catalog.Warning, earlier: tt.earlier, failing: tt.failing}
 		r := get(serve(t, w, false, Config{}), "/ui/dc1/services")
 		if r.Code != tt.code || w.calls > tt.most {
 			t.Errorf("%d services, %q failing: %d with %d calls", tt.many, tt.failing, r.Code, w.calls)
@@ -634,7 +669,7 @@ func TestServicesCost(t *testing.T) {
 		if shown := strings.Count(r.Body.String(), "/ui/dc1/services/web-"); tt.code == 200 && shown < servicesPerPage {
 			t.Errorf("%d services: %d shown", tt.many, shown)
 		}
-		if tt.many <= maxServicesWithHealth && !strings.Contains(r.Body.String(), "1500") {
+		if tt.code == 200 && !strings.Contains(r.Body.String(), fmt.Sprint(tt.many, " warning")) {
 			t.Errorf("the figures are not there")
 		}
 	}

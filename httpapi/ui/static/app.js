@@ -3,14 +3,22 @@
 import { follow } from "./live.js";
 import { find } from "./find.js";
 import { keyboard } from "./keyboard.js";
+import { copy } from "./copy.js";
+import { editor } from "./editor.js";
+import { highlight } from "./highlight.js";
+import { palette } from "./palette.js";
+import { times } from "./times.js";
 import { theme } from "./theme.js";
 
 theme();
 keyboard();
-// On a telephone the menu is wider than the screen.
-const menu = document.querySelector(".frame > nav");
-const current = menu?.querySelector("[aria-current]");
-if (current) menu.scrollLeft = current.offsetLeft - menu.offsetLeft - (menu.clientWidth - current.offsetWidth) / 2;
+palette();
+copy();
 
-const live = follow();
-find(live);
+function decorate(root) {
+  times(root);
+  highlight(root);
+}
+decorate(document);
+setInterval(times, 30000, document);
+find(follow(decorate, editor()));

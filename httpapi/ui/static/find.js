@@ -1,26 +1,43 @@
 // Searches while somebody types, and keeps the address in step so that it can be
-// shared.
+// shared. The links to other datacenters get the same filters.
+
+function carryFilters() {
+  const filters = new URLSearchParams(location.search);
+  for (const name of ["page", "said", "edit", "new"]) filters.delete(name);
+  for (const link of document.querySelectorAll("#dcs a")) link.search = filters;
+}
 
 export function find(live) {
-  for (const form of document.querySelectorAll("form[data-find]")) {
-    let timer;
-    form.querySelector("button[type=submit]")?.setAttribute("hidden", ""); // it finds without
-    const go = () => {
-      const url = new URL(location.href);
-      url.search = "";
-      for (const [name, value] of new FormData(form)) if (value) url.searchParams.set(name, value);
-      history.replaceState(null, "", url);
-      live.restart(url.href);
-    };
-    const soon = (ms) => {
-      clearTimeout(timer);
-      timer = setTimeout(go, ms);
-    };
-    form.addEventListener("input", () => soon(200));
-    form.addEventListener("change", () => soon(0));
-    form.addEventListener("submit", (event) => {
+  let timer;
+  const show = (url) => {
+    history.replaceState(null, "", url);
+    carryFilters();
+    live.restart(url);
+  };
+  const search = (form) => {
+    const url = new URL(location.href);
+    for (const name of ["page", "said", "filter"]) url.searchParams.delete(name);
+    for (const [name, value] of new FormData(form)) {
+      if (value) url.searchParams.set(name, value);
+      else url.searchParams.delete(name);
+    }
+    if (url.href !== location.href) show(url.href);
+  };
+  // The listeners are on the document, since a live update can bring the form.
+  for (const [type, delay] of Object.entries({ input: 200, change: 0, submit: 0 })) {
+    document.addEventListener(type, (event) => {
+      const form = event.target.closest("form[data-find]");
+      if (!form) return;
       event.preventDefault();
-      soon(0);
+      clearTimeout(timer);
+      timer = setTimeout(search, delay, form);
     });
   }
+  // Folders unfold in place, so that the scroll position stays.
+  document.addEventListener("click", (event) => {
+    if (!event.target.matches("a.fold")) return;
+    event.preventDefault();
+    show(event.target.href);
+  });
+  carryFilters();
 }

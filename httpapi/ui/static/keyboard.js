@@ -12,7 +12,7 @@ export function keyboard() {
       }
       return;
     }
-    if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select")) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select, dialog")) return;
     if (event.key === "/") {
       const search = document.querySelector("input[type=search]");
       if (search) {
@@ -21,7 +21,7 @@ export function keyboard() {
         search.select();
       }
     } else if (event.key === "j" || event.key === "k") {
-      const links = [...document.querySelectorAll("#live td.first a, #live .card h2 a")];
+      const links = [...document.querySelectorAll("#live td.first a:not(.fold), #live .card h2 a")];
       if (!links.length) return;
       event.preventDefault();
       const now = links.indexOf(document.activeElement);

@@ -1,9 +1,12 @@
 // Keeps the page's part that changes up to date: the agent answers once that part
 // comes out differently than what is shown.
+import { morph } from "./morph.js";
+import { clock } from "./times.js";
 
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 
-export function follow() {
+// follow calls decorate with each new version before it is shown, and shown afterwards.
+export function follow(decorate, shown) {
   const region = document.getElementById("live");
   const state = document.getElementById("state");
   if (!region || !region.dataset.live) return { restart() {} };
@@ -11,26 +14,29 @@ export function follow() {
   let abort = new AbortController();
   let at = location.href;
   let failures = 0;
+  let heldBack = null; // the newest version, while a selection keeps a part of it from being shown
+  const old = document.getElementById("old");
+  const recalled = old.dataset.since && new Date(old.dataset.since); // of a page that was loaded during an outage
+  let lostSince = recalled;
 
-  const say = (how, text) => {
-    if (state && state.dataset.state !== how) {
-      state.dataset.state = how;
-      state.textContent = text;
-    }
-  };
+  const write = (element, text) => element.textContent === text || (element.textContent = text);
+  const showsData = () => !region.querySelector(".problem");
+
+  function report() {
+    state.dataset.state = lostSince ? "lost" : heldBack ? "off" : "on";
+    write(state, lostSince ? "not live" : heldBack ? "selection kept" : "live");
+    old.hidden = !lostSince;
+    if (!lostSince) return;
+    if (lostSince === recalled) write(old, `No answer from the servers. This is the last known state, of ${clock(recalled)}.`);
+    else write(old, `No answer since ${clock(lostSince)}.${showsData() ? " This is the last known state." : ""}`);
+  }
 
   function show(html) {
-    const focused = document.activeElement;
-    const held = region.contains(focused) && focused.getAttribute("href");
-    const open = [...region.querySelectorAll("details[open][id]")].map((d) => d.id);
     // It is the agent's own, escaped there, and scripts in it would not run.
-    const next = new DOMParser().parseFromString(html, "text/html").body;
-    region.replaceChildren(...next.childNodes);
-    for (const id of open) document.getElementById(id)?.setAttribute("open", "");
-    if (held) [...region.querySelectorAll("a")].find((a) => a.getAttribute("href") === held)?.focus({ preventScroll: true });
-    region.classList.remove("new");
-    void region.offsetWidth; // so that the mark of something new shows again
-    region.classList.add("new");
+    const next = new DOMParser().parseFromString(`<!doctype html><body>${html}`, "text/html").body;
+    decorate(next);
+    heldBack = morph(region, next) ? html : null;
+    shown();
   }
 
   async function once() {
@@ -47,17 +53,24 @@ export function follow() {
         const html = await answer.text();
         if (mine !== abort) return;
         seen = answer.headers.get("X-Live");
-        show(html);
+        if (answer.headers.has("X-Outage")) {
+          lostSince ??= new Date(Date.now() - 1000 * answer.headers.get("X-Outage"));
+        } else {
+          lostSince = null;
+          show(html);
+        }
       } else if (answer.status !== 204) {
         throw new Error(answer.statusText);
       }
       failures = 0;
-      say("on", "live");
+      report();
     } catch {
       if (mine !== abort) return;
       failures++;
-      if (failures > 1) say("lost", "not live: no answer");
-      await pause(Math.min(1000 * 2 ** failures, 15000));
+      seen = "new"; // so that the agent answers as soon as it is back
+      lostSince ??= new Date();
+      if (failures > 1) report();
+      await pause(Math.min(1000 * failures, 10000));
     }
   }
 
@@ -71,7 +84,12 @@ export function follow() {
       await once();
     }
   }
-  say("on", "live");
+  report();
+  document.addEventListener("selectionchange", () => {
+    if (!heldBack || !getSelection().isCollapsed) return;
+    show(heldBack);
+    report();
+  });
   document.addEventListener("visibilitychange", () => {
     if (document.hidden) {
       abort.abort();

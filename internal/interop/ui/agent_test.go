@@ -41,7 +41,7 @@ type program struct {
 }
 
 // start starts a program. If the test fails, it prints the program's output.
-func start(t *testing.T, p program) {
+func start(t *testing.T, p program) *os.Process {
 	t.Helper()
 	logs, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
@@ -60,6 +60,7 @@ func start(t *testing.T, p program) {
 			t.Logf("log of %s: %v\n%s", p.name, err, tail(string(text)))
 		}
 	})
+	return cmd.Process
 }
 
 // tail returns the end of a log.
@@ -70,6 +71,18 @@ type agent struct {
 	t          *testing.T
 	name, addr string
 	secret     string
+	file       string // configuration
+	process    *os.Process
+}
+
+func (a *agent) start(t *testing.T) {
+	a.process = start(t, program{name: a.name, path: binary, args: []string{"agent", "-config-file=" + a.file}})
+}
+
+func (a *agent) kill() {
+	if err := a.process.Kill(); err != nil {
+		a.t.Fatal(err)
+	}
 }
 
 // newAgents starts agents on random addresses in 127.0.0.0/8, so that parallel tests
@@ -91,8 +104,8 @@ func newAgents(t *testing.T, secret, common string, each ...func(addrs []string)
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		start(t, program{name: name, path: binary, args: []string{"agent", "-config-file=" + file}})
-		out = append(out, &agent{t: t, name: name, addr: addrs[i], secret: secret})
+		out = append(out, &agent{t: t, name: name, addr: addrs[i], secret: secret, file: file})
+		out[i].start(t)
 	}
 	return out
 }

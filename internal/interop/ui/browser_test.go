@@ -18,9 +18,10 @@ import (
 
 // browser is a Chromium window that the test controls over WebDriver.
 type browser struct {
-	t       *testing.T
-	session string // URL of the session
-	page    string // last opened URL, for messages
+	t         *testing.T
+	session   string // URL of the session
+	page      string // last opened URL, for messages
+	tolerated string // part of console messages that the test expects; optional
 }
 
 // elementKey is the JSON key of element references in WebDriver.
@@ -133,6 +134,10 @@ func (b *browser) noComplaints() {
 	for _, l := range lines {
 		// Refusals that the test expects are logged, too.
 		if strings.Contains(l.Message, "the server responded with a status of 40") && strings.Contains(l.Message, "/ui/") {
+			continue
+		}
+		// chrome:// is the start page of the browser.
+		if strings.HasPrefix(l.Message, "chrome://") || b.tolerated != "" && strings.Contains(l.Message, b.tolerated) {
 			continue
 		}
 		b.t.Errorf("console message at %s: %s %s", b.page, l.Level, l.Message)

@@ -99,13 +99,13 @@ func TestPages(t *testing.T) {
 			b.open(p.path)
 			b.sees(p.text)
 			b.accessible()
-			b.shoot(p.name + "-light")
 		}
 	})
 	b.t = t
 	t.Run("clicks", func(t *testing.T) {
 		b.t = t
 		b.open(worker.url("/"))
+		b.follow("Services")
 		b.sees("cache")
 		b.follow("web")
 		b.sees("web.service.dc1.consul")
@@ -177,7 +177,6 @@ func TestPages(t *testing.T) {
 			b.open(p.path)
 			b.sees(p.text)
 			b.accessible()
-			b.shoot(p.name + "-dark")
 		}
 	})
 	t.Run("phone", func(t *testing.T) {
@@ -187,7 +186,6 @@ func TestPages(t *testing.T) {
 			b.sees(p.text)
 			b.accessible()
 			b.await("no wider than the screen", "return document.documentElement.scrollWidth <= innerWidth")
-			b.shoot(p.name + "-phone")
 		}
 	})
 	b.t = t
@@ -213,19 +211,21 @@ func editKeys(t *testing.T, b *browser, worker *agent, base string) {
 	}
 	b.write(".edit textarea", "\nsecond\n line")
 	b.click("css selector", ".edit button")
-	b.sees("Saved.")
+	b.sees("13 B")
 	if got := value("fresh/one%20%3Cb%3E&"); got != "\nsecond\n line" {
 		t.Errorf("saved %q", got)
 	}
 	// Another client changes the key in the meantime.
-	worker.put("/v1/kv/fresh/one%20%3Cb%3E&", "theirs")
 	b.write(".edit textarea", "mine")
+	worker.put("/v1/kv/fresh/one%20%3Cb%3E&", "theirs")
 	b.click("css selector", ".edit button")
 	b.sees("somebody else has changed")
 	if got := value("fresh/one%20%3Cb%3E&"); got != "theirs" {
 		t.Errorf("after a conflict: %q", got)
 	}
-	b.click("css selector", ".form summary")
+	b.follow("Keep theirs")
+	b.follow("one <b>&")
+	b.click("css selector", "#delete summary")
 	b.click("css selector", ".form .bad")
 	b.sees("Deleted.")
 	if got := value("fresh/one%20%3Cb%3E&"); !strings.Contains(got, "404") {
@@ -293,7 +293,6 @@ func TestAccess(t *testing.T) {
 		b.open(p.path)
 		b.sees(p.text)
 		b.accessible()
-		b.shoot("acl-" + p.name + "-dark")
 	}
 	b.open(base + ".login")
 	b.sees("Log out")
@@ -315,6 +314,7 @@ key_prefix "app/" { policy = "read" }`})), &policy)
 	b.write("input[name=token]", token.SecretID)
 	b.click("css selector", ".login button")
 	b.sees("Some of it is not shown")
+	b.open(base + "dc1/services")
 	if text := b.text(); !strings.Contains(text, "web") || strings.Contains(text, "cache") {
 		t.Errorf("the page shows\n%s", text)
 	}

@@ -1,0 +1,113 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"consul.internal/history"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+type changesData struct {
+	filters
+	pager
+	Spans, Kinds []choice
+	Rows         []changeRow
+	Since        time.Time // zero if the whole span is known
+}
+
+type changeRow struct {
+	*history.Change
+	Title, Link string
+}
+
+// choices returns the options of a menu from pairs of value and title.
+func choices(chosen string, pairs ...string) (all []choice) {
+	for pair := range slices.Chunk(pairs, 2) {
+		all = append(all, choice{pair[0], pair[1], pair[0] == chosen})
+	}
+	return all
+}
+
+// changes loads the recent changes of the datacenter.
+func changes(c *call, pg *page) error {
+	pg.Title, pg.interval = "Changes", serversInterval
+	span, kind := cmp.Or(c.q.Get("last"), "1h"), c.q.Get("kind")
+	last, err := time.ParseDuration(span)
+	if err != nil || last <= 0 {
+		return fault.Newf(fault.Invalid, "The parameter \"last\" must be a duration such as 10m.")
+	}
+	d := &changesData{
+		filters: filtersOf(c),
+		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week"),
+		Kinds: choices(kind, "", "everything", "check", "checks", "instance", "instances", "node", "nodes", "key", "keys", "session", "sessions",
+			"config", "config entries, intentions", "query", "queries", "token", "tokens", "policy", "policies", "role", "roles"),
+	}
+	pg.Data = d
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{
+		ReadOptions: c.options(), Last: last, Kind: history.Kind(kind), Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
+	})
+	if errors.Is(err, fault.NotFound) {
+		return fault.Newf(fault.Invalid, "The server that answered runs an earlier release, which records no changes.")
+	} else if err != nil {
+		return err
+	}
+	if out.Now.Sub(out.Since) < last {
+		d.Since = out.Since
+	}
+	var shown []*history.Change
+	shown, d.pager = paginate(c, out.Changes, servicesPerPage)
+	for _, change := range shown {
+		d.Rows = append(d.Rows, changeRow{change, cmp.Or(change.Name, change.ID), c.changeLink(change)})
+	}
+	return nil
+}
+
+// changeLink returns the page of a changed object, or "" if it was deleted.
+func (c *call) changeLink(change *history.Change) string {
+	if change.Verb == history.Deleted {
+		return ""
+	}
+	switch change.Kind {
+	case history.Key:
+		return c.keyLink(c.dc, change.Name)
+	case history.Session:
+		return c.sessionLink(change.ID)
+	case history.Config:
+		return c.link(c.dc, "config", change.ID, change.Name)
+	case history.Query:
+		return c.link(c.dc, "queries", change.ID)
+	case history.Token, history.Role:
+		return c.link(c.dc, "acls", string(change.Kind)+"s", change.ID)
+	case history.Policy:
+		return c.link(c.dc, "acls", "policies", change.ID)
+	}
+	if change.Service != "" {
+		return c.link(c.dc, "services", change.Service)
+	}
+	return c.link(c.dc, "nodes", change.Node)
+}
+
+// readTimes reads the times of indexes for page.When. Without them the page shows the indexes.
+func readTimes(c *call, pg *page, indexes ...uint64) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: c.options(), Indexes: indexes})
+	if err != nil || len(out.Moments) != len(indexes) {
+		return
+	}
+	pg.times = make(map[uint64]history.Moment, len(indexes))
+	for i, index := range indexes {
+		pg.times[index] = out.Moments[i]
+	}
+}
+
+// indexTime is an index with its time.
+type indexTime struct {
+	history.Moment
+	Index uint64
+}
+
+// When returns the time of an index that was passed to readTimes.
+func (pg *page) When(index uint64) indexTime { return indexTime{pg.times[index], index} }

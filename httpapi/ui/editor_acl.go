@@ -1,0 +1,178 @@
+package ui
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// maxOptions is the largest number of policies or roles that are offered as check boxes.
+const maxOptions = 60
+
+// accessDraft returns what the drafts of tokens, policies and roles have in common.
+func accessDraft(c *call, noun string, remove rpc.Method[rpc.ACLDeleteRequest, rpc.Empty]) *draft {
+	return &draft{
+		Noun: noun, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "acls", c.part(1)), endpoint: "/v1/acl/" + noun + "/" + c.part(2), primary: true,
+		remove: func() error {
+			_, err := rpc.Call(c.r.Context(), c.Caller, remove, &rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: c.part(2)})
+			return err
+		},
+	}
+}
+
+func policyDraft(c *call) (*draft, error) {
+	p := acl.Policy{Rules: "# key_prefix \"app/\" { policy = \"write\" }\n# service \"web\" { policy = \"read\" }\n"}
+	if id := c.part(2); id != "" {
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: c.current(), ID: id})
+		if err != nil || out.Policy == nil {
+			return nil, cmp.Or(err, missing("This policy does not exist."))
+		}
+		p = *out.Policy
+	}
+	d := accessDraft(c, "policy", rpc.ACLPolicyDelete)
+	d.Name, d.Index, d.Fields = p.Name, p.ModifyIndex, []field{
+		{Name: "name", Label: "Name", Value: p.Name},
+		{Name: "description", Label: "Description", Value: p.Description},
+		{Name: "value", Label: "Rules", Hint: "HCL or JSON", Kind: "code", Value: p.Rules},
+		{Name: "datacenters", Label: "Datacenters", Hint: "separated by commas; empty for all", Value: strings.Join(p.Datacenters, ", ")},
+	}
+	d.save = func(f url.Values) (string, error) {
+		p.Name, p.Description, p.Rules, p.Datacenters = strings.TrimSpace(f.Get("name")), f.Get("description"), string(valueOf(f)), words(f["datacenters"]...)
+		if _, err := acl.Parse(p.Rules); err != nil {
+			return "", fault.With(fault.Invalid, err)
+		}
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: p})
+		if err != nil {
+			return "", err
+		}
+		return c.link(c.dc, "acls", "policies", out.Policy.ID), nil
+	}
+	return d, nil
+}
+
+func roleDraft(c *call) (*draft, error) {
+	var r acl.Role
+	if id := c.part(2); id != "" {
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: c.current(), ID: id})
+		if err != nil || out.Role == nil {
+			return nil, cmp.Or(err, missing("This role does not exist."))
+		}
+		r = *out.Role
+	}
+	d := accessDraft(c, "role", rpc.ACLRoleDelete)
+	d.Name, d.Index, d.Fields = r.Name, r.ModifyIndex, append([]field{
+		{Name: "name", Label: "Name", Value: r.Name},
+		{Name: "description", Label: "Description", Value: r.Description},
+		linkField(c, "policies", r.Policies),
+	}, identityFields(r.ServiceIdentities, r.NodeIdentities)...)
+	d.save = func(f url.Values) (string, error) {
+		r.Name, r.Description, r.Policies = strings.TrimSpace(f.Get("name")), f.Get("description"), linksOf(f["policies"])
+		r.ServiceIdentities, r.NodeIdentities = identitiesOf(f, c.dc)
+		r.TemplatedPolicies = slices.Clone(r.TemplatedPolicies) // a server in this process writes to them
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: r})
+		if err != nil {
+			return "", err
+		}
+		return c.link(c.dc, "acls", "roles", out.Role.ID), nil
+	}
+	return d, nil
+}
+
+func tokenDraft(c *call) (*draft, error) {
+	in := &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Update: c.part(2) != ""}
+	t := &in.Set
+	if in.Update {
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.current(), Accessor: c.part(2)})
+		if err != nil || out.Token == nil {
+			return nil, cmp.Or(err, missing("This token does not exist."))
+		}
+		*t = *out.Token
+	}
+	d := accessDraft(c, "token", rpc.ACLTokenDelete)
+	d.primary = in.Update && !t.Local
+	d.Name, d.Index, d.Fields = tokenRow(t).Title(), t.ModifyIndex, append([]field{
+		{Name: "description", Label: "Description", Value: t.Description},
+		linkField(c, "policies", t.Policies), linkField(c, "roles", t.Roles),
+	}, identityFields(t.ServiceIdentities, t.NodeIdentities)...)
+	if !in.Update {
+		d.Fields = append(d.Fields,
+			field{Name: "scope", Label: "Scope", Hint: "a local token is valid in " + c.dc + " only", Kind: "one", Options: []string{"global", "local"}, Value: "global"},
+			field{Name: "ttl", Label: "Expires after", Hint: "such as 8h; empty for never"})
+	}
+	d.save = func(f url.Values) (_ string, err error) {
+		t.SecretID, t.Description, t.Policies, t.Roles = "", f.Get("description"), linksOf(f["policies"]), linksOf(f["roles"])
+		t.ServiceIdentities, t.NodeIdentities = identitiesOf(f, c.dc)
+		t.TemplatedPolicies = slices.Clone(t.TemplatedPolicies) // a server in this process writes to them
+		t.Local = t.Local || f.Get("scope") == "local"
+		if in.TTL, err = time.ParseDuration(cmp.Or(strings.TrimSpace(f.Get("ttl")), "0")); err != nil {
+			return "", fault.Newf(fault.Invalid, "\"Expires after\" must be a duration such as 30m or 8h")
+		}
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenSet, in)
+		if err != nil {
+			return "", err
+		}
+		if !in.Update {
+			d.Secret = out.Token.SecretID
+		}
+		return c.link(c.dc, "acls", "tokens", out.Token.AccessorID), nil
+	}
+	return d, nil
+}
+
+// linkField returns the field for "policies" or "roles": check boxes if there are few, else a line.
+func linkField(c *call, kind string, links []acl.Link) field {
+	var names []string
+	for _, l := range links {
+		names = append(names, l.Name)
+	}
+	slices.Sort(names)
+	f := field{Name: kind, Label: accessTitle(kind), Hint: "names, separated by commas", Value: strings.Join(names, ", ")}
+	all, err := accessRows(c, new(page), kind)
+	for _, row := range all {
+		names = append(names, row.Name)
+	}
+	if err == nil && len(all) <= maxOptions && len(strings.Join(names, "")) <= maxOptions*shortText/2 {
+		slices.Sort(names)
+		f.Kind, f.Hint, f.Options = "many", "", slices.Compact(names)
+	}
+	return f
+}
+
+func linksOf(names []string) (links []acl.Link) {
+	for _, name := range words(names...) {
+		links = append(links, acl.Link{Name: name})
+	}
+	return links
+}
+
+func identityFields(services []acl.ServiceIdentity, nodes []acl.NodeIdentity) []field {
+	var s, n []string
+	for _, id := range services {
+		s = append(s, strings.Join(append([]string{id.ServiceName}, id.Datacenters...), ":"))
+	}
+	for _, id := range nodes {
+		n = append(n, id.NodeName+":"+id.Datacenter)
+	}
+	return []field{
+		{Name: "services", Label: "Service identities", Hint: "such as web, db:dc1:dc2", Value: strings.Join(s, ", ")},
+		{Name: "nodes", Label: "Node identities", Hint: "such as host-1, host-2:dc2", Value: strings.Join(n, ", ")},
+	}
+}
+
+func identitiesOf(f url.Values, dc string) (services []acl.ServiceIdentity, nodes []acl.NodeIdentity) {
+	for _, word := range words(f["services"]...) {
+		parts := strings.Split(word, ":")
+		services = append(services, acl.ServiceIdentity{ServiceName: parts[0], Datacenters: parts[1:]})
+	}
+	for _, word := range words(f["nodes"]...) {
+		name, in, _ := strings.Cut(word, ":")
+		nodes = append(nodes, acl.NodeIdentity{NodeName: name, Datacenter: cmp.Or(in, dc)})
+	}
+	return services, nodes
+}

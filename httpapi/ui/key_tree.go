@@ -1,0 +1,133 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// maxOpenFolders limits the folders that are unfolded in a tree. Each costs a read.
+const maxOpenFolders = 16
+
+type keyRow struct {
+	Name         string // relative to the folder above
+	Key          string
+	Folder, Open bool
+	Depth        int
+	Toggle       string          // query string that folds or unfolds a folder
+	Value        *rpc.KeyPreview // nil for folders, and with servers of earlier releases
+}
+
+// Preview returns the beginning of the value on one line.
+func (r keyRow) Preview() string {
+	s := string(r.Value.Beginning)
+	if len(s) < r.Value.Size {
+		s = shorten(s, len(s)-1)
+	}
+	if s = strings.Join(strings.Fields(s), " "); !editable(s) || strings.Contains(s, "\uFFFD") {
+		return "(binary)"
+	}
+	return s
+}
+
+type keysData struct {
+	filters
+	pager
+	Folder  string
+	Crumbs  []crumb
+	Rows    []keyRow
+	Omitted int // matches beyond those that a server sends
+}
+
+// keys loads a folder as a tree, or the keys below it that match a search.
+func keys(c *call, pg *page) error {
+	folder, _ := c.key()
+	d := &keysData{filters: filtersOf(c), Folder: folder, Crumbs: crumbs(folder)}
+	pg.Title, pg.Data, pg.samePath = cmp.Or(folder, "Key/value"), d, c.at
+	pg.MayWrite = c.allowed(acl.Key, folder, acl.Write) || c.allowed(acl.Key, folder+"new", acl.Write)
+	load := d.addFolder
+	if d.Search != "" {
+		load = d.addMatches
+	}
+	if err := load(c, pg, folder); err != nil {
+		return err
+	}
+	d.Rows, d.pager = paginate(c, d.Rows, keysPerPage)
+	rows := map[string]*keyRow{}
+	for i, row := range d.Rows {
+		if !row.Folder {
+			rows[row.Key] = &d.Rows[i]
+		} else if d.Search == "" {
+			open := slices.DeleteFunc(c.openFolders(), func(f string) bool { return strings.HasPrefix(f, row.Key) })
+			if !row.Open {
+				open = append(open, row.Key)
+			}
+			d.Rows[i].Toggle = withParameter(c.q, "open", open...) + "&page=" + text(d.Page)
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows))})
+	if err != nil {
+		return nil // the list only lacks its previews
+	}
+	var indexes []uint64
+	for _, k := range out.Keys {
+		if row := rows[k.Key]; row != nil {
+			row.Value, indexes = &k, append(indexes, k.ModifyIndex)
+		}
+	}
+	readTimes(c, pg, indexes...)
+	return nil
+}
+
+// openFolders returns the folders that were unfolded last.
+func (c *call) openFolders() []string {
+	open := c.q["open"]
+	return slices.Clone(open[max(0, len(open)-maxOpenFolders):])
+}
+
+func (d *keysData) addFolder(c *call, pg *page, folder string) error {
+	out, err := readCurrent(c, pg, rpc.KeyNames, &rpc.KeyListRequest{ReadOptions: c.options(), Prefix: folder, Separator: "/"},
+		func(o *rpc.KeyNamesReply) *rpc.ReadMeta { return &o.ReadMeta })
+	if err != nil {
+		return err
+	}
+	open, depth := c.openFolders(), strings.Count(folder[len(d.Folder):], "/")
+	for _, folders := range []bool{true, false} {
+		for _, name := range out.Names {
+			row := keyRow{Name: strings.TrimPrefix(name, folder), Key: name, Folder: strings.HasSuffix(name, "/"), Depth: depth}
+			if row.Folder != folders || row.Name == "" || !matches(d.Search, row.Name) {
+				continue
+			}
+			row.Open = row.Folder && slices.Contains(open, name)
+			if d.Rows = append(d.Rows, row); row.Open {
+				if err := d.addFolder(c, pg, name); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (d *keysData) addMatches(c *call, pg *page, folder string) error {
+	out, err := follow(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
+	if errors.Is(err, fault.NotFound) {
+		return d.addFolder(c, pg, folder) // a server of an earlier release
+	} else if err != nil {
+		return err
+	}
+	d.Omitted = out.Matches - len(out.Keys)
+	for _, k := range out.Keys {
+		d.Rows = append(d.Rows, keyRow{Name: strings.TrimPrefix(k.Key, folder), Key: k.Key, Folder: strings.HasSuffix(k.Key, "/")})
+	}
+	return nil
+}

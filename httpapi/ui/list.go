@@ -1,0 +1,167 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// pager describes the part of a list that is shown.
+type pager struct {
+	All, Pages, Page, From, To int
+	Before, After              string // addresses of the adjacent parts
+}
+
+// pageSize returns the number of rows of a list that usually has size.
+func (c *call) pageSize(size int) int {
+	if n := number(c.q.Get("per")); n > 0 {
+		return min(c.limit(size), n) // as on the previous page
+	}
+	return c.limit(size)
+}
+
+// pager returns the part that ?page selects, counted from 1.
+func (c *call) pager(all, size int) pager {
+	p := pager{All: all, Pages: max(1, (all+size-1)/size)}
+	p.Page = min(max(1, number(c.q.Get("page"))), p.Pages)
+	p.From, p.To = min((p.Page-1)*size+1, all), min(p.Page*size, all)
+	q := maps.Clone(c.q)
+	if c.shrink > 1 || q.Has("per") {
+		q.Set("per", text(size))
+	}
+	if p.Page > 1 {
+		p.Before = withParameter(q, "page", text(p.Page-1))
+	}
+	if p.Page < p.Pages {
+		p.After = withParameter(q, "page", text(p.Page+1))
+	}
+	return p
+}
+
+// paginate returns the part of a list that ?page selects.
+func paginate[T any](c *call, all []T, size int) ([]T, pager) {
+	p := c.pager(len(all), c.pageSize(size))
+	return all[max(0, p.From-1):p.To], p
+}
+
+// withParameter returns a query string for the first part of a list, with one parameter replaced.
+func withParameter(q url.Values, name string, values ...string) string {
+	q = maps.Clone(q)
+	q.Del("page")
+	q.Del("said")
+	q[name] = values
+	return "?" + q.Encode()
+}
+
+// Toggle returns the query string that sets a filter, or removes it if it is set.
+func (l *layoutData) Toggle(name, value string) string {
+	if l.Query.Get(name) == value {
+		return withParameter(l.Query, name)
+	}
+	return withParameter(l.Query, name, value)
+}
+
+// heading is a heading of a column that sorts by it.
+type heading struct{ Title, Link, Order string }
+
+// Heading returns the heading of the column with a sort key.
+func (l *layoutData) Heading(title, key string) heading {
+	h := heading{Title: title}
+	switch cmp.Or(l.Query.Get("sort"), l.order) {
+	case key:
+		h.Order, key = "ascending", "-"+key
+	case "-" + key:
+		h.Order = "descending"
+	}
+	h.Link = withParameter(l.Query, "sort", key)
+	return h
+}
+
+// chip is a count that filters a list by its state.
+type chip struct {
+	State, Link string
+	Count       int
+	Chosen      bool
+}
+
+// Chips returns a chip for each state.
+func (l *layoutData) Chips(h health) []chip {
+	all := []chip{{State: "passing", Count: h.Passing}, {State: "warning", Count: h.Warning}, {State: "critical", Count: h.Critical}}
+	for i, c := range all {
+		all[i].Link, all[i].Chosen = l.Toggle("state", c.State), l.Query.Get("state") == c.State
+	}
+	return all
+}
+
+// tagLinks are the first tags of a row, each with the query string that filters by it.
+type tagLinks struct {
+	Links []pair
+	More  int
+}
+
+// TagLinks returns the links for a row's tags.
+func (l *layoutData) TagLinks(tags []string) tagLinks {
+	t := tagLinks{More: few(tags).More()}
+	for _, tag := range few(tags).First {
+		t.Links = append(t.Links, pair{shorten(tag, shortText), l.Toggle("tag", strings.TrimSuffix(shorten(tag, 2*outputShort), "…"))})
+	}
+	return t
+}
+
+// sortRows sorts by the column in ?sort, then by name, ignoring case. cell returns a row's text
+// in a column, and its name for unknown columns.
+func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string) string) {
+	pg.order = "name"
+	by, reversed := strings.CutPrefix(c.q.Get("sort"), "-")
+	slices.SortStableFunc(rows, func(a, b T) int {
+		return cmp.Or(catalog.CompareFold(cell(a, by), cell(b, by)), catalog.CompareFold(cell(a, "name"), cell(b, "name")))
+	})
+	if reversed {
+		slices.Reverse(rows)
+	}
+}
+
+// summaryData is a part of a list that a server has selected.
+type summaryData struct {
+	filters
+	pager
+	summary.Result
+	Leader string // address of the leader's node
+}
+
+// summaryPage reads the part of a list that the address selects.
+func summaryPage(c *call, pg *page, list string, size int) (d *summaryData, err error) {
+	d = &summaryData{filters: filtersOf(c)}
+	pg.Data, pg.order, size = d, "health", c.pageSize(size)
+	d.Result, err = summarize(c, pg, summary.Query{
+		List: list, Search: d.Search, State: d.State, Tag: d.Tag, Sort: c.q.Get("sort"), Page: number(c.q.Get("page")), Size: size,
+	})
+	d.pager = c.pager(d.Matches, size)
+	return d, err
+}
+
+// summarize asks a server for a summary. Servers of earlier releases send the whole catalog.
+func summarize(c *call, pg *page, q summary.Query) (summary.Result, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: c.options(), Query: q})
+	if err == nil {
+		addWatch(c, pg, rpc.CatalogSummary, rpc.SummaryRequest{ReadOptions: c.options()}, &out.ReadMeta)
+		return out.Result, nil
+	}
+	if !errors.Is(err, fault.NotFound) {
+		return summary.Result{}, err
+	}
+	all, err := follow(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()},
+		func(o *rpc.InventoryReply) *rpc.ReadMeta { return &o.ReadMeta })
+	if err != nil {
+		return summary.Result{}, err
+	}
+	return summary.Of(all.Nodes).Select(q, nil), nil
+}

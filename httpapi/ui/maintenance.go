@@ -1,0 +1,142 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/url"
+
+	"consul.internal/acl"
+	"consul.internal/catalog"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// Local is this agent's own node.
+type Local interface {
+	NameOf(serviceID string) (string, bool)
+	EnableNodeMaintenance(ctx context.Context, reason string) error
+	DisableNodeMaintenance(ctx context.Context) error
+	EnableServiceMaintenance(ctx context.Context, id, reason string) error
+	DisableServiceMaintenance(ctx context.Context, id string) error
+}
+
+// maintenance is the maintenance mode of a node, or of an instance on it.
+type maintenance struct {
+	Node, ServiceID string
+	Check           *catalog.Check // nil if it is off
+	MayWrite        bool
+	// Remote is set if the node has another agent, which would undo a change of the catalog.
+	// Command and Link then lead to that agent.
+	Remote        bool
+	Command, Link string
+}
+
+func maintenanceID(serviceID string) string {
+	if serviceID == "" {
+		return catalog.NodeMaintenance
+	}
+	return catalog.ServiceMaintenancePrefix + serviceID
+}
+
+func findCheck(checks []*catalog.Check, id string) *catalog.Check {
+	for _, c := range checks {
+		if c.CheckID == id {
+			return c
+		}
+	}
+	return nil
+}
+
+func (c *call) isLocal(node string) bool {
+	return c.Local != nil && c.dc == c.Settings().Datacenter && catalog.EqualFold(node, c.Settings().NodeName)
+}
+
+// maintenanceOf describes the maintenance of a service, or of the node if service is nil.
+func (c *call) maintenanceOf(node *catalog.Node, service *catalog.Service, checks []*catalog.Check) *maintenance {
+	m := &maintenance{Node: node.Name, MayWrite: c.allowed(acl.Node, node.Name, acl.Write)}
+	command := "consul maint"
+	if service != nil {
+		m.ServiceID, m.MayWrite = service.ID, service.ID != catalog.ServiceConsul && c.allowed(acl.Service, service.Name, acl.Write)
+		command += " -service=" + shellWord(service.ID)
+	}
+	if m.Check = findCheck(checks, maintenanceID(m.ServiceID)); m.Check == nil {
+		command += " -enable -reason='planned work'"
+	} else {
+		command += " -disable"
+	}
+	m.Remote = !c.isLocal(node.Name) && findCheck(checks, catalog.SerfHealth) != nil
+	if pastable(command) {
+		m.Command = command
+	}
+	if u, err := url.Parse(c.origin()); err == nil && u.Port() != "" && net.ParseIP(node.Address) != nil {
+		m.Link = u.Scheme + "://" + net.JoinHostPort(node.Address, u.Port()) + c.r.URL.EscapedPath()
+	}
+	return m
+}
+
+// changeMaintenance starts or ends the maintenance of a node or an instance.
+func changeMaintenance(c *call) (any, error) {
+	f := c.r.PostForm
+	action := f.Get("action")
+	if action != "maintain" && action != "resume" {
+		return nil, missing("Unknown action.")
+	}
+	change := c.maintainExternal
+	if c.isLocal(f.Get("node")) {
+		change = c.maintainLocal
+	}
+	if err := change(f.Get("service"), f.Get("reason"), action == "maintain"); err != nil {
+		return c.failed(err)
+	}
+	return c.redirect(withNotice(c.r.URL.EscapedPath(), action))
+}
+
+func (c *call) maintainLocal(id, reason string, on bool) error {
+	ctx := c.r.Context()
+	resource, name, endpoint := acl.Node, c.Settings().NodeName, "/v1/agent/maintenance"
+	if id != "" {
+		var known bool
+		if name, known = c.Local.NameOf(id); !known {
+			return missing("This instance is not registered at this agent.")
+		}
+		resource, endpoint = acl.Service, "/v1/agent/service/maintenance/"+id
+	}
+	switch err := cmp.Or(c.unblocked(endpoint), c.Need(c.r, resource, name, acl.Write)); {
+	case err != nil:
+		return err
+	case id == "" && on:
+		return c.Local.EnableNodeMaintenance(ctx, reason)
+	case id == "":
+		return c.Local.DisableNodeMaintenance(ctx)
+	case on:
+		return c.Local.EnableServiceMaintenance(ctx, id, reason)
+	}
+	return c.Local.DisableServiceMaintenance(ctx, id)
+}
+
+// maintainExternal writes the check of the maintenance mode for a node without an agent.
+func (c *call) maintainExternal(id, reason string, on bool) error {
+	ctx, node := c.r.Context(), c.r.PostForm.Get("node")
+	if err := cmp.Or(c.unblocked("/v1/catalog/register"), c.unblocked("/v1/catalog/deregister"), c.Need(c.r, acl.Node, node, acl.Read)); err != nil {
+		return err
+	}
+	out, err := rpc.Call(ctx, c.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.current(), Node: node})
+	switch {
+	case err != nil:
+	case node == "" || len(out.Nodes) == 0:
+		err = missing("This node is not registered.")
+	case findCheck(out.Nodes[0].Checks, catalog.SerfHealth) != nil:
+		err = fault.Newf(fault.Invalid, "Node %q has its own agent: run \"consul maint\" there, or use its pages.", node)
+	case on:
+		check := &catalog.Check{
+			CheckID: maintenanceID(id), Name: "Maintenance Mode", ServiceID: id, Status: catalog.Critical, Notes: reason, Type: string(catalog.Maintenance),
+		}
+		_, err = rpc.Call(ctx, c.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Target: c.target(),
+			Registration: catalog.Registration{Node: new(*out.Nodes[0].Node), SkipNodeUpdate: true, Checks: []*catalog.Check{check}}})
+	default:
+		_, err = rpc.Call(ctx, c.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: c.target(),
+			Deregistration: catalog.Deregistration{Node: node, CheckID: maintenanceID(id)}})
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/catalog/summary"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// probeTimeout bounds the calls for the lines of the overview, so that a datacenter which is
+// cut off does not hold up the page.
+const probeTimeout = 1500 * time.Millisecond
+
+type overviewData struct {
+	*summaryData
+	Datacenters []datacenterState
+	Farther     int // number of datacenters that are not shown
+	Unreachable bool
+	Partial     bool // the token may not read everything
+	Voters      int
+	Autopilot   *rpc.AutopilotStateReply // nil without operator:read or a leader
+}
+
+// Quorum returns the number of servers that a leader needs.
+func (d *overviewData) Quorum() int { return d.Voters/2 + 1 }
+
+// Servers returns the servers by name, if the token may read them.
+func (d *overviewData) Servers() []rpc.AutopilotServer {
+	if d.Autopilot == nil {
+		return nil
+	}
+	return slices.SortedFunc(maps.Values(d.Autopilot.Servers), func(a, b rpc.AutopilotServer) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Well reports whether nothing on the page needs attention.
+func (d *overviewData) Well() bool {
+	return d.Matches == 0 && !d.Partial && d.Leader != "" && !d.Unreachable && (d.Autopilot == nil || d.Autopilot.Healthy)
+}
+
+type datacenterState struct{ Name, State, Text string }
+
+// overview loads the causes of failures, and the state of datacenters and servers.
+func overview(c *call, pg *page) error {
+	pg.Title, pg.interval = "Overview", datacentersInterval
+	causes, err := summaryPage(c, pg, summary.Causes, instancesPerPage)
+	if err != nil {
+		return err
+	}
+	d := &overviewData{summaryData: causes}
+	pg.Data, d.Leader = d, leaderAddress(c)
+	if peers, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: c.target()}); err == nil {
+		d.Voters = len(peers.Peers)
+	}
+	who, err := c.Principal(c.r)
+	d.Partial = err != nil || !who.Authorizer.Under(acl.Node, "", acl.Read) || !who.Authorizer.Under(acl.Service, "", acl.Read)
+	names := c.datacenters(c)
+	d.Datacenters, d.Farther = make([]datacenterState, min(len(names), mapSize)), max(0, len(names)-mapSize)
+
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i := range d.Datacenters {
+		wg.Go(func() { d.Datacenters[i] = probe(ctx, c, names[i]) })
+	}
+	if d.Leader != "" && c.allowed(acl.Operator, "", acl.Read) {
+		// Without it the lines have less detail.
+		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
+	}
+	wg.Wait()
+	pg.waited = time.Since(began)
+	d.Unreachable = slices.ContainsFunc(d.Datacenters, func(s datacenterState) bool { return s.State == "critical" })
+	return nil
+}
+
+func probe(ctx context.Context, c *call, dc string) datacenterState {
+	out, err := rpc.Call(ctx, c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc, Token: c.target().Token}})
+	switch {
+	case errors.Is(err, fault.Invalid): // only its catalog can be read
+		return datacenterState{dc, "none", "followed"}
+	case err != nil:
+		return datacenterState{dc, "critical", "no answer"}
+	case out.Leader == "":
+		return datacenterState{dc, "critical", "no leader"}
+	}
+	return datacenterState{dc, "passing", ""}
+}

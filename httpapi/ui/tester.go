@@ -1,0 +1,181 @@
+package ui
+
+import (
+	"cmp"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// grantIndex has all policies and roles by ID. It implements acl.Finder.
+type grantIndex struct {
+	policies map[string]*acl.Policy
+	roles    map[string]*acl.Role
+}
+
+func (g grantIndex) FindPolicy(id string) *acl.Policy { return g.policies[id] }
+func (g grantIndex) FindRole(id string) *acl.Role     { return g.roles[id] }
+
+func readGrants(c *call, pg *page) (grantIndex, error) {
+	g := grantIndex{map[string]*acl.Policy{}, map[string]*acl.Role{}}
+	policies, err := follow(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
+	if err != nil {
+		return g, err
+	}
+	roles, err := follow(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
+	if err != nil {
+		return g, err
+	}
+	for _, p := range policies.Policies {
+		g.policies[p.ID] = p
+	}
+	for _, r := range roles.Roles {
+		g.roles[r.ID] = r
+	}
+	return g, nil
+}
+
+// question is the tester's form.
+type question struct {
+	acl.Permission
+	Asked               bool
+	Resources, Accesses []choice
+}
+
+func questionOf(c *call) (question, error) {
+	resource, access := cmp.Or(c.q.Get("resource"), "key"), cmp.Or(c.q.Get("access"), "write")
+	q := question{Asked: c.q.Has("resource"), Accesses: choices(access, "read", "read", "write", "write")}
+	q.Access = map[string]acl.Access{"read": acl.Read, "write": acl.Write}[access]
+	known := false
+	for _, r := range []acl.Resource{acl.Key, acl.Service, acl.Node, acl.Session, acl.Intention, acl.Query, acl.Event, acl.Agent, acl.ACL, acl.Operator, acl.Mesh, acl.Keyring} {
+		q.Resources = append(q.Resources, choice{r.String(), r.String(), r.String() == resource})
+		if r.String() == resource {
+			q.Resource, known = r, true
+		}
+	}
+	if !known || q.Access == acl.None {
+		return q, fault.Newf(fault.Invalid, "The tester needs a resource such as \"key\", and the access \"read\" or \"write\".")
+	}
+	if q.Resource >= acl.Agent { // the others have no names
+		q.Name = c.q.Get("name")
+	}
+	return q, nil
+}
+
+// verdict is the answer to a question for one token.
+type verdict struct {
+	Allowed bool
+	Why     string
+}
+
+// decider returns a function that decides a permission. It parses equal rules once.
+func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
+	parsed := map[string]*acl.Rules{}
+	// ask reports what rules say, and whether they say anything.
+	ask := func(rules *acl.Rules) (allowed, ruled bool) {
+		a := acl.NewAuthorizer(rules, acl.Options{})
+		allowed = a.Allowed(p.Resource, p.Name, p.Access)
+		return allowed, allowed || p.Resource != acl.ACL && !a.WithDefault(true).Allowed(p.Resource, p.Name, p.Access)
+	}
+	return func(g acl.Grants) verdict {
+		var all []*acl.Rules
+		by := map[bool][]string{}
+		for _, policy := range g.Policies {
+			if !policy.AppliesIn(c.dc) {
+				continue
+			}
+			if parsed[policy.Rules] == nil {
+				rules, err := acl.Parse(policy.Rules)
+				if err != nil {
+					return verdict{false, "the invalid policy " + policy.Name}
+				}
+				parsed[policy.Rules] = rules
+			}
+			all = append(all, parsed[policy.Rules])
+			if allowed, ruled := ask(parsed[policy.Rules]); ruled {
+				by[allowed] = append(by[allowed], policyTitle(policy))
+			}
+		}
+		if allowed, ruled := ask(acl.Merge(all...)); ruled {
+			return verdict{allowed, strings.Join(by[allowed], ", ")}
+		}
+		return verdict{p.Resource != acl.ACL && c.Settings().ACLDefaultPolicy == "allow", "no rule applies, so the default policy decides"}
+	}
+}
+
+// policyTitle names a policy, also one that was generated for an identity or a template.
+func policyTitle(p *acl.Policy) string {
+	if strings.HasPrefix(p.Name, "synthetic-policy-") {
+		return "an identity or template"
+	}
+	return "policy " + p.Name
+}
+
+type testerRow struct {
+	aclRow
+	verdict
+}
+
+type testerData struct {
+	pager
+	Question question
+	Rows     []testerRow
+	Total    int
+}
+
+// tester loads the tokens that have a permission.
+func tester(c *call, pg *page) (err error) {
+	d := &testerData{}
+	pg.Data, pg.template = d, "tester"
+	if d.Question, err = questionOf(c); err != nil {
+		return err
+	}
+	tokens, err := follow(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
+	if err != nil || !d.Question.Asked {
+		return err
+	}
+	index, err := readGrants(c, pg)
+	if err != nil {
+		return err
+	}
+	decide := c.decider(d.Question.Permission)
+	for _, t := range tokens.Tokens {
+		if v := decide(t.Grants(index)); v.Allowed {
+			d.Rows = append(d.Rows, testerRow{tokenRow(t), v})
+		}
+	}
+	sortRows(c, pg, d.Rows, func(r testerRow, _ string) string { return r.Title() })
+	d.Total = len(tokens.Tokens)
+	d.Rows, d.pager = paginate(c, d.Rows, itemsPerPage)
+	return nil
+}
+
+// rights is what a token or role may do.
+type rights struct {
+	pager
+	Question question
+	Verdict  verdict
+	Rules    []pair // by title of the policy
+}
+
+func readRights(c *call, pg *page, t *acl.Token) (*rights, error) {
+	q, err := questionOf(c)
+	if err != nil {
+		return nil, err
+	}
+	index, err := readGrants(c, pg)
+	if err != nil {
+		return nil, err
+	}
+	grants := t.Grants(index)
+	r := &rights{Question: q, Verdict: c.decider(q.Permission)(grants)}
+	for _, p := range grants.Policies {
+		if p.AppliesIn(c.dc) {
+			r.Rules = append(r.Rules, pair{policyTitle(p), shorten(strings.TrimSpace(p.Rules), outputLong)})
+		}
+	}
+	r.Rules, r.pager = paginate(c, r.Rules, checksShown)
+	return r, nil
+}
