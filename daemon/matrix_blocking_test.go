@@ -158,10 +158,18 @@ func (m *matrix) revoke(t *testing.T, w *blocked) {
 			t.Fatal(err)
 		}
 	}
+	if w.row.path == leafPath { // this one only at the next certificate
+		rotate := &api.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKeyType": "ec", "PrivateKeyBits": 384}}
+		if _, err := m.client.Connect().CASetConfig(rotate, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if a := <-w.ended; a.status != http.StatusForbidden || !strings.Contains(a.body, want) {
 		t.Errorf("line %d: after the %s was removed: %d %.300s", w.row.line, w.how, a.status, a.body)
 	}
 }
+
+const leafPath = "/v1/agent/connect/ca/leaf/app"
 
 // TestRevokedWhileBlocked starts a blocking query for each read, with a token that has
 // only the permissions for it, and removes the token or its permissions. The query must
@@ -180,13 +188,13 @@ func TestRevokedWhileBlocked(t *testing.T) {
 			soon = append(soon, r)
 		default:
 			waiting = append(waiting, m.block(c, r, "token"))
-			if r.otherwise == "refused" {
+			if r.otherwise == "refused" && r.path != leafPath {
 				waiting = append(waiting, m.block(c, r, "rights"))
 			}
 		}
 		seen[r.path] = true
 	}
-	want := idle + len(waiting) - 1 // the query for events blocks in the agent, not at the server
+	want := idle + len(waiting) - 2 // the queries for events and for the leaf block in the agent, not at the server
 	m.await(t, "the queries to wait", func() bool { return m.waiting(c) >= want })
 	for _, w := range waiting {
 		t.Run(w.how+" "+w.row.name(), func(t *testing.T) { m.revoke(t, w) })
