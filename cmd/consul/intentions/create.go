@@ -65,10 +65,12 @@ func create(c *command.Command, client *api.Connect, i *api.Intention, replace b
 			return fmt.Errorf("the intentions of %q have no IDs, so that this command cannot replace one: use consul config write", i.DestinationName)
 		case old != nil:
 			i.ID = old.ID
+			//lint:ignore SA1019 only the older endpoints have IDs
 			_, err = client.IntentionUpdate(i, c.Write())
 			return err
 		}
 	}
+	//lint:ignore SA1019 only the older endpoints have IDs
 	_, _, err := client.IntentionCreate(i, c.Write())
 	if err == nil {
 		c.Say("Created: %s", i)

@@ -54,6 +54,7 @@ func getCommand(a *command.App) *command.Command {
 		var err error
 		wanted := fmt.Sprintf("ID %q", args[0])
 		if len(args) == 1 {
+			//lint:ignore SA1019 only the older endpoints have IDs
 			i, _, err = client.Connect().IntentionGet(args[0], c.Query())
 		} else {
 			wanted = fmt.Sprintf("source %q and destination %q", args[0], args[1])
@@ -105,6 +106,7 @@ func deleteCommand(a *command.App) *command.Command {
 		}
 		var err error
 		if len(args) == 1 {
+			//lint:ignore SA1019 only the older endpoints have IDs
 			_, err = client.Connect().IntentionDelete(args[0], c.Write())
 		} else {
 			_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write())
