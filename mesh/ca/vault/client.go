@@ -17,11 +17,8 @@ import (
 )
 
 const (
-	// keyTimeout bounds a request that creates a key, which is slow with RSA.
-	keyTimeout = 40 * time.Second
-	// requestTimeout bounds every other request. It is shorter than the time for which an agent
-	// waits for a server, so that the agent learns the cause.
-	requestTimeout = 3 * time.Second
+	// requestTimeout bounds a request. Creating a mount or an RSA key is slow.
+	requestTimeout = 40 * time.Second
 	// maxAnswer bounds an answer; those with certificates have a few kilobytes.
 	maxAnswer = 1 << 20
 	// tokenWarning is how long before its end a token that cannot be renewed is reported.
@@ -117,8 +114,8 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	if err != nil {
 		return nil, fmt.Errorf("could not read the TLS files for Vault: %w", err)
 	}
-	if strings.HasSuffix(path, "/generate/internal") {
-		client.Timeout = keyTimeout
+	if deadline, ok := ctx.Deadline(); ok { // end before the caller does, so that it learns the cause
+		client.Timeout = min(requestTimeout, time.Until(deadline)*3/4)
 	}
 	resp, err := client.Do(req)
 	if err != nil {
