@@ -30,6 +30,7 @@ type lab struct {
 	log  *zap.Logger
 	feed func(id string, b catalog.Batch)          // of each server, nil: nobody is fed
 	wrap func(*raft.InmemTransport) raft.Transport // of each server, nil: as it is
+	stay bool                                      // servers keep their addresses when they restart
 
 	mu    sync.Mutex
 	moves int
@@ -96,8 +97,10 @@ func (l *lab) start(id string) *Store {
 func (l *lab) tryStart(id string) (*Store, error) {
 	l.mu.Lock()
 	n := l.nodes[id]
-	l.moves++
-	n.addr = fmt.Sprintf("10.0.%d.%d:8300", l.moves/250, l.moves%250)
+	if n.addr == "" || !l.stay {
+		l.moves++
+		n.addr = fmt.Sprintf("10.0.%d.%d:8300", l.moves/250, l.moves%250)
+	}
 	_, n.wire = raft.NewInmemTransportWithTimeout(raft.ServerAddress(n.addr), time.Second)
 	n.wire.Connect(raft.ServerAddress(n.addr), n.wire)
 	for _, o := range l.nodes {

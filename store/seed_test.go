@@ -70,7 +70,9 @@ func TestSeed(t *testing.T) {
 			for _, setting := range []string{file, file + ".deleted"} {
 				for _, id := range l.ids() {
 					l.stop(id)
+					l.mu.Lock()
 					l.nodes[id].cfg.Restore = setting
+					l.mu.Unlock()
 					noError(t, l.nodes[id].cfg.CheckRestore())
 					l.start(id)
 					l.has(id, 1)
