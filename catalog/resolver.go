@@ -8,7 +8,7 @@ type Resolver struct {
 	Subsets       map[string]Subset
 	Redirect      *Target             // use the instances of this target instead
 	Failover      map[string][]Target // by subset, or "*" for all others: targets to try in turn if there is no healthy instance
-	Mesh          *Mesh               `cbor:",omitempty"` // only for Derived names
+	Mesh          *Mesh               `cbor:",omitempty" json:",omitempty"` // only for Derived names
 }
 
 // Subset selects some of a service's instances.
