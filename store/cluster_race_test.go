@@ -2,6 +2,5 @@
 
 package store
 
-// underRace makes the cluster tests smaller. The race detector slows them down five to
-// ten times, and the runs without it find everything but races.
+// underRace tells that the race detector is on.
 const underRace = true
