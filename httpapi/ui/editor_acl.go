@@ -2,7 +2,9 @@ package ui
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -101,6 +103,9 @@ func tokenDraft(c *call) (*draft, error) {
 		linkField(c, "policies", t.Policies), linkField(c, "roles", t.Roles),
 	}, identityFields(t.ServiceIdentities, t.NodeIdentities)...)
 	if !in.Update {
+		d.Fields = slices.Insert(d.Fields, 1, field{
+			Name: "value", Label: "Rules", Kind: "code", Hint: `optional; they become a new policy. For example: key_prefix "app/" { policy = "read" }`,
+		})
 		d.Fields = append(d.Fields,
 			field{Name: "scope", Label: "Scope", Hint: "a local token is valid in " + c.dc + " only", Kind: "one", Options: []string{"global", "local"}, Value: "global"},
 			field{Name: "ttl", Label: "Expires after", Hint: "such as 8h; empty for never"})
@@ -113,7 +118,7 @@ func tokenDraft(c *call) (*draft, error) {
 		if in.TTL, err = time.ParseDuration(cmp.Or(strings.TrimSpace(f.Get("ttl")), "0")); err != nil {
 			return "", fault.Newf(fault.Invalid, "\"Expires after\" must be a duration such as 30m or 8h")
 		}
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenSet, in)
+		out, err := setToken(c, in, string(valueOf(f)))
 		if err != nil {
 			return "", err
 		}
@@ -123,6 +128,33 @@ func tokenDraft(c *call) (*draft, error) {
 		return c.link(c.dc, "acls", "tokens", out.Token.AccessorID), nil
 	}
 	return d, nil
+}
+
+// setToken writes a token. Rules, if there are any, become a new policy that is named after it.
+func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenReply, error) {
+	ctx := c.r.Context()
+	if strings.TrimSpace(rules) == "" {
+		return rpc.Call(ctx, c.Caller, rpc.ACLTokenSet, in)
+	}
+	if err := c.unblocked("/v1/acl/policy"); err != nil {
+		return nil, err
+	}
+	if _, err := acl.Parse(rules); err != nil {
+		return nil, fault.With(fault.Invalid, err)
+	}
+	name := strings.Join(regexp.MustCompile(`\w+`).FindAllString(shorten("token "+in.Set.Description, shortText), -1), "-")
+	made, err := rpc.Call(ctx, c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: in.ACLWrite, Set: acl.Policy{Name: name, Rules: rules}})
+	if err != nil {
+		return nil, fmt.Errorf("could not create the policy %q, which is named after the description: %w", name, err)
+	}
+	in.Set.Policies = append(in.Set.Policies, acl.Link{ID: made.Policy.ID})
+	out, err := rpc.Call(ctx, c.Caller, rpc.ACLTokenSet, in)
+	if err != nil {
+		if _, left := rpc.Call(ctx, c.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: made.Policy.ID}); left != nil {
+			err = fmt.Errorf("%w; the new policy %q remains", err, name)
+		}
+	}
+	return out, err
 }
 
 // linkField returns the field for "policies" or "roles": check boxes if there are few, else a line.

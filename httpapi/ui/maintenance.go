@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/http"
 	"net/url"
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
@@ -82,6 +84,15 @@ func changeMaintenance(c *call) (any, error) {
 	if action != "maintain" && action != "resume" {
 		return nil, missing("Unknown action.")
 	}
+	if action == "maintain" && !f.Has("anyway") {
+		if down := c.wouldBeDown(f.Get("node"), f.Get("service")); len(down) > 0 {
+			d := confirmData{Down: few(down)}
+			for _, name := range []string{"action", "node", "service", "reason"} {
+				d.Fields = append(d.Fields, pair{name, f.Get(name)})
+			}
+			return c.show(&page{Title: "Start maintenance?", Data: d, section: c.section(), template: "confirm", static: true, status: http.StatusOK})
+		}
+	}
 	change := c.maintainExternal
 	if c.isLocal(f.Get("node")) {
 		change = c.maintainLocal
@@ -90,6 +101,44 @@ func changeMaintenance(c *call) (any, error) {
 		return c.failed(err)
 	}
 	return c.redirect(withNotice(c.r.URL.EscapedPath(), action))
+}
+
+type confirmData struct {
+	Down   summary.Names
+	Fields []pair
+}
+
+// wouldBeDown returns the services that work only through a node, or through one instance on it.
+// Errors end the search, since maintenance must also be possible without servers.
+func (c *call) wouldBeDown(node, id string) (down []string) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), pageTimeout)
+	defer cancel()
+	here, err := rpc.Call(ctx, c.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: node})
+	if err != nil {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, s := range here.Services {
+		if id != "" && s.ID != id || seen[s.Name] || len(seen) == itemsPerPage {
+			continue
+		}
+		seen[s.Name] = true
+		out, err := rpc.Call(ctx, c.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: s.Name})
+		if err != nil {
+			break
+		}
+		var loses, keeps bool
+		for _, i := range out.Instances {
+			if i.Status() != catalog.Critical {
+				taken := catalog.EqualFold(i.Node.Name, node) && (id == "" || i.Service.ID == id)
+				loses, keeps = loses || taken, keeps || !taken
+			}
+		}
+		if loses && !keeps {
+			down = append(down, s.Name)
+		}
+	}
+	return down
 }
 
 func (c *call) maintainLocal(id, reason string, on bool) error {

@@ -152,6 +152,9 @@ func (c *call) setProblem(pg *page, err error) {
 	case !cfg.ACLs:
 	case !loggedIn && (p.Denied || hidden) && c.r.Method == http.MethodGet:
 		p.Title, p.Denied = "Log in to see it", true
+		if hidden {
+			p.Text = "You are not logged in at this agent."
+		}
 	case loggedIn && p.Denied && strings.Contains(p.Text, acl.ErrNoToken().Error()):
 		// The same text answers a question about another token that does not exist.
 		if _, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.options()}); err == nil {

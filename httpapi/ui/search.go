@@ -74,7 +74,11 @@ func (c *call) findRows(title, list, q string) (hitGroup, error) {
 	out, err := summarize(c, new(page), summary.Query{List: list, Search: q, Sort: "name", Size: summary.MaxSize})
 	g := hitGroup{Title: title, Link: c.link(c.dc, list), Matches: out.Matches}
 	for _, r := range out.Rows {
-		g.Hits = append(g.Hits, hit{r.Name, r.Address, r.Health.State(), c.link(c.dc, list, r.Name)})
+		note := r.Address
+		if list == summary.Services && r.Health.Critical > 0 {
+			note = text(r.Health.Critical) + " of " + count(r.Health.All(), "instance") + " failing"
+		}
+		g.Hits = append(g.Hits, hit{r.Name, note, r.Health.State(), c.link(c.dc, list, r.Name)})
 	}
 	slices.SortStableFunc(g.Hits, func(a, b hit) int {
 		return cmp.Or(boolFirst(a.is(q), b.is(q)), boolFirst(matches(q, a.Name), matches(q, b.Name)), len(a.Name)-len(b.Name))

@@ -81,6 +81,9 @@ func TestTasks(t *testing.T) {
 			b.press("Start maintenance")
 			b.write("input[name=reason]", "new kernel")
 			b.press("Start it")
+			if strings.HasPrefix(page, "nodes/") { // they have the only instances of some services
+				b.press("Start it anyway")
+			}
 			b.sees("In maintenance: new kernel")
 			stored("/v1/health/node/"+node, "_maintenance", "new kernel")
 			b.press("End maintenance")
@@ -109,14 +112,20 @@ func TestTasks(t *testing.T) {
 		b.write("input[name=name]", "top")
 		b.press("Test")
 		b.sees("denied")
+	})
+	b.step("new token", func(*testing.T) {
 		b.open(dc1 + "acls/tokens?new")
 		b.write("input[name=description]", "fresh")
+		b.write("#code", `mesh = "read"`)
+		b.write("input[name=ttl]", "1s")
+		b.press("Save")
+		b.sees("cannot be less than") // and its policy must not be in the way of the next attempt
 		b.write("input[name=ttl]", "1h")
 		b.press("Save")
 		b.sees("Copy its SecretID")
 		var secret string
 		b.run(`return document.querySelector('pre').textContent`, &secret)
-		stored("/v1/acl/tokens", `"SecretID":"`+secret+`"`, "ExpirationTime")
+		stored("/v1/acl/tokens", `"SecretID":"`+secret+`"`, "ExpirationTime", "token-fresh")
 		b.follow("Open the token")
 		b.follow("Edit or delete")
 		remove("token")
