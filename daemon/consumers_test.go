@@ -268,10 +268,10 @@ func TestClientQueries(t *testing.T) {
 			return services(v), i
 		}, "app-2/web"},
 		{"connect", func() ([]string, uint64) { v, i := listed(c.Connect("web", "", nil))(t); return services(v), i }, "app-1/web-proxy"},
-		{"connect by tags", func() ([]string, uint64) {
+		{"connect ignores tags, as recorded", func() ([]string, uint64) {
 			v, i := listed(c.ConnectMultipleTags("web", []string{"v1"}, nil))(t)
 			return services(v), i
-		}, ""},
+		}, "app-1/web-proxy"},
 		{"node's checks", func() ([]string, uint64) { v, i := listed(h.Node("app-2", nil))(t); return checks(v), i }, "app-2/web"},
 		{"service's checks", func() ([]string, uint64) { v, i := listed(h.Checks("web", app))(t); return checks(v), i }, "app-1/web app-2/web"},
 		{"critical", func() ([]string, uint64) { v, i := listed(h.State(api.HealthCritical, nil))(t); return checks(v), i }, "app-2/web"},

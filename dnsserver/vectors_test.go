@@ -97,9 +97,10 @@ type vectorEDNS struct {
 }
 
 // owned reports whether the cases of a file need only one datacenter, without ACLs,
-// recursors or the mesh. Single cases of other files are left out below.
+// recursors or the mesh; internal/conformance runs all files.
+// Single cases of other files are left out below.
 func owned(name string) bool {
-	for _, p := range []string{"acl-", "connect", "two-dc", "recursor", "prepared"} {
+	for _, p := range []string{"acl-", "connect", "mesh-acl", "mesh-virtual", "two-dc", "recursor", "prepared"} {
 		if strings.HasPrefix(name, p) {
 			return false
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,12 +45,12 @@ func TestRefusedToken(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := &rights{names: map[string]string{"s": "all", "t": "all"}}
 		s := &server{feed: filteredFeed(r)}
-		var heard []string
+		var heard atomic.Bool
 		with := func(secret string) func(*view.MirrorConfig, *view.MirrorDeps) {
 			return func(cfg *view.MirrorConfig, deps *view.MirrorDeps) {
 				cfg.Secret, cfg.CheckSecret = secret, true
-				deps.Refused = func(dc string, err error) error {
-					heard = append(heard, dc)
+				deps.Refused = func(_ string, err error) error {
+					heard.Store(true)
 					return fmt.Errorf("%w: explained", err)
 				}
 			}
@@ -71,11 +72,11 @@ func TestRefusedToken(t *testing.T) {
 		if got := fmt.Sprint(lookUp(t, stranger, "web", "none")); got != "[other token other token other token other token]" {
 			t.Errorf("a token that is not that of the servers: %s", got)
 		}
-		heard = nil
+		heard.Store(false)
 		r.rule("s", "")
 		s.feed.Reauthorize(t.Context())
 		synctest.Wait()
-		if len(heard) == 0 {
+		if !heard.Load() {
 			t.Error("nobody heard at once that the token is gone")
 		}
 		both("a deleted token", "[no token no token no token no token]")
