@@ -329,6 +329,7 @@ func (x *scriptRun) environment(st *Step) []string {
 	if a := x.agentOf(st); a != nil {
 		env["CONSUL_HTTP_ADDR"] = a.Addr("http")
 	}
+	env["GORACE"] = "atexit_sleep_ms=0" // with a second for each command, coordinates would arrive sooner than recorded
 	maps.Copy(env, st.Env)
 	var out []string
 	for _, k := range sortedKeys(env) {
