@@ -349,7 +349,8 @@ func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error)
 		return nil, errFeedClosed
 	}
 	if len(f.sessions) >= f.cfg.Sessions {
-		return nil, fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; use another server", len(f.sessions))
+		const after = 5 * time.Second // sessions end rarely
+		return nil, &LaterError{fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; add a server with read_replica = true", len(f.sessions)), after}
 	}
 	f.sessions[s] = struct{}{}
 	return s, nil

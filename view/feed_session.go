@@ -34,7 +34,7 @@ type feedSubscription struct {
 	service *Service
 	sent    any    // the version that was sent last; see change.to
 	index   uint64 // the name index was sent up to here
-	nameSum uint64 // Ask.NameSum, until the first event is sent
+	sum     uint64 // Ask.Sum, until the first event is sent
 }
 
 // Send handles an Ask.
@@ -71,7 +71,7 @@ func (s *feedSession) Send(a Ask) error {
 	if len(s.subscriptions) >= f.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &feedSubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret, filter: filter, nameSum: a.NameSum}
+	sub := &feedSubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret, filter: filter, sum: a.Sum}
 	s.subscriptions[a.Subject] = sub
 	if f.subscriptions[a.Subject] == nil {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
@@ -239,7 +239,7 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		}
 	}
 	sub.service, sub.sent, sub.index = a.service, what.to, f.life.Index
-	sub.answered, sub.from, sub.nameSum = true, Token{}, 0
+	sub.answered, sub.from, sub.sum = true, Token{}, 0
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
 }
 
@@ -264,10 +264,15 @@ func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 		}
 		return c, true
 	}
-	if sub.answered {
+	switch {
+	case sub.answered:
 		c.from = sub.sent
+	case s.resumes(sub):
+		return c, false
+	case s.hasSum(sub):
+		c.from = sub.sum
 	}
-	return c, sub.answered || !s.resumes(sub)
+	return c, true
 }
 
 // answer returns the reply that brings a subscriber up to date.
@@ -323,11 +328,16 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	return ok && dir.Address(a) != nil && sub.filter.address(dir.Address(a)) == nil
 }
 
-// resumes reports whether a subscriber has content from an earlier session whose index
-// belongs to the same epoch.
+// resumes reports whether a subscriber has content from an earlier session, and the ring has
+// all changes since then.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With filters, that content may lack names that the subscriber may read now.
-	return s.feed.deps.FilterFor == nil && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(s.feed.life)
+	return s.feed.deps.FilterFor == nil && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
+}
+
+// hasSum reports whether a subscriber has sent the fingerprint of content from this epoch.
+func (s *feedSession) hasSum(sub *feedSubscription) bool {
+	return sub.sum != 0 && !sub.whole && sub.from.sameLife(s.feed.life)
 }
 
 // upToDate reports whether a subscriber that reconnects already has the change at
@@ -348,11 +358,11 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	case !sub.answered && s.upToDate(sub, now.Index):
 		return
 	case !sub.answered && s.resumes(sub):
-		if keys, ok := f.ring.memberKeys(sub.subject, sub.from.Index); ok {
-			e.Changes = memberChanges(now, keys)
-			break
+		e.Changes = memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index))
+	case s.hasSum(sub) && sub.sum == now.sum():
+		if now.Rules != nil { // their content is not in the sum
+			e.Changes = []catalog.Change{now.Rules.change(now.Name)}
 		}
-		e.Reset = true
 	default:
 		e.Reset = true
 	}
@@ -368,10 +378,10 @@ func (s *feedSession) namesFrom(sub *feedSubscription) (uint64, bool) {
 	switch {
 	case sub.answered:
 		return sub.index, sub.index >= r.floor
-	case sub.nameSum != 0 && !sub.whole && sub.from.sameLife(s.feed.life):
-		return r.findNames(sub.nameSum)
+	case s.hasSum(sub):
+		return r.findNames(sub.sum)
 	}
-	return sub.from.Index, s.resumes(sub) && sub.from.Index >= r.floor // older agents send no sum
+	return sub.from.Index, s.resumes(sub) // older agents send no sum
 }
 
 func (s *feedSession) indexEvent(sub *feedSubscription, e *Event) {

@@ -52,6 +52,10 @@ func (c *connector) current(v *value) bool {
 // the agents of a dead server.
 const firstPause = 50 * time.Millisecond
 
+// maxLater bounds the delay that a server can ask for. An agent waits up to twice as long, so
+// that those who were refused together do not return together.
+const maxLater = 5 * time.Second
+
 // pausePerMember limits all agents together to some 1,300 failed attempts a second.
 const pausePerMember = time.Millisecond
 
@@ -87,9 +91,14 @@ func (c *connector) run() {
 		c.recordEnd(err, time.Since(began))
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
 		pause = c.nextPause(pause)
+		wait := jitter(pause)
+		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
+			after := min(later.After, maxLater)
+			wait = max(wait, after+rand.N(after))
+		}
 		select {
 		case <-c.m.life.Done():
-		case <-time.After(jitter(pause)):
+		case <-time.After(wait):
 		}
 	}
 }
@@ -336,9 +345,11 @@ func (c *connector) nextAsk() (Ask, bool) {
 				a.From, a.Whole = c.m.reach.from(c.session.Load()), true
 				return a, true
 			case c.m.index.entry:
-				a.From, a.NameSum = c.m.index.absent.resume(), c.m.index.hashes.sum()
+				a.From, a.Sum = c.m.index.absent.resume(), c.m.index.hashes.sum()
 			default:
-				a.From = e.value.Load().resume()
+				if v := e.value.Load(); v != nil {
+					a.From, a.Sum = v.resume(), v.service.sum()
+				}
 			}
 			if a.From == (Token{}) {
 				a.From, a.Whole = c.m.floor, true

@@ -238,6 +238,21 @@ func TestMirrorRetriesByPoolSize(t *testing.T) {
 	}
 }
 
+// TestMirrorWaitsAsTold checks that an agent stays away from a full server for the delay
+// that it has named.
+func TestMirrorWaitsAsTold(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		net := newNetwork(newServer(func(c *view.FeedConfig) { c.Sessions = 0 }))
+		newMirror(t, net)
+		<-time.After(59 * time.Second)
+		net.count(func() {
+			if net.next < 6 || net.next > 12 {
+				t.Errorf("%d attempts in a minute, want one every 5 to 10 s", net.next)
+			}
+		})
+	})
+}
+
 // TestMirrorBearsPauses checks sessions on a network that is often silent for a second:
 // they last after the first two. After a session of a minute, the limit for silence is
 // as short as before.

@@ -8,7 +8,7 @@ import (
 // change identifies a reply that is the same for all subscribers in the same state.
 type change struct {
 	subject  Subject
-	from, to any    // versions of the subject; from is nil for the whole content
+	from, to any    // versions of the subject; from is nil for the whole content, or Ask.Sum
 	rules    string // Filter.Rules of the subscriber
 }
 

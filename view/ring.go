@@ -67,29 +67,24 @@ func (r *ring) push(index uint64, t *touched, added, removed []uint64, cfg FeedC
 	r.entries = r.entries[drop:]
 }
 
-// since calls visit for each batch after index, the newest first. It returns false if
-// the ring has no longer all of them.
-func (r *ring) since(index uint64, visit func(*ringEntry)) bool {
-	if index < r.floor {
-		return false
-	}
+// since calls visit for each batch after index, the newest first. index is not below floor.
+func (r *ring) since(index uint64, visit func(*ringEntry)) {
 	for i := len(r.entries) - 1; i >= 0 && r.entries[i].index > index; i-- {
 		visit(&r.entries[i])
 	}
-	return true
 }
 
 // memberKeys returns the keys of a service's instances that changed after index.
-func (r *ring) memberKeys(s Subject, index uint64) (map[key]struct{}, bool) {
+func (r *ring) memberKeys(s Subject, index uint64) map[key]struct{} {
 	out := map[key]struct{}{}
-	ok := r.since(index, func(e *ringEntry) {
+	r.since(index, func(e *ringEntry) {
 		for _, m := range e.members {
 			if m.service == s.Name {
 				out[m.key] = struct{}{}
 			}
 		}
 	})
-	return out, ok
+	return out
 }
 
 // findNames returns the latest index at which the hashes of the name index had this sum.

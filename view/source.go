@@ -119,9 +119,9 @@ type Ask struct {
 	Stop    bool   // ends the subscription; only Subject counts
 	Secret  string // the ACL token of the subscription
 	Seq     uint64 // repeated in the events of this Ask, which differ so from those of an earlier one
-	// NameSum is the sum of the hashes that a subscriber of the name index has, or 0. Unlike
+	// Sum is a fingerprint of the service or name index that the subscriber has, or 0. Unlike
 	// From, it stays useful when the server has restarted or rights have changed.
-	NameSum uint64 `cbor:",omitempty"`
+	Sum uint64 `cbor:"NameSum,omitempty"`
 }
 
 // Event has changes of a subject, or is a heartbeat.
@@ -190,6 +190,15 @@ type Session interface {
 type Source interface {
 	Session(ctx context.Context, datacenter string) (Session, error)
 }
+
+// LaterError is the error of a server that accepts no session now.
+type LaterError struct {
+	Err   error
+	After time.Duration // how long the subscriber should wait
+}
+
+func (e *LaterError) Error() string { return e.Err.Error() }
+func (e *LaterError) Unwrap() error { return e.Err }
 
 // sound reports whether a change from another process has all pointers that readers
 // dereference.

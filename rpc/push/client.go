@@ -48,8 +48,8 @@ func NewClient() (*Client, error) {
 }
 
 // Open opens a session over a connection. It closes the connection after an error, with
-// the session, and with ctx. The error of a server that has too many subscribers is
-// fault.RateLimited.
+// the session, and with ctx. The error of a server that is full or busy is a
+// *view.LaterError of the kind fault.RateLimited.
 func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat time.Duration) (*Session, error) {
 	const buffer = 4 << 10 // a heartbeat has 60 bytes, most events a few hundred
 	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
@@ -79,7 +79,11 @@ func (s *Session) handshake(h hello) error {
 	if a.Error == "" {
 		return nil
 	}
-	return fault.With(fault.Kind(a.Kind), errors.New(a.Error))
+	err = fault.With(fault.Kind(a.Kind), errors.New(a.Error))
+	if a.Later > 0 {
+		return &view.LaterError{Err: err, After: a.Later}
+	}
+	return err
 }
 
 func (s *Session) send(v any) error {

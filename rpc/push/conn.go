@@ -23,6 +23,7 @@ type conn struct {
 	timer      *time.Timer   // starts the next heartbeat
 	retry      *time.Timer   // wakes the connection when the subscriber has asked for it
 	turn       turn          // guarded by writers.mu
+	queuedAt   time.Time     // guarded by writers.mu
 }
 
 // run serves the agent until either side ends the session.

@@ -32,8 +32,9 @@ type hello struct {
 
 // answer is the server's first frame.
 type answer struct {
-	Kind  string `cbor:",omitempty"` // of the error
-	Error string `cbor:",omitempty"` // why the server refuses the session; empty if it accepts it
+	Kind  string        `cbor:",omitempty"` // of the error
+	Error string        `cbor:",omitempty"` // why the server refuses the session; empty if it accepts it
+	Later time.Duration `cbor:",omitempty"` // as view.LaterError.After
 }
 
 // content is the part of an Event that is the same for all subscribers in the same

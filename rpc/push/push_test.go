@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -33,6 +34,7 @@ type datacenter struct {
 	conns     chan net.Conn
 	closed    chan struct{}
 	leaderAge atomic.Int64
+	slow      chan struct{} // optional; see slowSubscriber
 
 	mu   sync.Mutex
 	lost []string
@@ -68,7 +70,11 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 		if r.Datacenter != "" {
 			return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
 		}
-		return d.feed.Subscribe(ctx, wake)
+		s, err := d.feed.Subscribe(ctx, wake)
+		if d.slow != nil {
+			s = slowSubscriber{s, d.slow}
+		}
+		return s, err
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -254,6 +260,38 @@ func TestRefused(t *testing.T) {
 		if _, err := d.client.Open(t.Context(), near, push.Request{}, time.Second); !errors.Is(err, push.ErrUnsupported) {
 			t.Errorf("an older server: %v", err)
 		}
+	})
+}
+
+// slowSubscriber has no events, and keeps a writer waiting until done is closed.
+type slowSubscriber struct {
+	view.Subscriber
+	done chan struct{}
+}
+
+func (s slowSubscriber) Next(bool) (view.Event, bool, time.Time, error) {
+	<-s.done
+	return view.Event{}, false, time.Time{}, nil
+}
+
+func TestBusyServerSaysLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatacenter(t)
+		d.slow = make(chan struct{})
+		for range 100 + runtime.GOMAXPROCS(0) {
+			d.open(t, time.Second)
+		}
+		<-time.After(400 * time.Millisecond)
+		_, err := d.client.Open(t.Context(), d.dial(), push.Request{Node: "late"}, time.Second)
+		if later, ok := errors.AsType[*view.LaterError](err); !ok || later.After != 800*time.Millisecond || !errors.Is(err, fault.RateLimited) {
+			t.Errorf("at a busy server: %#v", err)
+		}
+		close(d.slow)
+		synctest.Wait()
+		if lost := d.takeLost(); len(lost) > 0 {
+			t.Errorf("refused agents count as lost: %v", lost)
+		}
+		d.open(t, time.Second)
 	})
 }
 

@@ -29,6 +29,11 @@ const (
 	// writeTimeout is how long an agent may read nothing before its connection is
 	// closed.
 	writeTimeout = 30 * time.Second
+	// busyAgents and busyWait define a server that accepts no new sessions: so many agents wait
+	// for a writer, the first of them so long. Agents leave a server that is 600 ms late, and
+	// coming back costs more than staying.
+	busyAgents = 100
+	busyWait   = 250 * time.Millisecond
 )
 
 // Request describes the session that an agent wants.
@@ -178,6 +183,15 @@ func (s *Server) checkLeader() {
 	s.leaderTimer.Reset(leaderInterval)
 }
 
+// admit opens a session, unless the server is behind with those that it has.
+func (s *Server) admit(ctx context.Context, r Request, wake func()) (view.Subscriber, error) {
+	if n, waited := s.writers.backlog(); n >= busyAgents && waited >= busyWait {
+		err := fault.Newf(fault.RateLimited, "this server is %v behind with the catalog updates of %d agents; the agent tries another server, or again later", waited.Round(time.Millisecond), n)
+		return nil, &view.LaterError{Err: err, After: 2 * waited}
+	}
+	return s.deps.Subscribe(ctx, r, wake)
+}
+
 // handshake reads the hello and answers it.
 func (c *conn) handshake(ctx context.Context) error {
 	if err := c.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
@@ -192,11 +206,15 @@ func (c *conn) handshake(ctx context.Context) error {
 		return fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for catalog updates: %w", err)
 	}
 	c.interval = min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
-	c.subscriber, err = c.server.deps.Subscribe(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)
-	c.node = h.Node
+	c.subscriber, err = c.server.admit(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)
 	a := answer{}
-	if err != nil {
+	if err == nil {
+		c.node = h.Node
+	} else {
 		a.Kind, a.Error = string(fault.Of(err)), err.Error()
+	}
+	if later, ok := errors.AsType[*view.LaterError](err); ok {
+		a.Later = later.After
 	}
 	out, eerr := appendMessage(nil, c.server.codec, a)
 	if eerr != nil {

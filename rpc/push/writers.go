@@ -54,9 +54,19 @@ func (w *writers) add(c *conn) {
 }
 
 func (w *writers) push(c *conn) {
-	c.turn = queued
+	c.turn, c.queuedAt = queued, time.Now()
 	w.queue = append(w.queue, c)
 	w.more.Signal()
+}
+
+// backlog returns the length of the queue, and how long its first connection has waited.
+func (w *writers) backlog() (int, time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.queue) == 0 {
+		return 0, 0
+	}
+	return len(w.queue), time.Since(w.queue[0].queuedAt)
 }
 
 // done ends the work of a writer on a connection. It queues the connection again if
