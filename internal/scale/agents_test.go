@@ -22,6 +22,7 @@ import (
 type agent struct {
 	mirror  *view.Mirror
 	source  *source
+	names   []string     // the services that it follows
 	changed atomic.Int64 // when it last learned of a change of the measured service, in Unix nanoseconds
 }
 
@@ -131,7 +132,7 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 		if i >= starting {
 			wait(b, agents[i-starting:][:1], 20*time.Second, fresh)
 		}
-		a := &agent{}
+		a := &agent{names: services}
 		// 20 agents share an address, below the limit of connections from one.
 		from := net.IPv4(127, 1, byte(i/20/250), byte(1+i/20%250))
 		cfg := view.DefaultMirrorConfig("dc1")

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 )
@@ -27,14 +28,11 @@ func wait(b *testing.B, agents []*agent, limit time.Duration, done func(*agent) 
 	b.Helper()
 	began := time.Now()
 	var at [3]time.Duration
-	for {
-		n := 0
-		for _, a := range agents {
-			if done(a) {
-				n++
-			}
+	for rest := slices.Clone(agents); ; {
+		if rest = slices.DeleteFunc(rest, done); len(rest) == 0 {
+			rest = slices.DeleteFunc(slices.Clone(agents), done) // some may have fallen back
 		}
-		now := time.Since(began)
+		n, now := len(agents)-len(rest), time.Since(began)
 		for i, share := range []int{50, 99, 100} {
 			if at[i] == 0 && n*100 >= share*len(agents) {
 				at[i] = now
@@ -50,9 +48,17 @@ func wait(b *testing.B, agents []*agent, limit time.Duration, done func(*agent) 
 	}
 }
 
+// fresh reports whether an agent answers all of its names, and none of them as stale.
 func fresh(a *agent) bool {
-	st, err := a.mirror.State(context.Background(), "")
-	return err == nil && !st.Stale && st.Age < 1500*time.Millisecond
+	if st, err := a.mirror.State(context.Background(), ""); err != nil || st.Stale {
+		return false
+	}
+	for _, name := range a.names {
+		if s, st, err := a.mirror.Service(context.Background(), "", name); err != nil || s == nil || st.Stale {
+			return false
+		}
+	}
+	return true
 }
 
 // cluster is the servers and the agents that are played at them.
@@ -60,6 +66,7 @@ type cluster struct {
 	b       *testing.B
 	servers []*server
 	agents  []*agent
+	changes int // of the measured service
 }
 
 // idleTime is how long idle servers are measured.
@@ -98,6 +105,7 @@ func BenchmarkAgents(b *testing.B) {
 	fmt.Printf("%d agents, %d names each, at %d servers\n", len(c.agents), len(services), len(c.servers))
 	c.measureIdle(alone, small)
 	c.measureChanges()
+	c.measureDNS()
 	c.measureRestart()
 }
 
@@ -149,37 +157,57 @@ func (c *cluster) measureIdle(load float64, memory int) {
 	fmt.Printf("  memory: %d KiB an agent; traffic: %d bytes an agent and minute\n", (c.memory()-memory)/n, bytes)
 }
 
-// measureChanges changes a service that all agents follow, while a server answers
-// DNS queries.
-func (c *cluster) measureChanges() {
-	// The pause leaves time to the played agents, which share the processors.
-	pause := max(time.Second, time.Duration(len(c.agents))*400*time.Microsecond)
-	changes := max(5, int(30*time.Second/pause))
-	b, first := c.b, c.servers[0]
-	stop := first.askDNS(b)
-	load := c.load(idleTime / 2)
-	quiet := stop()
+// window returns the time that a change gets: whole seconds, so that each window has the same
+// number of heartbeats.
+func (c *cluster) window() time.Duration {
+	return time.Duration(1+(len(c.agents)-1)/10000) * time.Second
+}
 
+// change changes the service that all agents follow, and returns when it began.
+func (c *cluster) change() time.Time {
+	sent := time.Now()
+	c.changes++
+	if err := c.servers[0].register(measured, 0, 2000+c.changes); err != nil {
+		c.b.Fatal(err)
+	}
+	return sent
+}
+
+// measureChanges prints time and CPU for a change. Windows with and without a change take turns,
+// because the servers' idle load is larger than the cost of a change, and drifts.
+func (c *cluster) measureChanges() {
+	const changes = 25
 	var times []time.Duration
-	stop = first.askDNS(b)
-	before, start := c.cpu(), time.Now()
-	for i := range changes {
-		sent := time.Now()
-		if err := first.register(measured, 0, 2000+i); err != nil {
-			b.Fatal(err)
-		}
-		<-time.After(pause)
-		wait(b, c.agents, time.Minute, func(a *agent) bool { return a.changed.Load() > sent.UnixNano() })
+	var with, without time.Duration
+	for range changes {
+		load := c.load(c.window())
+		before, sent := c.cpu(), c.change()
+		<-time.After(time.Until(sent.Add(c.window())))
+		wait(c.b, c.agents, time.Minute, func(a *agent) bool { return a.changed.Load() > sent.UnixNano() })
+		with += c.cpu() - before
+		without += time.Duration(load * float64(time.Since(sent)))
 		for _, a := range c.agents {
-			times = append(times, time.Unix(0, a.changed.Load()).Sub(sent).Round(100*time.Microsecond))
+			times = append(times, time.Unix(0, a.changed.Load()).Sub(sent).Round(time.Millisecond))
 		}
 	}
-	used := c.cpu() - before - time.Duration(load*float64(time.Since(start)))
-	busy := stop()
 	slices.Sort(times)
+	n := len(times)
 	fmt.Printf("  a change is at 50, 99 and 100 %% after %v, %v, %v; %v of CPU a follower\n",
-		times[len(times)/2], times[len(times)*99/100], times[len(times)-1], (used / time.Duration(len(times))).Round(100*time.Nanosecond))
-	fmt.Printf("  99 %% of DNS answers of a server meanwhile within %v, without changes %v\n", busy, quiet)
+		times[n/2], times[n*99/100], times[n-1], ((with - without) / time.Duration(n)).Round(100*time.Nanosecond))
+}
+
+// measureDNS prints how fast a server answers, without and with a change in each window.
+func (c *cluster) measureDNS() {
+	const windows = 15
+	stop := c.servers[0].askDNS(c.b)
+	<-time.After(windows * c.window())
+	quiet := stop()
+	stop = c.servers[0].askDNS(c.b)
+	for range windows {
+		c.change()
+		<-time.After(c.window())
+	}
+	fmt.Printf("  99 %% of a server's DNS answers within %v during changes, %v without\n", stop(), quiet)
 }
 
 // measureRestart kills all servers and starts them again.
@@ -187,16 +215,25 @@ func (c *cluster) measureRestart() {
 	for _, s := range c.servers {
 		s.kill(c.b)
 	}
-	<-time.After(3 * time.Second)
-	started := time.Now()
+	<-time.After(3 * time.Second) // all answers become stale
+	started, bytes := time.Now(), traffic.Load()
 	since := func() time.Duration { return time.Since(started).Round(time.Millisecond) }
+	var first time.Duration
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for !slices.ContainsFunc(c.agents, fresh) && since() < time.Minute {
+			<-time.After(100 * time.Millisecond)
+		}
+		first = since()
+	})
 	c.start()
 	wrote, term := since(), c.servers[0].term(c.b)
-	for !slices.ContainsFunc(c.agents, fresh) && since() < time.Minute {
-		<-time.After(100 * time.Millisecond)
-	}
-	first := since()
+	wg.Wait()
+	began := since()
 	at := wait(c.b, c.agents, time.Minute, fresh)
-	fmt.Printf("  all servers restarted: first write after %v, first agent fresh after %v, 50, 99, 100 %% after %v, %v, %v; %d elections after the first\n", wrote, first,
-		(first + at[0]).Round(time.Millisecond), (first + at[1]).Round(time.Millisecond), (first + at[2]).Round(time.Millisecond), c.servers[0].term(c.b)-term)
+	for i := range at {
+		at[i] = (began + at[i]).Round(time.Millisecond)
+	}
+	fmt.Printf("  all servers restarted: first write after %v, first agent fresh after %v, 50, 99, 100 %% after %v, %v, %v; %d bytes an agent; %d elections after the first\n",
+		wrote, first, at[0], at[1], at[2], (traffic.Load()-bytes)/int64(len(c.agents)), c.servers[0].term(c.b)-term)
 }
