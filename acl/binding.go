@@ -74,7 +74,7 @@ func (b *BindingRule) Validate(sample *Proven) error {
 
 func (b *BindingRule) names(sample *Proven) error {
 	if b.BindName == "" {
-		return fmt.Errorf("BindName cannot be empty")
+		return fmt.Errorf("BindName cannot be empty: give the name of the service, node, role or policy that the binding rule grants")
 	}
 	name, err := interpolate(b.BindName, sample)
 	if err != nil {
@@ -173,7 +173,7 @@ func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string)
 // ${.
 func interpolate(text string, p *Proven) (string, error) {
 	if len(text) > maxBindName {
-		return "", fmt.Errorf("BindName or BindVars.Name is longer than %d bytes", maxBindName)
+		return "", fmt.Errorf("BindName or BindVars.Name is longer than %d bytes in the binding rule: shorten it", maxBindName)
 	}
 	var out strings.Builder
 	for {

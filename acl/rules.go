@@ -229,7 +229,7 @@ func (r *Rules) add(res Resource, prefix bool, name string, rule rule) error {
 	switch {
 	case rule.Intentions != "":
 		if intentions = access(rule.Intentions, false); intentions == None {
-			return fmt.Errorf("Invalid %s intentions policy: %#v of %q", kind, rule.Intentions, name)
+			return fmt.Errorf("Invalid %s intentions policy: %#v of %q: use read, write or deny", kind, rule.Intentions, name)
 		}
 	case a == Deny:
 		intentions = Deny

@@ -99,7 +99,7 @@ func (l *Local) Close() error {
 	l.wg.Wait()
 	if registered {
 		if err := l.reg.saveResults(); err != nil {
-			l.deps.Logger.Warn("Could not save the results of checks; after a restart they are critical until their first run", zap.Error(err))
+			l.deps.Logger.Warn("Could not save the results of checks; after a restart they are critical until their first run. Check the disk of data_dir", zap.Error(err))
 		}
 	}
 	return err

@@ -220,12 +220,12 @@ func decodeSavedCheck(cfg *Config, data []byte) (*checkPlan, error) {
 	case definition.IsMaintenance(d.ID):
 		p := maintenancePlan(d.ServiceID, d.Notes, d.Token)
 		if p.id != d.ID {
-			return nil, fmt.Errorf("the check ID %q does not belong to the maintenance mode of service %q", d.ID, d.ServiceID)
+			return nil, fmt.Errorf("the persisted check %q is not the maintenance check of its service %q", d.ID, d.ServiceID)
 		}
 		return p, nil
 	case s.OfService:
 		if d.ServiceID == "" || d.Name == "" {
-			return nil, fmt.Errorf("check %q has no ServiceID or no Name", d.ID)
+			return nil, fmt.Errorf("the persisted check %q has no ServiceID or no Name", d.ID)
 		}
 		if err := cfg.validateCheck(&d); err != nil {
 			return nil, err
@@ -267,7 +267,7 @@ func decodeSavedState(data []byte) (savedState, error) {
 		return s, err
 	}
 	if s.ID == "" || !s.Status.Valid() {
-		return s, fmt.Errorf("the state of check %q has no ID or the invalid status %q", s.ID, s.Status)
+		return s, fmt.Errorf("the persisted state of check %q has no ID or the invalid status %q", s.ID, s.Status)
 	}
 	return s, nil
 }

@@ -76,7 +76,7 @@ func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 // planRegistered validates a service from the HTTP API.
 func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
 	if def.Connect.Unit+def.Connect.User != "" {
-		return nil, fault.Newf(fault.Invalid, "Connect.Unit and Connect.User are taken only from the agent's configuration files")
+		return nil, fault.Newf(fault.Invalid, "Connect.Unit and Connect.User cannot be registered over HTTP: define the service in the agent's configuration files")
 	}
 	if err := cmp.Or(def.Validate(), def.ValidateNames(), def.ValidateMesh()); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
 			return nil, err
 		}
 		if hasCheck(p.checks[:i], cp.id) {
-			return nil, fault.Newf(fault.Invalid, "duplicate check ID %q in service %q", cp.id, p.service.ID)
+			return nil, fault.Newf(fault.Invalid, "duplicate check ID %q in service %q: give each check its own ID", cp.id, p.service.ID)
 		}
 	}
 	return p, nil

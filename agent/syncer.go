@@ -85,7 +85,7 @@ func (s *Syncer) run(ctx context.Context) {
 			failures++
 			wait := s.backoff(failures)
 			if !errors.Is(err, fault.Denied) { // already logged
-				s.deps.Logger.Warn("Could not synchronise services and checks with the servers", zap.Duration("retry_in", wait), zap.Error(err))
+				s.deps.Logger.Warn("Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"", zap.Duration("retry_in", wait), zap.Error(err))
 			}
 			due, ok := s.recover(ctx, full.C, wait, failures)
 			if !ok {

@@ -33,11 +33,11 @@ type NodeCoordinate struct {
 func (c *Coordinate) Validate() error {
 	switch {
 	case c == nil:
-		return fault.Newf(fault.Invalid, "Must provide coordinate")
+		return fault.Newf(fault.Invalid, "Must provide coordinate: the update of a network coordinate has no Coord")
 	case slices.ContainsFunc(append(slices.Clone(c.Vec), c.Error, c.Adjustment, c.Height), notFinite):
-		return fault.Newf(fault.Invalid, "invalid coordinate: it has a value that is not a finite number")
+		return fault.Newf(fault.Invalid, "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers")
 	case len(c.Vec) != CoordinateDims:
-		return fault.Newf(fault.Invalid, "incompatible coordinate: it has %d dimensions, the others have %d", len(c.Vec), CoordinateDims)
+		return fault.Newf(fault.Invalid, "incompatible coordinate: Vec has %d dimensions and must have %d", len(c.Vec), CoordinateDims)
 	}
 	return nil
 }

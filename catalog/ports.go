@@ -37,9 +37,9 @@ func (p ServicePorts) Validate(port int) error {
 	for _, one := range p {
 		switch {
 		case strings.TrimSpace(one.Name) == "":
-			return errors.New("Ports.Name cannot be empty")
+			return errors.New("Ports.Name cannot be empty: give each port of the service a name")
 		case !Printable(one.Name):
-			return fmt.Errorf("Ports.Name %q contains a control character", one.Name)
+			return fmt.Errorf("Ports.Name %q contains a control character: remove it", one.Name)
 		case names[one.Name]:
 			return fmt.Errorf("Ports.Name %q has to be unique", one.Name)
 		case one.Port == 0:

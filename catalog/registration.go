@@ -41,7 +41,7 @@ func (r *Registration) Validate() error {
 		}
 	}
 	if HasNUL(r.Node.Name) {
-		return fault.Newf(fault.Invalid, "node name %q contains a NUL byte", r.Node.Name)
+		return fault.Newf(fault.Invalid, "node name %q contains a NUL byte: remove it", r.Node.Name)
 	}
 	if s := r.Service; s != nil {
 		if s.Name == "" {
@@ -54,7 +54,7 @@ func (r *Registration) Validate() error {
 			return fault.Newf(fault.Invalid, "Invalid ports of service %q: %w", s.Name, err)
 		}
 		if HasNUL(s.Name, s.ID, s.Proxy.DestinationServiceName) {
-			return fault.Newf(fault.Invalid, "the name or ID of service %q contains a NUL byte", s.Name)
+			return fault.Newf(fault.Invalid, "the name or ID of service %q contains a NUL byte: remove it", s.Name)
 		}
 	}
 	for _, c := range r.Checks {
@@ -70,11 +70,11 @@ func (r *Registration) validateCheck(c *Check) error {
 	case c == nil || c.CheckID == "" && c.Name == "":
 		return fault.Newf(fault.Invalid, "Must provide a CheckID or a Name for each check")
 	case c.Node != "" && !EqualFold(c.Node, r.Node.Name):
-		return fault.Newf(fault.Invalid, "check %q is for node %q, but the registration is for node %q", c.CheckID, c.Node, r.Node.Name)
+		return fault.Newf(fault.Invalid, "check %q is for node %q, but the registration is for node %q: correct the check's Node, or leave it out", c.CheckID, c.Node, r.Node.Name)
 	case c.Status != "" && !c.Status.Valid():
 		return fault.Newf(fault.Invalid, "check %q has the unknown status %q: use passing, warning or critical", c.CheckID, c.Status)
 	case HasNUL(c.CheckID, c.Name, c.ServiceID):
-		return fault.Newf(fault.Invalid, "the name or ID of check %q contains a NUL byte", c.CheckID)
+		return fault.Newf(fault.Invalid, "the name or ID of check %q contains a NUL byte: remove it", c.CheckID)
 	}
 	return nil
 }

@@ -139,7 +139,7 @@ func (e *engine) call(ctx context.Context, method, path string, body any) (*http
 	if err != nil || json.Unmarshal(data, &problem) != nil || problem.Message == "" {
 		problem.Message = strings.TrimSpace(string(data))
 	}
-	return nil, fmt.Errorf("the Docker engine answered %s: %s", resp.Status, problem.Message)
+	return nil, fmt.Errorf("the Docker engine refused the check's request with status %s: %s", resp.Status, problem.Message)
 }
 
 // callJSON sends a request and decodes the JSON response.
@@ -161,7 +161,7 @@ func (e *engine) create(ctx context.Context, container string, cmd []string) (st
 	err := e.callJSON(ctx, http.MethodPost, "/containers/"+url.PathEscape(container)+"/exec",
 		map[string]any{"AttachStdout": true, "AttachStderr": true, "Cmd": cmd}, &out)
 	if err == nil && out.ID == "" {
-		err = fmt.Errorf("the Docker engine returned no exec ID for the command in container %q", container)
+		err = fmt.Errorf("the Docker engine returned no exec ID for the command in container %q: check the engine's log", container)
 	}
 	return out.ID, err
 }
@@ -189,7 +189,7 @@ func (e *engine) inspect(ctx context.Context, id string) (running bool, code int
 		return true, 0, nil
 	}
 	if out.ExitCode == nil {
-		return false, 0, fmt.Errorf("the Docker engine returned no exit code of the command with the exec ID %q", id)
+		return false, 0, fmt.Errorf("the Docker engine returned no exit code of the command with the exec ID %q: check the engine's log", id)
 	}
 	return false, *out.ExitCode, nil
 }
@@ -223,7 +223,7 @@ func demultiplex(dst io.Writer, src io.Reader) error {
 		case err != nil:
 			return fmt.Errorf("the Docker engine closed the command's output in the middle of a frame header: %w", err)
 		case head[0] > 2:
-			return fmt.Errorf("the Docker engine sent the command's output with the unknown frame type %d", head[0])
+			return fmt.Errorf("the Docker engine sent the command's output with the unknown frame type %d: check that DOCKER_HOST is a Docker engine", head[0])
 		}
 		switch n, err := io.CopyN(dst, src, int64(binary.BigEndian.Uint32(head[4:]))); {
 		case errors.Is(err, io.EOF):

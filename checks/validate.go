@@ -114,12 +114,12 @@ func (d *Definition) validateNumbers() error {
 		{"FailuresBeforeCritical", int64(d.FailuresBeforeCritical)},
 	} {
 		if n.value < 0 {
-			return fault.Newf(fault.Invalid, "%s must not be negative", n.name)
+			return fault.Newf(fault.Invalid, "%s must not be negative in a check", n.name)
 		}
 	}
 	switch {
 	case d.OutputMaxSize < 0:
-		return fault.Newf(fault.Invalid, "OutputMaxSize must be positive")
+		return fault.Newf(fault.Invalid, "OutputMaxSize must be positive in a check")
 	case d.FailuresBeforeWarning > d.FailuresBeforeCritical:
 		return fault.Newf(fault.Invalid, "FailuresBeforeWarning can't be higher than FailuresBeforeCritical")
 	case d.ExposedPort < 0 || d.ExposedPort > 65535:
@@ -136,7 +136,7 @@ func (d *Definition) validateTarget() error {
 	case d.HTTP != "":
 		u, err := url.Parse(d.HTTP)
 		if err != nil {
-			return fault.Newf(fault.Invalid, "HTTP is not a URL: %w", err)
+			return fault.Newf(fault.Invalid, "the check's HTTP is not a URL: %w", err)
 		}
 		if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 			return fault.Newf(fault.Invalid, "HTTP must be a URL such as http://127.0.0.1:8080/health, not %q", d.HTTP)
@@ -145,7 +145,7 @@ func (d *Definition) validateTarget() error {
 			return fault.Newf(fault.Invalid, "HTTP: the port of %q must be between 1 and 65535", d.HTTP)
 		}
 		if !validMethod(d.Method) {
-			return fault.Newf(fault.Invalid, "Method %q is not an HTTP method", d.Method)
+			return fault.Newf(fault.Invalid, "Method %q is not an HTTP method such as GET or POST", d.Method)
 		}
 		return validHeader(d.Header)
 	case d.TCP != "":
@@ -187,11 +187,11 @@ func validContainer(id string) bool {
 func validHeader(header map[string][]string) error {
 	for name, values := range header {
 		if !httpguts.ValidHeaderFieldName(name) {
-			return fault.Newf(fault.Invalid, "Header %q is not the name of an HTTP header", name)
+			return fault.Newf(fault.Invalid, "Header %q is not the name of an HTTP header: use letters, digits and hyphens", name)
 		}
 		for _, v := range values {
 			if !httpguts.ValidHeaderFieldValue(v) {
-				return fault.Newf(fault.Invalid, "Header %s has a value with control characters", name)
+				return fault.Newf(fault.Invalid, "Header %s has a value with control characters: remove them", name)
 			}
 		}
 	}

@@ -78,9 +78,9 @@ func (s *ServiceIntentions) admit(destination string) error {
 		case seen[key]:
 			return fmt.Errorf("Sources[%d] defines %q more than once: upper and lower case are equal", i, src.Name)
 		case strings.Contains(src.Peer, "*"):
-			return fmt.Errorf("Sources[%d].Peer: cannot use wildcard '*' in peer", i)
+			return fmt.Errorf("Sources[%d].Peer: cannot use wildcard '*' in peer; name one peer", i)
 		case src.SamenessGroup != "":
-			return fmt.Errorf("Sources[%d].SamenessGroup: sameness groups are an enterprise-only feature", i)
+			return fmt.Errorf("Sources[%d].SamenessGroup: sameness groups are an enterprise-only feature; remove the field", i)
 		}
 		seen[key] = true
 		for j, p := range src.Permissions {
@@ -97,19 +97,19 @@ func checkIntentionName(name string) error {
 	case name != "*" && strings.Contains(name, "*"):
 		return fmt.Errorf("wildcard character '*' cannot be used with partial values")
 	case len(name) > maxName:
-		return fmt.Errorf("it has %d bytes, at most %d", len(name), maxName)
+		return fmt.Errorf("the service name has %d bytes; the maximum is %d", len(name), maxName)
 	case !catalog.Printable(name):
-		return fmt.Errorf("%q contains a control character", name)
+		return fmt.Errorf("the service name %q contains a control character: remove it", name)
 	}
 	return nil
 }
 
 func (h *PermissionHTTP) admit() error {
 	if h == nil {
-		return fmt.Errorf("HTTP is required")
+		return fmt.Errorf("HTTP is required: each permission needs a path, Header or Methods to match")
 	}
 	if countSet(h.PathExact, h.PathPrefix, h.PathRegex)+len(h.Header)+len(h.Methods) == 0 {
-		return fmt.Errorf("HTTP should not be empty")
+		return fmt.Errorf("HTTP should not be empty: set PathExact, PathPrefix, PathRegex, Header or Methods")
 	}
 	if path := h.PathExact + h.PathPrefix; path != "" && path[0] != '/' {
 		return fmt.Errorf("HTTP: the path doesn't start with '/': %q", path)
@@ -130,10 +130,10 @@ func (h *PermissionHTTP) admit() error {
 	}
 	for i, m := range h.Methods {
 		if !slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE"}, m) {
-			return fmt.Errorf("HTTP.Methods contains an invalid method %q", m)
+			return fmt.Errorf("HTTP.Methods contains an invalid method %q: use one such as GET or POST, in upper case", m)
 		}
 		if slices.Contains(h.Methods[:i], m) {
-			return fmt.Errorf("HTTP.Methods contains %q more than once", m)
+			return fmt.Errorf("HTTP.Methods contains %q more than once: keep one", m)
 		}
 	}
 	return nil

@@ -253,10 +253,10 @@ func checkRouteHTTP(i int, h *RouteHTTP) error {
 	seen := map[string]bool{}
 	for _, m := range h.Methods {
 		if !isMethod(m) {
-			return fault.Newf(fault.Invalid, "Route[%d] Methods contains an invalid method %q", i, m)
+			return fault.Newf(fault.Invalid, "Route[%d] Methods contains an invalid method %q: use one such as GET or POST", i, m)
 		}
 		if seen[m] {
-			return fault.Newf(fault.Invalid, "Route[%d] Methods contains %q more than once", i, m)
+			return fault.Newf(fault.Invalid, "Route[%d] Methods contains %q more than once: keep one", i, m)
 		}
 		seen[m] = true
 	}
@@ -295,7 +295,7 @@ func scaled(w float32) int { return int(math.Round(float64(w) * weightScale)) }
 
 func (s *ServiceSplitter) validate(*Entry) error {
 	if len(s.Splits) == 0 {
-		return fault.Newf(fault.Invalid, "no splits configured")
+		return fault.Newf(fault.Invalid, "no splits configured: a service-splitter needs at least one entry in Splits")
 	}
 	sum := 0
 	seen := map[[2]string]bool{}
@@ -306,7 +306,7 @@ func (s *ServiceSplitter) validate(*Entry) error {
 		sum += scaled(split.Weight)
 		key := [2]string{split.Service, split.ServiceSubset}
 		if seen[key] {
-			return fault.Newf(fault.Invalid, "split destination occurs more than once: service=%q, subset=%q", split.Service, split.ServiceSubset)
+			return fault.Newf(fault.Invalid, "split destination occurs more than once: service=%q, subset=%q; merge these Splits", split.Service, split.ServiceSubset)
 		}
 		seen[key] = true
 	}

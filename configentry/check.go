@@ -118,7 +118,7 @@ func (c *chain) walk() error {
 	}
 	advanced := c.set.Get(KindServiceRouter, c.name) != nil || c.set.Get(KindServiceSplitter, c.name) != nil
 	if advanced && !protocolOfHTTP(c.protocol) {
-		return fault.Newf(fault.Invalid, "discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior", c.name, c.protocol)
+		return fault.Newf(fault.Invalid, "discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior: set Protocol to http, http2 or grpc in its service-defaults", c.name, c.protocol)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (c *chain) follow(service, subset string) error {
 	}
 	switch c.splits[service] {
 	case entered:
-		return fault.Newf(fault.Invalid, "detected circular reference: service-splitter %q leads to itself", service)
+		return fault.Newf(fault.Invalid, "detected circular reference: service-splitter %q leads to itself; remove one of the splits in the loop", service)
 	case done:
 		return nil
 	}
@@ -183,7 +183,7 @@ func (c *chain) resolve(service, subset string) error {
 		case to == nil || to.Datacenter != "" || to.Peer != "" || to.Service == "" || to.Service == service:
 			return nil
 		case seen[service]:
-			return fault.Newf(fault.Invalid, "detected circular resolver redirect: %q leads to itself", service)
+			return fault.Newf(fault.Invalid, "detected circular resolver redirect: %q leads to itself; remove one of the redirects in the loop", service)
 		}
 		seen[service] = true
 		if p := Protocol(c.set, to.Service); p != c.protocol {
@@ -194,5 +194,5 @@ func (c *chain) resolve(service, subset string) error {
 }
 
 func noSubset(service, subset string) error {
-	return fault.Newf(fault.Invalid, "service %q does not have a subset named %q", service, subset)
+	return fault.Newf(fault.Invalid, "service %q does not have a subset named %q: define it in the Subsets of its service-resolver", service, subset)
 }

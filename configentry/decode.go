@@ -43,7 +43,7 @@ func Decode(tree map[string]any) (*Entry, error) {
 	k, ok := kinds()[name]
 	if !ok {
 		if enterpriseOnly(name) {
-			return nil, fault.Newf(fault.Invalid, "%s is an enterprise-only feature", name)
+			return nil, fault.Newf(fault.Invalid, "%s is an enterprise-only feature: remove it from the config entry", name)
 		}
 		return nil, CheckKind(name)
 	}

@@ -255,7 +255,7 @@ func checkGateway(g MeshGateway) error {
 	case "", "none", "local", "remote":
 		return nil
 	}
-	return fault.Newf(fault.Invalid, "Invalid Mesh Gateway Mode: %q", g.Mode)
+	return fault.Newf(fault.Invalid, "Invalid Mesh Gateway Mode: %q; use none, local or remote", g.Mode)
 }
 
 func checkExtensions(list []EnvoyExtension) error {

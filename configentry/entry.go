@@ -277,9 +277,9 @@ func (e *Entry) checkHeader() error {
 	case e.Name == "":
 		return fault.Newf(fault.Invalid, "Name is required")
 	case len(e.Name) > maxName:
-		return fault.Newf(fault.Invalid, "Name is too long: %d bytes, at most %d", len(e.Name), maxName)
+		return fault.Newf(fault.Invalid, "Name is too long: %d bytes, at most %d for a config entry", len(e.Name), maxName)
 	case strings.ContainsRune(e.Name, 0):
-		return fault.Newf(fault.Invalid, "Name must not contain a NUL character")
+		return fault.Newf(fault.Invalid, "Name must not contain a NUL character in a config entry")
 	}
 	return CheckMeta(e.Meta)
 }
@@ -287,12 +287,12 @@ func (e *Entry) checkHeader() error {
 // CheckMeta returns an error if metadata exceeds its limits.
 func CheckMeta(meta map[string]string) error {
 	if len(meta) > maxMetaPairs {
-		return fault.Newf(fault.Invalid, "Meta is too large: %d pairs, at most %d", len(meta), maxMetaPairs)
+		return fault.Newf(fault.Invalid, "Meta is too large: %d pairs, at most %d for a config entry", len(meta), maxMetaPairs)
 	}
 	for k, v := range meta {
 		switch {
 		case k == "":
-			return fault.Newf(fault.Invalid, "Meta keys cannot be blank")
+			return fault.Newf(fault.Invalid, "Meta keys cannot be blank in a config entry")
 		case len(k) > maxMetaKey:
 			return fault.Newf(fault.Invalid, "Meta key %q is too long: at most %d bytes", k, maxMetaKey)
 		case len(v) > maxMetaValue:

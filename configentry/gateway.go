@@ -158,10 +158,10 @@ func (g *IngressGateway) validate(*Entry) error {
 	ports := map[int]bool{}
 	for _, l := range g.Listeners {
 		if l.Port < 1 || l.Port > 65535 {
-			return fault.Newf(fault.Invalid, "port %d is not a port number (1 to 65535)", l.Port)
+			return fault.Newf(fault.Invalid, "the gateway's listener port %d is not a port number (1 to 65535)", l.Port)
 		}
 		if ports[l.Port] {
-			return fault.Newf(fault.Invalid, "port %d declared on two listeners", l.Port)
+			return fault.Newf(fault.Invalid, "port %d declared on two listeners: give each listener of the gateway its own", l.Port)
 		}
 		ports[l.Port] = true
 		if err := l.check(); err != nil {
@@ -176,7 +176,7 @@ func (l *IngressListener) check() error {
 	case l.Protocol != "tcp" && !protocolOfHTTP(l.Protocol):
 		return fault.Newf(fault.Invalid, "protocol must be 'tcp', 'http', 'http2', or 'grpc'. '%s' is an unsupported protocol", l.Protocol)
 	case len(l.Services) == 0:
-		return fault.Newf(fault.Invalid, "No service declared for listener with port %d", l.Port)
+		return fault.Newf(fault.Invalid, "No service declared for listener with port %d: add one to its Services", l.Port)
 	case l.Protocol == "tcp" && len(l.Services) > 1:
 		return fault.Newf(fault.Invalid, "Multiple services per listener are only supported for L7 protocols, 'http', 'grpc' and 'http2' (listener on port %d)", l.Port)
 	}
@@ -192,7 +192,7 @@ func (l *IngressListener) check() error {
 		case l.Protocol == "tcp" && len(s.Hosts) > 0:
 			return fault.Newf(fault.Invalid, "Associating hosts to a service is not supported for the %s protocol (listener on port %d)", l.Protocol, l.Port)
 		case seen[s.Name]:
-			return fault.Newf(fault.Invalid, "Service %s cannot be added multiple times (listener on port %d)", s.Name, l.Port)
+			return fault.Newf(fault.Invalid, "Service %s cannot be added multiple times (listener on port %d): keep one", s.Name, l.Port)
 		}
 		seen[s.Name] = true
 	}
@@ -206,9 +206,9 @@ func (g *TerminatingGateway) validate(*Entry) error {
 	for _, s := range g.Services {
 		switch files := countSet(s.CAFile, s.CertFile, s.KeyFile); {
 		case s.Name == "":
-			return fault.Newf(fault.Invalid, "Service name cannot be blank.")
+			return fault.Newf(fault.Invalid, "Service name cannot be blank. Set Name in each of the terminating gateway's Services")
 		case seen[s.Name]:
-			return fault.Newf(fault.Invalid, "Service %q was specified more than once", s.Name)
+			return fault.Newf(fault.Invalid, "Service %q was specified more than once in the terminating gateway: keep one", s.Name)
 		case files > 0 && (s.CAFile == "" || (s.CertFile == "") != (s.KeyFile == "")):
 			return fault.Newf(fault.Invalid, "Service %q must have a CertFile, CAFile, and KeyFile specified for TLS origination", s.Name)
 		}
@@ -234,7 +234,7 @@ func (g *APIGateway) validate(*Entry) error {
 	names := map[string]bool{}
 	for _, l := range g.Listeners {
 		if names[l.Name] {
-			return fault.Newf(fault.Invalid, "api gateway has multiple listeners with the name: %q", l.Name)
+			return fault.Newf(fault.Invalid, "api gateway has multiple listeners with the name: %q; rename one", l.Name)
 		}
 		names[l.Name] = true
 		if l.Port < 1 || l.Port > 65535 {
@@ -269,9 +269,9 @@ func (c *Certificate) normalize() {}
 func (c *Certificate) validate(e *Entry) error {
 	switch {
 	case c.Certificate == "":
-		return fault.Newf(fault.Invalid, "certificate is required")
+		return fault.Newf(fault.Invalid, "certificate is required: set Certificate in the config entry")
 	case c.PrivateKey == "":
-		return fault.Newf(fault.Invalid, "private key is required")
+		return fault.Newf(fault.Invalid, "private key is required: set PrivateKey in the config entry")
 	case e.Kind == KindFileCertificate:
 		return nil
 	}

@@ -121,15 +121,15 @@ func (j *JWTProvider) validate(*Entry) error {
 	keys := j.JSONWebKeySet
 	switch {
 	case keys == nil:
-		return fault.Newf(fault.Invalid, "JSONWebKeySet is required")
+		return fault.Newf(fault.Invalid, "JSONWebKeySet is required in a jwt-provider")
 	case (keys.Local == nil) == (keys.Remote == nil):
-		return fault.Newf(fault.Invalid, "must specify exactly one of Local or Remote JSON Web key set")
+		return fault.Newf(fault.Invalid, "must specify exactly one of Local or Remote JSON Web key set in the jwt-provider")
 	case keys.Remote != nil && keys.Remote.URI == "":
-		return fault.Newf(fault.Invalid, "Remote JWKS URI is required")
+		return fault.Newf(fault.Invalid, "Remote JWKS URI is required: set JSONWebKeySet.Remote.URI")
 	}
 	if l := keys.Local; l != nil {
 		if countSet(l.JWKS, l.Filename) != 1 {
-			return fault.Newf(fault.Invalid, "must specify exactly one of String or filename for local keyset")
+			return fault.Newf(fault.Invalid, "must specify exactly one of String or filename for local keyset in the jwt-provider's JSONWebKeySet.Local")
 		}
 		if l.JWKS != "" {
 			text, err := base64.StdEncoding.DecodeString(l.JWKS)
@@ -144,7 +144,7 @@ func (j *JWTProvider) validate(*Entry) error {
 		}
 	}
 	if f := j.Forwarding; f != nil && f.HeaderName == "" {
-		return fault.Newf(fault.Invalid, "Header name required for forwarding config")
+		return fault.Newf(fault.Invalid, "Header name required for forwarding config: set Forwarding.HeaderName in the jwt-provider")
 	}
 	return nil
 }

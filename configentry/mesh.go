@@ -137,7 +137,7 @@ func (m *Mesh) validate(*Entry) error {
 			return fault.Newf(fault.Invalid, "invalid TLS version in TLSMinVersion (%q) or TLSMaxVersion (%q): use TLS_AUTO, TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", w.TLSMinVersion, w.TLSMaxVersion)
 		}
 		if low > 0 && high > 0 && low > high {
-			return fault.Newf(fault.Invalid, "configuring a maximum TLS version lower than the minimum: %s < %s", w.TLSMaxVersion, w.TLSMinVersion)
+			return fault.Newf(fault.Invalid, "configuring a maximum TLS version lower than the minimum: %s < %s; raise TLSMaxVersion or lower TLSMinVersion", w.TLSMaxVersion, w.TLSMinVersion)
 		}
 	}
 	return nil
@@ -237,11 +237,11 @@ func (x *ExportedServices) validate(e *Entry) error {
 		for j, c := range s.Consumers {
 			switch {
 			case c.Partition != "" || c.SamenessGroup != "":
-				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: partitions and sameness groups are an enterprise-only feature", i, j)
+				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: partitions and sameness groups are an enterprise-only feature; use Peer", i, j)
 			case c.Peer == "":
 				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: must define Peer", i, j)
 			case c.Peer == "*":
-				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: exporting to all peers (wildcard) is not supported", i, j)
+				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: exporting to all peers (wildcard) is not supported; name each peer", i, j)
 			}
 		}
 	}

@@ -146,7 +146,7 @@ func (r *HTTPRoute) validate(*Entry) error {
 	for i, rule := range r.Rules {
 		for j, m := range rule.Matches {
 			if m.Method != "" && !isMethod(m.Method) {
-				return fault.Newf(fault.Invalid, "Rule[%d], Match[%d], Method %q is invalid", i, j, m.Method)
+				return fault.Newf(fault.Invalid, "Rule[%d], Match[%d], Method %q is invalid: use one such as GET or POST", i, j, m.Method)
 			}
 			switch m.Path.Match {
 			case "exact", "prefix":
@@ -160,7 +160,7 @@ func (r *HTTPRoute) validate(*Entry) error {
 		}
 		for j, s := range rule.Services {
 			if s.Name == "" {
-				return fault.Newf(fault.Invalid, "Rule[%d], Service[%d] must have a name", i, j)
+				return fault.Newf(fault.Invalid, "Rule[%d], Service[%d] must have a name in an http-route", i, j)
 			}
 		}
 	}
@@ -178,7 +178,7 @@ func (r *TCPRoute) validate(*Entry) error {
 	}
 	for i, s := range r.Services {
 		if s.Name == "" {
-			return fault.Newf(fault.Invalid, "Service[%d] must have a name", i)
+			return fault.Newf(fault.Invalid, "Service[%d] must have a name in a tcp-route", i)
 		}
 	}
 	return checkParents(r.Parents)
@@ -199,9 +199,9 @@ func checkParents(list []Reference) error {
 		case p.Kind != KindAPIGateway:
 			return fault.Newf(fault.Invalid, "unsupported parent kind: %q, must be 'api-gateway'", p.Kind)
 		case p.Name == "":
-			return fault.Newf(fault.Invalid, "parent reference must have a name")
+			return fault.Newf(fault.Invalid, "parent reference must have a name: set Name to that of an api-gateway in each of the route's Parents")
 		case seen[p]:
-			return fault.Newf(fault.Invalid, "route parents must be unique: %q", p.Name)
+			return fault.Newf(fault.Invalid, "route parents must be unique: %q is listed twice in Parents", p.Name)
 		}
 		seen[p] = true
 	}

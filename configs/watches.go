@@ -92,7 +92,7 @@ func watchOf(f *watchFile) (Watch, error) {
 	case f.HTTP != nil:
 		return w, errors.New("the watch has http_handler_config, which needs handler_type = \"http\"")
 	case f.Handler != "" && len(f.Args) > 0:
-		return w, errors.New("only one of 'handler' and 'args' may be set")
+		return w, errors.New("only one of 'handler' and 'args' may be set in a watch")
 	case f.Handler != "":
 		w.Args = watch.Shell(f.Handler)
 	case len(f.Args) > 0:

@@ -52,7 +52,7 @@ func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 			var err error
 			token, err = d.askToken()(ctx, duty.Secret)
 			if err != nil && !errors.Is(err, fault.Denied) && !errors.Is(err, fault.NotFound) {
-				return nil, fmt.Errorf("could not look up the token for %s: %w", duty.What, err)
+				return nil, fmt.Errorf("could not look up the agent's ACL token for %s: %w", duty.What, err)
 			}
 			resolved[duty.Secret] = token
 		}
@@ -66,7 +66,7 @@ func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 		}
 		rights, err := acl.Grants{Policies: token.Policies}.Authorizer(datacenter, acl.Options{})
 		if err != nil {
-			return nil, fmt.Errorf("could not evaluate the token for %s: %w", duty.What, err)
+			return nil, fmt.Errorf("could not evaluate the rules of the agent's ACL token for %s: %w", duty.What, err)
 		}
 		duty.Accessor, duty.Lacks = token.Accessor, rights.Lacks(duty.Needs...)
 		duty.Refused = len(rights.WithDefault(out.DefaultAllow).Lacks(duty.Needs...)) > 0

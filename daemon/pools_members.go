@@ -69,7 +69,7 @@ func (v memberList) Join(ctx context.Context, addrs []string, wan bool) (int, er
 	case wan:
 		return all.Join(ctx, addrs)
 	case pool == nil:
-		return 0, fault.Newf(fault.Unavailable, "this agent's gossip pool is not open yet; try again")
+		return 0, fault.Newf(fault.Unavailable, "this agent is starting and has not opened its gossip pool yet; try again in a few seconds")
 	}
 	return pool.Join(ctx, addrs)
 }

@@ -78,7 +78,7 @@ type keyed interface {
 func (o poolOperations) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
 	pool, w := o.p.lan.Load(), o.p.wan.Load()
 	if pool == nil || in.WAN && w == nil {
-		return fault.Newf(fault.Unavailable, "this agent's gossip pool is not open yet; try again")
+		return fault.Newf(fault.Unavailable, "this agent is starting and has not opened its gossip pool yet; try again in a few seconds")
 	}
 	known := func(members []lan.Member, name string) bool {
 		return slices.ContainsFunc(members, func(m lan.Member) bool { return m.Name == name })
@@ -109,7 +109,7 @@ func (o poolOperations) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest)
 func (o poolOperations) Fire(name string, payload []byte) error {
 	pool := o.p.lan.Load()
 	if pool == nil {
-		return fault.Newf(fault.Unavailable, "this agent is starting; try again")
+		return fault.Newf(fault.Unavailable, "the event was not fired, because this agent is starting; try again in a few seconds")
 	}
 	return pool.UserEvent(name, payload, false)
 }

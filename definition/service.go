@@ -100,7 +100,7 @@ func decode(r io.Reader, into any) error {
 		return err // the reader's own, such as *http.MaxBytesError
 	}
 	if len(body) > MaxBody {
-		return fault.Newf(fault.Invalid, "the request body with the service or check is larger than %d bytes", MaxBody)
+		return fault.Newf(fault.Invalid, "the request body with the service or check is larger than %d bytes: shorten the definition", MaxBody)
 	}
 	return fault.With(fault.Invalid, hclconf.DecodeBody(body, into))
 }

@@ -27,7 +27,7 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || p.dial == nil {
-		return nil, fault.Newf(fault.Unavailable, "server %s cannot be reached: this agent is closing", sv.Name)
+		return nil, fault.Newf(fault.Unavailable, "server %s was not called, because this agent is shutting down", sv.Name)
 	}
 	if c := p.conns[sv.ID]; c != nil {
 		if c.Addr() == sv.Addr {

@@ -117,7 +117,7 @@ func (r *Router) streamAt(ctx context.Context, sv Server, name string) (rpc.Stre
 	return c.Stream(ctx, name)
 }
 
-var errTooLate = fault.Newf(fault.Unavailable, "a server did not accept this agent's subscription or snapshot transfer in time; it may be overloaded or cut off")
+var errTooLate = fault.Newf(fault.Unavailable, "a server did not accept this agent's subscription or snapshot transfer in time; it may be overloaded or cut off: check it with \"consul doctor\"")
 
 // trackedStream is a stream that records its failure.
 type trackedStream struct {

@@ -195,7 +195,7 @@ func (t *task) timedOut() error {
 	if t.unknown != nil {
 		kind = fault.Unknown
 	}
-	return fault.Newf(kind, "no server answered within %s (limits.rpc_client_timeout)", t.longest)
+	return fault.Newf(kind, "no server answered within %s (limits.rpc_client_timeout): check the servers with \"consul doctor\"", t.longest)
 }
 
 // canceled returns the error for a call that was canceled by its caller.

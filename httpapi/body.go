@@ -146,7 +146,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
 	if c.all.Add(int64(n)) > maxBodies {
-		return n, fault.Newf(fault.RateLimited, "too many large requests at once; try again later")
+		return n, fault.Newf(fault.RateLimited, "too many large requests at once at this agent's HTTP API; try again later")
 	}
 	return n, err
 }

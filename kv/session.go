@@ -70,10 +70,10 @@ func (s *Session) Validate(least time.Duration) error {
 		return fault.Newf(fault.Invalid, "Invalid LockDelay '%s': it must not be negative", s.LockDelay)
 	}
 	if s.Node == "" {
-		return fault.Newf(fault.Invalid, "Must provide Node")
+		return fault.Newf(fault.Invalid, "Must provide Node: a session belongs to a node of the catalog")
 	}
 	if strings.IndexByte(s.Node, 0) >= 0 {
-		return fault.Newf(fault.Invalid, "node name %q contains a NUL byte", s.Node)
+		return fault.Newf(fault.Invalid, "node name %q contains a NUL byte: remove it", s.Node)
 	}
 	if s.TTL == "" {
 		return nil

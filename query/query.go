@@ -86,11 +86,11 @@ func (d DNS) Duration() (ttl time.Duration, ok bool) {
 // Validate returns an error if the definition is invalid. Clients know the texts.
 func (q *Query) Validate() error {
 	if q.Service.Service == "" {
-		return fault.Newf(fault.Invalid, "Must provide a Service name to query")
+		return fault.Newf(fault.Invalid, "Must provide a Service name to query: set Service.Service in the prepared query")
 	}
 	f := &q.Service.Failover
 	if f.NearestN < 0 {
-		return fault.Newf(fault.Invalid, "Bad NearestN '%d', must be >= 0", f.NearestN)
+		return fault.Newf(fault.Invalid, "Bad NearestN '%d', must be >= 0 in the prepared query's Failover", f.NearestN)
 	}
 	if len(f.Targets) > 0 && (f.NearestN != 0 || len(f.Datacenters) > 0) {
 		return fault.Newf(fault.Invalid, "Targets cannot be populated with NearestN or Datacenters")
@@ -101,12 +101,12 @@ func (q *Query) Validate() error {
 			return fault.Newf(fault.Invalid, "Bad DNS TTL '%s': %w", q.DNS.TTL, err)
 		}
 		if ttl < 0 {
-			return fault.Newf(fault.Invalid, "DNS TTL '%s', must be >=0", q.DNS.TTL)
+			return fault.Newf(fault.Invalid, "DNS TTL '%s', must be >=0 in a prepared query", q.DNS.TTL)
 		}
 	}
 	for _, s := range []string{q.ID, q.Name, q.Session} {
 		if strings.ContainsRune(s, 0) {
-			return fault.Newf(fault.Invalid, "ID, Name and Session must not contain a NUL character")
+			return fault.Newf(fault.Invalid, "ID, Name and Session must not contain a NUL character in a prepared query")
 		}
 	}
 	return nil

@@ -17,8 +17,8 @@ func TestValidate(t *testing.T) {
 		want   string
 	}{
 		"right":            {func(*query.Query) {}, ""},
-		"no service":       {func(q *query.Query) { q.Service.Service = "" }, "Must provide a Service name to query"},
-		"negative nearest": {func(q *query.Query) { q.Service.Failover.NearestN = -1 }, "Bad NearestN '-1', must be >= 0"},
+		"no service":       {func(q *query.Query) { q.Service.Service = "" }, "Must provide a Service name to query: set Service.Service in the prepared query"},
+		"negative nearest": {func(q *query.Query) { q.Service.Failover.NearestN = -1 }, "Bad NearestN '-1', must be >= 0 in the prepared query's Failover"},
 		"targets and nearest": {func(q *query.Query) {
 			q.Service.Failover = query.Failover{NearestN: 1, Targets: []query.Target{{Datacenter: "dc2"}}}
 		}, "Targets cannot be populated with NearestN or Datacenters"},
@@ -27,8 +27,8 @@ func TestValidate(t *testing.T) {
 		}, "Targets cannot be populated with NearestN or Datacenters"},
 		"TTL":          {func(q *query.Query) { q.DNS.TTL = "10s" }, ""},
 		"no duration":  {func(q *query.Query) { q.DNS.TTL = "ten" }, `Bad DNS TTL 'ten': time: invalid duration "ten"`},
-		"negative TTL": {func(q *query.Query) { q.DNS.TTL = "-1s" }, "DNS TTL '-1s', must be >=0"},
-		"NUL":          {func(q *query.Query) { q.Name = "a\x00b" }, "ID, Name and Session must not contain a NUL character"},
+		"negative TTL": {func(q *query.Query) { q.DNS.TTL = "-1s" }, "DNS TTL '-1s', must be >=0 in a prepared query"},
+		"NUL":          {func(q *query.Query) { q.Name = "a\x00b" }, "ID, Name and Session must not contain a NUL character in a prepared query"},
 	} {
 		q := &query.Query{Name: "q", Service: query.Service{Service: "web"}}
 		tt.change(q)

@@ -47,11 +47,11 @@ func (s aclOps) preparePolicy(p *acl.Policy) error {
 	case !policyName.MatchString(p.Name):
 		return fault.Newf(fault.Invalid, "Invalid Policy: invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed")
 	case p.ID != "" && old == nil:
-		return fault.Newf(fault.Invalid, "cannot find policy %s", p.ID)
+		return fault.Newf(fault.Invalid, "cannot find policy %s to update: \"consul acl policy list\" shows the IDs", p.ID)
 	case strings.HasPrefix(p.Name, "builtin/") && (old == nil || old.Name != p.Name):
-		return fault.Newf(fault.Invalid, "Invalid Policy: names that begin with \"builtin/\" are reserved for builtin policies")
+		return fault.Newf(fault.Invalid, "Invalid Policy: names that begin with \"builtin/\" are reserved for builtin policies; choose another")
 	case acl.IsBuiltin(p.ID) && (p.Rules != old.Rules || len(p.Datacenters) > 0):
-		return fault.Newf(fault.Invalid, "Changing the Rules or Datacenters of the builtin %s policy is not permitted", old.Name)
+		return fault.Newf(fault.Invalid, "Changing the Rules or Datacenters of the builtin %s policy is not permitted: create a policy of your own", old.Name)
 	}
 	if other := now.PolicyNamed(p.Name); other != nil && !strings.EqualFold(other.ID, p.ID) {
 		return fault.Newf(fault.Conflict, "Invalid Policy: A Policy with Name %q already exists", p.Name)
@@ -128,7 +128,7 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 	now := s.store.State().ACLs(nil)
 	written := now.FindRole(r.ID)
 	if written == nil {
-		return nil, fault.Newf(fault.Unknown, "the ACL role %s was written, but another request has deleted it since", r.ID)
+		return nil, fault.Newf(fault.Unknown, "the ACL role %s was written, but another request has deleted it since: create it again if it is needed", r.ID)
 	}
 	shown := *written
 	shown.Policies = policyLinks(written.Policies, now)
@@ -145,7 +145,7 @@ func (s aclOps) prepareRole(r *acl.Role) error {
 	case !roleName.MatchString(r.Name):
 		return fault.Newf(fault.Invalid, "Invalid Role: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
 	case r.ID != "" && old == nil:
-		return fault.Newf(fault.Invalid, "cannot find role %s", r.ID)
+		return fault.Newf(fault.Invalid, "cannot find role %s to update: \"consul acl role list\" shows the IDs", r.ID)
 	}
 	if other := now.RoleNamed(r.Name); other != nil && !strings.EqualFold(other.ID, r.ID) {
 		return fault.Newf(fault.Conflict, "Invalid Role: A Role with Name %q already exists", r.Name)

@@ -126,7 +126,7 @@ func prepareNewToken(t *acl.Token, ttl time.Duration) error {
 	case t.SecretID != "" && !isUUID(t.SecretID):
 		return fault.Newf(fault.Invalid, "Invalid Token: SecretID - not a valid UUID")
 	case t.AuthMethod != "":
-		return fault.Newf(fault.Invalid, "AuthMethod field is disallowed outside of Login")
+		return fault.Newf(fault.Invalid, "AuthMethod field is disallowed outside of Login: remove it from the token")
 	case ttl < 0:
 		return fault.Newf(fault.Invalid, "Token Expiration TTL '%s' should be > 0", ttl)
 	case ttl > 0 && t.ExpirationTime != nil:
@@ -161,13 +161,13 @@ func prepareTokenUpdate(t *acl.Token, ttl time.Duration, now state.ACLs) error {
 	case old == nil || old.Expired(time.Now()):
 		return fault.Newf(fault.NotFound, "Cannot find token %q", t.AccessorID)
 	case t.SecretID != "" && t.SecretID != old.SecretID:
-		return fault.Newf(fault.Invalid, "Changing a token's SecretID is not permitted")
+		return fault.Newf(fault.Invalid, "Changing a token's SecretID is not permitted: create a new token")
 	case t.Local != old.Local:
-		return fault.Newf(fault.Invalid, "Cannot toggle local mode of %s", t.AccessorID)
+		return fault.Newf(fault.Invalid, "Cannot toggle local mode of %s: create a new token", t.AccessorID)
 	case t.AuthMethod != "" && t.AuthMethod != old.AuthMethod:
-		return fault.Newf(fault.Invalid, "Cannot change AuthMethod of %s", t.AccessorID)
+		return fault.Newf(fault.Invalid, "Cannot change AuthMethod of %s: log in again for a new token", t.AccessorID)
 	case ttl != 0, t.ExpirationTime != nil && (old.ExpirationTime == nil || !t.ExpirationTime.Equal(*old.ExpirationTime)):
-		return fault.Newf(fault.Invalid, "Cannot change expiration time of %s", t.AccessorID)
+		return fault.Newf(fault.Invalid, "Cannot change expiration time of %s: create a new token", t.AccessorID)
 	}
 	t.AccessorID, t.SecretID, t.AuthMethod = old.AccessorID, old.SecretID, old.AuthMethod
 	t.CreateTime, t.ExpirationTime = old.CreateTime, old.ExpirationTime
@@ -189,9 +189,9 @@ func (s aclOps) cloneToken(ctx context.Context, in *rpc.ACLTokenCloneRequest) (*
 	case old == nil || old.Expired(time.Now()):
 		return nil, errNoSuchToken()
 	case old.AccessorID == acl.AnonymousID:
-		return nil, fault.Newf(fault.Invalid, "Cannot clone the anonymous token")
+		return nil, fault.Newf(fault.Invalid, "Cannot clone the anonymous token: create a token with the same policies")
 	case old.AuthMethod != "":
-		return nil, fault.Newf(fault.Invalid, "Cannot clone a token created from an auth method")
+		return nil, fault.Newf(fault.Invalid, "Cannot clone a token created from an auth method: log in again for another one")
 	}
 	t := *old
 	t.AccessorID, t.SecretID = "", ""
@@ -221,13 +221,13 @@ func (s aclOps) deleteToken(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc
 	old := s.store.State().ACLs(nil).Token(in.ID)
 	switch {
 	case !isUUID(in.ID):
-		return nil, fault.Newf(fault.Invalid, "Accessor ID is missing or an invalid UUID")
+		return nil, fault.Newf(fault.Invalid, "Accessor ID is missing or an invalid UUID: \"consul acl token list\" shows the IDs")
 	case in.ID == acl.AnonymousID:
 		return nil, fault.Newf(fault.Invalid, "Delete operation not permitted on the anonymous token")
 	case old == nil:
 		return nil, fault.Newf(fault.NotFound, "Cannot find token to delete")
 	case old.SecretID == in.Token:
-		return nil, fault.Newf(fault.Invalid, "Deletion of the request's authorization token is not permitted")
+		return nil, fault.Newf(fault.Invalid, "Deletion of the request's authorization token is not permitted: send the request with another token")
 	}
 	return new(rpc.Empty), s.applyACLs(ctx, &fsm.ChangeACL{DeleteTokens: []string{old.AccessorID}})
 }
@@ -237,7 +237,7 @@ func (s aclOps) tokenReply(accessor string) (*rpc.ACLTokenReply, error) {
 	now := s.store.State().ACLs(nil)
 	t := now.Token(accessor)
 	if t == nil {
-		return nil, fault.Newf(fault.Unknown, "the ACL token with AccessorID %s was written, but another request has deleted it since", accessor)
+		return nil, fault.Newf(fault.Unknown, "the ACL token with AccessorID %s was written, but another request has deleted it since: create it again if it is needed", accessor)
 	}
 	return &rpc.ACLTokenReply{Token: withLinkNames(t, now)}, nil
 }
@@ -355,7 +355,7 @@ func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity, n
 		p := now.FindPolicy(l.ID)
 		switch {
 		case l.ID != "" && p == nil:
-			return fault.Newf(fault.Invalid, "No such ACL policy with ID %q", l.ID)
+			return fault.Newf(fault.Invalid, "No such ACL policy with ID %q: \"consul acl policy list\" shows the IDs", l.ID)
 		case l.ID == "":
 			if p = now.PolicyNamed(l.Name); p == nil {
 				return fault.Newf(fault.Invalid, "No such ACL policy with name %q", l.Name)
@@ -368,7 +368,7 @@ func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity, n
 		r := now.FindRole(l.ID)
 		switch {
 		case l.ID != "" && r == nil:
-			return fault.Newf(fault.Invalid, "No such ACL role with ID %q", l.ID)
+			return fault.Newf(fault.Invalid, "No such ACL role with ID %q: \"consul acl role list\" shows the IDs", l.ID)
 		case l.ID == "":
 			if r = now.RoleNamed(l.Name); r == nil {
 				return fault.Newf(fault.Invalid, "No such ACL role with name %q", l.Name)

@@ -54,7 +54,7 @@ func (o *loginOps) prepareMethod(m *acl.AuthMethod, update bool) error {
 	}
 	switch {
 	case old != nil && m.Type != old.Type:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: changing the type is not permitted: it is %q", old.Type)
+		return fault.Newf(fault.Invalid, "Invalid Auth Method: changing the type is not permitted: it is %q; create a new auth method", old.Type)
 	case update && old == nil:
 		return fault.Newf(fault.NotFound, "Requested auth method does not exist: ACL not found")
 	case m.Type == acl.MethodJWT, m.Type == acl.MethodKubernetes:
@@ -134,11 +134,11 @@ func (o *loginOps) prepareBinding(b *acl.BindingRule) error {
 		old := now.Binding(b.ID)
 		switch {
 		case old == nil:
-			return fault.Newf(fault.NotFound, "cannot find binding rule %s", b.ID)
+			return fault.Newf(fault.NotFound, "cannot find binding rule %s to update: \"consul acl binding-rule list\" shows the IDs", b.ID)
 		case b.AuthMethod == "":
 			b.AuthMethod = old.AuthMethod
 		case !strings.EqualFold(b.AuthMethod, old.AuthMethod):
-			return fault.Newf(fault.Invalid, "the AuthMethod field of a Binding Rule is immutable")
+			return fault.Newf(fault.Invalid, "the AuthMethod field of a Binding Rule is immutable: create a new rule")
 		}
 		b.ID = old.ID
 	}

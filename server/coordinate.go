@@ -128,7 +128,7 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 	case s.store.LeaderID() == "":
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	default:
-		return nil, fault.Newf(fault.NotLeader, "this server is not the leader")
+		return nil, fault.Newf(fault.NotLeader, "this server is not the leader, which stores network coordinates; try again")
 	}
 	if n, ok := s.store.State().Node(in.Node); ok && catalog.EqualFold(n.Name, in.Node) {
 		s.coordinates.add(in.NodeCoordinate)

@@ -97,7 +97,7 @@ func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, 
 		_, all := s.all(nil)
 		at := slices.IndexFunc(all, func(o *intention.Intention) bool { return o.ID == i.ID })
 		if at < 0 || i.ID == "" {
-			return nil, fault.Newf(fault.NotFound, "Cannot modify non-existent intention: %q", i.ID)
+			return nil, fault.Newf(fault.NotFound, "Cannot modify non-existent intention: %q; \"consul intention list\" shows the IDs", i.ID)
 		}
 		destination = all[at].DestinationName
 	}

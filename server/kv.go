@@ -47,7 +47,7 @@ func (s kvOps) apply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.KeyAppl
 		return nil, fault.Newf(fault.Invalid, "%s", failed[0].What)
 	}
 	if !in.Verb.Changes() {
-		return nil, fault.Newf(fault.Invalid, "Invalid KV operation: %s", in.Verb)
+		return nil, fault.Newf(fault.Invalid, "Invalid KV operation: %s; only operations that change a key can be applied", in.Verb)
 	}
 	v, err := s.ChangeAuthorizer(ctx, in.Target)
 	if err == nil {

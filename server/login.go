@@ -116,7 +116,7 @@ func (o *loginOps) login(ctx context.Context, in *rpc.ACLLoginRequest) (*rpc.ACL
 		return nil, err
 	}
 	if in.Token != "" {
-		return nil, fault.Newf(fault.Invalid, "do not provide a token when logging in")
+		return nil, fault.Newf(fault.Invalid, "do not provide a token when logging in: the login needs only the bearer token")
 	}
 	m := o.acls().Method(in.AuthMethod)
 	if m == nil {

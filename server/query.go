@@ -91,7 +91,7 @@ func (s queryOps) checkSession(q *query.Query) error {
 		return nil
 	}
 	if _, session := s.store.State().Sessions().Get(nil, q.Session); session == nil {
-		return fault.Newf(fault.Invalid, "raft apply failed: invalid session %q", q.Session)
+		return fault.Newf(fault.Invalid, "raft apply failed: invalid session %q: the prepared query's Session does not exist; create a new one, or leave it out", q.Session)
 	}
 	return nil
 }

@@ -113,11 +113,11 @@ func TestQueryLife(t *testing.T) {
 	}{
 		"nothing":          {&rpc.QueryApplyRequest{}, "Must provide query"},
 		"an ID of its own": {&rpc.QueryApplyRequest{Query: &query.Query{ID: "x", Service: query.Service{Service: "x"}}}, "ID must be empty when creating a new prepared query"},
-		"no service":       {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query"},
+		"no service":       {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query: set Service.Service in the prepared query"},
 		"template": {&rpc.QueryApplyRequest{Query: &query.Query{Template: query.Template{Type: "magic"}, Service: query.Service{Service: "x"}}},
 			"raft apply failed: failed compiling template: Bad Template.Type 'magic'"},
 		"name": {&rpc.QueryApplyRequest{Query: &query.Query{Name: "Renamed", Service: query.Service{Service: "x"}}},
-			"raft apply failed: name 'Renamed' aliases an existing query name"},
+			"raft apply failed: name 'Renamed' aliases an existing query name; choose another Name"},
 		"update of nothing": {&rpc.QueryApplyRequest{Op: rpc.QueryUpdate, Query: &query.Query{ID: "x", Service: query.Service{Service: "x"}}},
 			"Cannot modify non-existent prepared query: 'x'"},
 		"delete of nothing": {&rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: "x"}},

@@ -63,7 +63,7 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 			return
 		}
 		if failures == 0 {
-			log.Warn("replication from the primary datacenter failed; retrying, and this datacenter uses its last copy meanwhile", zap.Error(err))
+			log.Warn("replication from the primary datacenter failed; retrying, and this datacenter uses its last copy meanwhile. If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
 		}
 		failures++
 		current = false
@@ -152,7 +152,7 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 		case err == nil:
 			left = left[1:]
 		case errors.Is(err, fault.Invalid):
-			s.deps.Log.Error("skipped a config entry of config_entries.bootstrap: it conflicts with the existing ones",
+			s.deps.Log.Error("skipped a config entry of config_entries.bootstrap: it conflicts with the existing ones; correct it and use \"consul config write\"",
 				zap.String("kind", e.Kind), zap.String("name", e.Name), zap.Error(err))
 			left = left[1:]
 		default:

@@ -117,7 +117,7 @@ func (i *pieceReader) Read(p []byte) (int, error) {
 		next, err := i.t.Recv()
 		if err != nil {
 			if errors.Is(err, io.EOF) {
-				return 0, fault.Newf(fault.Invalid, "snapshot archive is incomplete: %w", io.ErrUnexpectedEOF)
+				return 0, fault.Newf(fault.Invalid, "snapshot archive is incomplete; send it again: %w", io.ErrUnexpectedEOF)
 			}
 			return 0, err
 		}

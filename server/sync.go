@@ -98,5 +98,5 @@ func (s *Server) notLeader() error {
 	if s.store.LeaderID() == "" {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	return fault.Newf(fault.NotLeader, "this server is not the leader")
+	return fault.Newf(fault.NotLeader, "this server is not the leader, which must handle this request; try again")
 }

@@ -134,13 +134,13 @@ func (s *Store) classify(err error) error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return s.notLeader()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fault.Newf(fault.Unavailable, "the write was refused, because too many others wait for the raft log: %w", err)
+		return fault.Newf(fault.Unavailable, "the write was refused, because too many others wait for the raft log; try again later: %w", err)
 	case fault.Of(err) != "":
 		return err
 	default:
 		// For example raft.ErrLeadershipLost, ErrAbortedByRestore, ErrRaftShutdown
 		// and errors of the disk: the entry may have reached other servers.
-		return fault.Newf(fault.Unknown, "the write may or may not have happened: %w", err)
+		return fault.Newf(fault.Unknown, "the write may or may not have happened, so read the data before repeating it: %w", err)
 	}
 }
 
@@ -148,5 +148,5 @@ func (s *Store) notLeader() error {
 	if s.LeaderAddr() == "" || s.IsLeader() {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	return fault.Newf(fault.NotLeader, "this server is not the leader")
+	return fault.Newf(fault.NotLeader, "this server is not the leader, which must handle this request; try again")
 }

@@ -276,7 +276,7 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 		ctx, cancel := context.WithTimeout(p.s.ctx, enqueueTimeout)
 		defer cancel()
 		if err := p.s.Members().RemoveServer(ctx, string(sv.ID)); err != nil {
-			p.s.logger.Warn("autopilot could not remove a failed server from raft; retrying", zap.String("server", sv.Name), zap.Error(err))
+			p.s.logger.Warn("autopilot could not remove a failed server from raft; retrying. If it persists, use \"consul operator raft remove-peer\"", zap.String("server", sv.Name), zap.Error(err))
 			return
 		}
 		p.s.logger.Info("autopilot removed a failed server from raft", zap.String("server", sv.Name), zap.String("id", string(sv.ID)))

@@ -134,7 +134,7 @@ func (f *Bootstrapper) acquire(ctx context.Context) error {
 	case <-ctx.Done():
 		return fault.Newf(fault.Unavailable, "this server is busy with another attempt to bootstrap a cluster: %w", context.Cause(ctx))
 	case <-f.s.ctx.Done():
-		return fault.Newf(fault.Unavailable, "this server is shutting down")
+		return fault.Newf(fault.Unavailable, "this server is shutting down and takes no part in the bootstrap of the cluster")
 	}
 }
 

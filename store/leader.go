@@ -86,7 +86,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 	close(ended)
 	cancel := func(error) {}
 	defer func() {
-		cancel(errors.New("this server is shutting down"))
+		cancel(errors.New("this server is shutting down and ends its duties as the leader"))
 		<-ended
 	}()
 	elected, leads := false, false
@@ -224,7 +224,7 @@ func (s *Store) Ready(ctx context.Context) error {
 		case <-ctx.Done():
 			return fault.Newf(fault.Unavailable, "this server has not caught up with the cluster yet: %w", context.Cause(ctx))
 		case <-s.ctx.Done():
-			return fault.Newf(fault.Unavailable, "this server has not caught up with the cluster yet, and is shutting down")
+			return fault.Newf(fault.Unavailable, "this server has not caught up with the cluster yet, and is shutting down; use another server")
 		case <-tick.C:
 			if n := s.node.Load(); n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower && n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
 				s.leadership.once.Do(func() { close(s.leadership.caughtUp) })
@@ -294,7 +294,7 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
-	return fault.Newf(fault.Unavailable, "this server is shutting down")
+	return fault.Newf(fault.Unavailable, "this server is shutting down before it has applied the requested raft index; use another server")
 }
 
 // Stats returns raft's statistics by the names that Consul gives them.
@@ -332,7 +332,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 		case <-ctx.Done():
 			return fault.Newf(fault.NoLeader, "No cluster leader")
 		case <-s.ctx.Done():
-			return fault.Newf(fault.Unavailable, "this server is shutting down")
+			return fault.Newf(fault.Unavailable, "this server is shutting down and cannot answer a consistent read; use another server")
 		}
 	}
 }
@@ -364,7 +364,7 @@ func (r *rounds) join(ctx context.Context, s *Store) error {
 	case <-mine.done:
 		return mine.err
 	case <-s.ctx.Done():
-		return fault.Newf(fault.Unavailable, "this server is shutting down")
+		return fault.Newf(fault.Unavailable, "this server is shutting down and cannot answer a consistent read; use another server")
 	case <-ctx.Done():
 		return fault.Newf(fault.Unavailable, "no majority of the servers confirmed in time that this one is the leader: %w", context.Cause(ctx))
 	}
@@ -407,7 +407,7 @@ func (s *Store) confirmLeadership() error {
 		return s.notLeader()
 	}
 	if !s.fsm.Wait(s.nonCommands.LastCommand(committed), s.ctx.Done(), s.gate.Shutting()) {
-		return fault.Newf(fault.Unavailable, "this server is shutting down")
+		return fault.Newf(fault.Unavailable, "this server is shutting down or its disk has failed, so it cannot answer a consistent read; use another server")
 	}
 	return nil
 }

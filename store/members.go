@@ -121,7 +121,7 @@ func (m Members) checkForeign(ctx context.Context, id string) error {
 	r, err := m.s.deps.Peers.Stats(ctx, id)
 	switch {
 	case err != nil:
-		return fault.Newf(fault.Unavailable, "could not ask server %s for its cluster: %w", id, err)
+		return fault.Newf(fault.Unavailable, "could not ask server %s which raft cluster it belongs to: %w", id, err)
 	case m.s.isForeign(r.ClusterID):
 		return fault.Newf(fault.Conflict, "server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
 	}
@@ -250,7 +250,7 @@ func (m Members) awaitTransfer(ctx context.Context, n *node, f raft.Future) erro
 		case <-ctx.Done():
 			return fault.Newf(fault.Unknown, "leadership was handed over, but there is no new leader yet: %w", context.Cause(ctx))
 		case <-m.s.ctx.Done():
-			return fault.Newf(fault.Unavailable, "this server is shutting down")
+			return fault.Newf(fault.Unavailable, "this server is shutting down during the transfer of leadership; \"consul operator raft list-peers\" on another server shows the leader")
 		}
 	}
 }

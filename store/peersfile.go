@@ -142,9 +142,9 @@ func parsePeers(raw []byte, known raft.Configuration, self raft.Server) (raft.Co
 	for i, p := range peers {
 		switch {
 		case p.ID == "" || p.Address == "":
-			return c, fmt.Errorf("server %d in peers.json has no id or no address", i+1)
+			return c, fmt.Errorf("server %d in peers.json has no id or no address: give both", i+1)
 		case ids[p.ID] || addrs[p.Address]:
-			return c, fmt.Errorf("server %s at %s: its id or address is listed twice in peers.json", p.ID, p.Address)
+			return c, fmt.Errorf("server %s at %s: its id or address is listed twice in peers.json; keep one", p.ID, p.Address)
 		}
 		ids[p.ID], addrs[p.Address] = true, true
 		sv := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address)}
@@ -229,7 +229,7 @@ func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
 		return last
 	}
 	if err := disklog.WriteSealed(filepath.Join(s.disk.dir, membersFile), membersMagic, now); err != nil {
-		s.logger.Warn("could not save the list of servers that a recovery from lost quorum starts from; retrying", zap.String("directory", s.disk.dir), zap.Error(err))
+		s.logger.Warn("could not save the list of servers that a recovery from lost quorum starts from; retrying. Check the disk of data_dir", zap.String("directory", s.disk.dir), zap.Error(err))
 		return last
 	}
 	return now

@@ -329,11 +329,11 @@ func (s *Store) await(ctx context.Context, f raft.Future) error {
 	case err := <-done:
 		return err
 	case <-s.stopped:
-		return fault.Newf(fault.Unknown, "this server is shutting down")
+		return fault.Newf(fault.Unknown, "this server is shutting down before raft has confirmed the operation; check its result on another server")
 	case <-s.gate.Shutting():
 		return fault.With(fault.Unknown, disklog.ErrGateShut)
 	case <-ctx.Done():
-		return fault.Newf(fault.Unknown, "raft did not answer in time: %w", context.Cause(ctx))
+		return fault.Newf(fault.Unknown, "raft did not answer in time, so the result of the operation is unknown; check the servers with \"consul doctor\": %w", context.Cause(ctx))
 	}
 }
 

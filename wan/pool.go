@@ -134,7 +134,7 @@ func (p *Pool) receive(payload []byte) {
 	}
 	fresh, err := p.removed.merge(marks, p.cfg.Identity.Datacenter)
 	if err != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(err))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 	}
 	for _, dc := range fresh {
 		if !p.isAlive(dc) {
@@ -145,7 +145,7 @@ func (p *Pool) receive(payload []byte) {
 		// not removed.
 		p.deps.Logger.Warn("a removed datacenter has live servers again and stays in the WAN pool; to remove it, stop them and repeat \"consul federation forget\"", zap.String("datacenter", dc))
 		if err := p.removed.set(dc, false); err != nil {
-			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(err))
+			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 		}
 		p.broadcast()
 	}
@@ -239,7 +239,7 @@ func (p *Pool) joinMissing(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	if _, err := p.Pool.Join(ctx, targets, true); err != nil && ctx.Err() == nil {
-		p.deps.Logger.Warn("could not add servers of this datacenter to the WAN pool; retrying",
+		p.deps.Logger.Warn("could not add servers of this datacenter to the WAN pool; retrying. Check that their ports.serf_wan can be reached",
 			zap.Strings("servers", targets), zap.Error(err))
 	}
 }
@@ -252,10 +252,10 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	n, err := p.AgentPool.Join(ctx, items)
 	back, serr := p.removed.endJoin()
 	if serr != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart", zap.String("file", p.removed.path), zap.Error(serr))
+		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(serr))
 	}
 	if len(back) > 0 {
-		p.deps.Logger.Info("removed datacenters have joined again", zap.Strings("datacenters", back))
+		p.deps.Logger.Info("datacenters that were removed have joined the WAN pool again", zap.Strings("datacenters", back))
 		p.broadcast()
 	}
 	return n, err

@@ -187,7 +187,7 @@ func (c *Config) keys() (all []any, _ error) {
 	for i, text := range c.JWTValidationPubKeys {
 		block, _ := pem.Decode([]byte(text))
 		if block == nil {
-			return nil, fmt.Errorf("error parsing public key %d of JWTValidationPubKeys: not in PEM format", i)
+			return nil, fmt.Errorf("error parsing public key %d of JWTValidationPubKeys: not in PEM format; it must begin with -----BEGIN PUBLIC KEY-----", i)
 		}
 		if block.Type == "CERTIFICATE" {
 			cert, err := x509.ParseCertificate(block.Bytes)

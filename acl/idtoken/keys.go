@@ -94,7 +94,7 @@ func newRemote(c *Config) (*remote, error) {
 				return fmt.Errorf("the server of the JWT keys redirected more than %d times: set JWKSURL or OIDCDiscoveryURL to the final address", maxRedirects)
 			}
 			if via[0].URL.Scheme == "https" && r.URL.Scheme != "https" {
-				return fmt.Errorf("the server of the JWT keys redirected from https to %s, which is not encrypted", r.URL)
+				return fmt.Errorf("the server of the JWT keys redirected from https to %s, which is not encrypted: use an https address without this redirect in JWKSURL or OIDCDiscoveryURL", r.URL)
 			}
 			return nil
 		},
@@ -213,7 +213,7 @@ func (r *remote) explain(err error) error {
 	return err
 }
 
-var errSignature = errors.New("no known key successfully validated the token signature")
+var errSignature = errors.New("no known key successfully validated the token signature: check that the JWT comes from the issuer whose keys the auth method has")
 
 // tryKeys verifies a token with the key that it names, or with all keys if it names none.
 func tryKeys(t *jwt.JSONWebToken, keys []jose.JSONWebKey, into ...any) error {

@@ -68,7 +68,7 @@ func (v *Validator) Reach(ctx context.Context) error {
 		if v.remote.discovery != "" {
 			what = "OIDCDiscoveryURL"
 		}
-		return fmt.Errorf("error checking %s: %w", what, err)
+		return fmt.Errorf("could not get the keys that verify JWTs from the auth method's %s: %w", what, err)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 		}
 		text, ok := scalarText(found)
 		if !ok {
-			return nil, fmt.Errorf("error mapping claims: claim %q must be a string, number or boolean", claim)
+			return nil, fmt.Errorf("error mapping claims: claim %q must be a string, number or boolean: correct the auth method's ClaimMappings", claim)
 		}
 		p.Value[name] = text
 	}
@@ -174,12 +174,12 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 			items = []any{found} // a single item is often written without a list
 		}
 		if len(items) > maxItems {
-			return nil, fmt.Errorf("error mapping claims: claim %q has more than %d items", claim, maxItems)
+			return nil, fmt.Errorf("error mapping claims: claim %q has more than %d items: remove it from the auth method's ListClaimMappings", claim, maxItems)
 		}
 		for _, item := range items {
 			text, ok := scalarText(item)
 			if !ok {
-				return nil, fmt.Errorf("error mapping claims: the items of claim %q must be strings, numbers or booleans", claim)
+				return nil, fmt.Errorf("error mapping claims: the items of claim %q must be strings, numbers or booleans: correct the auth method's ListClaimMappings", claim)
 			}
 			p.List[name] = append(p.List[name], text)
 		}

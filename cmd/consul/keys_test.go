@@ -187,11 +187,11 @@ func TestLockCommand(t *testing.T) {
 		{[]string{"l", "exit 9"}, 0, "", ""},
 		{[]string{"-child-exit-code", "l", "exit 9"}, 2, "", ""},
 		{[]string{"-child-exit-code", "l", "true"}, 0, "", ""},
-		{[]string{"-shell=false", "l", "/nothing/here"}, 2, "", "Error starting the program: fork/exec /nothing/here: no such file or directory\n"},
+		{[]string{"-shell=false", "l", "/nothing/here"}, 2, "", "Error starting the program under the lock: fork/exec /nothing/here: no such file or directory\n"},
 		{[]string{"l"}, 1, "", "Key prefix and child command must be specified\n\nUsage: consul lock [options] prefix child...\n"},
-		{[]string{"-n=0", "l", "true"}, 1, "", "Lock holder limit must be positive\n"},
-		{[]string{"-timeout=-1s", "l", "true"}, 1, "", "Timeout must be positive\n"},
-		{[]string{"-monitor-retry=-1", "l", "true"}, 1, "", "Number of monitor retries must be positive\n"},
+		{[]string{"-n=0", "l", "true"}, 1, "", "Lock holder limit must be positive: set -n to 1 or more\n"},
+		{[]string{"-timeout=-1s", "l", "true"}, 1, "", "-timeout and -try must not be negative; 0 waits for the lock without a limit\n"},
+		{[]string{"-monitor-retry=-1", "l", "true"}, 1, "", "-monitor-retry must not be negative\n"},
 		{[]string{"-http-addr=127.0.0.1:1", "l", "true"}, 1, "", "Lock acquisition failed: "},
 	} {
 		code, out, errs := execute(t, append([]string{"lock"}, tt.args...)...)
@@ -206,7 +206,7 @@ func TestLockCommand(t *testing.T) {
 	// Only one holder gets the lock. When it is lost, the holder's program ends.
 	holder := startChild(t, "lock", "-http-addr="+agent.addr, "held", "trap 'echo ending; exit' TERM; echo holding; sleep 600 & wait")
 	until(t, "held/.lock", "kv", "get", "-keys", "held/")
-	if code, out, errs := execute(t, "lock", "-timeout=200ms", "held", "echo no"); code != 1 || out != "" || errs != "Timed out while waiting for the lock\n" {
+	if code, out, errs := execute(t, "lock", "-timeout=200ms", "held", "echo no"); code != 1 || out != "" || errs != "Timed out while waiting for the lock, so the program was not started: try again, or raise -timeout\n" {
 		t.Errorf("exit %d, %q, %q", code, out, errs)
 	}
 	until(t, "Flags            3304740253564472344", "kv", "get", "-detailed", "held/.lock")
@@ -335,7 +335,7 @@ func TestExecCommand(t *testing.T) {
 		{[]string{"-"}, 1, "", "Must specify a command to execute\n"},
 		{[]string{"-tag=x", "true"}, 1, "", "Cannot provide tag filter without service filter.\n"},
 		{[]string{"-node=[", "true"}, 1, "", "Failed to compile node filter regexp: "},
-		{[]string{"-http-addr=127.0.0.1:1", "true"}, 1, "", "Failed to create session: "},
+		{[]string{"-http-addr=127.0.0.1:1", "true"}, 1, "", "Failed to create session for the job: "},
 	} {
 		code, out, errs := execute(t, append([]string{"exec"}, tt.args...)...)
 		if code != tt.code || out != tt.out || !strings.HasPrefix(errs, tt.errs) || (errs == "") != (tt.errs == "") {

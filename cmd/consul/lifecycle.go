@@ -23,7 +23,7 @@ func reloadCommand(a *command.App) *command.Command {
 		client.AddHeader("Accept", "application/json")
 		// A bare io.EOF is the empty answer of an older agent; a wrapped one is a lost connection.
 		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
-			c.Fail("Error reloading: %s", err)
+			c.Fail("Error reloading the agent's configuration: %s", err)
 			return 1
 		}
 		c.Say("Configuration reload triggered")
@@ -42,7 +42,7 @@ func leaveCommand(a *command.App) *command.Command {
 		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as left and not as failed, and its process ends.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) int {
 		if err := client.Agent().Leave(); err != nil {
-			c.Fail("Error leaving: %s", err)
+			c.Fail("Error leaving the cluster: %s", err)
 			return 1
 		}
 		c.Say("Graceful leave complete")

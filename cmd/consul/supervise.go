@@ -93,7 +93,7 @@ func (p *process) follow(ctx context.Context, cancel context.CancelFunc, wg *syn
 			p.log.Info("Caught", zap.Stringer("signal", sig))
 			switch {
 			case sig == syscall.SIGHUP && opened != nil:
-				p.log.Warn("Ignoring SIGHUP: the agent is not ready yet")
+				p.log.Warn("Ignoring SIGHUP: the agent is not ready yet; send it again after the start")
 			case sig == syscall.SIGHUP && reloaded != nil:
 				again = true
 			case sig == syscall.SIGHUP:

@@ -93,7 +93,7 @@ func (l *querylog) run(done <-chan struct{}) {
 		}
 		err := l.write(e)
 		if err != nil && !failing {
-			l.log.Warn("could not write to the DNS query log; its entries are dropped until this works again", zap.String("file", l.cfg.Path), zap.Error(err))
+			l.log.Warn("could not write to the DNS query log; its entries are dropped until this works again: check the file's disk and permissions", zap.String("file", l.cfg.Path), zap.Error(err))
 		}
 		failing = err != nil
 		l.release(e, err == nil)

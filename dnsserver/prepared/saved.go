@@ -97,7 +97,7 @@ func (c *Cache) save(path string, log *zap.Logger) {
 			pause = saveRetry
 		}
 		if err != nil && !failing {
-			log.Warn("could not save the cached results of prepared queries; retrying", zap.String("file", path), zap.Error(err))
+			log.Warn("could not save the cached results of prepared queries; retrying. Check the file's disk and permissions", zap.String("file", path), zap.Error(err))
 		}
 		failing = err != nil
 	}

@@ -70,7 +70,7 @@ func (t *secondary) run(ctx context.Context) {
 		default:
 			t.s.count.untold.Add(1)
 			if !failing {
-				log.Warn("could not notify a secondary DNS server that the zone has changed; retrying until it replies", zap.Error(err))
+				log.Warn("could not notify a secondary DNS server that the zone has changed; retrying until it replies. Check that it runs and that this agent can reach it", zap.Error(err))
 			}
 			failing = true
 			t.trigger()

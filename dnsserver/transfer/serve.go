@@ -65,7 +65,7 @@ func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.
 		s.refuse(from, err)
 		return out.fail(dns.RcodeNotAuth)
 	case !signer.Valid() && !cfg.allows(from):
-		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key"))
+		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: add the address, or configure a key on both sides"))
 		return out.fail(dns.RcodeRefused)
 	}
 	select {
@@ -110,7 +110,7 @@ func (s *Server) ServeUDP(ctx context.Context, m *dns.Msg, signer *Signer, from 
 	r.SetReply(m)
 	cfg := s.config()
 	if (signer == nil || !signer.Valid()) && !cfg.allows(from) {
-		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key"))
+		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: add the address, or configure a key on both sides"))
 		r.Rcode = dns.RcodeRefused
 		return r
 	}

@@ -47,7 +47,7 @@ func (q *query) mesh() Reply {
 		return q.failed(err)
 	}
 	if hides := q.z.opt.Hides; svc == nil && hides != nil && !q.z.Remote(q.name) && hides(q.ctx, q.name.Label) {
-		return Reply{Rcode: dns.RcodeServerFailure, Err: fmt.Errorf("the DNS token of this agent may not read the service %q", q.name.Label)}
+		return Reply{Rcode: dns.RcodeServerFailure, Err: fmt.Errorf("the DNS token of this agent may not read the service %q: give it service:read", q.name.Label)}
 	}
 	if err == nil {
 		q.note(st)

@@ -55,7 +55,7 @@ func CheckDashboard(template string) error {
 	}
 	two, err := url.Parse(Link(template, "dc", "two"))
 	if err != nil || topLevelDomain(one) != topLevelDomain(two) || one.Port() != two.Port() {
-		return errors.New("{{Service.Name}} cannot be the end of a host's name: a service could choose the host that the link leads to")
+		return errors.New("{{Service.Name}} cannot be the end of a host's name: a service could choose the host that the link leads to; move it into the path or query of the dashboard template")
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ type teller struct {
 func (t *teller) Write(p []byte) (int, error) {
 	n, err := t.file.Write(p)
 	if err != nil && !t.failed {
-		t.l.deps.Log.Error("the audit log cannot be written; its lines are lost until this works again", zap.String("sink", t.name), zap.Error(err))
+		t.l.deps.Log.Error("the audit log cannot be written; its lines are lost until this works again: check the disk and permissions of the sink's path", zap.String("sink", t.name), zap.Error(err))
 	}
 	t.failed = err != nil
 	return n, err

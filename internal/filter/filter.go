@@ -36,7 +36,7 @@ func New[T any](expr string) (*Filter[T], error) {
 		return nil, nil
 	}
 	if len(expr) > maxLength {
-		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: expression is longer than %d bytes", maxLength)
+		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: expression is longer than %d bytes; shorten the filter", maxLength)
 	}
 	ast, err := grammar.Parse("", []byte(expr), grammar.MaxExpressions(maxSteps))
 	if err != nil {
@@ -311,7 +311,7 @@ func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 	if bound, ok := s.names[path[0]]; ok {
 		t, rest = bound, path[1:]
 		if t == nil && len(rest) > 0 {
-			return 0, nil, fmt.Errorf("the filter uses a field of %q, which has no fields", path[0])
+			return 0, nil, fmt.Errorf("the filter uses a field of %q, which has no fields: compare the value itself", path[0])
 		}
 	}
 	for i, part := range rest {
@@ -320,7 +320,7 @@ func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 		case reflect.Struct:
 			f, ok := field(t, part)
 			if !ok {
-				return 0, nil, fmt.Errorf("the filter uses the unknown field %q", part)
+				return 0, nil, fmt.Errorf("the filter uses the unknown field %q: use the field names of the endpoint's JSON answer", part)
 			}
 			t = f.Type
 		case reflect.Map:
@@ -330,7 +330,7 @@ func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 		case reflect.Interface:
 			return 0, nil, nil // free-form content is checked by the evaluator
 		default:
-			return 0, nil, fmt.Errorf("the filter uses the field %q of a value that has no fields", part)
+			return 0, nil, fmt.Errorf("the filter uses the field %q of a value that has no fields: compare the value itself", part)
 		}
 	}
 	return 0, nil, nil

@@ -193,7 +193,7 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q; valid are %d to %d", name, text, low, high)
+		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q; valid are %d to %d: compare the versions of both agents", name, text, low, high)
 	}
 	return n, nil
 }
@@ -201,13 +201,13 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 // Check returns an error unless the member has valid tags, and this agent's datacenter and segment.
 func (i Identity) Check(m Member) error {
 	if dc := m.Tags["dc"]; !strings.EqualFold(dc, i.Datacenter) {
-		return fault.Newf(fault.Denied, "Member '%s' part of wrong datacenter '%.64s'; this agent is of '%s'", m.Name, dc, i.Datacenter)
+		return fault.Newf(fault.Denied, "Member '%s' part of wrong datacenter '%.64s'; this agent is of '%s': correct datacenter or retry_join", m.Name, dc, i.Datacenter)
 	}
 	if segment := m.Tags["segment"]; segment != i.Segment {
-		return fault.Newf(fault.Denied, "Member '%s' part of wrong segment '%.64s' (expected '%s')", m.Name, segment, i.Segment)
+		return fault.Newf(fault.Denied, "Member '%s' part of wrong segment '%.64s' (expected '%s'): check that retry_join names agents of this cluster only", m.Name, segment, i.Segment)
 	}
 	if !validID.MatchString(m.ID) {
-		return fault.Newf(fault.Denied, "Member '%s' has no node ID, so it may not join the gossip pool", m.Name)
+		return fault.Newf(fault.Denied, "Member '%s' has no node ID, so it may not join the gossip pool: check its node_id", m.Name)
 	}
 	switch m.Tags["role"] {
 	case RoleClient:
@@ -216,7 +216,7 @@ func (i Identity) Check(m Member) error {
 		_, err := ParseServer(m)
 		return err
 	}
-	return fault.Newf(fault.Denied, "Member '%s' is neither server nor client, so it may not join the gossip pool", m.Name)
+	return fault.Newf(fault.Denied, "Member '%s' is neither server nor client, so it may not join the gossip pool: check which program runs at its address", m.Name)
 }
 
 // ReadAgent parses the tags of a member.

@@ -35,7 +35,7 @@ func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key
 func (k *keyring) readUsed() error {
 	data, err := os.ReadFile(k.path + usedSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("could not use the file of former gossip keys: %w", err)
+		return fmt.Errorf("could not read the file of former gossip keys: %w", err)
 	}
 	if k.used = strings.Fields(string(data)); len(k.used) == 0 && k.configured != nil {
 		return k.markUsed(k.configured)
@@ -50,7 +50,7 @@ func (k *keyring) markUsed(key []byte) error {
 	}
 	used := append(k.used[max(0, len(k.used)-maxUsed+1):], fingerprint(key))
 	if err := durable.WriteFile(k.path+usedSuffix, []byte(strings.Join(used, "\n")+"\n")); err != nil {
-		return fmt.Errorf("could not use the file of former gossip keys: %w", err)
+		return fmt.Errorf("could not save the file of former gossip keys: %w", err)
 	}
 	k.used = used
 	return nil

@@ -64,11 +64,11 @@ func ReadKeyring(path string) ([][]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return nil, fmt.Errorf("could not open the gossip keyring file: %w", err)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxKeyringFile+1))
 	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return nil, fmt.Errorf("could not read the gossip keyring file: %w", err)
 	}
 	keys, err := decodeKeyring(data)
 	if err != nil {
@@ -144,7 +144,7 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 			switch {
 			case k.configured == nil || bytes.Equal(k.configured, stored[0]):
 			case k.fallback() != nil:
-				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; it is tried if the keys of the file join nobody", zap.String("file", k.path))
+				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; it is tried if no agent can be joined with the keys of the file", zap.String("file", k.path))
 			default:
 				log.Warn("the configured gossip key is not in use, because the keyring file has replaced it; set encrypt to the key that \"consul keyring -list-primary\" shows in the pool. "+
 					"If encrypt has that key already, stop this agent, delete the file and start it", zap.String("file", k.path))
@@ -178,7 +178,7 @@ func (k *keyring) read() ([][]byte, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // written by an earlier version or by an operator
 	case err != nil:
-		return nil, fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return nil, fmt.Errorf("could not read the checksum of the gossip keyring file: %w", err)
 	case strings.TrimSpace(string(sum)) != keySum(keys):
 		return nil, fault.Newf(fault.Invalid, "keyring file %s was changed or damaged since this agent wrote it; restore it from another agent of the pool, or, if the change was intended, remove %s", k.path, k.path+sumSuffix)
 	}
@@ -225,21 +225,21 @@ func (k *keyring) write(keys [][]byte) error {
 		return err
 	}
 	if err := durable.MkdirAll(filepath.Dir(k.path)); err != nil {
-		return fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return fmt.Errorf("could not create the directory of the gossip keyring file: %w", err)
 	}
 	// Keys without a checksum are accepted. The checksum is therefore removed first and written
 	// last, so that a crash in between does no harm.
 	if err := durable.Remove(k.path + sumSuffix); err != nil {
-		return fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return fmt.Errorf("could not remove the old checksum of the gossip keyring file: %w", err)
 	}
 	if err := durable.WriteFile(k.path, data); err != nil {
-		return fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return fmt.Errorf("could not save the gossip keyring: %w", err)
 	}
 	if err := durable.WriteFile(k.path+sumSuffix, []byte(keySum(keys)+"\n")); err != nil {
-		return fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return fmt.Errorf("could not save the checksum of the gossip keyring: %w", err)
 	}
 	if err := durable.Remove(k.path + nextSuffix); err != nil {
-		return fmt.Errorf("could not use the gossip keyring file: %w", err)
+		return fmt.Errorf("could not remove the temporary gossip keyring file: %w", err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ const (
 	minQueueDepth = 4096
 )
 
-var errClosed = fault.Newf(fault.Unavailable, "the gossip pool is closed: this agent is starting or shutting down")
+var errClosed = fault.Newf(fault.Unavailable, "the gossip pool is closed: this agent is starting or shutting down; try again when it runs")
 
 // Pool is the agent's membership in one pool.
 type Pool struct {
@@ -265,7 +265,7 @@ func (p *Pool) handleEvents() {
 
 func (p *Pool) saveKeys() {
 	if err := p.keys.save(); err != nil {
-		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart", zap.String("file", p.keys.path), zap.Error(err))
+		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart: check the file's disk and permissions", zap.String("file", p.keys.path), zap.Error(err))
 	}
 }
 

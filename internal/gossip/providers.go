@@ -49,7 +49,7 @@ func (p *providers) hosts(ctx context.Context, maxAge time.Duration) ([]string, 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.at.IsZero() {
-		return nil, errors.New("the cloud provider has not answered yet")
+		return nil, errors.New("the cloud provider has not answered yet with addresses to join")
 	}
 	return p.found, p.err
 }

@@ -31,18 +31,18 @@ func prepareSnapshot(path string, rejoinAfterLeave bool) ([]netip.AddrPort, erro
 		return nil, nil
 	}
 	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
-		return nil, fmt.Errorf("could not use the file of known gossip members: %w", err)
+		return nil, fmt.Errorf("could not create the directory for the file of known gossip members: %w", err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, durable.FileMode)
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) {
 			return nil, fmt.Errorf("could not open the file of known gossip members: %w; give it to the user that the agent runs as", err)
 		}
-		return nil, fmt.Errorf("could not use the file of known gossip members: %w", err)
+		return nil, fmt.Errorf("could not open the file of known gossip members: %w", err)
 	}
 	known, err := readSnapshot(io.LimitReader(f, maxSnapshot), rejoinAfterLeave)
 	if err = errors.Join(err, f.Chmod(durable.FileMode), f.Close()); err != nil {
-		return nil, fmt.Errorf("could not use the file of known gossip members: %w", err)
+		return nil, fmt.Errorf("could not read the file of known gossip members: %w", err)
 	}
 	return known, nil
 }

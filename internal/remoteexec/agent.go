@@ -108,7 +108,7 @@ func (a *Agent) job(ctx context.Context, n *notice) (*Job, error) {
 		}
 	}
 	if pair == nil || pair.Session != n.Session {
-		return nil, errors.New("the job of consul exec was deleted before it began")
+		return nil, errors.New("the job of consul exec was deleted before it began: the command has probably ended; raise its -wait")
 	}
 	var job Job
 	if err := json.Unmarshal(pair.Value, &job); err != nil {
@@ -259,7 +259,7 @@ func (w *writer) put(ctx context.Context, name string, value []byte) error {
 	pair := &api.KVPair{Key: w.prefix + name, Value: value, Session: w.session}
 	ok, _, err := w.agent.Client.KV().Acquire(pair, (&api.WriteOptions{}).WithContext(ctx))
 	if err == nil && !ok {
-		err = fmt.Errorf("could not write key %q: another session has locked it", pair.Key)
+		err = fmt.Errorf("could not write the job's output to key %q: another session has locked it", pair.Key)
 	}
 	return err
 }

@@ -120,7 +120,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 			return nil, err
 		}
 		if len(certs) == 0 && file == part.CAFile {
-			return nil, fault.Newf(fault.Invalid, "ca_file %s holds no certificate in PEM form", file)
+			return nil, fault.Newf(fault.Invalid, "ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
 		}
 		for _, c := range certs {
 			pool.AddCert(c)
@@ -136,7 +136,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 		return nil, fault.Newf(fault.Invalid, "the certificate authority %q in %s expired on %s; make a new one, and certificates signed by it",
 			expired.Subject.CommonName, expiredFile, day(expired.NotAfter))
 	case !valid:
-		return nil, fault.Newf(fault.Invalid, "ca_path %s holds no certificate in PEM form", part.CAPath)
+		return nil, fault.Newf(fault.Invalid, "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
 	}
 	return pool, nil
 }

@@ -103,7 +103,7 @@ func ParseKey(data []byte) (crypto.Signer, error) {
 	for {
 		var b *pem.Block
 		if b, data = pem.Decode(data); b == nil {
-			return nil, fault.Newf(fault.Invalid, "it holds no private key in PEM form")
+			return nil, fault.Newf(fault.Invalid, "no private key in PEM form was found")
 		}
 		if !strings.HasSuffix(b.Type, "PRIVATE KEY") {
 			continue // such as EC PARAMETERS, which openssl writes before the key
@@ -210,7 +210,7 @@ func (a *Authority) check(p Pair, notBefore time.Time) error {
 		at = a.cert.NotBefore
 	}
 	if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return fault.Newf(fault.Invalid, "this CA cannot sign such a certificate: %w", err)
+		return fault.Newf(fault.Invalid, "this CA cannot sign a valid certificate for these names; check its name constraints and expiry: %w", err)
 	}
 	return nil
 }

@@ -134,7 +134,7 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 		return err
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("the watch handler at %s answered with status %s", u.Path, resp.Status)
+		return fmt.Errorf("the watch handler at %s answered with status %s: see the log of that program", u.Path, resp.Status)
 	}
 	return nil
 }

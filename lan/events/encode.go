@@ -35,7 +35,7 @@ func Encode(e *kv.Event) (name string, payload []byte, err error) {
 		return "", nil, fault.With(fault.Invalid, err)
 	}
 	if n := len(name) + len(payload); n > kv.MaxEvent {
-		return "", nil, fault.Newf(fault.Invalid, "user event exceeds limit of %d bytes: it has %d", kv.MaxEvent, n)
+		return "", nil, fault.Newf(fault.Invalid, "user event exceeds limit of %d bytes: it has %d; shorten its name, payload or filters", kv.MaxEvent, n)
 	}
 	return name, payload, nil
 }

@@ -226,7 +226,7 @@ func (r *Authorizer) ChangeAuthorizer(ctx context.Context, t rpc.Target) (Change
 	case r.store.LeaderID() == "":
 		return ChangeAuthorizer{}, fault.Newf(fault.NoLeader, "No cluster leader")
 	default:
-		return ChangeAuthorizer{}, fault.Newf(fault.NotLeader, "this server is not the leader")
+		return ChangeAuthorizer{}, fault.Newf(fault.NotLeader, "this server is not the leader, which authorizes writes; try again")
 	}
 	v, err := r.Filter(ctx, t)
 	return r.NewChangeAuthorizer(v), err

@@ -95,7 +95,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		r.mu.Unlock()
 		err := r.Reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
-			r.Log.Error("failed to reconcile gossip members with the catalog; retrying", zap.Error(err))
+			r.Log.Error("failed to reconcile gossip members with the catalog; retrying. If it persists, run \"consul doctor\"", zap.Error(err))
 		}
 		soon := time.NewTimer(retryPause)
 		if err == nil && !r.needsRecheck() {

@@ -228,7 +228,7 @@ func (c *Comparer) Compare(ctx context.Context) (*rpc.RaftCompareReply, error) {
 		out.Same = out.Same && sv.Sum == out.Agreed
 	}
 	if err := c.handleResult(ctx, out); err != nil {
-		c.deps.Logger.Warn("could not handle the servers whose state differs from that of the others; retrying later", zap.Error(err))
+		c.deps.Logger.Warn("could not start the repair of the servers whose state differs from that of the others; retrying later", zap.Error(err))
 	}
 	return out, nil
 }

@@ -28,7 +28,7 @@ func (s *State) CA(ws memdb.WatchSet) *ca.State {
 // SetCA replaces the authority, if it still has the index of next.
 func (t *Txn) SetCA(next *ca.State) error {
 	if old, _ := get[*ca.State](t, tableCA, "the"); old.Clone().Index != next.Index {
-		return fault.Newf(fault.Unavailable, "the certificate authority was changed meanwhile; try again")
+		return fault.Newf(fault.Unavailable, "the certificate authority was changed by another request meanwhile; try again")
 	}
 	if next.Roots.Active() == nil {
 		return fault.Newf(fault.Invalid, "bug: the certificate authority has no active root; please report this")

@@ -353,7 +353,7 @@ func TestSessionRefused(t *testing.T) {
 		{kv.Session{ID: "a", Node: "n1", TTL: "x"}, "Session TTL 'x' invalid"},
 		{kv.Session{ID: "a", Node: "n1", TTL: "-10s"}, "must be between"},
 		{kv.Session{ID: "a", Node: "n1", LockDelay: -1}, "must not be negative"},
-		{kv.Session{Node: "n1"}, "Must provide ID"},
+		{kv.Session{Node: "n1"}, "has no ID"},
 	} {
 		if _, err := f.do(func(tx *Txn) error { return SessionWriter{tx}.Create(&tt.s) }); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: %v", tt.s, err)

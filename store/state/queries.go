@@ -89,12 +89,12 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 			continue
 		}
 		if q.Name == "" {
-			return fault.Newf(fault.Conflict, "raft apply failed: a query template with an empty name already exists")
+			return fault.Newf(fault.Conflict, "raft apply failed: a query template with an empty name already exists; update that one, or set a Name")
 		}
-		return fault.Newf(fault.Conflict, "raft apply failed: name '%s' aliases an existing query name", q.Name)
+		return fault.Newf(fault.Conflict, "raft apply failed: name '%s' aliases an existing query name; choose another Name", q.Name)
 	}
 	if _, ok := get[*prepared.Query](t, tableQueries, queryKey(q.Name)); ok && q.Name != "" {
-		return fault.Newf(fault.Conflict, "raft apply failed: name '%s' aliases an existing query ID", q.Name)
+		return fault.Newf(fault.Conflict, "raft apply failed: name '%s' aliases an existing query ID; choose another Name", q.Name)
 	}
 	q.CreateIndex, q.ModifyIndex = t.index, t.index
 	if exists {

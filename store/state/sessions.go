@@ -71,7 +71,7 @@ func (t SessionWriter) Create(in *kv.Session) error {
 		return err
 	}
 	if s.ID == "" {
-		return fault.Newf(fault.Invalid, "Must provide ID")
+		return fault.Newf(fault.Invalid, "bug: the new session of node %q has no ID; please report this", s.Node)
 	}
 	if _, ok := get[*kv.Session](t, tableSessions, sessionKey(s.ID)); ok {
 		return fault.Newf(fault.Conflict, "session %q exists", s.ID)
@@ -87,7 +87,7 @@ func (t SessionWriter) Create(in *kv.Session) error {
 			return fault.Newf(fault.Invalid, "apply failed: Missing check '%s' registration", id)
 		}
 		if c.Status == catalog.Critical {
-			return fault.Newf(fault.Invalid, "apply failed: Check '%s' is in critical state", id)
+			return fault.Newf(fault.Invalid, "apply failed: Check '%s' is in critical state; create the session when it passes, or without this check", id)
 		}
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index

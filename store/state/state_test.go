@@ -85,10 +85,10 @@ func TestRegisterErrors(t *testing.T) {
 		{"bad ID of right length", &catalog.Registration{Node: withID("aaaaaaaa+1111-1111-1111-111111111111")}, "Bad node ID: uuid is improperly formatted"},
 		{"service ID alone", &catalog.Registration{Node: node("n"), Service: &catalog.Service{ID: "x"}}, "Must provide service name (Service.Service) when service ID is provided"},
 		{"unknown service", reg("n", "", &catalog.Check{CheckID: "z", ServiceID: "nope"}), "Unknown service ID 'nope' for check ID 'z'"},
-		{"check of another node", reg("n", "", &catalog.Check{Node: "m", CheckID: "z"}), `check "z" is for node "m", but the registration is for node "n"`},
+		{"check of another node", reg("n", "", &catalog.Check{Node: "m", CheckID: "z"}), `check "z" is for node "m", but the registration is for node "n": correct the check's Node, or leave it out`},
 		{"check without name", reg("n", "", &catalog.Check{}), "Must provide a CheckID or a Name for each check"},
 		{"check status", reg("n", "", &catalog.Check{CheckID: "z", Status: "sick"}), `check "z" has the unknown status "sick": use passing, warning or critical`},
-		{"NUL", reg("n\x00", ""), `node name "n\x00" contains a NUL byte`},
+		{"NUL", reg("n\x00", ""), `node name "n\x00" contains a NUL byte: remove it`},
 		{"living holder of the name", &catalog.Registration{Node: &catalog.Node{ID: "bbbbbbbb-1111-1111-1111-111111111111", Name: "ALIVE", Address: "1.1.1.1"}},
 			`node name "alive" is held by the living node ` + id + ` (10.0.0.9): choose another node_name, or stop that node`},
 	} {

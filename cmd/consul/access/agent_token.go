@@ -91,7 +91,7 @@ func equip(client *api.Client, agent *acl.Review) (*api.ACLToken, error) {
 	}
 	for _, kind := range agentKinds() {
 		if _, err := agentTokens(client.Agent())[kind](token.SecretID, nil); err != nil {
-			return nil, fmt.Errorf("could not set the token %q: %w", kind, err)
+			return nil, fmt.Errorf("could not set the agent's %q token: %w", kind, err)
 		}
 	}
 	return token, nil
@@ -150,7 +150,7 @@ func ensureToken(acls *api.ACL, policy *api.ACLPolicy, primary *api.QueryOptions
 		if t.Description == policy.Description && !t.Local {
 			token, _, err := acls.TokenRead(t.AccessorID, primary)
 			if err == nil && token.SecretID == "<hidden>" {
-				err = errors.New("Permission denied: the secret of its token is hidden")
+				err = errors.New("Permission denied: your token may not read the secret of the agent's token")
 			}
 			return token, err
 		}
@@ -174,7 +174,7 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 			return errors.New("a server runs an earlier release: upgrade the servers first")
 		}
 		if len(lacks) > 0 {
-			err = fmt.Errorf("the token lacks the permission %s", lacks[0])
+			err = fmt.Errorf("the agent's new token lacks the permission %s", lacks[0])
 		}
 		if err == nil {
 			return nil

@@ -54,7 +54,7 @@ token's secret to a file.
 			return 1
 		}
 		if in.BearerToken = strings.TrimSpace(string(text)); in.BearerToken == "" {
-			c.Fail("No bearer token found in %s", *bearer)
+			c.Fail("No bearer token found in %s: write the JWT or the service account token into that file", *bearer)
 			return 1
 		}
 		t, _, err := client.ACL().Login(in, c.Write())

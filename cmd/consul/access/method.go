@@ -351,7 +351,7 @@ func findRule(client *api.Client, c *command.Command, id string) (*api.ACLBindin
 	}
 	r, _, err := client.ACL().BindingRuleRead(id, c.Query())
 	if err == nil && r == nil {
-		err = fmt.Errorf("Binding rule not found with ID %q", id)
+		err = fmt.Errorf("Binding rule not found with ID %q: \"consul acl binding-rule list\" shows the IDs", id)
 	}
 	return r, err
 }

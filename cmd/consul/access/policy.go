@@ -47,7 +47,7 @@ func policyCreate(a *command.App) *command.Command {
 // policyID returns the ID of the policy that begins with id or has the name.
 func policyID(client *api.Client, c *command.Command, id, name string) (string, error) {
 	if id == "" && name == "" {
-		return "", fmt.Errorf("Must specify either the -id or -name parameters")
+		return "", fmt.Errorf("Must specify either the -id or -name parameters to select the policy")
 	}
 	all, _, err := client.ACL().PolicyList(c.Query())
 	if err != nil {

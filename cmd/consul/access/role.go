@@ -51,7 +51,7 @@ func roleCreate(a *command.App) *command.Command {
 func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACLRole, error) {
 	switch {
 	case id == "" && name == "":
-		return nil, fmt.Errorf("Must specify either the -id or -name parameters")
+		return nil, fmt.Errorf("Must specify either the -id or -name parameters to select the role")
 	case id != "":
 		all, _, err := client.ACL().RoleList(c.Query())
 		if err == nil {
@@ -62,7 +62,7 @@ func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACL
 		}
 		r, _, err := client.ACL().RoleRead(id, c.Query())
 		if err == nil && r == nil {
-			err = fmt.Errorf("Role not found with ID %q", id)
+			err = fmt.Errorf("Role not found with ID %q: \"consul acl role list\" shows the IDs", id)
 		}
 		return r, err
 	}

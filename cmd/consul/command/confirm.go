@@ -22,6 +22,6 @@ func (a *App) Confirm(question string) bool {
 	if answer == "yes" || answer == "y" {
 		return true
 	}
-	a.Fail("\nNothing was changed. Answer yes, or use -yes.")
+	a.Fail("\nNothing was changed, because the command was not confirmed. Answer yes, or use -yes.")
 	return false
 }

@@ -26,7 +26,7 @@ func (m *Map) Set(s string) error {
 		return fmt.Errorf("the flag takes key=value, not %q", s)
 	}
 	if other, double := (*m)[k]; double && other != v {
-		return fmt.Errorf("the key %s is given twice, with the values %q and %q", k, other, v)
+		return fmt.Errorf("the key %s is given twice, with the values %q and %q: keep one", k, other, v)
 	}
 	if *m == nil {
 		*m = Map{}
@@ -51,7 +51,7 @@ func FileHint(arg string) string {
 func (c *Command) JSON(v any, indent string) int {
 	out, err := json.MarshalIndent(v, "", indent)
 	if err != nil {
-		c.Fail("Error formatting the result: %s", err)
+		c.Fail("Error formatting the command's output: %s", err)
 		return 1
 	}
 	c.Say("%s", Lines(out))

@@ -183,8 +183,8 @@ func TestRTT(t *testing.T) {
 		{Args: []string{"rtt", "-wan", "n2.dc2"}, Out: "Estimated n2.dc2 <-> n1.dc1 rtt: 1.020 ms (using WAN coordinates)\n"},
 		{Args: []string{"rtt", "-wan", "n1"}, Code: 1, Errs: "Node names must be specified as <node name>.<datacenter> with -wan, but \"n1\" is not\n"},
 		{Args: []string{"rtt", "nobody"}, Code: 1, Errs: "Could not find a coordinate for node \"nobody\"\n"},
-		{Args: []string{"rtt", "n1", "n3"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"n3\"\n"},
-		{Args: []string{"rtt", "n1", "odd"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"odd\"\n"},
+		{Args: []string{"rtt", "n1", "n3"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"n3\": they are in different network segments, or their coordinates are incompatible\n"},
+		{Args: []string{"rtt", "n1", "odd"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"odd\": they are in different network segments, or their coordinates are incompatible\n"},
 		{Args: []string{"rtt"}, Code: 1, Errs: "One or two node names must be specified\n\nUsage: consul rtt [options] node1 [node2]\n", ErrsPrefix: true, NotAsked: true},
 	} {
 		tt.Check(t, Commands(), seen)

@@ -15,7 +15,7 @@ func infoCommand(a *command.App) *command.Command {
 	return c.DoWithClient(func(client *api.Client) int {
 		self, err := client.Agent().Self()
 		if err != nil {
-			c.Fail("Error querying agent: %s", err)
+			c.Fail("Error reading the agent's information: %s", err)
 			return 1
 		}
 		stats, ok := self["Stats"]

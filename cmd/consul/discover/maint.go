@@ -36,10 +36,10 @@ restart. Without -enable and -disable, lists what is in maintenance.
 			c.Fail("Only one of -enable or -disable may be provided")
 			return 1
 		case *reason != "" && !*enable:
-			c.Fail("Reason may only be provided with -enable")
+			c.Fail("-reason can only be given with -enable")
 			return 1
 		case *service != "" && !*enable && !*disable:
-			c.Fail("Service requires either -enable or -disable")
+			c.Fail("-service requires either -enable or -disable")
 			return 1
 		}
 		client, ok := c.Open()
@@ -95,7 +95,7 @@ func listMaintenance(c *command.Command, client *api.Client) int {
 	}
 	checks, err := client.Agent().Checks()
 	if err != nil {
-		c.Fail("Error getting checks: %s", err)
+		c.Fail("Error reading the agent's checks: %s", err)
 		return 1
 	}
 	between := ""

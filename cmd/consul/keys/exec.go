@@ -94,7 +94,7 @@ func (x *execution) job(args []string, shell bool) (*remoteexec.Job, error) {
 	case len(args) == 1 && args[0] == "-":
 		text, err := io.ReadAll(x.In)
 		if err != nil {
-			return nil, fmt.Errorf("Failed to read stdin: %w", err)
+			return nil, fmt.Errorf("Failed to read the script from stdin: %w", err)
 		}
 		if job.Script = text; len(text) == 0 {
 			return nil, nil
@@ -112,7 +112,7 @@ func (x *execution) job(args []string, shell bool) (*remoteexec.Job, error) {
 // run executes the job on the nodes and returns the exit code.
 func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 	if err := x.open(ctx); err != nil {
-		x.Fail("Failed to create session: %s", err)
+		x.Fail("Failed to create session for the job: %s", err)
 		return 1
 	}
 	x.verbosef("Created remote execution session: %s", x.session)
@@ -126,7 +126,7 @@ func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 		stop()
 		wg.Wait()
 		if err := x.remove(); err != nil {
-			x.Fail("Failed to remove the job: %s", err)
+			x.Fail("Failed to delete the job's keys from the KV store: %s", err)
 			code = max(code, 1)
 		}
 	}()
@@ -135,7 +135,7 @@ func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 		return 1
 	}
 	if err := x.follow(ctx); err != nil {
-		x.Fail("Failed to read results: %s", err)
+		x.Fail("Failed to read the job's results from the KV store: %s", err)
 		return 1
 	}
 	x.Say("%d / %d node(s) completed / acknowledged", len(x.exited), len(x.acked))
@@ -165,7 +165,7 @@ func (x *execution) open(ctx context.Context) error {
 		return err
 	}
 	if len(servers) == 0 {
-		return fmt.Errorf("no server of datacenter %s is healthy", w.Datacenter)
+		return fmt.Errorf("no server of datacenter %s is healthy: check them with \"consul members -wan\"", w.Datacenter)
 	}
 	s.Node = servers[0].Node.Node
 	x.session, _, err = x.client.Session().CreateNoChecks(s, w)
@@ -184,7 +184,7 @@ func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 		err = errors.New("the session of consul exec could not lock the key " + pair.Key)
 	}
 	if err != nil {
-		return fmt.Errorf("Failed to create job file: %w", err)
+		return fmt.Errorf("Failed to write the job to the KV store: %w", err)
 	}
 	x.verbosef("Uploaded remote execution spec")
 	sleep.For(ctx, x.replicate)
@@ -196,7 +196,7 @@ func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 		Name: remoteexec.EventName, Payload: payload, NodeFilter: x.filter.node, ServiceFilter: x.filter.service, TagFilter: x.filter.tag,
 	}, x.Write().WithContext(ctx))
 	if err != nil {
-		return fmt.Errorf("Failed to fire event: %w", err)
+		return fmt.Errorf("Failed to fire the event that starts the job: %w", err)
 	}
 	x.verbosef("Fired remote execution event: %s", id)
 	return nil

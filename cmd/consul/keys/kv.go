@@ -259,7 +259,7 @@ func (p *putter) pair(args []string) (*api.KVPair, error) {
 	if p.base64 {
 		plain, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(value)))
 		if err != nil {
-			return nil, fmt.Errorf("Cannot base 64 decode data: %w", err)
+			return nil, fmt.Errorf("The value is not valid base64, which -base64 requires: %w", err)
 		}
 		value = plain
 	}

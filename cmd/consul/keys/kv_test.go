@@ -112,7 +112,7 @@ func TestPut(t *testing.T) {
 		{Args: words("kv put -release foo"), Code: 1, Errs: "Error! Missing -session (required with -release)\n", NotAsked: true},
 		{Args: words("kv put -acquire -release -session=s foo"), Code: 1, Errs: "Error! Cannot specify both -acquire and -release\n", NotAsked: true},
 		{Args: words("kv put foo @nothere.txt"), Code: 1, Errs: "Error! Failed to read file: open nothere.txt: no such file or directory\n", NotAsked: true},
-		{Args: words("kv put -base64 foo ***"), Code: 1, Errs: "Error! Cannot base 64 decode data: ", ErrsPrefix: true, NotAsked: true},
+		{Args: words("kv put -base64 foo ***"), Code: 1, Errs: "Error! The value is not valid base64, which -base64 requires: ", ErrsPrefix: true, NotAsked: true},
 		{Args: words("kv put"), Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: []string{"kv", "put", "", "x"}, Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: words("kv put a b c"), Code: 1, Errs: "Error! Too many arguments (expected 1 or 2, got 3)\n", NotAsked: true},
@@ -163,7 +163,7 @@ func TestExportAndImport(t *testing.T) {
 		{Args: words("kv import -"), Stdin: "zzz\n", Code: 1, Errs: "Cannot unmarshal data: invalid character 'z' looking for beginning of value\n", NotAsked: true},
 		{Args: words("kv import dump.json"), Code: 1, Errs: "Cannot unmarshal data: invalid character 'd' looking for beginning of value (dump.json is a file: write @dump.json for its content)\n", NotAsked: true},
 		{Args: words("kv import @nothere.json"), Code: 1, Errs: "Error! Failed to read file: open nothere.json: no such file or directory\n", NotAsked: true},
-		{Args: words("kv import"), Code: 1, Errs: "Error! Missing DATA argument\n", NotAsked: true},
+		{Args: words("kv import"), Code: 1, Errs: "Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin\n", NotAsked: true},
 		{Args: words("kv import a b"), Code: 1, Errs: "Error! Too many arguments (expected 1, got 2)\n", NotAsked: true},
 	} {
 		tt.Check(t, Commands(), seen)

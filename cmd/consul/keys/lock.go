@@ -64,13 +64,13 @@ killed, so is the program.
 		case len(args) < 2:
 			return c.UsageError("Key prefix and child command must be specified")
 		case l.limit <= 0:
-			c.Fail("Lock holder limit must be positive")
+			c.Fail("Lock holder limit must be positive: set -n to 1 or more")
 			return 1
 		case l.timeout < 0 || l.try < 0:
-			c.Fail("Timeout must be positive")
+			c.Fail("-timeout and -try must not be negative; 0 waits for the lock without a limit")
 			return 1
 		case l.retries < 0:
-			c.Fail("Number of monitor retries must be positive")
+			c.Fail("-monitor-retry must not be negative")
 			return 1
 		}
 		client, ok := c.Open()
@@ -162,7 +162,7 @@ func (l *locker) run(ctx context.Context, client *api.Client, prefix string, arg
 		l.verbosef("Interrupted while waiting for the lock")
 		return 1
 	case lost == nil:
-		l.Fail("Timed out while waiting for the lock")
+		l.Fail("Timed out while waiting for the lock, so the program was not started: try again, or raise -timeout")
 		return 1
 	}
 	l.verbosef("Lock acquired")
@@ -184,7 +184,7 @@ func (l *locker) unlock(h *heldLock) bool {
 	case errors.Is(err, h.inUse):
 		l.verbosef("The lock is used by others, its key is kept")
 	case err != nil:
-		l.Fail("Lock cleanup failed: %s", err)
+		l.Fail("The lock was released, but its key could not be deleted: %s", err)
 		return false
 	}
 	return true

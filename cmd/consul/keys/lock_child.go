@@ -49,7 +49,7 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 		cmd.Stdin = l.In
 	}
 	if err := cmd.Start(); err != nil {
-		l.Fail("Error starting the program: %s", err)
+		l.Fail("Error starting the program under the lock: %s", err)
 		return childFailed
 	}
 	program := cmd.Process.Pid
@@ -84,7 +84,7 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 			l.end(program, ended)
 			return 0
 		}
-		l.Fail("The lock is lost, ending the program")
+		l.Fail("The lock is lost, ending the program: the lock's session or key was removed, or the servers cannot be reached")
 		l.end(program, ended)
 		return 1
 	}

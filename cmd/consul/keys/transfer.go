@@ -61,7 +61,7 @@ transaction: keys that were written before an error stay.
 	c.Do = func(args []string) int {
 		switch {
 		case len(args) == 0:
-			c.Fail("Error! Missing DATA argument")
+			c.Fail("Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin")
 			return 1
 		case len(args) > 1:
 			c.Fail("Error! Too many arguments (expected 1, got %d)", len(args))

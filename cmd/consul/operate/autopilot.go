@@ -88,7 +88,7 @@ func autopilotSetCommand(a *command.App) *command.Command {
 			return 1
 		}
 		if !done {
-			c.Fail("Configuration could not be atomically updated, please try again")
+			c.Fail("The Autopilot configuration was not updated, because another request changed it meanwhile; repeat the command")
 			return 1
 		}
 		c.Say("Configuration updated!")

@@ -29,7 +29,7 @@ func load(c *command.Command, name string) ([]byte, error) {
 	if name == "-" {
 		text, err := io.ReadAll(c.In)
 		if err != nil {
-			return nil, fmt.Errorf("Failed to read stdin: %w", err)
+			return nil, fmt.Errorf("Failed to read the config entry from stdin: %w", err)
 		}
 		return text, nil
 	}
@@ -203,7 +203,7 @@ Deleting an entry that does not exist is no error.
 		}
 		if *file != "" {
 			if f.kind != "" || f.name != "" {
-				c.Fail("filename can't be used with kind or name flags.")
+				c.Fail("-filename cannot be given together with -kind or -name")
 				return 1
 			}
 			text, err := load(c, *file)
@@ -246,7 +246,7 @@ Deleting an entry that does not exist is no error.
 			c.Fail("Error deleting config entry %s/%s: %v", f.kind, f.name, err)
 			return 1
 		case !done:
-			c.Fail("Config entry not deleted: %s/%s", f.kind, f.name)
+			c.Fail("Config entry not deleted: %s/%s: its ModifyIndex is not that of -modify-index; read the entry again", f.kind, f.name)
 			return 1
 		}
 		c.Say("Config entry deleted: %s/%s", f.kind, f.name)

@@ -105,11 +105,11 @@ it before you share it.
 func (b *bundle) prepare() error {
 	switch {
 	case b.duration < b.limits[0]:
-		return fmt.Errorf("duration must be longer than %s", b.limits[0])
+		return fmt.Errorf("-duration must be at least %s", b.limits[0])
 	case b.interval < b.limits[1]:
-		return fmt.Errorf("interval must be longer than %s", b.limits[1])
+		return fmt.Errorf("-interval must be at least %s", b.limits[1])
 	case b.duration < b.interval:
-		return fmt.Errorf("duration (%s) must be longer than interval (%s)", b.duration, b.interval)
+		return fmt.Errorf("-duration (%s) must not be shorter than -interval (%s)", b.duration, b.interval)
 	}
 	for i, t := range b.capture {
 		if t == targetCluster {
@@ -210,7 +210,7 @@ func (b *bundle) recordError(what string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.problems = append(b.problems, fmt.Sprintf("%s: %s", what, err))
-	b.Fail("Error capturing %s: %s", what, err)
+	b.Fail("Error capturing %s for the debug archive: %s", what, err)
 }
 
 // save writes v to a file as JSON.
@@ -383,7 +383,7 @@ func (b *bundle) logs(ctx context.Context) error {
 			return f.Close()
 		case line, ok := <-lines:
 			if !ok || line == "" {
-				return errors.Join(unlessDone(ctx, errors.New("the agent closed the log stream before the capture ended, so the captured log is incomplete")), f.Close())
+				return errors.Join(unlessDone(ctx, errors.New("the agent closed the log stream before the capture ended, so the captured log is incomplete: check that the agent still runs")), f.Close())
 			}
 			if _, err := f.WriteString(line + "\n"); err != nil {
 				return errors.Join(err, f.Close())

@@ -34,7 +34,7 @@ level may be lower than the agent's own.`).WithClient(false)
 					return 0
 				}
 				if !ok || line == "" {
-					c.Fail("Remote side ended the monitor! This usually means that the\nremote side has exited or crashed.")
+					c.Fail("Remote side ended the monitor! The agent has probably stopped: check that it runs, and repeat the command.")
 					return 1
 				}
 				c.Say("%s", line)

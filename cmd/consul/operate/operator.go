@@ -70,7 +70,7 @@ func raftListPeersCommand(a *command.App) *command.Command {
 		}
 		c.Table(rows)
 		if !hasLeader {
-			c.Fail("There is no leader; State is that of the gossip pool. docs/recovery.md has the next steps.")
+			c.Fail("The cluster has no leader, so the State column shows each server's status in the gossip pool. docs/recovery.md has the next steps.")
 		}
 		return 0
 	})
@@ -97,7 +97,7 @@ members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 		case *address == "" && *id == "":
 			err = fmt.Errorf("an address or id is required for the peer to remove")
 		case *address != "" && *id != "":
-			err = fmt.Errorf("cannot give both an address and id")
+			err = fmt.Errorf("cannot give both an address and id: use either -address or -id")
 		case *address != "":
 			err = client.Operator().RaftRemovePeerByAddress(*address, w)
 		default:
@@ -153,7 +153,7 @@ func usageInstancesCommand(a *command.App) *command.Command {
 		q.Global = *all
 		usage, _, err := client.Operator().Usage(q)
 		if err != nil {
-			c.Fail("Error fetching usage information: %s", err)
+			c.Fail("Error reading the numbers of nodes and services: %s", err)
 			return 1
 		}
 		if !*connect {

@@ -53,7 +53,7 @@ func TestOperatorCommands(t *testing.T) {
 		{Args: []string{"operator", "raft", "remove-peer", "-address=10.0.0.3:8300"}, Out: "Removed peer with address \"10.0.0.3:8300\"\n", Asked: "DELETE /v1/operator/raft/peer?address=10.0.0.3%3A8300 "},
 		{Args: []string{"operator", "raft", "remove-peer", "-id=i3"}, Out: "Removed peer with id \"i3\"\n", Asked: "DELETE /v1/operator/raft/peer?id=i3 "},
 		{Args: []string{"operator", "raft", "remove-peer"}, Code: 1, Errs: "Error removing peer: an address or id is required for the peer to remove\n", NotAsked: true},
-		{Args: []string{"operator", "raft", "remove-peer", "-id=a", "-address=b"}, Code: 1, Errs: "Error removing peer: cannot give both an address and id\n", NotAsked: true},
+		{Args: []string{"operator", "raft", "remove-peer", "-id=a", "-address=b"}, Code: 1, Errs: "Error removing peer: cannot give both an address and id: use either -address or -id\n", NotAsked: true},
 		{Args: []string{"operator", "raft", "transfer-leader"}, Out: "Success\n", Asked: "POST /v1/operator/raft/transfer-leader "},
 		{Args: []string{"operator", "raft", "transfer-leader", "-id=i2"}, Out: "Success\n", Asked: "POST /v1/operator/raft/transfer-leader?id=i2 "},
 		{Args: []string{"operator", "autopilot", "get-config", "-stale"}, Out: config, Asked: "GET /v1/operator/autopilot/configuration?stale= "},
@@ -110,7 +110,7 @@ func TestAutopilotSet(t *testing.T) {
 	puts = nil
 	answer = "false"
 	code, _, errs = execute(t, "operator", "autopilot", "set-config", "-max-trailing-logs=0")
-	if code != 1 || errs != "Configuration could not be atomically updated, please try again\n" {
+	if code != 1 || errs != "The Autopilot configuration was not updated, because another request changed it meanwhile; repeat the command\n" {
 		t.Errorf("exit %d, %q", code, errs)
 	}
 	if len(puts) != 1 || !strings.Contains(puts[0], `"CleanupDeadServers":true,"LastContactThreshold":"200ms","MaxTrailingLogs":0,"MinQuorum":3`) {

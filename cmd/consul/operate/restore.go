@@ -88,7 +88,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 		r.Say("Dry run: nothing was changed")
 		return nil
 	case presentErr != nil: // a restore may be the cure for that
-		r.Fail("Warning: could not read the present state: %s", presentErr)
+		r.Fail("Warning: could not read the cluster's present state to compare it with the archive: %s", presentErr)
 	default:
 		printComparison(&command.App{Out: r.Err}, archive, present)
 	}
@@ -103,7 +103,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 			return fmt.Errorf("could not save the present state: %w. Nothing was changed; see -backup and -no-backup", err)
 		}
 		if err != nil {
-			r.Fail("Warning: the present state is not saved: %s", err)
+			r.Fail("Warning: the present state is not saved, so this restore cannot be undone: %s", err)
 		}
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -132,7 +132,7 @@ func (r *restorer) summarizePresent() (snapfile.Summary, error) {
 func (r *restorer) savePresent() error {
 	file := cmp.Or(r.backup, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z")+".backup")
 	if _, err := os.Lstat(file); err == nil {
-		return fmt.Errorf("the backup file %s exists already", file)
+		return fmt.Errorf("the backup file %s exists already: give -backup another name", file)
 	}
 	content, meta, err := r.agent.Snapshot().Save(nil)
 	if err != nil {

@@ -184,7 +184,7 @@ func readAuthority(c *command.Command, ca, key string) (*tlsx.Authority, bool) {
 	}
 	a, err := tlsx.ReadAuthority(tlsx.Pair{Cert: certPEM, Key: keyPEM})
 	if err != nil {
-		c.Fail("Error using %s and %s: %v", ca, key, err)
+		c.Fail("Error loading the CA from %s and %s: %v", ca, key, err)
 		return nil, false
 	}
 	return a, true
@@ -196,7 +196,7 @@ func daysAndDomain(c *command.Command, days int, domain string) bool {
 	case days <= 0:
 		c.Fail("-days must be more than 0")
 	case domain == "" || strings.ContainsAny(domain, "/ ") || strings.HasPrefix(domain, "."):
-		c.Fail("-domain %q is not a domain", domain)
+		c.Fail("-domain %q is not a domain such as consul or example.com", domain)
 	default:
 		return true
 	}

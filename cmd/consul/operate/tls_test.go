@@ -103,7 +103,7 @@ func TestTLSRefuses(t *testing.T) {
 	for args, want := range map[string]string{
 		"ca create -domain=example":                                  "example-agent-ca.pem already exists.\n",
 		"ca create -days=0":                                          "-days must be more than 0\n",
-		"ca create -domain=../x":                                     "-domain \"../x\" is not a domain\n",
+		"ca create -domain=../x":                                     "-domain \"../x\" is not a domain such as consul or example.com\n",
 		"ca create -additional-name-constraint=x":                    "-additional-name-constraint requires -name-constraint\n",
 		"ca create x":                                                "Too many arguments (expected 0, got 1)",
 		"cert create":                                                "Please provide either -server, -client, or -cli\n",
@@ -115,7 +115,7 @@ func TestTLSRefuses(t *testing.T) {
 		"cert create -server -domain=example -dc=a/b":                "-dc and -node must be names",
 		"cert create -server -domain=example -days=-1":               "-days must be more than 0\n",
 		"cert create -cli -additional-ipaddress=x":                   "-additional-ipaddress \"x\" is not an IP address\n",
-		"cert create -cli -domain=example -key=example-agent-ca.pem": "holds no private key",
+		"cert create -cli -domain=example -key=example-agent-ca.pem": "no private key in PEM form",
 		"cert create -cli -domain=other -ca=example-agent-ca.pem -key=example-agent-ca-key.pem": "this CA cannot sign",
 	} {
 		code, out, errText := execute(t, append([]string{"tls"}, strings.Fields(args)...)...)
