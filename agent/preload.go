@@ -11,7 +11,7 @@ import (
 )
 
 // Preload fills the data directory of an agent that has not run yet with registrations, as if they
-// had come over its HTTP API. Its methods refuse what the agent would not load.
+// had come over its HTTP API. Its methods reject registrations that the agent would not load.
 type Preload struct {
 	cfg   Config
 	paths files             // without a directory
@@ -33,7 +33,7 @@ func (p *Preload) Check(d checks.Definition) error {
 	})
 }
 
-// State adds the last report to a TTL check.
+// State adds the last reported status of a TTL check.
 func (p *Preload) State(id string, status catalog.Status, output string, expires time.Time) error {
 	return preload(p, p.paths.statePath(id), savedState{Format: fileFormat, ID: id, Status: status, Output: output, Expires: expires}, decodeSavedState)
 }

@@ -2,7 +2,7 @@ package catalog
 
 import "slices"
 
-// Metadata of entries that are copies from or for a cluster of Consul; see package bridge.
+// Metadata keys of entries copied from or to a Consul cluster; see package bridge.
 const (
 	// MetaFollowed marks the nodes and services of a followed cluster. Its value is
 	// FollowedCurrent or FollowedStale.

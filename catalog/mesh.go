@@ -22,7 +22,7 @@ func (s *Service) MeshService() string {
 	return ""
 }
 
-// Derived is a kind of names under which views have the data of the mesh. Views treat them as
+// Derived is the prefix of synthetic names that carry mesh data. Views treat them as
 // services, so that they are pushed, relayed and saved like any other name. They begin with a
 // NUL byte, which no registration has.
 type Derived string
@@ -55,7 +55,7 @@ func IsDerived(name string) bool { return name != "" && name[0] == 0 }
 
 // Mesh is the content of a Derived name, besides its instances and resolver.
 type Mesh struct {
-	Service string // that the name is about
+	Service string // the service that the name describes
 
 	Virtual        string        `cbor:",omitempty"` // Endpoints: the virtual address
 	ConnectTimeout time.Duration `cbor:",omitempty"` // Endpoints: of the resolver

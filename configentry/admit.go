@@ -31,7 +31,7 @@ func Admit(s Set, kind, name string, put *Entry) error {
 	return nil
 }
 
-// replaced is a Set whose Get has another value for one entry.
+// replaced is a Set that overrides one entry in Get.
 type replaced struct {
 	Set
 	kind, name string

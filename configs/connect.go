@@ -43,7 +43,7 @@ type AutoEncrypt struct {
 	IPSAN         []net.IP
 }
 
-// hostNames returns the names in the agent's certificate, by which the HTTP API may be asked.
+// hostNames returns the names in the agent's certificate, which the HTTP API accepts as host names.
 func (a *AutoEncrypt) hostNames() (names []string) {
 	for _, name := range a.DNSSAN {
 		if a.TLS {
@@ -106,7 +106,7 @@ func (r *resolver) autoEncrypt(s *Settings) AutoEncrypt {
 	return a
 }
 
-// authority returns what a server's certificate authority takes from the files.
+// authority returns the configured settings of a server's certificate authority.
 func (r *resolver) authority(s *Settings) authority.Config {
 	f := &r.f.Connect
 	c := authority.Config{Domain: s.DNS.Domain, AutoEncrypt: s.AutoEncrypt.AllowTLS}

@@ -11,7 +11,7 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
-// maxFollowed bounds the blocks, so that each has some of the requests to a common address.
+// maxFollowed limits the datacenter blocks, which share the concurrent requests to one address.
 const maxFollowed = 32
 
 // followed reads the datacenter blocks of the federation block.

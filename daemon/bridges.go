@@ -34,7 +34,7 @@ type bridges struct {
 type source struct {
 	cfg             bridge.Config
 	transport       *http.Transport
-	memory          *followedCatalog // nil for the datacenter of the own name
+	memory          *followedCatalog // nil if the source has this datacenter's name
 	bridge          atomic.Pointer[bridge.Bridge]
 	follow, publish task
 }
@@ -107,7 +107,7 @@ func (b *bridges) reload(next map[string]*source) {
 	}
 }
 
-// set replaces the sources. Their names stay answered meanwhile.
+// set replaces the sources. DNS keeps answering for them meanwhile.
 func (b *bridges) set(next map[string]*source) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -142,7 +142,7 @@ func (b *bridges) set(next map[string]*source) {
 	b.adjust()
 }
 
-// lead is a duty of the leader.
+// lead runs the leader's bridge tasks until ctx ends.
 func (b *bridges) lead(ctx context.Context) {
 	b.setTerm(ctx)
 	<-ctx.Done()
@@ -208,7 +208,7 @@ func (b *bridges) catalog(datacenter string) *followedCatalog {
 	return nil
 }
 
-// caller returns the Caller for such a datacenter, or nil.
+// caller returns the Caller for a followed datacenter of another name, or nil.
 func (b *bridges) caller(datacenter string) rpc.Caller {
 	if c := b.catalog(datacenter); c != nil {
 		return c.caller

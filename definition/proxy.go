@@ -65,7 +65,7 @@ func completeProxy(p *catalog.Proxy) {
 		numbers(o, "LocalBindPort")
 	}
 	var paths []any
-	for _, o := range p.Expose.List("Paths") { // a single block of HCL is no list
+	for _, o := range p.Expose.List("Paths") { // a single HCL block does not decode as a list
 		numbers(o, "ListenerPort", "LocalPathPort")
 		paths = append(paths, map[string]any(o))
 		p.Expose["Paths"] = paths

@@ -29,7 +29,7 @@ type Sidecar struct {
 }
 
 const (
-	// SidecarSuffix follows the ID and name of a service in those of its sidecar.
+	// SidecarSuffix is appended to a service's ID and name to form those of its sidecar.
 	SidecarSuffix = "-sidecar-proxy"
 	// Loopback is the default address of programs and upstreams.
 	Loopback = "127.0.0.1"
@@ -73,7 +73,7 @@ func (s *Service) SidecarService(host string, port int) *Service {
 	return &car
 }
 
-// ProxyAddress returns where a proxy listens that is registered with an address and port.
+// ProxyAddress returns the listen address of a proxy, given its registered address and port.
 func ProxyAddress(host string, port int, p *catalog.Proxy) (string, int) {
 	config := catalog.Object(p.Config)
 	return cmp.Or(config.Text("bind_address"), host), cmp.Or(config.Int("bind_port"), port)

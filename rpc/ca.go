@@ -20,7 +20,7 @@ var (
 // CARootsRequest asks for the roots.
 type CARootsRequest struct {
 	ReadOptions
-	// Create creates the authority if it does not exist. Otherwise the reply is then empty.
+	// Create creates the authority if it does not exist. Without it, a missing one gives an empty reply.
 	Create bool
 }
 
@@ -59,11 +59,11 @@ type CAConfigReply struct {
 	Config ca.Config
 }
 
-// CASecondaryRequest tells the primary datacenter how a secondary one signs.
+// CASecondaryRequest reports a secondary datacenter's signing root to the primary.
 type CASecondaryRequest struct {
 	Target
 	Name    string // of the secondary datacenter
-	RootID  string // above its intermediate; "" if it has none
+	RootID  string // root that signed its intermediate; "" if it has none
 	LeafTTL time.Duration
 	CSR     string // optional; asks for a new intermediate
 }

@@ -6,7 +6,7 @@ var FederationStatus = Method[FederationStatusRequest, FederationStatusReply]{Na
 // FederationStatusRequest asks for the followed datacenters.
 type FederationStatusRequest struct{ ReadOptions }
 
-// FederationStatusReply lists them by name.
+// FederationStatusReply lists the followed datacenters by name.
 type FederationStatusReply struct {
 	ReadMeta
 	Followed []FollowedDatacenter
@@ -17,7 +17,7 @@ type FollowedDatacenter struct {
 	Datacenter string
 	Address    string // of the agent in use; "" while none answers
 	Stale      bool
-	// Nodes, Services and Instances count what is read from there.
+	// Nodes, Services and Instances count the entries read from that datacenter.
 	Nodes, Services, Instances int
 	Publish                    bool
 	Published                  int // instances that were written there

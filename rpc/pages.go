@@ -24,7 +24,7 @@ type SummaryRequest struct {
 	Query summary.Query
 }
 
-// SummaryReply has that part.
+// SummaryReply has the selected page of the list.
 type SummaryReply struct {
 	ReadMeta
 	Result summary.Result
@@ -78,7 +78,7 @@ type KeyPreview struct {
 // PrimaryRequest asks which datacenter stores ACLs and config entries.
 type PrimaryRequest struct{ ReadOptions }
 
-// PrimaryReply has its name.
+// PrimaryReply has the name of the primary datacenter.
 type PrimaryReply struct {
 	ReadMeta
 	Datacenter string

@@ -42,7 +42,7 @@ func (s caOps) check(t rpc.Target) error {
 	return s.checkDatacenter(t)
 }
 
-// checkOperator is check for changes of the authority.
+// checkOperator authorizes a change of the authority.
 func (s caOps) checkOperator(ctx context.Context, t rpc.Target) error {
 	if err := s.check(t); err != nil {
 		return err
@@ -117,8 +117,8 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 	return &rpc.CAForgetReply{Known: known}, err
 }
 
-// forgetAtPrimary has the authority forget a datacenter, after the WAN pool has done so with
-// the result fromPool. The pool drops a dead datacenter by itself, long before the authority.
+// forgetAtPrimary removes a datacenter from the authority. fromPool is the result of removing it
+// from the WAN pool, which drops a dead datacenter by itself, long before the authority.
 func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
 	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff || s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
 		return fromPool

@@ -22,7 +22,7 @@ import (
 // intentionOps are the operations on intentions.
 type intentionOps struct {
 	*Server
-	editing chan struct{} // has an element during an edit, so that edits do not fail each other's CAS
+	editing chan struct{} // serializes edits, so that they do not fail each other's CAS
 }
 
 func handleIntentions(s *Server) {
@@ -33,7 +33,7 @@ func handleIntentions(s *Server) {
 	handle(s, rpc.IntentionCheck, ops.check)
 }
 
-// checkMesh returns an error if the mesh is off. Clients know the text.
+// checkMesh returns an error if the mesh is off. Clients match its text.
 func (s *Server) checkMesh() error {
 	if s.cfg.MeshOff {
 		return fault.Newf(fault.Invalid, "Connect must be enabled in order to use this endpoint")

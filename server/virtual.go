@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// upgradePause is how often the leader looks whether all servers can have virtual addresses.
+	// upgradePause is how often the leader checks whether all servers support virtual addresses.
 	upgradePause = 2 * time.Second
 	// maxManual limits the addresses that users assign to one service.
 	maxManual = 64

@@ -24,7 +24,7 @@ func (s *Store) WaitCA(ctx context.Context, seen *ca.State) {
 	}
 }
 
-// CanWriteCA returns an error unless this server leads, and all servers know the authority.
+// CanWriteCA returns an error unless this server leads, and all servers support CA records.
 func (s *Store) CanWriteCA(ctx context.Context) error {
 	if err := s.VerifyLeader(ctx); err != nil || s.CA() != nil {
 		return err
@@ -50,7 +50,7 @@ func (s *Store) CaughtUp() bool {
 
 // RequireLevel returns an error unless every server is known to have a level of commands. Unlike
 // the check of each write it trusts no member that the gossip pool lacks, as it does just after
-// a start. It belongs before the first write of a level.
+// a start. Call it before the first write of a level.
 func (s *Store) RequireLevel(level uint16) error {
 	n, err := s.running()
 	if err != nil || s.deps.Pool == nil {

@@ -11,7 +11,7 @@ import (
 // maxNames limits Names.First.
 const maxNames = 8
 
-// Cause is a failing check of a node, or the failing checks of one name of a service.
+// Cause is a failing check of a node, or a service's failing checks that share a name.
 type Cause struct {
 	Check *catalog.Check // the one that has failed for the longest time
 	Since history.Moment
@@ -23,7 +23,7 @@ type Cause struct {
 // Affected returns the number of affected services.
 func (c *Cause) Affected() int { return c.Down.Count + c.Degraded.Count }
 
-// Names is the beginning of a list of names.
+// Names is a truncated list of names.
 type Names struct {
 	First []string
 	Count int
@@ -43,7 +43,7 @@ func (n *Names) add(name string, last *string) {
 	}
 }
 
-// causes returns all causes, the gravest first.
+// causes returns all causes, the most severe first.
 func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause) {
 	type key struct {
 		node, service, check string

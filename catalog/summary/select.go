@@ -29,7 +29,7 @@ type Query struct {
 	Tag    string // a whole tag if a service has it, else a part of one
 	// Sort is "name", "instances", "address" or "health" (also ""); a leading "-" reverses it.
 	Sort       string
-	Page, Size int // pages count from 1; one beyond the end is the last
+	Page, Size int // pages count from 1; a page past the end selects the last one
 }
 
 // Result has the selected part of a list.

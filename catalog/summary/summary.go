@@ -12,7 +12,7 @@ import (
 // Health counts checks or instances by status.
 type Health struct{ Passing, Warning, Critical int }
 
-// Add counts one more.
+// Add increments the count of a status.
 func (h *Health) Add(s catalog.Status) {
 	switch s {
 	case catalog.Critical, catalog.Maintenance:
@@ -24,7 +24,7 @@ func (h *Health) Add(s catalog.Status) {
 	}
 }
 
-// All returns the sum.
+// All returns the total of all statuses.
 func (h Health) All() int { return h.Passing + h.Warning + h.Critical }
 
 // State returns the worst status, or "none".
@@ -92,7 +92,7 @@ func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 	return it
 }
 
-// Catalog has all services and nodes, sorted by name without case.
+// Catalog has all services and nodes, sorted by name, ignoring case.
 type Catalog struct{ Services, Nodes []*Item }
 
 // Of returns the Catalog of an inventory that is sorted by node.

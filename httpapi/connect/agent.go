@@ -72,7 +72,7 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 // authorize returns an error unless a request may have a service's key. An agent that has
-// started without servers knows no token, except that for which they have signed the leaf.
+// started without servers accepts only the token with which the leaf was requested.
 func (h handlers) authorize(r *http.Request, service string) error {
 	who, err := h.Principal(r)
 	if err != nil || who.Unverified() && h.Leaves.IssuedTo(service, edge.Token(r)) {

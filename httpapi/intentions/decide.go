@@ -90,7 +90,7 @@ func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error)
 		opts.Consistency = rpc.Stale
 		d, err = a.decide(r.Context(), opts, source, in.Target)
 	}
-	if namespace != intention.Namespace { // no intention names another one
+	if namespace != intention.Namespace { // intentions exist only for the default namespace
 		d = intention.Decide(nil, source, in.Target, d.Default)
 	}
 	return struct {

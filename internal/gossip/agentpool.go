@@ -112,5 +112,5 @@ func (p *AgentPool) Servers() []ServerMember {
 	return out
 }
 
-// Local returns this agent as the pool has it.
+// Local returns this agent's own member record.
 func (p *AgentPool) Local() AgentMember { return ReadAgent(p.Pool.Local()) }

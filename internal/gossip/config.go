@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Network is how a pool reaches others.
+// Network opens the listeners and connections of a pool.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	ListenPacket(ctx context.Context, addr string) (net.PacketConn, error)
@@ -24,18 +24,18 @@ type Network interface {
 // Timers has the intervals and limits of the gossip protocol. The defaults are measured.
 type Timers struct {
 	ProbeInterval       time.Duration // interval between the probes that a member sends
-	ProbeTimeout        time.Duration // then other members and a stream are tried too
-	IndirectChecks      int           // number of these members
+	ProbeTimeout        time.Duration // wait for an answer before indirect and TCP probes
+	IndirectChecks      int           // number of members asked for an indirect probe
 	SuspicionMult       int           // number of probe intervals, times log10 of the members, until a suspected member is declared dead
 	SuspicionMaxMult    int           // factor on that time while no other member confirms the suspicion
 	AwarenessMax        int           // maximum slowdown of probes by a member whose own probes fail
 	GossipInterval      time.Duration // interval between packets with new messages
 	GossipNodes         int           // number of members that they are sent to
 	RetransmitMult      int           // number of times that a message is sent, times log10 of the members
-	GossipToTheDead     time.Duration // how long dead members are sent messages, so that they can object
+	GossipToTheDead     time.Duration // how long dead members are sent messages, so that they can refute their death
 	PushPullInterval    time.Duration // interval between exchanges of full states; it grows in pools of more than 32 members
 	StreamTimeout       time.Duration // time limit for an exchange over a stream
-	DialTimeout         time.Duration // time limit for its connection
+	DialTimeout         time.Duration // time limit for connecting a stream
 	ReconnectInterval   time.Duration // interval between attempts to reach failed members
 	LeavePropagateDelay time.Duration // how long a leaving member stays, so that the message spreads
 	BroadcastTimeout    time.Duration // time limit for sending a leave or new tags

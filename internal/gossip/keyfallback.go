@@ -72,7 +72,7 @@ func (k *keyring) fallback() []byte {
 // replace makes key the only key.
 func (k *keyring) replace(key []byte) error {
 	errs := []error{k.AddKey(key), k.UseKey(key)}
-	// From the end: RemoveKey moves the later keys within a slice that others read.
+	// Iterate backwards: RemoveKey moves the later keys within a slice that others read.
 	for _, old := range slices.Backward(k.GetKeys()[1:]) {
 		errs = append(errs, k.RemoveKey(old))
 	}

@@ -99,7 +99,7 @@ func (p *Pool) EncryptsWith(key string) bool {
 
 // CheckRemoval returns an error if removing a key could lock a member out: each member that has not
 // left must confirm that it encrypts with the primary key. The map has the reason and the remedy
-// for each member that does not. Removals that fail or change nothing anyway pass.
+// for each member that does not. It returns nil for a removal that would fail or change nothing.
 func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[string]string, error) {
 	raw, err := ParseKey(key)
 	if err != nil || p.keys == nil {

@@ -34,7 +34,7 @@ func libraryLogger(l *zap.Logger) *log.Logger {
 func (w *logWriter) Write(p []byte) (int, error) {
 	if bytes.Contains(p, []byte("memberlist: Conflicting address for")) || bytes.Contains(p, []byte(errEnded.Error())) ||
 		bytes.Contains(p, []byte(errPostponed.Error())) {
-		return len(p), nil // memberFilter logs more about conflicts; the others are no errors
+		return len(p), nil // memberFilter logs more about conflicts; the other lines are harmless
 	}
 	if bytes.Contains(p, []byte("unacceptable label \"\"")) {
 		p = append([]byte("[DEBUG]"), p[bytes.IndexByte(p, ']')+1:]...) // an empty connection, such as a port check

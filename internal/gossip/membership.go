@@ -70,8 +70,8 @@ func (p *Pool) serfJoin(addrs []string, ignoreOld bool) (int, error) {
 const othersWait = 1500 * time.Millisecond
 
 // reachable returns the addresses that accept a connection, and an error for each of the others. It
-// tries all at once, while memberlist would try one after the other. Addresses that nobody has any
-// more, of servers that have moved, do not delay the join until their timeout.
+// tries all at once, while memberlist would try one after the other. The former addresses
+// of servers that have moved therefore do not delay the join until their timeout.
 func (p *prober) reachable(ctx context.Context, addrs []string, within time.Duration) (there []string, errs []error) {
 	if len(addrs) == 1 {
 		return addrs, nil
@@ -219,7 +219,7 @@ func (p *Pool) Member(name string) (Member, bool) {
 	return Member{}, false
 }
 
-// Local returns this member as the pool has it.
+// Local returns this agent's own member record.
 func (p *Pool) Local() Member {
 	m, _ := p.Member(p.cfg.Name)
 	return m

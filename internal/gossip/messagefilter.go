@@ -24,7 +24,7 @@ const (
 	// number.
 	maxIntent = 512
 	// maxLeap is the maximum step of a Lamport clock. Each change advances a clock by one, so a
-	// larger step is damage. Accepting a few of them would overflow the clock, and serf would
+	// larger step is corrupt. Accepting a few of them would overflow the clock, and serf would
 	// ignore all later messages.
 	maxLeap = 1 << 32
 	// intentWindow is the time in which at most Config.MaxMembers messages about unknown members

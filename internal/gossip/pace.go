@@ -46,7 +46,7 @@ func exchangeInterval(configured time.Duration, members int) time.Duration {
 type tempo int
 
 const (
-	alone tempo = iota // no other member: neither
+	alone tempo = iota // no other member: no gossip and no probes
 	quiet              // nothing to send: gossip less often, probe as configured
 	full               // as configured
 )
@@ -65,7 +65,7 @@ type pace struct {
 
 	mu    sync.Mutex
 	tempo tempo
-	last  time.Time // last message or sign of one
+	last  time.Time // when a message was last queued or expected
 
 	exchanged   time.Time // when the last full exchange was due
 	early       int       // number of exchanges that are not postponed

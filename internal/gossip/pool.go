@@ -25,7 +25,7 @@ const (
 	// keyringInterval is how often the keys are saved after a query, which may change them. Until
 	// then they are only in serf's own file, which a power cut can damage.
 	keyringInterval = 500 * time.Millisecond
-	// keyringChecks is how often that happens after each query.
+	// keyringChecks is how many times the keys are saved after each query.
 	keyringChecks = 10
 	// reannounceDelay is the delay before this node announces its new address to the pool.
 	reannounceDelay = 200 * time.Millisecond
@@ -363,7 +363,7 @@ func (p *Pool) Close() error {
 		errs = append(errs, p.serf.Shutdown())
 		// memberlist does not wait for a running probe, which can outlive it by a probe interval,
 		// or several if its health score is bad. The probe does no harm, so a process does not wait
-		// for it. Tests with another network do, because no goroutine may outlive their bubble.
+		// for it. Tests with another network do, because no goroutine may outlive a synctest bubble.
 		if _, real := p.network.(systemNetwork); !real && p.serf.NumNodes() > 1 {
 			time.Sleep(time.Duration(p.serf.Memberlist().GetHealthScore()+1) * p.cfg.Timers.ProbeInterval)
 		}

@@ -291,7 +291,7 @@ func (p *prober) receive(buf []byte) {
 	}
 }
 
-// help probes a member for another one.
+// help probes a member on behalf of another member.
 func (p *prober) help(m probeMessage, at netip.AddrPort, back peer) {
 	select {
 	case p.helping <- struct{}{}:

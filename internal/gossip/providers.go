@@ -13,7 +13,7 @@ const (
 	// providerPause is the minimum time between two requests to cloud providers, which limit
 	// the requests of a whole account.
 	providerPause = 5 * time.Second
-	// providerRest is that time for an agent that has joined.
+	// providerRest replaces providerPause once the agent has joined.
 	providerRest = 10 * time.Minute
 	// providerWait is how long the other items of retry_join wait for the providers.
 	providerWait = 2 * time.Second
@@ -73,7 +73,7 @@ func (p *providers) refresh(ctx context.Context) {
 	}
 	err := errors.Join(errs...)
 	p.mu.Lock()
-	if err != nil && p.err == nil && ctx.Err() == nil { // also if other items lead to the cluster
+	if err != nil && p.err == nil && ctx.Err() == nil { // warn even if other items of retry_join work
 		p.log.Warn("could not get addresses to join from a cloud provider; retrying", zap.Error(err))
 	}
 	p.busy, p.at, p.found, p.err = false, time.Now(), found, err

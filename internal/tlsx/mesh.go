@@ -19,9 +19,9 @@ type Mesh struct {
 	// Certificate returns the agent's certificate for Part.UseAutoCert, or nil.
 	Certificate func() *tls.Certificate
 	// Issued reports whether a certificate has an identity of the mesh. Between agents such a
-	// certificate never counts by ca_file, which may have the mesh's root too.
+	// certificate is never verified against ca_file, which may contain the mesh's root too.
 	Issued func(*x509.Certificate) bool
-	// VerifyAgent verifies such a certificate of a client; nil refuses all, and EnrollProtocol.
+	// VerifyAgent verifies a client's mesh certificate. nil rejects them all and disables EnrollProtocol.
 	VerifyAgent func(chain []*x509.Certificate, now time.Time) error
 }
 

@@ -71,7 +71,7 @@ func (s *State) Summary() summary.Catalog {
 	return c.last
 }
 
-// recount returns a list in which the items of some names are current. It does not change list.
+// recount returns a list with the items of the given names recomputed. It does not change list.
 func recount(tx *memdb.Txn, list []*summary.Item, names map[string]bool, count func(*memdb.Txn, string) *summary.Item) []*summary.Item {
 	if len(names) > 0 {
 		list = slices.Clone(list)

@@ -17,7 +17,7 @@ import (
 // registrations give out addresses. A command that earlier releases cannot read creates it, so
 // that all servers apply each registration alike.
 type virtualRow struct {
-	Service string   // folded
+	Service string   // case-folded
 	Number  uint32   // see catalog.VirtualAddress
 	Manual  []string `cbor:",omitempty"` // further addresses, which users assign
 }

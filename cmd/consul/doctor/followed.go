@@ -15,7 +15,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// tokenNotice is how long before its end the token of a followed datacenter is reported.
+// tokenNotice is how long before its expiry the token of a followed datacenter is reported.
 const tokenNotice = 7 * 24 * time.Hour
 
 // followed checks the datacenters of Consul in the federation block, from this machine and as the

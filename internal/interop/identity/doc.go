@@ -1,3 +1,3 @@
-// Package identity has other programs judge the mesh's certificates: OpenSSL, go-spiffe, HAProxy
+// Package identity tests the mesh's certificates with other programs: OpenSSL, go-spiffe, HAProxy
 // and Traefik. scripts/interop-identity.sh runs its tests in a network namespace.
 package identity
