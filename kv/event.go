@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"consul.internal/internal/fault"
 )
@@ -20,6 +21,8 @@ type Event struct {
 	TagFilter     string `cbor:",omitempty"` // regular expression for the tags of such a service
 	Version       int
 	LTime         uint64 // Lamport time in the gossip pool
+
+	Received time.Time `json:"-" cbor:"-"` // when this agent received it
 }
 
 // EventVersion is the current version of events.

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"consul.internal/kv"
 )
@@ -43,6 +44,7 @@ func (r *Ring) Add(name string, payload []byte, ltime uint64) {
 	if len(r.events) == ringSize {
 		r.events = slices.Delete(r.events, 0, 1)
 	}
+	e.Received = time.Now()
 	r.events = append(r.events, e)
 	close(r.changed)
 	r.changed = make(chan struct{})

@@ -52,7 +52,7 @@ func TestRingFilters(t *testing.T) {
 		_, got := r.List(t.Context(), tt.e.Name, anything, 0)
 		if (len(got) == 1) != tt.kept {
 			t.Errorf("%+v: %d kept", tt.e, len(got))
-		} else if tt.kept && (got[0].ID != tt.e.ID || got[0].LTime != 7) {
+		} else if tt.kept && (got[0].ID != tt.e.ID || got[0].LTime != 7 || got[0].Received.IsZero()) {
 			t.Errorf("%+v came as %+v", tt.e, got[0])
 		}
 	}

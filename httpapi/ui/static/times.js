@@ -19,6 +19,7 @@ export function times(root) {
     const at = new Date(time.dateTime);
     const text = `${clock(at)}:${two(at.getSeconds())}`;
     if (time.textContent !== text) time.textContent = text;
+    if (time.title !== at.toString()) time.title = at.toString(); // names the zone
     if (time.dataset.age !== age(at)) time.dataset.age = age(at); // as text it would break a selection
   }
 }
