@@ -356,7 +356,7 @@ func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error)
 	return s, nil
 }
 
-var errFeedClosed = fault.Newf(fault.Unavailable, "this server is shutting down")
+var errFeedClosed = fault.Newf(fault.Unavailable, "this server is shutting down and sends no more catalog updates; use another server")
 
 // Close ends all sessions. Apply still updates the directory afterwards.
 func (f *Feed) Close() error {

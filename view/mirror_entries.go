@@ -337,7 +337,7 @@ func (m *Mirror) replaceable(now time.Time) func(*entry) bool {
 func (m *Mirror) warnLimit() {
 	if now := time.Now(); m.warned.IsZero() || now.Sub(m.warned) >= m.cfg.Idle {
 		m.warned = now
-		m.deps.Logger.Warn("more names are in use than this agent follows: it asks a server for each query about the others",
+		m.deps.Logger.Warn("more DNS names are in use than this agent can subscribe to; queries for the others go to a server and are slower",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Int("followed", m.deps.Budget.cfg.Subscriptions))
 	}
 }

@@ -34,7 +34,7 @@ func (m *Mirror) refused(s Subject, why string) error {
 	case RefusedOther:
 		err = ErrOtherToken
 	default:
-		return fault.Newf(fault.Denied, "the token does not permit reading %s of datacenter %s", s, m.cfg.Datacenter)
+		return fault.Newf(fault.Denied, "the token does not permit reading %s of datacenter %s: give the agent's DNS token read permission on it", s, m.cfg.Datacenter)
 	}
 	if m.deps.Refused != nil {
 		return m.deps.Refused(m.cfg.Datacenter, err)

@@ -63,7 +63,7 @@ func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		case <-m.life.Done():
-			err = fault.Newf(fault.Unavailable, "this agent is shutting down")
+			err = fault.Newf(fault.Unavailable, "this agent is shutting down and no longer waits for catalog updates")
 		}
 		m.mu.Lock()
 		if err != nil {

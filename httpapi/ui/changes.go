@@ -51,7 +51,7 @@ func changes(c *call, pg *page) error {
 		ReadOptions: c.options(), Last: last, Kind: history.Kind(kind), Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
 	})
 	if errors.Is(err, fault.NotFound) {
-		return fault.Newf(fault.Invalid, "The server that answered runs an earlier release, which records no changes.")
+		return fault.Newf(fault.Invalid, "The server that answered runs an earlier release, which records no changes. Upgrade all servers.")
 	} else if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // errEnrolled ends a connection whose request for a certificate was answered.
-var errEnrolled = errors.New("the request for a certificate was answered")
+var errEnrolled = errors.New("the connection was closed as planned, after its request for a certificate was answered")
 
 // enroll serves a connection without a client certificate. It always returns an error: the
 // connection stays under the limits of a handshake, and is never delivered.
@@ -34,9 +34,9 @@ func (m *Mux) DialEnroll(ctx context.Context, addr string) (net.Conn, error) {
 	cfg.NextProtos = []string{tlsx.EnrollProtocol}
 	c := tls.Client(raw, cfg)
 	if err = c.HandshakeContext(ctx); err != nil {
-		err = fmt.Errorf("the TLS handshake failed: %w", err)
+		err = fmt.Errorf("the TLS handshake for this agent's certificate request failed: %w", err)
 	} else if c.ConnectionState().NegotiatedProtocol != tlsx.EnrollProtocol {
-		err = errors.New("it gives agents no certificates: set auto_encrypt.allow_tls on all servers, and upgrade those of earlier releases")
+		err = errors.New("the server gives agents no certificates: set auto_encrypt.allow_tls on all servers, and upgrade those of earlier releases")
 	}
 	if err != nil {
 		_ = raw.Close() // err is more useful

@@ -319,7 +319,7 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 		a = answer{reason: OtherNode, id: m.deps.NodeID}
 		err = fault.Newf(fault.Unavailable, "refused a raft stream for node %q; this is node %s, which has that server's former address", h.To, m.deps.NodeID)
 	case m.raft.isClosed():
-		a.reason, err = Closing, fault.Newf(fault.Unavailable, "this server is shutting down")
+		a.reason, err = Closing, fault.Newf(fault.Unavailable, "this server is shutting down and accepts no connections; use another server")
 	}
 	if _, werr := c.Write(a.append(nil)); err == nil {
 		err = werr

@@ -208,7 +208,7 @@ func (w *Views) add(dc string) error {
 		return nil
 	}
 	if w.life.Err() != nil {
-		return fault.Newf(fault.Unavailable, "this agent is shutting down")
+		return fault.Newf(fault.Unavailable, "this agent is shutting down and answers no more queries for remote datacenters")
 	}
 	m, err := view.NewMirror(w.cfg.Mirror(dc), view.MirrorDeps{
 		Source: w.deps.Source, Budget: w.deps.Budget, Saved: w.deps.Saved, Logger: w.deps.Logger, Refused: w.deps.Refused,
@@ -255,7 +255,7 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 // checkAge returns an error for an answer that is older than SetMaxStale permits.
 func (w *Views) checkAge(st view.State) error {
 	if limit := time.Duration(w.maxStale.Load()); limit > 0 && st.Stale && st.Age > limit {
-		return fault.Newf(fault.Unavailable, "the last known DNS answer is %v old, more than max_stale (%v)", st.Age.Round(time.Second), limit)
+		return fault.Newf(fault.Unavailable, "the last known DNS answer is %v old, more than max_stale (%v): check the connection to the servers", st.Age.Round(time.Second), limit)
 	}
 	return nil
 }
