@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,6 +56,7 @@ type crowd struct {
 	state    []byte // the full state of all members
 
 	exchanges, received atomic.Int64 // streams, and their bytes
+	datagrams           atomic.Int64
 }
 
 const crowdAddr = "10.200.0.1:8301"
@@ -107,6 +109,7 @@ func (c *crowd) answerPackets() {
 		if err != nil {
 			return
 		}
+		c.datagrams.Add(1)
 		for _, msg := range splitCompound(buf[:n]) {
 			var ping struct{ SeqNo uint32 }
 			if msg[0] != typePing || !decode(msg[1:], &ping) {
@@ -192,6 +195,15 @@ func readExchange(conn io.Reader) (join bool, size int64, err error) {
 	return h.Join, counting.n, err
 }
 
+// liveHeap returns the bytes of all reachable objects.
+func liveHeap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // empties sync.Pools
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
 // TestExchangeInterval checks that the full exchanges which a member starts cost it about the
 // same in every pool, although each one is larger in a larger pool.
 func TestExchangeInterval(t *testing.T) {
@@ -205,6 +217,7 @@ func TestExchangeInterval(t *testing.T) {
 			l := newLab(t)
 			c := newCrowd(t, l.net.Host("10.200.0.1"), n-1)
 			p := l.open(l.config(0))
+			alone := liveHeap()
 			if _, err := p.Join(t.Context(), []string{crowdAddr}, true); err != nil {
 				t.Fatal(err)
 			}
@@ -213,7 +226,11 @@ func TestExchangeInterval(t *testing.T) {
 			}
 			time.Sleep(10 * time.Minute) // the first exchanges are not postponed
 			streams, bytes, span := c.exchanges.Load(), c.received.Load(), time.Duration(max(n, 1000))*2*time.Second
-			time.Sleep(span)
+			time.Sleep(span - time.Minute)
+			before := c.datagrams.Swap(0)
+			<-time.After(time.Minute)
+			idle := c.datagrams.Load()
+			t.Logf("%d members: %d KiB of heap, %d packets sent a minute, and %d more after the join", n, (liveHeap()-alone)>>10, idle, before-int64(float64(idle)*(9+span.Minutes())))
 			streams, bytes = c.exchanges.Load()-streams, c.received.Load()-bytes
 			if got := count(p, StatusAlive); got != n || streams == 0 {
 				t.Errorf("%d of %d members are alive after %d exchanges", got, n, streams)

@@ -136,9 +136,12 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 		// 20 agents share an address, below the limit of connections from one.
 		from := net.IPv4(127, 1, byte(i/20/250), byte(1+i/20%250))
 		cfg := view.DefaultMirrorConfig("dc1")
-		// Heartbeats come each second. A played agent waits longer for them and for a connection
-		// than a real one, because it waits for the processor behind thousands of others.
-		cfg.Heartbeat, cfg.Connect = 2400*time.Millisecond, 5*time.Second
+		cfg.Heartbeat = time.Second // as on a client agent
+		if n > 1000 {
+			// Heartbeats still come each second. The agent waits longer for them and for a
+			// connection, because it waits for the processor behind thousands of others.
+			cfg.Heartbeat, cfg.Connect = 2400*time.Millisecond, 5*time.Second
+		}
 		a.source = &source{mux: mux, client: client, servers: servers, next: rand.IntN(len(servers))}
 		a.mirror, err = view.NewMirror(cfg, view.MirrorDeps{
 			Source: fromSource{a.source, from}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
