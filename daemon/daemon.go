@@ -249,7 +249,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		return err
 	}
 	d.srv = server.New(cfg, server.Deps{
-		Leases: leases, Followed: d.views.bridges.status,
+		Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {

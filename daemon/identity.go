@@ -81,6 +81,9 @@ func (d *Daemon) serverAddrs() (addrs []string) {
 
 // otherServers returns the living servers of the datacenter besides this one; none on a client.
 func (d *Daemon) otherServers() (others []rpc.Caller) {
+	if !d.identityOpen.Load() {
+		return nil
+	}
 	for _, sv := range *d.ownServers.Load() {
 		if d.srv != nil && !sv.Failed {
 			others = append(others, d.router.To(sv.ID))

@@ -53,6 +53,8 @@ type Deps struct {
 	Log         *zap.Logger
 	// Remote performs operations in other datacenters; optional, nil makes them unreachable.
 	Remote rpc.Caller
+	// Peers returns the other running servers of this datacenter; optional.
+	Peers func() []rpc.Caller
 	// Primary resolves tokens of the primary datacenter that are not replicated to this one;
 	// nil in the primary datacenter and without ACLs.
 	Primary *acl.Resolver

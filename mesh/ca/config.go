@@ -88,6 +88,11 @@ func SettingName(key string) string {
 	return f.Name
 }
 
+// UnknownKeys returns the sorted keys that spell no setting.
+func (c *Config) UnknownKeys() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Config)), func(key string) bool { return SettingName(key) != "" })
+}
+
 // FromFile returns the configuration of ca_provider and ca_config, in the spelling of the HTTP
 // API.
 func FromFile(provider string, values map[string]any) Config {

@@ -1,16 +1,12 @@
 package leaf
 
 import (
-	"context"
 	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/mesh/ca"
-	"consul.internal/rpc"
+	"consul.internal/mesh/ca/clocks"
 )
-
-// peerTimeout bounds the question for another server's time.
-const peerTimeout = time.Second
 
 // noteClock records whether a server's time agrees with this machine's, and returns an error if
 // it does not. Leaves then stay in use until they have ended by both clocks.
@@ -30,18 +26,7 @@ func (m *Manager) compareClocks() error {
 	if m.deps.Peers == nil {
 		return nil
 	}
-	var other time.Time
-	for _, peer := range m.deps.Peers() {
-		ctx, cancel := context.WithTimeout(m.ctx, peerTimeout)
-		out, err := rpc.Call(ctx, peer, rpc.CARoots, &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
-		if cancel(); err != nil {
-			continue
-		}
-		if other = out.Now; time.Since(other).Abs() <= ca.MaxSkew {
-			return nil
-		}
-	}
-	return m.noteClock(other, other.IsZero())
+	return m.noteClock(clocks.Compare(m.ctx, m.deps.Peers()))
 }
 
 // fromFuture reports whether the clock was set back since the leaf was signed, and no renewal

@@ -47,8 +47,9 @@ type Store interface {
 // Deps are the components that an Authority uses.
 type Deps struct {
 	Store            Store
-	Remote           rpc.Caller    // reaches the primary datacenter
-	ReplicationToken func() string // optional
+	Remote           rpc.Caller          // reaches the primary datacenter
+	ReplicationToken func() string       // optional
+	Peers            func() []rpc.Caller // the other servers of this datacenter; optional
 	Log              *zap.Logger
 }
 
@@ -57,7 +58,8 @@ type Authority struct {
 	cfg  Config
 	deps Deps
 
-	changing chan struct{} // held during a change, which may wait for the network
+	changing chan struct{}        // held during a change, which may wait for the network
+	retiring map[string]time.Time // result of retireDeadlines; guarded by changing
 	limit    limiter
 	cached   atomic.Pointer[issuer]
 
@@ -87,6 +89,9 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 	if err := a.deps.Store.CanWriteCA(ctx); err != nil {
 		return err
 	}
+	if err := a.checkClock(ctx); err != nil {
+		return err
+	}
 	old := a.deps.Store.CA().Clone()
 	next := old.Clone()
 	if next.Index == 0 {
@@ -98,7 +103,7 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 		return err
 	}
 	if a.isPrimary() {
-		retire(next, time.Now())
+		a.retire(next, time.Now())
 	}
 	if err := publish(old, next); err != nil || reflect.DeepEqual(old, next) {
 		return err
@@ -177,6 +182,9 @@ func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 		c, err := c.WithSecretsOf(next.Config)
 		if err != nil {
 			return err
+		}
+		if unknown := c.UnknownKeys(); len(unknown) > 0 {
+			a.deps.Log.Warn("the new CA configuration has unknown settings, which have no effect; docs/ca.md lists the known ones", zap.Strings("settings", unknown))
 		}
 		c.State, c.CreateIndex, c.ModifyIndex = nil, next.Config.CreateIndex, 0
 		return a.configure(ctx, next, c)

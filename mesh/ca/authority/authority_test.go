@@ -197,3 +197,12 @@ func TestRateLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestUnknownSettingsAreLogged(t *testing.T) {
+	withAgent(t, func(t *testing.T, d *datacenter, _ *agent) {
+		must(t, d.configure(ca.Consul, values{"LeafCertTLL": "1h", "leaf_dns_names": true}))
+		if lines := d.logs.All(); len(lines) != 1 || fmt.Sprint(lines[0].ContextMap()) != "map[settings:[LeafCertTLL]]" {
+			t.Errorf("logged %v", lines)
+		}
+	})
+}

@@ -64,10 +64,13 @@ func signIntermediate(ctx context.Context, s *ca.State, role, text string) (stri
 }
 
 // intermediateDue reports whether a state's intermediate has passed half of its life, and a
-// new one would end later.
+// new one would end later. One that was signed while the clock was ahead is due at once.
 func intermediateDue(s *ca.State, now time.Time) bool {
 	c, err := ca.ParseCert(s.Intermediate.Cert)
-	return err == nil && now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter)
+	if err != nil {
+		return false
+	}
+	return c.NotBefore.Sub(now) > ca.MaxSkew || now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter)
 }
 
 // Secondary records how a secondary datacenter signs, and signs its new intermediate.

@@ -125,7 +125,7 @@ func behind(s *ca.State) []string {
 
 // retire removes a root two leaf lifetimes after all datacenters have moved to a later one: a
 // server that is cut off signs for one more lifetime, and its last leaf lives for another.
-func retire(s *ca.State, now time.Time) {
+func (a *Authority) retire(s *ca.State, now time.Time) {
 	oldestUsed := s.Roots.Position(s.Roots.ActiveRootID)
 	for _, id := range s.Secondaries {
 		if i := s.Roots.Position(id); i >= 0 {
@@ -139,7 +139,10 @@ func retire(s *ca.State, now time.Time) {
 			r.RetireAt = now.Add(2 * r.LeafTTL).Truncate(time.Second)
 		}
 	}
-	s.Roots.Roots = slices.DeleteFunc(s.Roots.Roots, func(r ca.Root) bool { return !r.RetireAt.IsZero() && !now.Before(r.RetireAt) })
+	a.retiring = retireDeadlines(s.Roots.Roots, a.retiring, now)
+	s.Roots.Roots = slices.DeleteFunc(s.Roots.Roots, func(r ca.Root) bool {
+		return !r.RetireAt.IsZero() && !now.Before(r.RetireAt) && !now.Before(a.retiring[r.ID])
+	})
 	if active, earlier := s.Roots.Active(), len(s.Roots.Roots)-1; len(active.CrossSigned) > earlier {
 		active.CrossSigned = append([]string(nil), active.CrossSigned[:earlier]...)
 	}

@@ -46,6 +46,7 @@ type datacenter struct {
 	servers [3]*server // nil while stopped
 	leader  *server
 	depose  context.CancelFunc
+	clocks  []rpc.Caller // of the servers beside the leader
 }
 
 // server implements authority.Store.
@@ -112,7 +113,7 @@ func (d *datacenter) run(up ...bool) {
 			}
 			if s == nil {
 				s = &server{dc: d}
-				s.Authority = authority.New(authority.Config{Datacenter: d.name, Primary: "dc1", Domain: "consul.", AutoEncrypt: true}, authority.Deps{Store: s, Remote: d, Log: d.log})
+				s.Authority = authority.New(authority.Config{Datacenter: d.name, Primary: "dc1", Domain: "consul.", AutoEncrypt: true}, authority.Deps{Store: s, Remote: d, Peers: d.peers, Log: d.log})
 			}
 			d.servers[i], running = s, append(running, s)
 		}
@@ -126,7 +127,10 @@ func (d *datacenter) run(up ...bool) {
 }
 
 func (d *datacenter) stored() *ca.State { return read(d.world, func() *ca.State { return d.state }) }
-func (d *datacenter) lead() *server     { return read(d.world, func() *server { return d.leader }) }
+func (d *datacenter) peers() []rpc.Caller {
+	return read(d.world, func() []rpc.Caller { return d.clocks })
+}
+func (d *datacenter) lead() *server { return read(d.world, func() *server { return d.leader }) }
 
 func (s *server) CA() *ca.State  { return s.dc.stored() }
 func (s *server) IsLeader() bool { return s.dc.lead() == s }
