@@ -40,7 +40,8 @@ type Bridge struct {
 	toImport, toPublish signal
 
 	mu        sync.Mutex
-	published int // instances in the source
+	published int  // instances in the source
+	counted   bool // published was read from the source
 }
 
 // New returns a Bridge that begins with the copies that deps.Into has.
@@ -90,6 +91,6 @@ func (b *Bridge) Status() rpc.FollowedDatacenter {
 	s.Datacenter, s.Publish, s.Problems = b.cfg.Datacenter, b.cfg.Publish, b.problems.list()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s.Published = b.published
+	s.Published, s.PublishedUnknown = b.published, !b.counted
 	return s
 }

@@ -93,8 +93,10 @@ func copyNode(n *catalog.Node, name, datacenter string) *catalog.Node {
 }
 
 func copyService(s *catalog.Service) *catalog.Service {
+	tagged := maps.Clone(s.TaggedAddresses)
+	delete(tagged, catalog.TaggedVirtual) // the other cluster may use that address for another service
 	return &catalog.Service{
-		ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Address, TaggedAddresses: s.TaggedAddresses, Meta: userMeta(s.Meta),
+		ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Address, TaggedAddresses: tagged, Meta: userMeta(s.Meta),
 		Port: cmp.Or(s.Port, s.Ports.Default()), SocketPath: s.SocketPath, Weights: cmp.Or(s.Weights, catalog.DefaultWeights),
 	}
 }

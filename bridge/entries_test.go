@@ -75,3 +75,10 @@ func TestLongNodeNames(t *testing.T) {
 		t.Error(a, b)
 	}
 }
+
+func TestVirtualAddressIsNotCopied(t *testing.T) {
+	s := &catalog.Service{TaggedAddresses: map[string]catalog.ServiceAddress{catalog.TaggedVirtual: {Address: "240.0.0.1"}, "wan": {Address: "10.0.0.1"}}}
+	if got := copyService(s).TaggedAddresses; len(got) != 1 || got["wan"].Address == "" || len(s.TaggedAddresses) != 2 {
+		t.Errorf("copy %v, original %v", got, s.TaggedAddresses)
+	}
+}

@@ -56,10 +56,12 @@ func (p *publisher) pass(ctx context.Context) time.Duration {
 	err := p.audit(ctx, source.session)
 	if err == nil {
 		err = p.write(ctx, p.wanted(source))
+		p.count()
 	}
 	if err != nil {
+		needed := p.cfg.Publish || len(p.have) > 0
 		p.have = nil // a write may have happened
-		if ctx.Err() == nil && p.cfg.Publish {
+		if ctx.Err() == nil && needed {
 			p.problems.set(object, fmt.Errorf("could not update the entries there; retrying: %w", err))
 		}
 		p.follower.mu.Lock()
@@ -69,17 +71,20 @@ func (p *publisher) pass(ctx context.Context) time.Duration {
 		return 0
 	}
 	p.problems.set(object, nil)
-	count := 0
-	for _, n := range p.have {
-		count += len(n.services)
-	}
-	p.mu.Lock()
-	p.published = count
-	p.mu.Unlock()
 	if len(p.refused) > 0 {
 		return maxBackoff
 	}
 	return time.Until(p.nextAudit)
+}
+
+// count records the number of published instances for Status.
+func (p *publisher) count() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.published, p.counted = 0, true
+	for _, n := range p.have {
+		p.published += len(n.services)
+	}
 }
 
 // Do implements consulhttp.Doer.

@@ -247,7 +247,7 @@ func (b *bridges) reauthorize(ctx context.Context) {
 func (b *bridges) status() (out []rpc.FollowedDatacenter) {
 	all := b.sources()
 	for _, dc := range slices.Sorted(maps.Keys(all)) {
-		status := rpc.FollowedDatacenter{Datacenter: dc, Stale: true, Problems: []string{}}
+		status := rpc.FollowedDatacenter{Datacenter: dc, Stale: true, PublishedUnknown: true, Problems: []string{}}
 		if running := all[dc].bridge.Load(); running != nil {
 			status = running.Status()
 		}

@@ -260,6 +260,34 @@ func TestFollowedServiceMoves(t *testing.T) {
 	})
 }
 
+// TestFollowedUnpublish checks that the status shows no published instances only when the source
+// has none: operators then remove the block.
+func TestFollowedUnpublish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBeside(t, "dc1", 1)
+		b.register("db")
+		b.wantThere(15*time.Second, "db", "10.2.0.9")
+		want := func(published int, unknown bool) {
+			t.Helper()
+			time.Sleep(15 * time.Second)
+			out, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.FederationStatus, &rpc.FederationStatusRequest{})
+			b.must(err)
+			if s := out.Followed[0]; s.Published != published || s.PublishedUnknown != unknown {
+				t.Errorf("%+v, want %d published, unknown %t", s, published, unknown)
+			}
+		}
+		b.old.refuse("nodes", 503, "")
+		b.reload(followBlock("dc1", "publish = false"))
+		want(0, true)
+		b.old.refuse("register", 503, "")
+		want(1, false)
+		b.wantProblem("publishing: ")
+		b.old.setFault(nil)
+		want(0, false)
+		b.wantThere(0, "db", "")
+	})
+}
+
 // TestFollowedMachineJoins starts an agent under the name of a followed node.
 func TestFollowedMachineJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

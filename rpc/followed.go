@@ -20,6 +20,7 @@ type FollowedDatacenter struct {
 	// Nodes, Services and Instances count the entries read from that datacenter.
 	Nodes, Services, Instances int
 	Publish                    bool
-	Published                  int // instances that were written there
+	Published                  int  // instances that were written there
+	PublishedUnknown           bool // this leader has not read them there yet
 	Problems                   []string
 }

@@ -18,7 +18,7 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 	return c.DoWithClient(func(client *api.Client) int {
 		var all []struct {
 			Datacenter, Address                   string
-			Stale                                 bool
+			Stale, PublishedUnknown               bool
 			Nodes, Services, Instances, Published int
 			Problems                              []string
 		}
@@ -37,7 +37,11 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			if f.Stale {
 				state, code = "stale", 2
 			}
-			rows = append(rows, []string{f.Datacenter, cmp.Or(f.Address, "-"), state, strconv.Itoa(f.Nodes), strconv.Itoa(f.Services), strconv.Itoa(f.Instances), strconv.Itoa(f.Published)})
+			published := strconv.Itoa(f.Published)
+			if f.PublishedUnknown {
+				published = "?"
+			}
+			rows = append(rows, []string{f.Datacenter, cmp.Or(f.Address, "-"), state, strconv.Itoa(f.Nodes), strconv.Itoa(f.Services), strconv.Itoa(f.Instances), published})
 		}
 		c.Table(rows)
 		for _, f := range all {
