@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/checks"
+	"consul.internal/definition"
 	"consul.internal/internal/durable"
 )
 
@@ -21,9 +22,10 @@ type Preload struct {
 // NewPreload returns an empty Preload for an agent with this configuration.
 func NewPreload(cfg Config) *Preload { return &Preload{cfg: cfg, files: map[string][]byte{}} }
 
-// Service adds a service, which must have an ID.
-func (p *Preload) Service(s *catalog.Service, token string) error {
-	return preload(p, p.paths.servicePath(s.ID), savedService{Format: fileFormat, Token: token, Service: s}, decodeSavedService)
+// Service adds a service, which must have an ID. sidecar is nil unless the service comes from a
+// sidecar_service block.
+func (p *Preload) Service(s *catalog.Service, sidecar *definition.Sidecar, token string) error {
+	return preload(p, p.paths.servicePath(s.ID), savedService{Format: fileFormat, Token: token, Service: s, Sidecar: sidecar}, decodeSavedService)
 }
 
 // Check adds a check or a maintenance mode.

@@ -124,8 +124,10 @@ func Check(ctx context.Context, from, to *Cluster) error {
 	var ids [2]string
 	for i, c := range []*Cluster{from, to} {
 		var leader string
-		if _, err := c.Do(ctx, http.MethodGet, "/v1/status/leader", nil, &leader); err != nil {
+		if _, err := c.Do(ctx, http.MethodGet, "/v1/status/leader", nil, &leader); Fatal(err) {
 			return err
+		} else if err != nil {
+			return fmt.Errorf("%w: check that %s has the scheme and port of an agent's HTTP API, no path of a web page, and that the TLS options fit", err, c.Client.URL)
 		}
 		// Behind a tunnel two leaders may have one address, so their node IDs count too.
 		var servers []struct{ ID string }

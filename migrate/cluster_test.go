@@ -64,6 +64,8 @@ func TestBadInput(t *testing.T) {
 			`create 1 the destination: status 500 "bad hidden";`},
 		{"legacy token", tokens(), scripted{"/v1/acl/tokens": `200 [{"AccessorID":"1","SecretID":"s","Legacy":true}]`}, nil, "blocked 1 it is a legacy token"},
 		{"no ACLs here", roles(), scripted{"/v1/acl/roles": `200 [{"Name":"a"}]`}, scripted{"/v1/acl/roles": "401 ACL support disabled"}, "the destination has no ACLs"},
+		{"metadata of an intention", configEntries(), scripted{"/v1/config/service-intentions": `200 [{"Name":"db","Sources":[{"Name":"web","LegacyMeta":{"a":"b"}}]}]`}, nil,
+			"skip metadata of the intention web => db a config entry has no metadata for single sources; the intention is copied without it; create service-intentions/db;"},
 		{"older kinds", configEntries(), scripted{"/v1/config/mesh": "500 invalid config entry kind: mesh", "/v1/config/service-defaults": `200 [{"Name":"a"}]`}, nil, "create service-defaults/a;"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -94,5 +96,12 @@ func TestBadInput(t *testing.T) {
 				t.Errorf("%s:\ngot  %s\nwant %s", c.name, got, c.want)
 			}
 		})
+	}
+}
+
+func TestAddressOfAWebPage(t *testing.T) {
+	c := &Cluster{Name: "source", Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://x/ui", Transport: scripted{"/ui/v1/status/leader": "200 <html>"}}}
+	if err := Check(t.Context(), c, c); err == nil || !strings.Contains(err.Error(), "check that http://x/ui has") {
+		t.Error(err)
 	}
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -49,6 +50,10 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 			name := cmp.Or(o.text("Name"), kind) // mesh has none
 			o["Kind"] = kind
 			for _, source := range o.children("Sources") {
+				if len(source.child("LegacyMeta")) > 0 {
+					what := fmt.Sprintf("metadata of the intention %s => %s", source.text("Name"), name)
+					l.entries = append(l.entries, &entry{key: what, name: what, skip: "a config entry has no metadata for single sources; the intention is copied without it"})
+				}
 				source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
 			}
 			l.entries = append(l.entries, &entry{key: kind + "/" + strings.ToLower(name), name: kind + "/" + name, id: kind + "/" + url.PathEscape(name), body: o.strip("Status")})

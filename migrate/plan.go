@@ -80,7 +80,7 @@ const (
 	Create  Action = "create"
 	Update  Action = "update"
 	Extra   Action = "only here" // deleted on request
-	Skip    Action = "skip"      // belongs to the source's sessions or logins
+	Skip    Action = "skip"      // has no place in the destination, such as the token of a login
 	Blocked Action = "blocked"   // should be copied, but cannot
 )
 

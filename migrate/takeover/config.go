@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,19 +23,6 @@ type configFile struct {
 	text      []byte
 	origin    string // path of the file that it comes from
 	rewritten bool   // its lines are not those of origin
-}
-
-// readFile reads a regular file that is not larger than a configuration may be.
-func readFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > hclconf.MaxInput) {
-		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", path, hclconf.MaxInput)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, hclconf.MaxInput))
 }
 
 func isConfig(path string) bool {
@@ -88,7 +72,10 @@ func (c *conversion) readConfig() (err error) {
 	given := c.DataDir
 	for i := range c.files {
 		f := &c.files[i]
-		opts := hclconf.Options{Loose: true, Warn: func(hclconf.Range, string) {}} // validate reports warnings
+		var warnings []string
+		opts := hclconf.Options{Loose: true, Warn: func(at hclconf.Range, text string) {
+			warnings = append(warnings, fmt.Sprintf("%s:%d:%d: %s", f.origin, at.Start.Line, at.Start.Column, text))
+		}}
 		parse, ext := opts.Parse, filepath.Ext(f.name)
 		if strings.EqualFold(ext, ".json") {
 			parse = opts.ParseJSON
@@ -99,6 +86,7 @@ func (c *conversion) readConfig() (err error) {
 		}
 		configs.Renew(root)
 		if f.rewritten = c.removeKeys("", root); f.rewritten {
+			c.Differences = append(c.Differences, warnings...) // validate finds only those of unchanged files
 			f.name = strings.TrimSuffix(f.name, ext) + ".json"
 			if f.text, err = indented(root.Any()); err != nil {
 				return fmt.Errorf("%s: %w", f.origin, err)
@@ -106,6 +94,7 @@ func (c *conversion) readConfig() (err error) {
 		}
 	}
 	c.DataDir = cmp.Or(given, c.DataDir)
+	c.readEnvironment()
 	return nil
 }
 
@@ -138,7 +127,9 @@ func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
 	case "data_dir":
 		c.DataDir = v.Text
 	case "encrypt":
-		c.oldKey = v.Text
+		if v.Text != "" {
+			c.oldKeys = append(c.oldKeys, v.Text)
+		}
 	case "retry_join", "retry_join_ec2", "retry_join_gce", "retry_join_azure":
 		for _, item := range append(v.Items, v) {
 			c.oldJoin = append(c.oldJoin, item.Text)
@@ -149,7 +140,7 @@ func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
 			c.differs("the old agent is a server, the new one a client: take over the servers last, after \"consul migrate\"")
 		}
 	case "bootstrap", "bootstrap_expect", "retry_join_wan", "read_replica", "non_voting_server", "config_entries", "restore", "federation",
-		"auto_encrypt.allow_tls", "acl.tokens.initial_management", "acl.tokens.master", "acl.tokens.replication":
+		"auto_encrypt.allow_tls", "connect.ca_provider", "connect.ca_config", "acl.tokens.initial_management", "acl.tokens.master", "acl.tokens.replication":
 		c.differs("%s is left out: it is for servers", key)
 	case "encrypt_verify_incoming", "encrypt_verify_outgoing":
 		c.differs("%s is left out, so that the gossip key keeps the clusters apart", key)
@@ -188,6 +179,9 @@ func (c *conversion) addNewConfig() error {
 		return err
 	}
 	for _, f := range with {
+		if slices.ContainsFunc(c.files, func(old configFile) bool { return sameFile(old.origin, f.origin) }) {
+			return fmt.Errorf("%s of -with is also a file of the old agent, which would join the new cluster at its next start: move it to another directory", f.origin)
+		}
 		f.name = "zz-with-" + f.name
 		c.files = append(c.files, f)
 	}
@@ -209,10 +203,8 @@ func (c *conversion) persistedTokens() (map[string]string, error) {
 		return nil, nil
 	}
 	path := filepath.Join(c.DataDir, "acl-tokens.json")
-	text, err := readFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil {
+	text, err := c.readData(filepath.Base(path))
+	if len(text) == 0 {
 		return nil, err
 	}
 	var saved map[string]any
@@ -238,6 +230,9 @@ func (c *conversion) writeConfig(dir string) error {
 	all := map[string][]byte{}
 	for _, f := range c.files {
 		all[filepath.Join(dir, f.name)] = f.text
+	}
+	if c.env != nil {
+		all[filepath.Join(dir, envFile)] = c.env
 	}
 	return durable.WriteFiles(all)
 }

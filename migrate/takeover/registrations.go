@@ -15,19 +15,32 @@ import (
 	"consul.internal/catalog"
 	"consul.internal/checks"
 	"consul.internal/configs"
+	"consul.internal/definition"
 )
 
 // oldService is a file in services/.
 type oldService struct {
 	Token   string
 	Service *catalog.Service
+	// Format and Sidecar are set in this product's format.
+	Format  int
+	Sidecar *definition.Sidecar
+}
+
+// sidecar returns nil unless the service comes from a sidecar_service block, which gives it a
+// fixed ID. Such a service is removed with its parent, and the built-in proxy runs it.
+func (old *oldService) sidecar() *definition.Sidecar {
+	if s := old.Service; old.Format == 0 && s.Kind == definition.KindProxy && s.ID == s.Proxy.DestinationServiceID+definition.SidecarSuffix {
+		return new(definition.Sidecar)
+	}
+	return old.Sidecar
 }
 
 // oldCheck is a file in checks/. Maintenance mode has no ChkType.
 type oldCheck struct {
 	Token string
 	Check struct {
-		CheckID, Name, Notes, ServiceID string
+		Node, CheckID, Name, Notes, ServiceID string
 	}
 	ChkType struct {
 		checks.Definition
@@ -62,7 +75,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 			if services[svc.ID] {
 				return nil // the configuration takes precedence
 			}
-			if err := p.Service(svc, old.Token); err != nil {
+			if err := p.Service(svc, old.sidecar(), old.Token); err != nil {
 				return fmt.Errorf("service %q: %w", svc.ID, err)
 			}
 			if svc.Kind != "" {
@@ -73,6 +86,9 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 			return nil
 		}),
 		eachFile(c, "checks", func(old *oldCheck, _ time.Time) error {
+			if name := old.Check.Node; name != "" && !catalog.EqualFold(name, c.Node) {
+				c.differs("the node is named %q instead of %q: put the old agent's flags, such as -node and -datacenter, as keys into a file of -with", c.Node, name)
+			}
 			d := old.definition()
 			if !services[d.ServiceID] {
 				return fmt.Errorf("check %q: its service %q is not registered", d.ID, d.ServiceID)
@@ -134,7 +150,7 @@ func eachFile[T any](c *conversion, sub string, convert func(content *T, modifie
 		}
 		path, content := filepath.Join(dir, e.Name()), new(T)
 		info, gone := e.Info()
-		text, err := readFile(path)
+		text, err := readBelow(c.DataDir, filepath.Join(sub, e.Name()))
 		if err = cmp.Or(gone, err, json.Unmarshal(text, content)); err == nil {
 			err = convert(content, info.ModTime())
 		}

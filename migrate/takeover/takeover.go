@@ -44,7 +44,9 @@ type conversion struct {
 	Options
 	Report
 	files   []configFile
-	oldKey  string   // the old cluster's gossip key
+	env     []byte // content of envFile
+	nodeID  string
+	oldKeys []string // the old cluster's gossip keys
 	oldJoin []string // its retry_join
 	persist bool     // the old agent has enable_token_persistence
 	owner   *syscall.Stat_t
@@ -59,7 +61,7 @@ func (c *conversion) differs(format string, args ...any) {
 // Run converts an agent. After an error the new directories are empty or do not exist.
 func Run(o Options) (*Report, error) {
 	c := &conversion{Options: o}
-	for _, step := range []func() error{c.readConfig, c.checkDirectories, c.addNewConfig} {
+	for _, step := range []func() error{c.readConfig, c.checkDirectories, c.readNodeID, c.readKeyring, c.addNewConfig} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -130,9 +132,9 @@ func (c *conversion) validate() (*configs.Settings, error) {
 		return nil, errors.New("a file of -with sets data_dir: use -new-data-dir instead")
 	case len(s.Joining.LAN) == 0:
 		return nil, errors.New("no agent of the new cluster is named: give -retry-join, or retry_join in a file of -with")
-	case c.oldKey != "" && s.Gossip.Key == c.oldKey:
+	case slices.Contains(c.oldKeys, s.Gossip.Key):
 		return nil, errors.New("the new gossip key is the old one, so the two clusters could mix: give the new cluster a key of its own")
-	case c.oldKey != "" && s.Gossip.Key == "":
+	case len(c.oldKeys) > 0 && s.Gossip.Key == "":
 		c.differs("gossip is no longer encrypted: put the new cluster's encrypt into a file of -with")
 	case s.Gossip.Key == "":
 		c.differs("no gossip key keeps the clusters apart: end the old agent with \"consul leave\", so that its cluster does not contact this machine again")
@@ -143,6 +145,7 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	if s.TLS.InternalRPC.VerifyOutgoing {
 		c.differs("TLS: the new servers must have certificates of the authority in %s; certificates and keys are not copied", cmp.Or(s.TLS.InternalRPC.CAFile, s.TLS.InternalRPC.CAPath))
 	}
+	c.checkUnit(s)
 	for _, w := range warnings {
 		c.differs("%s", c.withOrigins(dir, w))
 	}
@@ -164,17 +167,16 @@ func (c *conversion) write(preload *agent.Preload) error {
 	if err := preload.Save(c.NewDataDir); err != nil {
 		return err
 	}
-	id, err := os.ReadFile(filepath.Join(c.DataDir, "node-id"))
-	if err == nil {
-		err = durable.WriteFile(filepath.Join(c.NewDataDir, "node-id"), id)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	if c.nodeID != "" {
+		if err := durable.WriteFile(filepath.Join(c.NewDataDir, "node-id"), []byte(c.nodeID)); err != nil {
+			return err
+		}
 	}
 	if err := c.writeConfig(c.NewConfigDir); err != nil || os.Geteuid() != 0 || c.owner == nil {
 		return err
 	}
-	return errors.Join(handOver(c.NewConfigDir, 0, int(c.owner.Gid), 0o750), handOver(c.NewDataDir, int(c.owner.Uid), int(c.owner.Gid), 0o700))
+	gid := c.ownerGroup()
+	return errors.Join(handOver(c.NewConfigDir, 0, gid, 0o750), handOver(c.NewDataDir, int(c.owner.Uid), gid, 0o700))
 }
 
 // handOver sets owner and mode of a tree. A directory is last, so that its new owner cannot replace

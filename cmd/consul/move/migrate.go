@@ -135,7 +135,7 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 			return false, fmt.Errorf("could not read -source-token-file: %w", err)
 		}
 		if token = strings.TrimPrefix(string(text), "\uFEFF"); len(strings.Fields(token)) != 1 {
-			return false, fmt.Errorf("%s must hold the token's secret and nothing else", m.tokenFile)
+			return false, fmt.Errorf("%s must hold the token's secret and nothing else, in UTF-8", m.tokenFile)
 		}
 	}
 	transport, err := m.tls.Transport(nil)
