@@ -26,7 +26,7 @@ const (
 
 func decodeEntry(raw json.RawMessage, into any) error {
 	if len(raw) > maxEntry {
-		return fmt.Errorf("it has more than %d KiB", maxEntry>>10)
+		return fmt.Errorf("the entry of the followed datacenter is larger than %d KiB: reduce its metadata or check output there", maxEntry>>10)
 	}
 	return json.Unmarshal(raw, into)
 }
@@ -36,7 +36,7 @@ func decodeInstances(list []json.RawMessage, name string) (out []*catalog.Instan
 	for _, raw := range list {
 		i := new(catalog.Instance)
 		if err := cmp.Or(decodeEntry(raw, i), checkInstance(i, name)); err != nil {
-			warning = fmt.Errorf("an instance is left out: %w", err)
+			warning = fmt.Errorf("an instance of the followed datacenter is not imported: %w", err)
 		} else if !isCopy(i.Node) && crosses(i.Service) {
 			i.Service.ID = cmp.Or(i.Service.ID, i.Service.Name)
 			out = append(out, i)
@@ -47,11 +47,11 @@ func decodeInstances(list []json.RawMessage, name string) (out []*catalog.Instan
 
 func checkInstance(i *catalog.Instance, name string) error {
 	if i.Node == nil || i.Service == nil || !catalog.EqualFold(i.Service.Name, name) {
-		return errors.New("it has no node, or not this service")
+		return errors.New("the catalog entry has no node, or belongs to another service")
 	}
 	for _, c := range i.Checks {
 		if c == nil {
-			return errors.New("one of its checks is null")
+			return errors.New("the catalog entry has a check that is null")
 		}
 		if err := checkNames(c.CheckID, cmp.Or(c.Name, c.CheckID)); err != nil {
 			return err
@@ -63,7 +63,7 @@ func checkInstance(i *catalog.Instance, name string) error {
 
 func checkNode(n *catalog.Node) error {
 	if n.Address == "" {
-		return fmt.Errorf("node %.100q has no address", n.Name)
+		return fmt.Errorf("node %.100q has no address: register it with one in the followed datacenter", n.Name)
 	}
 	return checkNames(n.Name)
 }

@@ -28,7 +28,7 @@ const (
 // takes a write for each node instead of one for each instance.
 const manyStale = 256
 
-var errFiltered = errors.New("ACLs hide entries from the token: give it read on all nodes and services there")
+var errFiltered = errors.New("ACLs of the followed datacenter hide entries from the federation block's token: give it read on all nodes and services there")
 
 // follower keeps the services and nodes of a source in memory.
 type follower struct {
@@ -192,7 +192,7 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 		return nil, nil, errors.New("the answer is not a list of services: check that the address is that of Consul's HTTP API")
 	}
 	if len(tags) > maxServices {
-		return nil, nil, fmt.Errorf("there are %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
+		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
 	}
 	// The service "consul" always exists. Older versions, and the anonymous token, get no header.
 	if len(tags) == 0 && !filtered && f.sawServers {
@@ -204,7 +204,7 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 	listed := map[string]string{}
 	for name := range tags {
 		if err := checkNames(name); err != nil {
-			warning = fmt.Errorf("a service is left out: %w", err)
+			warning = fmt.Errorf("a service of the followed datacenter is not imported: %w", err)
 		} else if !f.cfg.Merged() || !catalog.EqualFold(name, catalog.ServiceConsul) { // agents must not find servers of the other cluster
 			listed[catalog.Fold(name)] = name
 		}
@@ -233,7 +233,7 @@ func (f *follower) decodeNodes(body []byte, filtered bool) (store func(), warnin
 	for _, raw := range list {
 		n := new(catalog.Node)
 		if err := cmp.Or(decodeEntry(raw, n), checkNode(n)); err != nil {
-			warning = fmt.Errorf("a node is left out: %w", err)
+			warning = fmt.Errorf("a node of the followed datacenter is not imported: %w", err)
 		} else if !isCopy(n) {
 			all = append(all, n)
 		}

@@ -27,7 +27,7 @@ func (b *Bridge) importPass(ctx context.Context) time.Duration {
 	source, have := b.follower.snapshot(), index(b.deps.Into.Nodes())
 	complete, err := reconcile(ctx, b.deps.Into, have, b.wanted(source, have))
 	if err != nil && ctx.Err() == nil {
-		b.problems.set(object, fmt.Errorf("could not write to the catalog; retrying: %w", err))
+		b.problems.set(object, fmt.Errorf("could not write the followed datacenter's entries to the catalog; retrying: %w", err))
 		return pingInterval
 	}
 	b.problems.set(object, nil)

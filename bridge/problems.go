@@ -24,7 +24,7 @@ const (
 	logPause = time.Minute
 )
 
-// problems has what does not work now, by object, and logs it.
+// problems records the current errors by object, and logs them.
 type problems struct {
 	log *zap.Logger
 	mu  sync.Mutex
@@ -66,7 +66,7 @@ func (p *problems) set(object string, err error) {
 	old.text, old.seen = Explain(err), now
 	if !old.announced && now.Sub(old.logged) >= logPause {
 		old.logged, old.announced = now, true
-		p.log.Warn("problem with a followed datacenter", zap.String("object", object), zap.String("error", old.text))
+		p.log.Warn("could not synchronise an object with a followed datacenter; see \"consul federation status\"", zap.String("object", object), zap.String("error", old.text))
 	}
 }
 

@@ -62,7 +62,7 @@ func (p *publisher) pass(ctx context.Context) time.Duration {
 		needed := p.cfg.Publish || len(p.have) > 0
 		p.have = nil // a write may have happened
 		if ctx.Err() == nil && needed {
-			p.problems.set(object, fmt.Errorf("could not update the entries there; retrying: %w", err))
+			p.problems.set(object, fmt.Errorf("could not update the services published in the followed datacenter; retrying: %w", err))
 		}
 		p.follower.mu.Lock()
 		p.follower.throttle(err)
@@ -166,7 +166,7 @@ func (p *publisher) wanted(source snapshot) nodes {
 		switch key := catalog.Fold(name); {
 		case len(out.services) == 0:
 		case p.taken[key]:
-			p.problems.set(publishedObject(name, ""), errors.New("another node has this name there: rename one of them"))
+			p.problems.set(publishedObject(name, ""), errors.New("the node is not published, because the followed datacenter has another one of this name: rename one of them"))
 		default:
 			want[key] = out
 		}
@@ -203,7 +203,7 @@ func (p *publisher) write(ctx context.Context, want nodes) error {
 	return nil
 }
 
-// add registers what one node lacks, and updates have.
+// add registers the missing services and checks of one node, and updates have.
 func (p *publisher) add(ctx context.Context, have, want *node) error {
 	if want == nil {
 		return nil
@@ -225,7 +225,7 @@ func (p *publisher) add(ctx context.Context, have, want *node) error {
 	return nil
 }
 
-// remove deregisters what one node has too much, and updates have. A removed node has no name.
+// remove deregisters the surplus services and checks of one node, and updates have. A removed node has no name.
 func (p *publisher) remove(ctx context.Context, have, want *node) error {
 	deregister := func(field, id string, then func()) error {
 		body := map[string]string{"Datacenter": p.cfg.Datacenter, "Node": have.Name}

@@ -24,7 +24,7 @@ func Ping(ctx context.Context, agent *consulhttp.Client) error {
 	var leader string
 	_, err := agent.Do(ctx, http.MethodGet, "/v1/status/leader", nil, &leader)
 	if err == nil && leader == "" {
-		return errors.New("the datacenter has no leader")
+		return errors.New("the followed datacenter has no leader: check its servers")
 	}
 	return err
 }

@@ -170,7 +170,7 @@ func (r *reader) fail(err error) {
 	defer r.mu.Unlock()
 	// Broken connections and an invalid token concern all services; the list reports them.
 	if r.list || !r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0) {
-		r.problems.set(r.object, fmt.Errorf("could not be read, and is answered as stale if known: %w", err))
+		r.problems.set(r.object, fmt.Errorf("could not read from the followed datacenter; retrying, and known names are answered as stale: %w", err))
 	}
 	r.throttle(err)
 	r.due.set(r.alive.at, r.changed)

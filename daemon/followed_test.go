@@ -376,13 +376,13 @@ func TestFollowedBadInput(t *testing.T) {
 			b.old.refuse(db, 403, "Permission denied")
 			wake(b)
 			b.want(3*time.Second, "db.service", "10.3.0.1 stale")
-			b.wantProblem(`service "db": could not be read`)
+			b.wantProblem(`service "db": could not read`)
 		},
 		"hidden by ACLs": func(b *beside) {
 			b.old.setFault(answer(db, "X-Consul-Results-Filtered-By-ACLs", "[]"))
 			wake(b)
 			b.want(3*time.Second, "db.service", "10.3.0.1 stale")
-			b.wantProblem("ACLs hide")
+			b.wantProblem("ACLs of the followed datacenter hide")
 		},
 		"not JSON": func(b *beside) {
 			b.old.setFault(answer(db, "X", "<html>"))
@@ -395,7 +395,7 @@ func TestFollowedBadInput(t *testing.T) {
 				{"Node":{"Node":"b","Address":"10.4.0.2"},"Service":{"ID":"db","Service":"db"},"Checks":[{"CheckID":"c","Status":"unknown"}]}, null]`))
 			wake(b)
 			b.want(2*time.Second, "db.service", "10.4.0.1")
-			b.wantProblem("an instance is left out")
+			b.wantProblem("an instance of the followed datacenter is not imported")
 		},
 		"token expires": func(b *beside) {
 			b.old.setFault(func(w http.ResponseWriter, r *http.Request) bool {

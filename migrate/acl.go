@@ -13,7 +13,7 @@ import (
 // hiddenSecret is what a token without acl:write reads in place of a secret.
 const hiddenSecret = "<hidden>"
 
-var errHidden = errors.New("its secret is hidden from the token: use a management token")
+var errHidden = errors.New("the entry's secret is hidden from the command's token: use a management token")
 
 func byName(_ *Cluster, e *entry) {
 	e.name = e.body.text("Name")
@@ -84,7 +84,7 @@ func describeToken(c *Cluster, e *entry) {
 	case e.body.text("AuthMethod") != "":
 		e.skip = "it comes from a login: its program logs in again"
 	case e.body.text("Rules") != "" || e.body["Legacy"] == true:
-		e.err = errors.New("it is a legacy token with rules of its own: give it a policy in the source")
+		e.err = errors.New("the ACL token is a legacy token with rules of its own: give it a policy in the source")
 	case secret == c.Client.Token:
 		e.locked = "it is the token of this command"
 	}

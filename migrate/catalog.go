@@ -49,7 +49,7 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 	err := each(ctx, workers, external, func(ctx context.Context, i int) error {
 		n, filtered, err := consulhttp.ReadNode(ctx, c, nodes[i].Name)
 		if filtered {
-			err = errors.New("ACLs hide some of its services from the token: use a management token")
+			err = errors.New("ACLs hide some of the node's services from the token: use a management token")
 		}
 		switch {
 		case Fatal(err):

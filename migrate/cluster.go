@@ -67,7 +67,7 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 		meta, err := c.Client.Do(bounded, method, path, in, out)
 		if err != nil && bounded.Err() != nil {
 			timeouts++
-			err = fmt.Errorf("no answer within %v (-timeout): %w", c.Timeout, context.DeadlineExceeded)
+			err = fmt.Errorf("the cluster's agent did not answer within %v; check it, or raise -timeout: %w", c.Timeout, context.DeadlineExceeded)
 		}
 		cancel()
 		status := consulhttp.Status(err)

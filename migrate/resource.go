@@ -80,7 +80,7 @@ func (r resource) put(ctx context.Context, to *Cluster, e, old *entry) error {
 		body[r.idField] = old.id
 		return to.write(ctx, http.MethodPut, r.pathOf(old), body)
 	}
-	if r.idField != "ID" { // the API lets nobody choose that one
+	if r.idField != "ID" { // the server assigns IDs
 		body[r.idField] = e.id
 	}
 	return to.create(ctx, cmp.Or(r.createMethod, http.MethodPut), r.path, body)

@@ -43,7 +43,7 @@ func parse(item string) (map[string]string, error) {
 			return settings, fmt.Errorf(`setting %d is not KEY=VALUE: put values with spaces or = in double quotes`, n)
 		}
 		if _, twice := settings[m[1]]; twice {
-			return settings, fmt.Errorf("%.40q is set twice", m[1])
+			return settings, fmt.Errorf("the cloud provider's setting %.40q is set twice in retry_join: keep one", m[1])
 		}
 		settings[m[1]] = m[2]
 		if text, err := strconv.Unquote(m[2]); err == nil {

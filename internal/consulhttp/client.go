@@ -152,7 +152,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) (Meta
 	}
 	switch {
 	case body.N == 0:
-		return meta, fmt.Errorf("the answer is larger than %d MiB", limit>>20)
+		return meta, fmt.Errorf("the answer of Consul's HTTP API is larger than %d MiB", limit>>20)
 	case err != nil:
 		return meta, fmt.Errorf("could not read the answer as JSON of Consul's API: %w", err)
 	}

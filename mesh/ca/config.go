@@ -132,7 +132,7 @@ func (s *Settings) decode(values map[string]any) error {
 		}
 		seen[name] = key
 		if want := assign(reflect.ValueOf(s).Elem().FieldByName(name).Addr().Interface(), value); want != "" {
-			return fmt.Errorf("%s must be %s", key, want) // the value may be a secret
+			return fmt.Errorf("the CA setting %s must be %s", key, want) // the value may be a secret
 		}
 	}
 	return nil

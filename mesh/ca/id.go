@@ -64,7 +64,7 @@ func ParseID(uris []*url.URL) (ID, error) {
 func CheckName(name string) error {
 	switch {
 	case name == "":
-		return fault.Newf(fault.Invalid, "the name for the certificate is missing")
+		return fault.Newf(fault.Invalid, "the certificate needs the name of a service or agent")
 	case len(name) > maxName:
 		return fault.Newf(fault.Invalid, "the name %.40q… is too long for a certificate: %d bytes, at most %d", name, len(name), maxName)
 	case strings.Contains(name, "/"), name == ".", name == "..", !utf8.ValidString(name), !catalog.Printable(name):

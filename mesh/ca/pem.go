@@ -185,14 +185,14 @@ func Prove(csr, chain string, key crypto.Signer) (*Proof, error) {
 // Check returns an error unless the proof was made for csr, with a valid certificate of id.
 func (p *Proof) Check(csr string, id ID, roots *x509.CertPool, now time.Time) error {
 	if p == nil {
-		return errors.New("the agent has no earlier certificate")
+		return errors.New("the renewal request has no earlier certificate as proof")
 	}
 	chain, err := ParseChain(p.Chain)
 	if err != nil {
 		return err
 	}
 	if has, _ := IDOf(chain[0]); has != id {
-		return errors.New("the earlier certificate has another identity")
+		return errors.New("the renewal request's earlier certificate is for another service or agent")
 	}
 	if key, ok := chain[0].PublicKey.(*ecdsa.PublicKey); !ok || !ecdsa.VerifyASN1(key, proofDigest(csr), p.Signature) {
 		return errors.New("the request is not signed with the key of the earlier certificate")

@@ -75,7 +75,7 @@ func NewRoot(text, provider, trustDomain string, now time.Time) (Root, error) {
 	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
 		return Root{}, fmt.Errorf("the certificate %q may not sign certificates: create it with keyUsage keyCertSign", c.Subject)
 	case now.Before(c.NotBefore), now.After(c.NotAfter):
-		return Root{}, fmt.Errorf("the certificate %q is valid from %s to %s, and this server's clock shows %s", c.Subject, Stamp(c.NotBefore), Stamp(c.NotAfter), Stamp(now))
+		return Root{}, fmt.Errorf("the certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or use a valid certificate", c.Subject, Stamp(c.NotBefore), Stamp(c.NotAfter), Stamp(now))
 	}
 	sum := sha256.Sum256(c.Raw)
 	r := Root{
@@ -123,7 +123,7 @@ func (r *Roots) PEM() string {
 	return b.String()
 }
 
-// Same reports whether two lists are equal for those who verify and send certificates.
+// Same reports whether two lists have the same trust domain, active root and certificates.
 func (r *Roots) Same(o *Roots) bool {
 	return r.TrustDomain == o.TrustDomain && r.ActiveRootID == o.ActiveRootID && slices.EqualFunc(r.Roots, o.Roots, func(a, b Root) bool {
 		return a.RootCert == b.RootCert && slices.Equal(a.IntermediateCerts, b.IntermediateCerts)

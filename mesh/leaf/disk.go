@@ -131,7 +131,7 @@ func (m *Manager) loadRoots(data []byte) error {
 		return err
 	}
 	if _, err := ca.ParseChain(s.Roots.PEM()); err != nil || s.Roots.Active() == nil {
-		return errors.New("the file is damaged")
+		return errors.New("the file of saved roots is damaged: it has no valid active root")
 	}
 	s.Roots.Index = s.ServerIndex
 	m.roots.value = &Roots{s.Roots, s.Roots.CertPool(), max(s.Index, 1)}
@@ -149,7 +149,7 @@ func (m *Manager) loadLeaf(name string, data []byte) error {
 	}
 	id := ca.ID{Service: l.ID.Service, Agent: l.ID.Agent}
 	if l.ID.Datacenter != m.cfg.Datacenter || name != leafFile(id) || id.Agent != "" && id.Agent != m.cfg.Agent {
-		return fmt.Errorf("it belongs to %s", l.ID.URI())
+		return fmt.Errorf("the saved certificate belongs to another agent, service or datacenter: %s", l.ID.URI())
 	}
 	l.Index = max(s.Index, 1)
 	m.lastIndex = max(m.lastIndex, l.Index)

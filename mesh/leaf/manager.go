@@ -127,7 +127,7 @@ func (m *Manager) Close() error {
 	return nil
 }
 
-var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down")
+var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down and hands out no certificates")
 
 // wait releases mu until c is ready, or ctx or the manager has ended.
 func (m *Manager) wait(ctx context.Context, c <-chan struct{}) {

@@ -126,7 +126,7 @@ func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Root
 				return next, roots, explain(err)
 			}
 		} else if fetched {
-			return nil, nil, errors.New("the servers have sent no roots")
+			return nil, nil, errors.New("the servers have sent no root certificates of the mesh: run \"consul doctor\"")
 		}
 		if _, err := m.fetchRoots(caller, 0); err != nil {
 			return nil, nil, explain(err)
@@ -144,7 +144,7 @@ func (m *Manager) serversRoots() *ca.Roots {
 	return m.offered
 }
 
-// explain adds what the router leaves out of its error.
+// explain adds the rule for renewals to the error of a missing leader.
 func explain(err error) error {
 	if errors.Is(err, fault.NoLeader) {
 		return fmt.Errorf("%w: without a leader, servers that have kept running only renew valid certificates, for one leaf lifetime", err)
@@ -195,9 +195,9 @@ func checkLeaf(l *Leaf, id ca.ID, out *rpc.CASignReply) error {
 	case err != nil:
 		return err
 	case l.ID != id || out.Roots.Active() == nil:
-		return fmt.Errorf("it is for %s, or lacks its root", l.ID.URI())
+		return fmt.Errorf("the signed certificate is for another identity (%s), or came without its root", l.ID.URI())
 	case !time.Now().Before(chain[0].NotAfter), time.Until(chain[0].NotBefore) > ca.MaxSkew:
-		return fmt.Errorf("it is valid from %s to %s; check the clocks", ca.Stamp(chain[0].NotBefore), ca.Stamp(chain[0].NotAfter))
+		return fmt.Errorf("the signed certificate is valid only from %s to %s: compare the clocks of this machine and the servers", ca.Stamp(chain[0].NotBefore), ca.Stamp(chain[0].NotAfter))
 	}
 	return ca.Verify(chain, out.Roots.CertPool(), out.Now)
 }

@@ -49,7 +49,7 @@ func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 		case r.attempts > before && r.err != nil:
 			return nil, r.err
 		case ctx.Err() != nil:
-			return nil, fault.Newf(fault.Unavailable, "this agent has no roots yet: %w", cmp.Or(r.err, context.Cause(ctx)))
+			return nil, fault.Newf(fault.Unavailable, "this agent has no root certificates of the mesh yet: %w", cmp.Or(r.err, context.Cause(ctx)))
 		default:
 			r.wakeUp()
 		}

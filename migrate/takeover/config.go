@@ -34,13 +34,13 @@ func readFiles(paths []string) (out []configFile, err error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
-			return nil, fmt.Errorf("could not read the configuration: %w", err)
+			return nil, fmt.Errorf("could not read a configuration file: %w", err)
 		}
 		names := []string{path}
 		if info.IsDir() {
 			entries, err := os.ReadDir(path)
 			if err != nil {
-				return nil, fmt.Errorf("could not read the configuration: %w", err)
+				return nil, fmt.Errorf("could not read a configuration file: %w", err)
 			}
 			names = nil
 			for _, e := range entries {
@@ -54,7 +54,7 @@ func readFiles(paths []string) (out []configFile, err error) {
 		for _, name := range names {
 			text, err := readFile(name)
 			if err != nil {
-				return nil, fmt.Errorf("could not read the configuration: %w", err)
+				return nil, fmt.Errorf("could not read a configuration file: %w", err)
 			}
 			if len(bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")))) > 0 {
 				out = append(out, configFile{name: filepath.Base(name), text: text, origin: name})

@@ -46,7 +46,7 @@ func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 	if err := receive(c, maxRequest, &in); err != nil {
 		return fmt.Errorf("could not read an agent's request for its certificate: %w", err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, serveTimeout, errors.New("no server could answer in time; the cluster may have no leader"))
+	ctx, cancel := context.WithTimeoutCause(ctx, serveTimeout, errors.New("no server answered the request for a certificate in time; check that the cluster has a leader"))
 	defer cancel()
 	var out reply
 	var err error
@@ -138,7 +138,7 @@ func receive(r io.Reader, limit uint32, message any) error {
 		return err
 	}
 	if size > limit {
-		return fmt.Errorf("the message has %d bytes, at most %d are accepted", size, limit)
+		return fmt.Errorf("the certificate request or its reply has %d bytes; the maximum is %d", size, limit)
 	}
 	data, err := io.ReadAll(io.LimitReader(r, int64(size))) // takes memory only for what arrives
 	if err != nil {

@@ -52,7 +52,7 @@ could not be converted.`)
 			c.Say("Differs: %s", text)
 		}
 		for _, text := range r.Lost {
-			c.Fail("Not converted, register it again: %s", text)
+			c.Fail("A service or check was not converted; register it again: %s", text)
 		}
 		if o.DryRun {
 			c.Say("Dry run: nothing was written.")

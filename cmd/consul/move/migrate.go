@@ -81,7 +81,7 @@ or have changed meanwhile.`).WithClient(false)
 			c.Fail("Interrupted. Repeat the command to copy the rest.")
 			return 1
 		case err != nil:
-			c.Fail("Error migrating: %s", err)
+			c.Fail("Error copying the data to the new cluster: %s", err)
 			return 1
 		case !same:
 			return 2

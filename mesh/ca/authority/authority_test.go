@@ -148,7 +148,7 @@ func TestRefusedRequests(t *testing.T) {
 			`*.DC2.consul" is reserved`: request(t, []string{"*.DC2.consul"}, node),
 			"identifies a service":      request(t, []string{"db.service.consul"}, node),
 			"no earlier certificate":    request(t, nil, web.ID),
-			"another identity":          proven(db.CertPEM, db.TLS.PrivateKey),
+			"for another service":       proven(db.CertPEM, db.TLS.PrivateKey),
 			"not signed with the key":   proven(web.CertPEM, db.TLS.PrivateKey),
 			"request is not signed":     replayed,
 		} {

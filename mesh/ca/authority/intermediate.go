@@ -79,7 +79,7 @@ func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (
 	case !a.isPrimary():
 		return nil, fault.Newf(fault.Invalid, "the roots of datacenter %q are kept in %q: set the same primary_datacenter on all servers", a.cfg.Datacenter, a.cfg.Primary)
 	case ca.CheckName(in.Name) != nil || in.Name == a.cfg.Datacenter:
-		return nil, fault.Newf(fault.Invalid, "%.80q is not the name of a secondary datacenter", in.Name)
+		return nil, fault.Newf(fault.Invalid, "no intermediate certificate was signed: %.80q is not the name of a secondary datacenter", in.Name)
 	}
 	if err := a.Ensure(ctx); err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*
 	case err != nil:
 		return nil, fmt.Errorf("could not get an intermediate certificate from the primary datacenter %s: %v", a.cfg.Primary, err)
 	case out.Roots.Active() == nil:
-		return nil, fmt.Errorf("the primary datacenter %s has sent no active root", a.cfg.Primary)
+		return nil, fmt.Errorf("the primary datacenter %s has sent no active root certificate: run \"consul doctor\" there", a.cfg.Primary)
 	}
 	return out, nil
 }

@@ -44,7 +44,7 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 		err = checkDepth(root, 1)
 	}
 	if err != nil {
-		return fault.Newf(fault.Invalid, "the root cannot be used: %w", err)
+		return fault.Newf(fault.Invalid, "the new root certificate cannot be used: %w", err)
 	}
 	next.RootKey = signer.Key
 	if root.ID == next.Roots.ActiveRootID {
@@ -56,7 +56,7 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 		next.Roots.Roots = slices.Delete(next.Roots.Roots, i, i+1)
 	}
 	if len(next.Roots.Roots) >= maxRoots {
-		return fault.Newf(fault.Conflict, "the list has %d roots, which is the limit: wait until earlier ones have left it; \"consul doctor\" names the datacenters that delay this", maxRoots)
+		return fault.Newf(fault.Conflict, "the mesh has %d root certificates, which is the limit: wait until earlier ones are removed; \"consul doctor\" names the datacenters that delay this", maxRoots)
 	}
 	if former := old.Roots.Active(); former != nil && !force && time.Now().Before(former.NotAfter) {
 		depth := 1

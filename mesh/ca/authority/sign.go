@@ -111,7 +111,7 @@ func (a *Authority) sign(ctx context.Context, in *rpc.CASignRequest, permit func
 	return out, err
 }
 
-var errBehind = fault.Newf(fault.NoLeader, "this server has not caught up with a leader since its start, so its rights and roots may be outdated")
+var errBehind = fault.Newf(fault.NoLeader, "this server signs no certificates: it has not caught up with a leader since its start; check that the cluster has one")
 
 // maySign returns why this server signs nothing at present.
 func (a *Authority) maySign(i *issuer) error {
@@ -119,7 +119,7 @@ func (a *Authority) maySign(i *issuer) error {
 	case !a.deps.Store.CaughtUp():
 		return errBehind
 	case a.deps.Store.LastContact() > i.settings.LeafCertTTL:
-		return fault.Newf(fault.NoLeader, "this server has had no leader for more than the lifetime of a leaf (%s)", i.settings.LeafCertTTL)
+		return fault.Newf(fault.NoLeader, "this server signs no certificates: it has had no leader for more than the lifetime of a leaf (%s); see docs/recovery.md", i.settings.LeafCertTTL)
 	case now.Before(i.cert.NotBefore), now.After(i.cert.NotAfter):
 		return fault.Newf(fault.Conflict, "the authority's certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or see docs/ca.md",
 			i.cert.Subject, ca.Stamp(i.cert.NotBefore), ca.Stamp(i.cert.NotAfter), ca.Stamp(now))
