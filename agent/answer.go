@@ -34,7 +34,11 @@ type ServiceInfo struct {
 	Connect           *catalog.Connect                  `json:"Connect,omitempty"`
 	Locality          *catalog.Locality                 `json:"Locality,omitempty"`
 	Datacenter        string                            `json:"Datacenter"`
+	Caller            *CallerInfo                       `json:"Caller,omitempty"` // only in the answer for a single sidecar
 }
+
+// CallerInfo has connect.unit and connect.user of a sidecar's service, for consul connect proxy.
+type CallerInfo struct{ Unit, User string }
 
 // ProxyInfo is catalog.Proxy without an empty mode.
 type ProxyInfo struct {
@@ -139,6 +143,9 @@ func (l *Local) Service(id string) (*ServiceInfo, error) {
 		return nil, fault.Newf(fault.NotFound, "unknown service ID: %s", id)
 	}
 	info := l.info(e.service)
+	if car := e.sidecar; car != nil && car.Unit+car.User != "" {
+		info.Caller = &CallerInfo{car.Unit, car.User}
+	}
 	var err error
 	info.ContentHash, err = contentHash(info)
 	return info, err
@@ -155,7 +162,11 @@ func contentHash(info *ServiceInfo) (string, error) {
 	if err := json.Unmarshal(data, &known); err != nil {
 		return "", err
 	}
-	sum, err := hashstructure.Hash(&known, hashstructure.FormatV1, nil)
+	var content any = &known
+	if info.Caller != nil {
+		content = []any{&known, info.Caller}
+	}
+	sum, err := hashstructure.Hash(content, hashstructure.FormatV1, nil)
 	return strconv.FormatUint(sum, 16), err
 }
 

@@ -58,7 +58,7 @@ func (p *ports) load() {
 		err = readSaved(data, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.files.log.Warn("Could not read the ports of sidecars; they may get other ones", zap.String("file", p.path()), zap.Error(err))
+		p.files.log.Warn("Could not read the saved ports of sidecars; ports are assigned again and may change", zap.String("file", p.path()), zap.Error(err))
 	}
 	p.assigned = saved.Ports
 }

@@ -36,11 +36,13 @@ type state struct {
 	goneChecks    map[string]goneCheck
 	version       uint64        // increases with each change
 	updated       chan struct{} // closed and replaced at each change
+
+	defaultsVersion uint64 // increases when the servers may have other defaults
 }
 
 type serviceEntry struct {
 	service *catalog.Service
-	base    *catalog.Service    // as registered; service may have other tags from the catalog
+	base    *catalog.Service    // as registered; service may have other tags from the catalog, and defaults
 	sidecar *definition.Sidecar // as in servicePlan
 	token   string
 	from    origin
@@ -50,6 +52,9 @@ type serviceEntry struct {
 	// changed is true if the definition changed since the last synchronisation, so
 	// that its tags take precedence over those in the catalog.
 	changed bool
+
+	defaults        defaults // merged into service
+	defaultsVersion uint64   // of the state when they were read; 0 before that
 }
 
 type checkEntry struct {
@@ -74,7 +79,7 @@ func newState(node *catalog.Node, updateInterval time.Duration, rand func(int64)
 		updateInterval: updateInterval, rand: rand, changed: changed, node: node, tokens: new(tokens.Store),
 		services: make(map[string]*serviceEntry), checks: make(map[string]*checkEntry), byService: make(map[string]map[string]*checkEntry),
 		goneServices: make(map[string]string), goneChecks: make(map[string]goneCheck),
-		version: 1, updated: make(chan struct{}),
+		version: 1, defaultsVersion: 1, updated: make(chan struct{}),
 	}
 }
 
@@ -236,8 +241,10 @@ func (s *state) putService(p *servicePlan, from origin) {
 		e.changed = svc.ID == catalog.ServiceConsul // the leader may have registered it without tags
 	case old.base.SameContent(svc) && old.token == p.token:
 		e.service, e.base, e.synced, e.changed = old.service, old.base, old.synced && !old.refused, old.changed
+		e.defaults, e.defaultsVersion = old.defaults, old.defaultsVersion
 	default:
 		e.changed = true
+		e.service, e.defaults = old.defaults.merge(svc), old.defaults // until they are read again
 	}
 	s.services[svc.ID] = e
 	delete(s.goneServices, svc.ID)

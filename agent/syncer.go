@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type Syncer struct {
 	singleUntil time.Time
 	// blocked has the changes that ACLs deny, each logged once. Only run uses it.
 	blocked map[string]bool
+	watch   defaultsWatch
 }
 
 func newSyncer(cfg Config, deps Deps) *Syncer {
@@ -58,6 +60,7 @@ func (s *Syncer) Now() {
 // run synchronises until ctx ends. It sends one call at a time, so that the servers apply
 // changes in order.
 func (s *Syncer) run(ctx context.Context) {
+	defer s.watch.wg.Wait()
 	defer s.passes.close()
 	full := time.NewTimer(s.cfg.SyncInterval)
 	defer full.Stop()
@@ -174,6 +177,7 @@ func (s *Syncer) interval() time.Duration {
 // is set. It reports whether the servers accepted any change, and records in p what they
 // refused.
 func (s *Syncer) sync(ctx context.Context, compare bool, p *pass) (progress bool, err error) {
+	unmerged := s.mergeDefaults(ctx) // a failure must not hold back the results of checks
 	var denied error
 	if compare {
 		err := s.compare(ctx)
@@ -194,7 +198,7 @@ func (s *Syncer) sync(ctx context.Context, compare bool, p *pass) (progress bool
 			return progress, err
 		}
 	}
-	return progress, denied
+	return progress, cmp.Or(unmerged, denied)
 }
 
 func (s *Syncer) compare(ctx context.Context) error {

@@ -1,0 +1,173 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/configentry"
+	"consul.internal/definition"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+)
+
+// defaultsPause separates two blocking queries for defaults, so that a series of writes causes
+// few reads.
+const defaultsPause = time.Second
+
+// defaults are entries of the kinds proxy-defaults and service-defaults. The agent reports its
+// proxies and gateways with their settings, but saves them as they were registered.
+type defaults []*configentry.Entry
+
+// merge returns a service with the settings that apply to it.
+func (d defaults) merge(svc *catalog.Service) *catalog.Service {
+	if len(d) == 0 {
+		return svc
+	}
+	return configentry.Merge(svc, func(kind, name string) *configentry.Entry {
+		for _, e := range d {
+			if e.Kind == kind && catalog.EqualFold(e.Name, name) {
+				return e
+			}
+		}
+		return nil
+	})
+}
+
+// defaultsWatch has the blocking queries that notice changed defaults. They run only while the
+// agent has a proxy or gateway. Only Syncer.run uses it.
+type defaultsWatch struct {
+	stop context.CancelFunc // nil while they do not run
+	wg   sync.WaitGroup
+}
+
+// mergeDefaults reads the defaults of those proxies and gateways that lack the current ones, each
+// with the token of its registration.
+func (s *Syncer) mergeDefaults(ctx context.Context) error {
+	byToken, version, needed := s.state.withoutDefaults()
+	switch w := &s.watch; {
+	case needed && w.stop == nil:
+		watching, stop := context.WithCancel(ctx)
+		w.stop = stop
+		w.wg.Go(func() { s.watchDefaults(watching, configentry.KindProxyDefaults) })
+		w.wg.Go(func() { s.watchDefaults(watching, configentry.KindServiceDefaults) })
+	case !needed && w.stop != nil:
+		w.stop()
+		w.stop = nil
+	}
+	for token, services := range byToken {
+		found, err := s.readDefaults(ctx, token, services)
+		if s.logDenied(err, "Reading the defaults of a proxy", "service", services[0].ID) {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("could not read proxy-defaults and service-defaults for %q: %w", services[0].ID, err)
+		}
+		s.state.setDefaults(services, found, version)
+	}
+	return nil
+}
+
+// readDefaults returns the defaults of some proxies and of their upstreams.
+func (s *Syncer) readDefaults(ctx context.Context, token string, services []*catalog.Service) (defaults, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	list := func(kind, filter string) (*rpc.ConfigEntriesReply, error) {
+		return rpc.Call(ctx, s.deps.Caller, rpc.ConfigList, &rpc.ConfigListRequest{Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(token), Filter: filter}})
+	}
+	global, err := list(configentry.KindProxyDefaults, "")
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, svc := range services {
+		name, _ := configentry.Central(svc)
+		names = append(names, regexp.QuoteMeta(name))
+		for _, u := range definition.Upstreams(&svc.Proxy) {
+			names = append(names, regexp.QuoteMeta(u.Name))
+		}
+	}
+	own, err := list(configentry.KindServiceDefaults, fmt.Sprintf("Name matches %q", "(?i)^("+strings.Join(names, "|")+")$"))
+	if errors.Is(err, fault.Invalid) { // the names do not fit into a filter
+		own, err = list(configentry.KindServiceDefaults, "")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(global.Entries, own.Entries), nil
+}
+
+// watchDefaults expires the defaults after each change of a kind, until ctx ends. It needs only
+// the index, so its filter matches no entry and its token needs no rights.
+func (s *Syncer) watchDefaults(ctx context.Context, kind string) {
+	var index uint64
+	for failures, pause := 0, time.Duration(0); sleep.For(ctx, pause); {
+		out, err := rpc.Call(ctx, s.deps.Caller, rpc.ConfigList, &rpc.ConfigListRequest{
+			Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(""), Consistency: rpc.Stale, MinIndex: index, Filter: "Kind is empty"},
+		})
+		if err != nil { // the synchronisation logs missing servers and invalid tokens
+			failures++
+			pause = s.backoff(failures)
+			continue
+		}
+		if failures, pause = 0, defaultsPause; index == 0 {
+			pause = 0
+		}
+		if next := max(out.Index, 1); next != index {
+			index = next
+			s.state.expireDefaults()
+		}
+	}
+}
+
+// expireDefaults makes the next synchronisation read the defaults again.
+func (s *state) expireDefaults() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.defaultsVersion++
+	s.changed()
+}
+
+// withoutDefaults returns the registrations whose defaults are older than version, by their
+// tokens. needed is false if the agent has no proxy or gateway.
+func (s *state) withoutDefaults() (byToken map[string][]*catalog.Service, version uint64, needed bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	byToken = map[string][]*catalog.Service{}
+	for _, e := range s.services {
+		if _, is := configentry.Central(e.base); !is {
+			continue
+		}
+		needed = true
+		if e.defaultsVersion != s.defaultsVersion {
+			token := s.tokenFor(e.token, e.from, false)
+			byToken[token] = append(byToken[token], e.base)
+		}
+	}
+	return byToken, s.defaultsVersion, needed
+}
+
+// setDefaults applies defaults to those registrations that have not been replaced meanwhile.
+func (s *state) setDefaults(services []*catalog.Service, found defaults, version uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, base := range services {
+		e := s.services[base.ID]
+		if e == nil || e.base != base {
+			continue
+		}
+		e.defaults, e.defaultsVersion = found, version
+		next := *e.service
+		if next.Proxy = found.merge(base).Proxy; !sameService(e.service, &next) {
+			e.service, e.synced = &next, false
+			s.notify()
+		}
+	}
+}
