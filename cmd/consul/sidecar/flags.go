@@ -37,7 +37,7 @@ func (o *options) declare(f *flag.FlagSet) {
 	f.StringVar(&o.registerID, "register-id", "", "Suffix for the ID of that registration.")
 	f.StringVar(&o.logLevel, "log-level", "INFO", "Log level.")
 	f.BoolVar(&o.logJSON, "log-json", false, "Log in JSON.")
-	f.StringVar(&o.pprof, "pprof-addr", "", "host:port at which to offer profiles under /debug/pprof.")
+	f.StringVar(&o.pprof, "pprof-addr", "", "host:port at which to offer profiles under /debug/pprof, and metrics for Prometheus under /metrics.")
 }
 
 func hostPort(text string) (string, int, error) {

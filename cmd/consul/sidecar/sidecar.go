@@ -20,6 +20,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/definition"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/proxy"
 )
@@ -37,7 +38,8 @@ func Commands() command.Set { return command.Set{"connect proxy": proxyCommand} 
 func proxyCommand(a *command.App) *command.Command {
 	c := a.New("consul connect proxy [options]", "Runs the proxy of one service",
 		`Runs the built-in proxy as a process of its own, until it is interrupted. The token needs
-service:write for the service. Every local user can connect to its upstream ports.
+service:write for the service. Every local user can connect to its upstreams, unless it is
+the sidecar of a service with connect.unit or connect.user.
 
     $ consul connect proxy -sidecar-for web
     $ consul connect proxy -service operator -upstream db:5432`).WithClient(true)
@@ -70,6 +72,7 @@ type process struct {
 	options
 	client     *api.Client
 	svc        *catalog.Service
+	local      definition.Sidecar
 	hash       string // of the registration; "" if flags configure the proxy
 	datacenter string
 	log        *logx.Logger
@@ -98,6 +101,7 @@ func (p *process) read(ctx context.Context, id string) error {
 	var got struct {
 		catalog.Service
 		Datacenter, ContentHash string
+		Caller                  struct{ Unit, User string }
 	}
 	if _, err := p.client.Raw().Query("/v1/agent/service/"+id, &got, (&api.QueryOptions{WaitHash: p.hash}).WithContext(ctx)); err != nil {
 		return err
@@ -106,6 +110,7 @@ func (p *process) read(ctx context.Context, id string) error {
 		return fmt.Errorf("the service %q is not a proxy; try -sidecar-for", id)
 	}
 	p.svc, p.hash, p.datacenter = &got.Service, got.ContentHash, got.Datacenter
+	p.local = definition.Sidecar{Unit: got.Caller.Unit, User: got.Caller.User}
 	return nil
 }
 
@@ -142,6 +147,7 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 	src := &source{client: p.client, life: life, watches: map[string]*watch{}}
 	defer src.wg.Wait()
 	defer end()
+	registry := metrics.New(metrics.DefaultConfig())
 	if p.pprof != "" {
 		l, err := net.Listen("tcp", p.pprof)
 		if err != nil {
@@ -150,14 +156,18 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 		mux := http.NewServeMux()
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", metrics.ContentType)
+			_, _ = w.Write(registry.PrometheusText())
+		})
 		server := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 		defer server.Close()
 		src.wg.Go(func() { _ = server.Serve(l) })
 	}
-	running := proxy.New(proxy.Config{Datacenter: p.datacenter}, proxy.Deps{Source: src, Log: p.log.Logger})
+	running := proxy.New(proxy.Config{Datacenter: p.datacenter}, proxy.Deps{Source: src, Log: p.log.Logger, Metrics: registry})
 	src.changed = running.PolicyChanged
 	defer running.Close()
-	set := func() { running.Set(p.svc, definition.Sidecar{}, func() string { return "" }) }
+	set := func() { running.Set(p.svc, p.local, func() string { return "" }) }
 	set()
 	if problems := running.Status(ctx).Sidecars[0].Problems; len(problems) > 0 {
 		return fmt.Errorf("%s", problems[0])
@@ -186,7 +196,7 @@ func (p *process) followRegistration(ctx context.Context, set func()) {
 		if err == nil {
 			set()
 		} else if sleep.For(ctx, errorPause) && !failed {
-			p.log.Warn("could not read the proxy's registration; the last one stays in use", zap.Error(err))
+			p.log.Warn("could not read the proxy's registration from the agent; retrying, and the last one stays in use", zap.Error(err))
 		}
 		failed = err != nil
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -146,5 +147,26 @@ func TestDefaults(t *testing.T) {
 			machine.put("/v1/agent/token/dns", `{"Token":"`+root+`"}`)
 			reaches(t, byPort, 'a')
 		})
+	}
+}
+
+// TestCallersOfOwnProcess checks that consul connect proxy follows connect.user, and counts.
+func TestCallersOfOwnProcess(t *testing.T) {
+	listen(t, "127.0.0.1:7000", echo('a'))
+	newAgent(t, 1, service("db", 7000))
+	plain := newAgent(t, 4, `connect { builtin_proxy = false } ports { sidecar_min_port = 21200 }`, caller("db"))
+	alone := start(t, "consul", "connect", "proxy", "-http-addr", plain.url, "-sidecar-for", "web", "-pprof-addr", "127.0.0.1:9200")
+	reaches(t, byPort, 'a')
+	other := func() error { _, err := run(as(61001, "mesh.test", "call", byPort)...); return err }
+	if other() == nil {
+		t.Error("another user connects as web")
+	}
+	alone.logs(t, "user 61001")
+	must(0, os.WriteFile(plain.args[len(plain.args)-1], []byte(strings.Replace(caller("db"), "root", "61001", 1)), 0o644))
+	plain.put("/v1/agent/reload", "")
+	eventually(t, "the new user", other)
+	text := must(run("curl", "-s", "--noproxy", "*", "127.0.0.1:9200/metrics"))
+	if !strings.Contains(text, `destination="db"`) || !strings.Contains(text, `reason="caller"`) {
+		t.Errorf("the metrics lack the connections: %.2000s", text)
 	}
 }
