@@ -38,7 +38,7 @@ type identity struct {
 	ownServers atomic.Pointer[[]federation.Server]
 }
 
-var errStarting = errors.New("this server is still starting; the agent tries again")
+var errStarting = errors.New("this server cannot handle certificates while it is starting; the agent tries again")
 
 // openIdentity loads the saved certificates.
 func (d *Daemon) openIdentity(ctx context.Context) error {

@@ -90,7 +90,7 @@ func (r Rule) hasUnit(c Caller) bool {
 // services must not both fit.
 func Match(rules []Rule, c Caller) (int, error) {
 	if c.UID == overflowUID {
-		return 0, fmt.Errorf("the caller (%s) is nobody or in another user namespace; run it as a user of its own", c)
+		return 0, fmt.Errorf("the calling program (%s) runs as the user nobody or in another user namespace; run it as a user of its own", c)
 	}
 	found, err := find(rules, c, func(r Rule) bool { return r.hasUnit(c) })
 	switch {
@@ -100,7 +100,7 @@ func Match(rules []Rule, c Caller) (int, error) {
 		return 0, fmt.Errorf("the caller (%s) is in a container, where user IDs do not count; set connect.unit = %q in its service", c, c.Cgroup)
 	}
 	if found, err = find(rules, c, func(r Rule) bool { return r.uid == int64(c.UID) }); found < 0 {
-		return 0, fmt.Errorf("the caller (%s) is no service of this agent; set connect.unit or connect.user in its service", c)
+		return 0, fmt.Errorf("the calling program (%s) belongs to no service of this agent; set connect.unit or connect.user in its service", c)
 	}
 	return found, err
 }

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 )
 
-var errUnsupported = errors.New("only Linux tells who calls; use upstreams without connect.user and connect.unit")
+var errUnsupported = errors.New("the proxy can identify calling programs only on Linux; use upstreams without connect.user and connect.unit")
 
 // Kernel identifies callers on Linux only.
 type Kernel struct{}

@@ -81,7 +81,7 @@ func (d Decision) Reason() string {
 		layer, i.SourceNS, i.SourceName, i.DestinationNS, i.DestinationName, i.Precedence, what)
 }
 
-// Why names what decided, for log lines and consul explain.
+// Why names the deciding intention or default, for log lines and consul explain.
 func (d Decision) Why() string {
 	switch {
 	case !d.Matched && d.Default.Policy != "":

@@ -80,7 +80,7 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 // Empty reports whether an entry has no intentions, so that it must be deleted.
 func Empty(e *configentry.Entry) bool { return len(sources(e)) == 0 }
 
-// checkPut refuses what belongs to the whole entry. at is the index of the replaced source,
+// checkPut refuses fields that belong to the whole entry. at is the index of the replaced source,
 // or -1.
 func checkPut(e *configentry.Entry, at int, i *Intention) error {
 	switch {
@@ -113,7 +113,7 @@ func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
 	case slices.ContainsFunc(sources(e), func(s *configentry.Source) bool { return s.LegacyID == "" }):
 		return fault.Newf(fault.Invalid, "cannot use legacy intention API to edit intentions with a destination of %q after editing them via a service-intentions config entry: use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
 	case op == Create && at >= 0:
-		return fault.Newf(fault.Invalid, "duplicate intention found: %s", fromSource(e, sources(e)[at]))
+		return fault.Newf(fault.Invalid, "duplicate intention found: %s; update or delete that one", fromSource(e, sources(e)[at]))
 	}
 	return configentry.CheckMeta(i.Meta)
 }

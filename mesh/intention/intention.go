@@ -138,7 +138,7 @@ func ParseName(text string) (peer, name string, err error) {
 		peer = p
 	}
 	if name = parts[len(parts)-1]; name == "" {
-		return "", "", fault.Newf(fault.Invalid, "the name of the service is empty")
+		return "", "", fault.Newf(fault.Invalid, "the intention's source or destination is empty: give a service name or *")
 	}
 	return peer, name, nil
 }

@@ -10,14 +10,28 @@ import (
 	"time"
 )
 
-// chunk is the most that one system call reads: eight TLS records.
-const chunk = 128 << 10
+const (
+	// chunk is the most that one system call reads: eight TLS records.
+	chunk = 128 << 10
+	// smallChunk is the size of a direction's reads until one is full. While the garbage collector
+	// pauses the users of buffers, the other directions allocate new ones, and large ones would
+	// pause them too.
+	smallChunk = 4 << 10
+)
 
 // buffer is the memory of one direction while it has data. Idle connections have none.
-type buffer struct {
-	plain  [chunk]byte
-	cipher [chunk + 1024]byte // with the overhead of the records
+type buffer struct{ plain, cipher []byte }
+
+func newBuffer(size int) *buffer {
+	const recordOverhead = 1024
+	return &buffer{make([]byte, size), make([]byte, size+recordOverhead)}
 }
+
+// outgrown reports whether a read of n bytes has filled a small buffer.
+func (b *buffer) outgrown(n int) bool { return len(b.plain) == smallChunk && n == smallChunk }
+
+// errBulk means that a read has filled a small buffer, and that the socket may have more data.
+var errBulk = errors.New("the direction needs a large buffer")
 
 // errEmpty means that a socket has no data now. It is temporary, so that crypto/tls keeps a
 // partial record and continues with the next Read.
@@ -31,10 +45,12 @@ type wire struct {
 	streaming bool // the handshake is over
 	heard     bool // the peer has sent something
 
-	in []byte // received, for Read
+	in      []byte // received, for Read
+	drained bool   // crypto/tls has no complete record
 
-	mu  sync.Mutex // crypto/tls also writes while it reads: alerts and key updates
-	out []byte     // collects writes unless it is nil
+	mu     sync.Mutex // crypto/tls also writes while it reads: alerts and key updates
+	out    []byte     // collects writes unless it is nil
+	toPeer sender
 }
 
 func (w *wire) Read(p []byte) (int, error) {
@@ -65,36 +81,52 @@ func (w *wire) Write(p []byte) (int, error) {
 // truncates the stream of a slow reader.
 func (w *wire) SetWriteDeadline(time.Time) error { return nil }
 
-// collect keeps writes in room until flush.
-func (w *wire) collect(room []byte) {
+// collect buffers writes in scratch until flush.
+func (w *wire) collect(scratch []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.out = room[:0]
+	w.out = scratch[:0]
 }
 
 func (w *wire) flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := write(w.stream, w.out)
+	err := w.toPeer.write(w.stream, w.out)
 	w.out = nil
 	return err
 }
 
-// write writes all of p.
-func write(to stream, p []byte) error {
-	raw, err := to.SyscallConn()
-	if err != nil || len(p) == 0 {
-		return err
-	}
-	closed := raw.Write(func(fd uintptr) bool {
-		for err = nil; len(p) > 0 && err == nil; {
-			var n int
-			n, err = writeNow(fd, p)
-			p = p[n:]
+// sender writes to a socket without allocating. Garbage from each message would start the
+// collector, which delays all connections.
+type sender struct {
+	raw     syscall.RawConn
+	attempt func(fd uintptr) bool // the method try, bound once
+	rest    []byte
+	err     error
+}
+
+// write writes all of p. Each call must have the same socket.
+func (s *sender) write(to stream, p []byte) (err error) {
+	if s.attempt == nil {
+		if s.raw, err = to.SyscallConn(); err != nil {
+			return err
 		}
-		return err != syscall.EAGAIN
-	})
-	return cmp.Or(closed, err)
+		s.attempt = s.try
+	}
+	s.rest = p
+	err = s.raw.Write(s.attempt)
+	s.rest = nil // an idle connection must not keep the buffer
+	return cmp.Or(err, s.err)
+}
+
+// try writes as much as the socket takes, and returns false if it is full.
+func (s *sender) try(fd uintptr) bool {
+	for s.err = nil; len(s.rest) > 0 && s.err == nil; {
+		var n int
+		n, s.err = writeNow(fd, s.rest)
+		s.rest = s.rest[n:]
+	}
+	return s.err != syscall.EAGAIN
 }
 
 // writeError is the failure of a direction's destination. The opposite direction continues,
@@ -105,7 +137,7 @@ type writeError struct{ error }
 type direction struct {
 	*link
 	from stream
-	// move passes on what the socket has, until an error: errEmpty, or io.EOF at the regular end.
+	// move forwards the socket's data until an error: errEmpty, errBulk, or io.EOF at the regular end.
 	move func(l *link, fd uintptr, b *buffer) error
 	fd   int32 // of from; for parking
 }
@@ -116,23 +148,33 @@ func (d *direction) start() { d.p.wg.Go(d.carry) }
 // carry moves data until the direction ends or is parked.
 func (d *direction) carry() {
 	raw, err := d.from.SyscallConn()
+	var wakes int
+	var buffers *sync.Pool
+	readable := func(fd uintptr) bool {
+		if err = d.moveWith(buffers, fd); err == errBulk {
+			buffers = &d.p.large
+			err = d.moveWith(buffers, fd)
+		}
+		wakes++
+		return err != errEmpty
+	}
 	for err == nil {
-		wakes := 0
+		wakes, buffers = 0, &d.p.small
 		_ = d.from.SetReadDeadline(time.Now().Add(d.p.cfg.Park))
-		stopped := raw.Read(func(fd uintptr) bool {
-			b := d.p.buffers.Get().(*buffer)
-			err = d.move(d.link, fd, b)
-			d.p.buffers.Put(b)
-			wakes++
-			return err != errEmpty
-		})
+		stopped := raw.Read(readable)
 		if err = cmp.Or(stopped, err); errors.Is(stopped, os.ErrDeadlineExceeded) {
-			if err = nil; wakes == 1 && d.park(raw) { // only the first call, which found the socket empty at last
+			if err = nil; wakes == 1 && d.park(raw) { // no data has arrived since the first call
 				return
 			}
 		}
 	}
 	d.ended(err)
+}
+
+func (d *direction) moveWith(buffers *sync.Pool, fd uintptr) error {
+	b := buffers.Get().(*buffer)
+	defer buffers.Put(b)
+	return d.move(d.link, fd, b)
 }
 
 func (d *direction) park(raw syscall.RawConn) bool {
@@ -158,7 +200,7 @@ func (d *direction) ended(err error) {
 // encrypt moves data from the program to the peer.
 func (l *link) encrypt(fd uintptr, b *buffer) error {
 	for {
-		n, err := readNow(fd, b.plain[:])
+		n, err := readNow(fd, b.plain)
 		if err == io.EOF {
 			if l.plainFailed.Load() {
 				return syscall.ECONNRESET
@@ -170,13 +212,16 @@ func (l *link) encrypt(fd uintptr, b *buffer) error {
 		if err != nil {
 			return err
 		}
-		l.wire.collect(b.cipher[:])
+		l.wire.collect(b.cipher)
 		_, err = l.tls.Write(b.plain[:n])
 		if err = cmp.Or(l.wire.flush(), err); err != nil {
 			return writeError{err}
 		}
 		l.counts.sent.Add(uint64(n))
 		l.active.Store(true)
+		if b.outgrown(n) {
+			return errBulk
+		}
 	}
 }
 
@@ -185,24 +230,30 @@ func (l *link) encrypt(fd uintptr, b *buffer) error {
 func (l *link) decrypt(fd uintptr, b *buffer) error {
 	w := l.wire
 	defer func() { w.in = nil }()
-	for {
+	for read := 0; ; {
 		var n, got int
 		var err error
+		if w.drained && len(w.in) == 0 {
+			err = errEmpty
+		}
 		for n < len(b.plain) && err == nil {
 			got, err = l.tls.Read(b.plain[n:])
 			n += got
 		}
 		if n > 0 {
-			if err := write(l.plain, b.plain[:n]); err != nil {
+			if err := l.toPlain.write(l.plain, b.plain[:n]); err != nil {
 				l.plainFailed.Store(err == syscall.ECONNRESET)
 				return writeError{err}
 			}
 			l.counts.received.Add(uint64(n))
 			l.active.Store(true)
 		}
-		if err == errEmpty {
-			got, err = readNow(fd, b.cipher[:chunk-16<<10]) // with a partial record from before, it fits into plain
-			if w.in = b.cipher[:got]; err == io.EOF && w.ours {
+		if w.drained = err == errEmpty; w.drained {
+			if b.outgrown(read) {
+				return errBulk
+			}
+			read, err = readNow(fd, b.cipher[:min(len(b.plain), chunk-16<<10)]) // leaves space for a partial record from before
+			if w.in = b.cipher[:read]; err == io.EOF && w.ours {
 				return io.ErrUnexpectedEOF // only other software ends without the closing alert
 			}
 		}

@@ -122,7 +122,7 @@ func (l *link) acceptPeer(st *state) error {
 	case reasonOf(err) == reasonCertificate:
 		return refuse(reasonCertificate, "%s: %w", from, err)
 	}
-	return refuse(reasonHandshake, "%s: %w", from, err)
+	return refuse(reasonHandshake, "the TLS handshake with %s failed: %w", from, err)
 }
 
 // reachProgram applies the limits, connects to the program and sends the status byte.

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"go.uber.org/zap"
 )
 
 // stream is a TCP or Unix connection.
@@ -34,6 +36,7 @@ type link struct {
 	wire    *wire  // to the peer
 	tls     *tls.Conn
 	halves  [2]direction
+	toPlain sender
 
 	established atomic.Bool
 	directions  atomic.Int32 // that have not ended
@@ -77,7 +80,7 @@ func (l *link) unverified() {
 	l.handshake = p.handshakes.PushBack(l)
 }
 
-// verified ends unverified.
+// verified removes the link from the connections of unknown peers.
 func (l *link) verified() {
 	l.p.mu.Lock()
 	defer l.p.mu.Unlock()
@@ -169,6 +172,9 @@ func (l *link) finish(err error) {
 	}
 	l.counts = l.p.traffic.of(l.pair)
 	l.counts.opened(time.Since(l.began))
+	if line := l.p.deps.Log.Check(zap.DebugLevel, "opened a connection"); line != nil {
+		line.Write(append(l.pair.fields(), zap.Stringer("from", l.accepted.RemoteAddr()), zap.Stringer("to", l.dialed.RemoteAddr()))...)
+	}
 	l.directions.Store(2)
 	l.wire.streaming = true
 	l.halves[0].link, l.halves[0].from, l.halves[0].move = l, l.wire.stream, (*link).decrypt

@@ -23,7 +23,7 @@ type listener struct {
 	serve         func(*link)
 
 	socket *socket // nil while it is not open
-	err    error   // why it is not
+	err    error   // of the last attempt to open it
 }
 
 // socket is an open listener. It outlives a sidecar whose next version has the same address.
@@ -51,12 +51,12 @@ func (l *listener) close() {
 
 // listen opens a listener, which may be nil, unless it is open.
 func (p *Proxy) listen(l *listener) {
-	if l == nil || l.socket != nil || p.life.Err() != nil || p.draining && l.role == Inbound {
+	if l == nil || l.socket != nil || p.life.Err() != nil || p.draining.Load() && l.role == Inbound {
 		return
 	}
 	opened, err := p.open(l)
 	if err != nil && l.err == nil {
-		p.deps.Log.Error("the proxy cannot listen; it tries again until the address is free", zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
+		p.deps.Log.Error("the proxy cannot listen; retrying until the address is free", zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
 	}
 	if l.err = err; err != nil {
 		return

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/catalog"
+	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
@@ -19,9 +20,9 @@ import (
 
 const (
 	// connectTimeout is the default for the last instance that a connection can try, and
-	// hastyTimeout for the others. That leaves time for one lost packet.
+	// shortTimeout for the others. That leaves time for one lost packet.
 	connectTimeout = 10 * time.Second
-	hastyTimeout   = 2 * time.Second
+	shortTimeout   = 2 * time.Second
 	// maxSetup is the time after which a connection tries no further instance.
 	maxSetup = 30 * time.Second
 	// maxRejections is how many instances may reject the caller's certificate. One may lack the
@@ -110,6 +111,9 @@ func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) err
 	if !l.admit(&r.open, limits.connections) {
 		return refuse(reasonLimit, "the upstream has %d connections (MaxConnections)", limits.connections)
 	}
+	if !limits.rate.Allow(time.Now()) {
+		return refuse(reasonLimit, "the upstream gets more than %d new connections a second (%s in the Meta of service-defaults)", limits.perSecond, configentry.MetaUpstreamRate)
+	}
 	a := &attempts{link: l, state: st, route: r, limits: limits}
 	found, err := await(ctx, func() ([]Result, error) { return a.find(ctx, to, r.degraded()) })
 	if err != nil {
@@ -125,7 +129,7 @@ func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) err
 	return a.try(found)
 }
 
-// attempts are those of one link.
+// attempts records one link's attempts to reach an instance.
 type attempts struct {
 	*link
 	state  *state
@@ -155,10 +159,10 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result
 		res, err = *known, nil
 	}
 	if err == nil && len(res.Instances) == 0 {
-		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh", to.name)
+		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh: check its service's health and sidecars", to.name)
 	}
 	if err != nil {
-		sleep.For(ctx, time.Second) // unlike a service's name, each look costs a call
+		sleep.For(ctx, time.Second) // unlike a service's name, each lookup costs a call
 		return nil, err
 	}
 	res.Datacenter = a.p.datacenter(res.Datacenter)
@@ -183,7 +187,7 @@ func (a *attempts) try(found []Result) error {
 		}
 		timeout := connectTimeout
 		if more {
-			timeout = hastyTimeout
+			timeout = shortTimeout
 		}
 		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))
 		if a.route.report(e, err); err == nil {

@@ -59,9 +59,10 @@ type Proxy struct {
 	parking  parking
 	verifier verifier
 	traffic  traffic
-	buffers  sync.Pool     // *buffer
+	small    sync.Pool     // *buffer of smallChunk
+	large    sync.Pool     // *buffer of chunk
 	work     chan func()   // to idle workers
-	idle     atomic.Int32  // number of them
+	idle     atomic.Int32  // number of idle workers
 	changed  chan struct{} // a policy may have changed
 	added    chan struct{} // a sidecar was set
 	enforced atomic.Uint64 // calls of enforce
@@ -69,7 +70,7 @@ type Proxy struct {
 	setup    sync.Mutex // guards the fields below, and the listeners of all sidecars
 	sidecars map[string]*sidecar
 	redirect *listener
-	draining bool
+	draining atomic.Bool
 	callers  atomic.Pointer[callers]
 
 	mu         sync.Mutex // guards the fields below
@@ -90,12 +91,13 @@ func New(cfg Config, deps Deps) *Proxy {
 	}
 	p.life, p.end = context.WithCancel(context.Background())
 	p.traffic.log, p.traffic.metrics = deps.Log, deps.Metrics
-	p.buffers.New = func() any { return new(buffer) }
+	p.small.New = func() any { return newBuffer(smallChunk) }
+	p.large.New = func() any { return newBuffer(chunk) }
 	p.callers.Store(new(callers))
 	return p
 }
 
-// Open starts the proxy. A port that is in use is logged and tried again, so that it does not
+// Open starts the proxy. A port that is in use is logged and retried, so that it does not
 // keep the agent from starting.
 func (p *Proxy) Open(context.Context) error {
 	if err := p.parking.open(); err != nil {
@@ -136,7 +138,7 @@ func (p *Proxy) Close() error {
 // Programs can still connect to their upstreams, to finish their work.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.setup.Lock()
-	p.draining = true
+	p.draining.Store(true)
 	for _, s := range p.sidecars {
 		s.closeListeners(func(l *listener) bool { return l.role != Inbound })
 	}
@@ -146,17 +148,17 @@ func (p *Proxy) Drain(ctx context.Context) {
 }
 
 // PolicyChanged makes the proxy close the connections that are denied now. It does not block.
-func (p *Proxy) PolicyChanged() { ring(p.changed) }
+func (p *Proxy) PolicyChanged() { signal(p.changed) }
 
-func ring(bell chan struct{}) {
+func signal(wake chan struct{}) {
 	select {
-	case bell <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
 
-// every calls do after each Config.Sweep and each ring of bell, until Close.
-func (p *Proxy) every(bell <-chan struct{}, do func()) {
+// every calls do after each Config.Sweep and each signal on wake, until Close.
+func (p *Proxy) every(wake <-chan struct{}, do func()) {
 	tick := time.NewTicker(p.cfg.Sweep)
 	defer tick.Stop()
 	for {
@@ -164,7 +166,7 @@ func (p *Proxy) every(bell <-chan struct{}, do func()) {
 		case <-p.life.Done():
 			return
 		case <-tick.C:
-		case <-bell:
+		case <-wake:
 		}
 		do()
 	}
@@ -182,13 +184,15 @@ func (p *Proxy) allLinks() []*link {
 	return slices.Collect(maps.Keys(p.links))
 }
 
-// prepare asks the Source for what each sidecar needs, so that it is there for the first
-// connection, and stays subscribed while the sidecar is idle.
+// prepare loads the certificate, policy and upstreams of each sidecar, so that they are ready for
+// the first connection and stay subscribed while the sidecar is idle.
 func (p *Proxy) prepare() {
 	for _, s := range p.allSidecars() {
 		ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
-		_, err := p.current(ctx, s)
-		s.problem.Store(&err)
+		st, err := p.current(ctx, s)
+		if s.problem.Store(&err); err == nil {
+			p.expose(s, st.exposed)
+		}
 		for _, to := range s.upstreams {
 			if err == nil && !to.query {
 				_, _, _ = p.resolve(ctx, to, true) // a connection reports the error
@@ -220,7 +224,7 @@ func (p *Proxy) sweep() {
 	}
 }
 
-// retryPause is the pause of a waiting connection between two looks into the Source's memory.
+// retryPause is the interval at which a waiting connection asks the Source again.
 const retryPause = 25 * time.Millisecond
 
 // await calls get until it succeeds or ctx ends. It then returns the last error that the end of

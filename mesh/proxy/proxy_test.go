@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"consul.internal/catalog"
+	"consul.internal/configentry"
 	"consul.internal/definition"
 )
 
@@ -28,7 +29,7 @@ func TestStreams(t *testing.T) {
 	f.db(echo)
 	var wg sync.WaitGroup
 	var total uint64
-	for _, size := range []int{0, 1, 16 << 10, 16<<10 + 1, chunk, chunk + 1, 20 << 20} {
+	for _, size := range []int{0, 1, smallChunk, smallChunk + 1, 16 << 10, 16<<10 + 1, chunk, chunk + 1, 20 << 20} {
 		total += uint64(size)
 		wg.Go(func() {
 			if err := transfer(f.dial(f.upstream), size); err != nil {
@@ -38,7 +39,7 @@ func TestStreams(t *testing.T) {
 	}
 	wg.Wait()
 	f.linksLeft(0)
-	want := []PairStatus{{Pair{Outbound, "web", "db"}, 0, 7, 0, total, total, ""}, {Pair{Inbound, "web", "db"}, 0, 7, 0, total, total, ""}}
+	want := []PairStatus{{Pair{Outbound, "web", "db"}, 0, 9, 0, total, total, ""}, {Pair{Inbound, "web", "db"}, 0, 9, 0, total, total, ""}}
 	if got := f.Status(t.Context()).Traffic; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -111,7 +112,7 @@ func TestBadCertificates(t *testing.T) {
 		shift    time.Duration
 	}{
 		{"spiffe://other.consul/ns/default/dc/dc1/svc/db", "its trust domain is", 0},
-		{"spiffe://td.consul/agent/client/dc/dc1/id/n", "not that of a service", 0},
+		{"spiffe://td.consul/agent/client/dc/dc1/id/n", "instead of a service", 0},
 		{uri("db"), "is after", -2 * time.Hour},
 		{uri("db"), "is before", 2 * time.Hour},
 		{uri("other"), `the peer is "other"`, 0},
@@ -194,6 +195,31 @@ func TestLimits(t *testing.T) {
 		return ping(tls.Client(f.dial(addr), &tls.Config{Certificates: []tls.Certificate{*f.leaves["web"]}, InsecureSkipVerify: true})) != nil
 	})
 	f.logged("RateLimits")
+}
+
+func TestUpstreamRate(t *testing.T) {
+	const entry = `{"Kind":"service-defaults","Name":"web","Meta":{%s}}`
+	for _, meta := range []string{`"upstream-rate":"2"`, `"upstream-rate":"9999","upstream-rate-DB":"2"`} {
+		f := newFixture(t, Config{})
+		f.write(fmt.Sprintf(entry, meta))
+		f.db(echo)
+		open, _ := f.connected(), f.connected()
+		f.until("a refusal", func() bool {
+			c, err := net.Dial("tcp", f.upstream)
+			return err != nil || errors.Join(ping(c), c.Close()) != nil
+		})
+		f.logged("more than 2 new connections a second")
+		must(0, ping(open))
+		f.write(fmt.Sprintf(entry, `"upstream-rate":"1","upstream-rate-db":"0"`))
+		for range 5 {
+			f.connected()
+		}
+	}
+	for _, meta := range []string{`"upstream-rate":"-1"`, `"upstream-rate-db":"10/s"`} {
+		if must(configentry.DecodeJSON(fmt.Appendf(nil, entry, meta))).Prepare() == nil {
+			t.Errorf("%s was accepted", meta)
+		}
+	}
 }
 
 func TestNextInstance(t *testing.T) {
@@ -288,7 +314,8 @@ func TestRemoveAndDrain(t *testing.T) {
 	c = f.connected()
 	var wg sync.WaitGroup
 	wg.Go(func() { f.Drain(t.Context()) })
-	f.until("the drain", func() bool { f.setup.Lock(); defer f.setup.Unlock(); return f.draining })
+	f.until("the drain", func() bool { f.setup.Lock(); defer f.setup.Unlock(); return f.draining.Load() })
+	f.change(func() { f.policies = nil }) // the last instances have left the catalog, and web still dials
 	f.refused("no instance accepts")
 	must(0, transfer(c, 1<<20))
 	wg.Wait()
@@ -334,4 +361,24 @@ func TestExposedPath(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPathExposedByDefaults(t *testing.T) {
+	f := newFixture(t, Config{Sweep: 5 * time.Millisecond})
+	f.db(echo)
+	program := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
+	defer program.Close()
+	port := must(net.Listen("tcp", "127.0.0.1:0"))
+	answers := func() bool {
+		resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get(fmt.Sprint("http://", port.Addr(), "/health"))
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusTeapot
+	}
+	f.write(fmt.Sprintf(`{"Kind":"service-defaults","Name":"db","Expose":{"Paths":[{"Path":"/health","ListenerPort":%d,"LocalPathPort":%d}]}}`,
+		port.Addr().(*net.TCPAddr).Port, program.Listener.Addr().(*net.TCPAddr).Port))
+	f.logged("address already in use")
+	_ = port.Close()
+	f.until("the path", answers)
+	f.write()
+	f.until("the end of the path", func() bool { return !answers() })
+	f.connected()
 }

@@ -17,7 +17,7 @@ const (
 	maxFailovers = 32
 )
 
-// target is what a program connects to: a service or prepared query.
+// target is the service or prepared query that a program connects to.
 type target struct {
 	datacenter, peer, name string // folded
 	query                  bool
@@ -93,5 +93,5 @@ func (p *Proxy) lookUp(ctx context.Context, t catalog.Target) (res Result, rules
 		}
 		return res, rules, subset, nil
 	}
-	return res, nil, "", fmt.Errorf("the service-resolver of %s redirects in a circle", t.Service)
+	return res, nil, "", fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", t.Service)
 }

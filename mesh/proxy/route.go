@@ -13,6 +13,7 @@ import (
 	"consul.internal/catalog"
 	"consul.internal/configentry"
 	"consul.internal/definition"
+	"consul.internal/internal/connlimit"
 )
 
 const (
@@ -45,6 +46,8 @@ type limits struct {
 	timeout              time.Duration
 	failures             int
 	ejection             time.Duration
+	perSecond            int
+	rate                 *connlimit.Rate // enforces perSecond
 }
 
 // instance is the address of an instance, and the identity that it must prove.
@@ -54,7 +57,7 @@ type instance struct {
 	native                    bool
 }
 
-// endpoint is what a route knows about an instance.
+// endpoint has the failures, balancing credit and TLS session of an instance.
 type endpoint struct {
 	instance
 	offered  time.Time
@@ -81,7 +84,13 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != st {
-		r.state, r.limits = st, s.limitsOf(to, st.policy)
+		next := s.limitsOf(to, st.policy)
+		if next.perSecond == r.limits.perSecond {
+			next.rate = r.limits.rate // a new one would allow another burst
+		} else if next.perSecond > 0 {
+			next.rate = connlimit.NewRate(float64(next.perSecond), 0)
+		}
+		r.state, r.limits = st, next
 	}
 	return r, r.limits
 }
@@ -101,7 +110,11 @@ func (s *sidecar) limitsOf(to target, policy *Policy) limits {
 	if err != nil {
 		ejection = cmp.Or(time.Duration(health.Int("BaseEjectionTime")), ejectionTime)
 	}
-	return limits{most.Int("MaxConnections"), most.Int("MaxPendingRequests"), milliseconds(config, "connect_timeout_ms"), health.Int("MaxFailures"), ejection}
+	return limits{
+		connections: most.Int("MaxConnections"), pending: most.Int("MaxPendingRequests"), timeout: milliseconds(config, "connect_timeout_ms"),
+		failures: health.Int("MaxFailures"), ejection: ejection,
+		perSecond: policy.entry(configentry.KindServiceDefaults, s.name).UpstreamRate(to.name),
+	}
 }
 
 // degraded reports whether an instance is ejected, so that failover targets may be better.

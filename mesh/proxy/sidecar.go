@@ -36,6 +36,7 @@ type sidecar struct {
 	upstreams []target
 
 	listeners []*listener
+	exposed   []definition.Exposed // the paths that have listeners
 	rule      caller.Rule
 	ruleErr   error
 
@@ -55,8 +56,9 @@ type usage struct {
 // state has the settings of a sidecar for one Identity and Policy. TLS sessions do not outlive it.
 type state struct {
 	Identity
-	policy *Policy
-	server *tls.Config
+	policy  *Policy
+	server  *tls.Config
+	exposed []definition.Exposed // of the registration, else of the defaults
 
 	handshakeTimeout, localTimeout time.Duration
 	maxInbound                     int
@@ -78,25 +80,52 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 		s.local = address{"unix", path}
 	}
 	if s.loadRule(); s.ruleErr != nil {
-		p.deps.Log.Warn("the programs of a service cannot be identified", zap.String("service", s.name), zap.Error(s.ruleErr))
+		p.deps.Log.Warn("the proxy cannot identify the programs of a service; check its connect.user and connect.unit", zap.String("service", s.name), zap.Error(s.ruleErr))
 	}
-	p.planListeners(s)
+	for _, u := range definition.Upstreams(&svc.Proxy) {
+		s.upstreams = append(s.upstreams, p.targetOf(u))
+	}
+	s.exposed = definition.ExposedPaths(&svc.Proxy)
 	p.setup.Lock()
 	defer p.setup.Unlock()
+	var previous []*listener
 	if old := p.sidecars[svc.ID]; old != nil && old.name == s.name {
 		if s.usage = old.usage; reflect.DeepEqual(old.service.Proxy, svc.Proxy) {
 			s.state.Store(old.state.Load()) // some programs register again every few seconds
+			s.exposed = old.exposed
 		}
-		old.closeListeners(func(l *listener) bool { return slices.ContainsFunc(s.listeners, l.handOver) })
+		previous = old.listeners
 	} else {
 		p.remove(svc.ID)
 	}
 	p.sidecars[svc.ID] = s
 	p.publishCallers()
+	p.replaceListeners(s, previous)
+	signal(p.added)
+}
+
+// expose changes the exposed paths of a sidecar, unless it has been replaced or removed.
+func (p *Proxy) expose(s *sidecar, paths []definition.Exposed) {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	if p.sidecars[s.service.ID] == s && !slices.Equal(s.exposed, paths) {
+		s.exposed = paths
+		p.replaceListeners(s, s.listeners)
+	}
+}
+
+// replaceListeners opens the listeners of a sidecar. It reuses the sockets of previous that have
+// the same address, and closes the others. setup must be held.
+func (p *Proxy) replaceListeners(s *sidecar, previous []*listener) {
+	s.listeners = p.planListeners(s)
+	for _, l := range previous {
+		if !slices.ContainsFunc(s.listeners, l.handOver) {
+			l.close()
+		}
+	}
 	for _, l := range s.listeners {
 		p.listen(l)
 	}
-	ring(p.added)
 }
 
 // Remove removes a sidecar, if it exists. Its connections have one or two Config.Sweep to finish.
@@ -128,7 +157,7 @@ func (s *sidecar) identifies() bool { return s.Unit != "" || s.User != "" }
 
 func (s *sidecar) loadRule() { s.rule, s.ruleErr = caller.NewRule(s.name, s.Unit, s.User) }
 
-// publishCallers is called with setup held.
+// publishCallers rebuilds the rules that identify callers. setup must be held.
 func (p *Proxy) publishCallers() {
 	next := new(callers)
 	for _, id := range slices.Sorted(maps.Keys(p.sidecars)) {
@@ -139,8 +168,8 @@ func (p *Proxy) publishCallers() {
 	p.callers.Store(next)
 }
 
-// planListeners sets the listeners and upstreams of a new sidecar.
-func (p *Proxy) planListeners(s *sidecar) {
+// planListeners returns the listeners that a sidecar needs, unopened.
+func (p *Proxy) planListeners(s *sidecar) (all []*listener) {
 	svc := s.service
 	host, port := definition.ProxyAddress(svc.Address, svc.Port, &svc.Proxy)
 	public := func(role string, port int, serve func(*link)) {
@@ -151,12 +180,12 @@ func (p *Proxy) planListeners(s *sidecar) {
 				l.at = l.fallback
 			}
 		}
-		s.listeners = append(s.listeners, l)
+		all = append(all, l)
 	}
 	if port != 0 {
 		public(Inbound, port, func(l *link) { p.serveInbound(l, s) })
 	}
-	for _, e := range append(definition.ExposedPaths(&svc.Proxy), s.Checks...) {
+	for _, e := range slices.Concat(s.exposed, s.Checks) {
 		public("path "+e.Path, e.ListenerPort, func(l *link) { p.serveExposed(l, s, e) })
 	}
 	for _, u := range definition.Upstreams(&svc.Proxy) {
@@ -167,8 +196,9 @@ func (p *Proxy) planListeners(s *sidecar) {
 		} else if s.identifies() {
 			l.mode = 0o666 // the proxy checks the caller
 		}
-		s.listeners, s.upstreams = append(s.listeners, l), append(s.upstreams, to)
+		all = append(all, l)
 	}
+	return all
 }
 
 // address is a TCP address or the path of a Unix socket.
@@ -178,23 +208,28 @@ func hostPort(host string, port int) address {
 	return address{"tcp", net.JoinHostPort(host, strconv.Itoa(port))}
 }
 
-// current returns the state of a sidecar for what the Source has now.
+// current returns the state of a sidecar for the Source's present Identity and Policy.
 func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 	id, err := p.deps.Source.Identity(ctx, s.name, s.token())
 	if err != nil {
-		return nil, fmt.Errorf("%s has no certificate: %w", s.name, err)
+		return nil, fmt.Errorf("service %s has no certificate of the mesh: %w", s.name, err)
 	}
 	policy, err := p.deps.Source.Policy(ctx, s.name)
+	old := s.state.Load()
+	if err != nil && old != nil && p.draining.Load() {
+		// The policy ends with the service's last instance, whose program still needs its upstreams.
+		policy, err = old.policy, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the intentions of %s are not known: %w", s.name, err)
 	}
-	old := s.state.Load()
 	if old != nil && old.Identity == id && old.policy == policy {
 		return old, nil
 	}
-	config := catalog.Object(configentry.Merge(s.service, policy.entry).Proxy.Config)
+	merged := &configentry.Merge(s.service, policy.entry).Proxy
+	config := catalog.Object(merged.Config)
 	st := &state{
-		Identity: id, policy: policy, maxInbound: config.Int("max_inbound_connections"),
+		Identity: id, policy: policy, exposed: definition.ExposedPaths(merged), maxInbound: config.Int("max_inbound_connections"),
 		handshakeTimeout: cmp.Or(milliseconds(config, "handshake_timeout_ms"), 10*time.Second),
 		localTimeout:     cmp.Or(milliseconds(config, "local_connect_timeout_ms"), time.Second),
 	}

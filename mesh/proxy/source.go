@@ -12,8 +12,8 @@ import (
 	"consul.internal/view"
 )
 
-// Source provides what a Proxy must know. It is asked for each connection, so that it answers
-// from memory, and it returns the same pointers while nothing changes. After an error the Proxy
+// Source provides certificates, policies and instances. Each connection calls it, so it must answer
+// from memory, and return the same pointers while nothing changes. After an error the Proxy
 // asks again while the connection waits. The datacenter "" is the agent's own.
 type Source interface {
 	Identity(ctx context.Context, service, token string) (Identity, error)

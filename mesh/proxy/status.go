@@ -82,7 +82,7 @@ func (p *Proxy) probe(ctx context.Context) string {
 	if p.cfg.Redirect == "" {
 		return "off"
 	}
-	d := net.Dialer{Deadline: time.Now().Add(hastyTimeout), LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	d := net.Dialer{Deadline: time.Now().Add(shortTimeout), LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
 	c, err := d.DialContext(ctx, "tcp", probeAddress().String())
 	if err != nil {
 		return "missing"

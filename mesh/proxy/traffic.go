@@ -24,6 +24,10 @@ const unknown = "(unknown)"
 // Pair names the connections from one service to another, as one side sees them.
 type Pair struct{ Side, Source, Destination string }
 
+func (p Pair) fields() []zap.Field {
+	return []zap.Field{zap.String("side", p.Side), zap.String("source", p.Source), zap.String("destination", p.Destination)}
+}
+
 // Reasons why connections fail, as metrics and log lines have them.
 const (
 	reasonDenied      = "denied"
@@ -82,7 +86,7 @@ type failure struct {
 	reason, detail string
 }
 
-// counts are those of one Pair. Sent and received are seen from this machine.
+// counts has the statistics of one Pair. Sent and received are seen from this machine.
 type counts struct {
 	labels                        []metrics.Label
 	setup                         *metrics.Timer
@@ -129,7 +133,7 @@ func (t *traffic) fail(p Pair, err error) {
 		kind.detail = text // one line for each caller and intention
 	}
 	if t.first(kind) {
-		t.log.Warn(message, zap.String("side", p.Side), zap.String("source", p.Source), zap.String("destination", p.Destination), zap.String("reason", kind.reason), zap.String("error", text))
+		t.log.Warn(message, append(p.fields(), zap.String("reason", kind.reason), zap.String("error", text))...)
 	}
 }
 

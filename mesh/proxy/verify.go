@@ -63,9 +63,9 @@ func verifyChain(own Identity, chain []*x509.Certificate, now time.Time) (verifi
 	case err != nil:
 		return verified{}, err
 	case !strings.EqualFold(id.TrustDomain, own.TrustDomain):
-		return verified{}, fmt.Errorf("its trust domain is %.100q, not %q", id.TrustDomain, own.TrustDomain)
+		return verified{}, fmt.Errorf("its trust domain is %.100q, not %q: it belongs to another cluster", id.TrustDomain, own.TrustDomain)
 	case id.Service == "" || leaf.IsCA:
-		return verified{}, errors.New("it is not that of a service")
+		return verified{}, errors.New("it identifies an agent or a CA instead of a service")
 	}
 	opts := x509.VerifyOptions{Roots: own.Roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}}
 	for _, c := range chain[1:] {

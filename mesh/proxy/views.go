@@ -42,7 +42,7 @@ type AgentSource struct {
 	policies map[string]decoded
 }
 
-// decoded is a Policy with what it was made of.
+// decoded is a Policy with the pushed values that it was decoded from.
 type decoded struct {
 	own, all catalog.Mesh
 	*Policy
@@ -68,7 +68,7 @@ func (s *AgentSource) mesh(ctx context.Context, datacenter, name string) (*catal
 	return svc.Mesh(), err
 }
 
-var errNoPolicy = errors.New("the servers do not send them: its sidecar must be in the catalog, this agent's DNS token must read the service and its intentions, and all servers must run this release")
+var errNoPolicy = errors.New("the servers send no intentions for the service: its sidecar must be in the catalog, this agent's DNS token must read the service and its intentions, and all servers must run this release")
 
 // Policy implements Source.
 func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, error) {

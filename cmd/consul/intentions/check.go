@@ -44,7 +44,7 @@ func checkCommand(a *command.App) *command.Command {
 			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())
 		}
 		if err != nil {
-			c.Fail("Error checking the connection: %s", err)
+			c.Fail("Error checking whether intentions allow the connection: %s", err)
 			return 2
 		}
 		if c.Say("%s", verdict(d.Allowed)); !d.Allowed {
@@ -64,7 +64,7 @@ func Explain(c *command.Command, client *api.Client, args []string) int {
 		d, err = decide(c, client, names)
 	}
 	if err != nil {
-		c.Fail("Error explaining the connection: %s", err)
+		c.Fail("Error explaining which intention applies to the connection: %s", err)
 		return 1
 	}
 	c.Say("%s: %s => %s", verdict(d.Allowed), names[0], names[1])

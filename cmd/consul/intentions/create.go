@@ -89,7 +89,7 @@ func serviceNames(args []string) (names [2]string, err error) {
 			return names, fmt.Errorf("%q is invalid: %w", arg, err)
 		}
 		if peer != "" {
-			return names, fmt.Errorf("%q is invalid: cannot specify a peer here", arg)
+			return names, fmt.Errorf("%q is invalid: cannot specify a peer here; write intentions for peers with \"consul config write\"", arg)
 		}
 	}
 	return names, nil
