@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,7 +47,7 @@ func TestKills(t *testing.T) {
 	server := newAgent(t, 1)
 	// Without ejection every second connection tries the dead instance.
 	server.put("/v1/config", `{"Kind":"service-defaults","Name":"web","UpstreamConfig":{"Defaults":{"PassiveHealthCheck":{"BaseEjectionTime":"1ms"}}}}`)
-	newAgent(t, 2, caller(names...))
+	web := newAgent(t, 2, caller(names...), `log_level = "debug"`)
 	var machines [2][]*process // the programs, then the agent
 	for m := range machines {
 		port := func(kind int) string { return strconv.Itoa(7000 + 10*m + kind) }
@@ -77,7 +78,7 @@ func TestKills(t *testing.T) {
 	healthy(1)
 
 	var killing [2]atomic.Int64 // increases before and after each kill that concerns streams
-	var streams, broken, early atomic.Int64
+	var streams, broken atomic.Int64
 	var done atomic.Bool
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -85,17 +86,27 @@ func TestKills(t *testing.T) {
 	for _, addr := range []string{byName, "127.0.0.1:9003"} {
 		wg.Go(func() {
 			for tick := time.Tick(20 * time.Millisecond); !done.Load(); <-tick {
-				before := [2]int64{killing[0].Load(), killing[1].Load()}
-				by, err := call(addr, 1<<20)
-				hit := func(m byte) bool { return before[m]%2 == 1 || before[m] != killing[m].Load() }
-				switch streams.Add(1); {
-				case err == nil:
-				case by != 0 && hit(by-'0') && !errors.Is(err, errChanged):
-					broken.Add(1)
-				case by == 0 && (hit(0) || hit(1)):
-					early.Add(1)
+				before, n := [2]int64{killing[0].Load(), killing[1].Load()}, streams.Add(1)
+				from := net.IPv4(127, byte(1+n>>16), byte(n>>8), byte(n))
+				greeting, err := stream(from, addr)
+				if err == nil {
+					continue
+				}
+				after := [2]int64{killing[0].Load(), killing[1].Load()}
+				switch m, opened := machineOf(web, from); {
+				case !opened:
+					t.Errorf("the stream from %s to %s reached no instance: %v", from, addr, err)
+				case os.IsTimeout(err):
+					t.Errorf("the stream from %s to machine %d hangs", from, m)
+				case errors.Is(err, errChanged), greeting != 0 && greeting != '0'+m:
+					t.Errorf("the stream from %s to machine %d has wrong bytes (greeting %q): %v", from, m, greeting, err)
+				case before[m]%2 == 0 && before[m] == after[m]:
+					t.Errorf("the stream from %s to machine %d broke without a kill there: %v", from, m, err)
 				default:
-					t.Errorf("a stream to %s at instance %q: %v", addr, by, err)
+					broken.Add(1)
+					if greeting == 0 {
+						t.Logf("the stream from %s was open to the killed machine %d, and broke before its first byte", from, m)
+					}
 				}
 			}
 		})
@@ -117,7 +128,37 @@ func TestKills(t *testing.T) {
 		machines[m][victim].start()
 		healthy(m)
 	}
-	t.Logf("%d kills, %d clients right after them; %d streams of 1 MiB, of which %d broke at the killed instance, and %d during a kill before their first byte", kills, asked, streams.Load(), broken.Load(), early.Load())
+	done.Store(true)
+	wg.Wait()
+	t.Logf("%d kills, %d clients right after them; %d streams of 1 MiB, of which %d were open to the killed instance and broke", kills, asked, streams.Load(), broken.Load())
+}
+
+// stream is call with 1 MiB, from a source address that identifies it in the proxy's log.
+func stream(from net.IP, addr string) (greeting byte, err error) {
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: from}, Deadline: time.Now().Add(time.Minute)}
+	c, err := d.Dial("tcp4", addr)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(d.Deadline)
+	var b [1]byte
+	if _, err := c.Read(b[:]); err != nil {
+		return 0, err
+	}
+	return b[0], exchange(c, 1<<20)
+}
+
+// machineOf returns the machine to which the caller's proxy has connected a stream. The proxy logs
+// that only after it has learned that the connection to the program is open.
+func machineOf(web *agent, from net.IP) (m byte, opened bool) {
+	line := regexp.MustCompile(`from="?` + regexp.QuoteMeta(from.String()) + `:\d+"? to="?127\.0\.0\.([34]):`)
+	for end, tick := time.Now().Add(10*time.Second), time.Tick(20*time.Millisecond); time.Now().Before(end); <-tick {
+		if found := line.FindStringSubmatch(web.output()); found != nil {
+			return found[1][0] - '3', true
+		}
+	}
+	return 0, false
 }
 
 func pgBin() string { return must(filepath.Glob("/usr/lib/postgresql/*/bin"))[0] + "/" }

@@ -195,8 +195,18 @@ func TestSpeed(t *testing.T) {
 	row("CPU per GB, ms", 0.9, rounds, path.bulk)
 	row("CPU per new connection, µs", 0.5, rounds, path.connections)
 	row("time to the first byte, µs", 1, rounds, path.firstByte)
-	half := len(paths[1].load(0)) / 2
-	row(fmt.Sprintf("99th percentile of 1 KB round trips, %d a second, µs", half), 0.8, rounds, func(p path) float64 { return quantile(p.load(half), 0.99) })
+	var rates, direct []float64
+	for range 3 {
+		rates = append(rates, float64(len(paths[1].load(0))))
+	}
+	half := int(quantile(rates, 0.5)) / 2
+	// One pause of 10 ms decides the 99th percentile of a second, so this row needs more rounds.
+	tail := func(p path) float64 { return quantile(p.load(half), 0.99) }
+	row(fmt.Sprintf("99th percentile of 1 KB round trips, %d a second, µs", half), 0.8, 9*rounds, tail)
+	for range 3 {
+		direct = append(direct, tail(path{addr: "127.0.0.1:7000"}))
+	}
+	fmt.Printf("99th percentile without proxies: %.0f µs\n", quantile(direct, 0.5))
 
 	gcm, record, nonce := must(cipher.NewGCM(must(aes.NewCipher(make([]byte, 16))))), make([]byte, 16<<10, 17<<10), make([]byte, 12)
 	sealing := fastest(func() { must(gcm.Open(record[:0], nonce, gcm.Seal(record[:0], nonce, record, nil), nil)) })
