@@ -61,4 +61,15 @@ func TestLook(t *testing.T) {
 	b.keys("b")
 	b.sees("billing")
 	look("palette")
+	b.open(dc1 + "nodes/worker")
+	b.press("Start maintenance")
+	b.write("input[name=reason]", "new kernel")
+	b.press("Start it")
+	b.sees("Start it anyway")
+	look("confirm")
+	b.tolerated = "status of 500"
+	b.open(dc1 + "services")
+	s.server.kill()
+	b.sees("No answer since")
+	look("outage")
 }
