@@ -25,6 +25,11 @@ func (r *Router) serversOf(dc string) *serverSet {
 // errNoPath returns the error for an unknown datacenter. Clients know the text.
 func errNoPath() error { return fault.Newf(fault.NoRoute, "No path to datacenter") }
 
+// errUnreachable returns the error for a known datacenter whose servers do not answer.
+func errUnreachable(dc string, cause error) error {
+	return fault.Newf(fault.NoRoute, "No path to datacenter %s: %w", dc, cause)
+}
+
 // route is a server that a call for a remote datacenter can be sent to.
 type route struct {
 	server Server

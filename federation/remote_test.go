@@ -49,16 +49,25 @@ func farContract() rpc.Contract {
 	return c
 }
 
-// earth has several datacenters with three servers each, the first of which leads, and
+// datacenters has several datacenters with three servers each, the first of which leads, and
 // a client in the first datacenter.
-type earth struct {
+type datacenters struct {
 	*cluster
 	dcs []string
+	all []federation.Server
 }
 
-func newEarth(t *testing.T, dcs ...string) *earth {
+func newFederation(t *testing.T, dcs ...string) *datacenters {
 	t.Helper()
-	e := &earth{&cluster{net: memnet.New(1), log: zaptest.NewLogger(t)}, dcs}
+	e := newUnjoined(t, dcs...)
+	e.join()
+	return e
+}
+
+// newUnjoined returns datacenters whose servers do not know each other yet.
+func newUnjoined(t *testing.T, dcs ...string) *datacenters {
+	t.Helper()
+	e := &datacenters{cluster: &cluster{net: memnet.New(1), log: zaptest.NewLogger(t)}, dcs: dcs}
 	byDC := map[string][]federation.Server{}
 	for d, dc := range dcs {
 		for i := range 3 {
@@ -73,17 +82,21 @@ func newEarth(t *testing.T, dcs ...string) *earth {
 	}
 	e.client = e.routerIn(t, dcs[0], "client", e.net.Host("10.1.1.1"), nil)
 	e.client.SetServers(byDC[dcs[0]])
-	var all []federation.Server
 	for _, list := range byDC {
-		all = append(all, list...)
-	}
-	for _, s := range e.servers {
-		s.router.SetServers(all)
+		e.all = append(e.all, list...)
 	}
 	return e
 }
 
-func (e *earth) routerIn(t *testing.T, dc, id string, host *memnet.Host, local federation.Local) *federation.Router {
+// join gives each server the list of all, and waits until its first probes have ended or hang.
+func (e *datacenters) join() {
+	for _, s := range e.servers {
+		s.router.SetServers(e.all)
+	}
+	synctest.Wait()
+}
+
+func (e *datacenters) routerIn(t *testing.T, dc, id string, host *memnet.Host, local federation.Local) *federation.Router {
 	t.Helper()
 	r, err := federation.New(federation.Config{Datacenter: dc, NodeID: id, HoldTimeout: hold}, federation.Deps{
 		Local: local, Contract: farContract(), Logger: e.log,
@@ -98,7 +111,7 @@ func (e *earth) routerIn(t *testing.T, dc, id string, host *memnet.Host, local f
 	return r
 }
 
-func (e *earth) of(dc string) []*server {
+func (e *datacenters) of(dc string) []*server {
 	for i, d := range e.dcs {
 		if d == dc {
 			return e.servers[3*i : 3*i+3]
@@ -108,7 +121,7 @@ func (e *earth) of(dc string) []*server {
 }
 
 // cut disconnects two datacenters.
-func (e *earth) cut(a, b string) {
+func (e *datacenters) cut(a, b string) {
 	for _, x := range e.of(a) {
 		for _, y := range e.of(b) {
 			e.net.Cut(x.host.Addr().String(), y.host.Addr().String())
@@ -121,11 +134,11 @@ func getIn(ctx context.Context, c rpc.Caller, dc string, how rpc.Consistency) (*
 	return rpc.Call(ctx, c, farGet, &farQuery{rpc.ReadOptions{Target: rpc.Target{Datacenter: dc}, Consistency: how}})
 }
 
-// TestAbroad checks that a call for another datacenter reaches its leader from any
+// TestRemote checks that a call for another datacenter reaches its leader from any
 // agent.
-func TestAbroad(t *testing.T) {
+func TestRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEarth(t, "dc1", "dc2")
+		e := newFederation(t, "dc1", "dc2")
 		defer e.close(t)
 		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[1].router} {
 			if out, err := getIn(t.Context(), from, "dc2", rpc.Default); err != nil || out.By != "dc2-0" {
@@ -148,11 +161,11 @@ func TestAbroad(t *testing.T) {
 	})
 }
 
-// TestAbroadSilent checks that a frozen or disconnected server delays one call for a
+// TestRemoteSilent checks that a frozen or disconnected server delays one call for a
 // limited time, and is then skipped until it replies again.
-func TestAbroadSilent(t *testing.T) {
+func TestRemoteSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEarth(t, "dc1", "dc2")
+		e := newFederation(t, "dc1", "dc2")
 		defer e.close(t)
 		from := e.of("dc1")[0].router
 		if _, err := getIn(t.Context(), from, "dc2", rpc.Stale); err != nil {
@@ -191,10 +204,10 @@ func TestAbroadSilent(t *testing.T) {
 	})
 }
 
-// TestAbroadGone checks that calls to an unreachable datacenter fail within a limit.
-func TestAbroadGone(t *testing.T) {
+// TestRemoteGone checks that calls to an unreachable datacenter fail within a limit.
+func TestRemoteGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEarth(t, "dc1", "dc2")
+		e := newFederation(t, "dc1", "dc2")
 		defer e.close(t)
 		e.cut("dc1", "dc2")
 		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[0].router} {
@@ -214,9 +227,10 @@ func TestAbroadGone(t *testing.T) {
 // through it, also when one of its servers dies.
 func TestSpokes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEarth(t, "dc1", "dc2", "hub")
+		e := newUnjoined(t, "dc1", "dc2", "hub")
 		defer e.close(t)
 		e.cut("dc1", "dc2")
+		e.join()
 		time.Sleep(5 * time.Second) // until the servers have probed each other
 		ask := func(what string) {
 			t.Helper()

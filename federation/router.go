@@ -168,7 +168,7 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 		case !t.retryable(err):
 			return err
 		case t.noRoute(err):
-			return fault.Newf(fault.NoRoute, "No path to datacenter %s: %w", dc, err)
+			return errUnreachable(dc, err)
 		case ctx.Err() != nil:
 			return t.canceled(context.Cause(ctx))
 		case bounded.Err() != nil || !t.pause(bounded):
@@ -180,6 +180,9 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 			}
 			if t.longest < t.hold && bounded.Err() != nil {
 				return t.timedOut()
+			}
+			if t.remote && !t.leaderless && t.unknown == nil {
+				return errUnreachable(dc, err)
 			}
 			return t.noLeader()
 		}

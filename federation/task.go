@@ -22,18 +22,19 @@ type task struct {
 	hold       time.Duration
 	longest    time.Duration // maximum duration of the call
 
-	until    time.Time     // end of the time to wait for a leader
-	bound    time.Duration // time limit for the next attempt
-	wait     time.Duration // next pause
-	waitMax  time.Duration
-	askAt    time.Time // when other servers may be tried again
-	askWait  time.Duration
-	began    time.Time
-	final    bool
-	unknown  error // error of an attempt that may have been performed
-	limited  error // error of a server's rate limit
-	localErr error // result of the first local attempt, if round has not used it yet
-	remote   bool  // for a remote datacenter
+	until      time.Time     // end of the time to wait for a leader
+	bound      time.Duration // time limit for the next attempt
+	wait       time.Duration // next pause
+	waitMax    time.Duration
+	askAt      time.Time // when other servers may be tried again
+	askWait    time.Duration
+	began      time.Time
+	final      bool
+	unknown    error // error of an attempt that may have been performed
+	leaderless bool  // a server has answered that it knows no leader
+	limited    error // error of a server's rate limit
+	localErr   error // result of the first local attempt, if round has not used it yet
+	remote     bool  // for a remote datacenter
 }
 
 func newTask(op rpc.Operation, method string, in, out any, hold time.Duration) *task {
@@ -74,7 +75,7 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 		return t.block(ctx, c)
 	}
 	if !t.idempotent {
-		return c.Call(ctx, t.method, t.in, t.out)
+		return t.note(c.Call(ctx, t.method, t.in, t.out))
 	}
 	bounded, cancel := context.WithTimeout(ctx, t.bound)
 	defer cancel()
@@ -114,8 +115,11 @@ func (t *task) remaining(waited time.Duration) any {
 	return clone.Interface()
 }
 
-// note records an error after which a change may have been performed.
+// note records what the error of an attempt means for the error of the whole call.
 func (t *task) note(err error) error {
+	if errors.Is(err, fault.NoLeader) || errors.Is(err, fault.NotLeader) {
+		t.leaderless = true
+	}
 	if t.read == nil && errors.Is(err, fault.Unknown) {
 		t.unknown = err
 	}
