@@ -67,7 +67,7 @@ func pages(base string) []struct{ name, path, text string } {
 		{"node", base + "dc1/nodes/worker", "Checks of the node"},
 		{"keys", base + "dc1/kv/", "app/"},
 		{"key", base + "dc1/kv/app/config/color/edit", "Changed at"},
-		{"dns", base + "dc1/dns?name=web.service.consul&type=SRV", "What it is made of"},
+		{"dns", base + "dc1/dns?name=web.service.consul&type=SRV", "Sources"},
 		{"queries", base + "dc1/queries", "nearest-web"},
 		{"tokens", base + "dc1/acls/tokens", "Tokens"},
 		{"policies", base + "dc1/acls/policies", "Policies"},
@@ -76,7 +76,7 @@ func pages(base string) []struct{ name, path, text string } {
 		{"entry", base + "dc1/config/service-defaults/web", "http"},
 		{"events", base + "dc1/events", "deploy"},
 		{"datacenters", base + "dc1/datacenters", "dc2"},
-		{"servers", base + "dc1/servers", "tolerates the loss of"},
+		{"servers", base + "dc1/servers", "failure tolerance"},
 		{"elsewhere", base + "dc2/services/web", "delta"},
 	}
 }
