@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -110,7 +109,7 @@ type page struct {
 	watches  []watch
 	interval time.Duration // how often to update, for data without watches
 	static   bool          // no live updates, as for a form
-	anyOrder bool          // lines in another order are no change
+	anyOrder bool          // rows and lines in another order are no change
 	order    string        // column by which the list is sorted without ?sort
 	waited   time.Duration // part of the loading that cost no work
 	times    map[uint64]history.Moment
@@ -121,16 +120,15 @@ func (pg *page) outage() bool { return pg.Problem != nil && pg.Problem.Outage }
 
 func (pg *page) live() bool { return !pg.static }
 
-// sum returns a hash of the page. With anyOrder the lines of HTML are sorted first, so
-// elements in random order must have their own lines.
+// sum returns a hash of the page. With anyOrder its table rows and lines of text are sorted first.
 func (pg *page) sum(body []byte) string {
 	if pg.outage() {
 		return "outage"
 	}
 	if pg.anyOrder {
-		lines := bytes.Split(body, []byte("\n"))
-		slices.SortFunc(lines, bytes.Compare)
-		body = bytes.Join(lines, []byte("\n"))
+		lines := strings.Split(strings.NewReplacer("<tr", "\n", "</tr>", "\n", "</pre>", "\n").Replace(string(body)), "\n")
+		slices.Sort(lines)
+		body = []byte(strings.Join(lines, "\n"))
 	}
 	return sum(body)
 }

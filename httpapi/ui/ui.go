@@ -58,26 +58,8 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	if err := a.readStatic(); err != nil {
 		return nil, err
 	}
-	common, err := template.New("layout.html").Funcs(a.funcs()).ParseFS(embedded, "pages/layout.html", "pages/parts.html", "pages/forms.html")
-	if err != nil {
+	if err := a.readTemplates(); err != nil {
 		return nil, err
-	}
-	names, err := fs.Glob(embedded, "pages/*.html")
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		short := strings.TrimSuffix(path.Base(name), ".html")
-		if short == "layout" || short == "parts" || short == "forms" {
-			continue
-		}
-		page, err := common.Clone()
-		if err != nil {
-			return nil, err
-		}
-		if a.templates[short], err = page.ParseFS(embedded, name); err != nil {
-			return nil, err
-		}
 	}
 	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost)}, nil
 }

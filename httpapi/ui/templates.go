@@ -1,0 +1,52 @@
+package ui
+
+import (
+	"html/template"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+)
+
+// readTemplates parses the template of each page, together with those that all pages share.
+func (a *app) readTemplates() error {
+	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html"}
+	common := template.New("layout.html").Funcs(a.funcs())
+	for _, name := range shared {
+		if err := parseTemplate(common, name); err != nil {
+			return err
+		}
+	}
+	names, err := fs.Glob(embedded, "pages/*.html")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if slices.Contains(shared, name) {
+			continue
+		}
+		page, err := common.Clone()
+		if err != nil {
+			return err
+		}
+		if err := parseTemplate(page, name); err != nil {
+			return err
+		}
+		a.templates[strings.TrimSuffix(path.Base(name), ".html")] = page
+	}
+	return nil
+}
+
+// parseTemplate adds a file to t. It removes line breaks and tabs, which would count towards the
+// size of a page. A line that continues a text therefore begins with a space.
+func parseTemplate(t *template.Template, name string) error {
+	data, err := embedded.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	if base := path.Base(name); base != t.Name() {
+		t = t.New(base)
+	}
+	_, err = t.Parse(strings.NewReplacer("\r", "", "\n", "", "\t", "").Replace(string(data)))
+	return err
+}
