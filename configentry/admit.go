@@ -15,6 +15,11 @@ import (
 // These rules are not part of Prepare and Check. Earlier releases stored entries that break
 // them, and such entries must still be replayed and replicated.
 func Admit(s Set, kind, name string, put *Entry) error {
+	if kind == KindServiceDefaults && put != nil {
+		if err := checkUpstreamRates(put.Meta); err != nil {
+			return err
+		}
+	}
 	switch {
 	case kind == KindServiceIntentions && put != nil:
 		if err := put.Body.ServiceIntentions.admit(name); err != nil {

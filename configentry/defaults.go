@@ -164,9 +164,6 @@ func (d *ServiceDefaults) validate(e *Entry) error {
 	if err := checkExtensions(d.EnvoyExtensions); err != nil {
 		return err
 	}
-	if err := checkUpstreamRates(e.Meta); err != nil {
-		return err
-	}
 	if d.Destination != nil {
 		if d.Destination.Port < 1 || d.Destination.Port > 65535 {
 			return fault.Newf(fault.Invalid, "Invalid Port number %d of Destination: use 1 to 65535", d.Destination.Port)

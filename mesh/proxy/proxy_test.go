@@ -216,7 +216,11 @@ func TestUpstreamRate(t *testing.T) {
 		}
 	}
 	for _, meta := range []string{`"upstream-rate":"-1"`, `"upstream-rate-db":"10/s"`} {
-		if must(configentry.DecodeJSON(fmt.Appendf(nil, entry, meta))).Prepare() == nil {
+		e := must(configentry.DecodeJSON(fmt.Appendf(nil, entry, meta)))
+		if err := e.Prepare(); err != nil || e.UpstreamRate("db") != 0 {
+			t.Errorf("a stored entry with %s: rate %d, %v", meta, e.UpstreamRate("db"), err)
+		}
+		if configentry.Admit(nil, e.Kind, e.Name, e) == nil {
 			t.Errorf("%s was accepted", meta)
 		}
 	}
