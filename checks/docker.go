@@ -221,7 +221,7 @@ func demultiplex(dst io.Writer, src io.Reader) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("the Docker engine closed the command's output in the middle of a frame header: %w", err)
+			return fmt.Errorf("the Docker engine cut off the output of the check's command; see the engine's log: %w", err)
 		case head[0] > 2:
 			return fmt.Errorf("the Docker engine sent the command's output with the unknown frame type %d: check that DOCKER_HOST is a Docker engine", head[0])
 		}

@@ -78,7 +78,7 @@ func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
 			}
 		}
 		if err != nil {
-			d.logger.Error("a raft snapshot is damaged; trying an older one", zap.Error(err))
+			d.logger.Error("a raft snapshot is damaged; trying an older one. Check the disk", zap.String("snapshot", id), zap.Error(err))
 			if damaged == nil {
 				damaged = err
 			}

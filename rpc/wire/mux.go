@@ -78,7 +78,7 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, a netip.Addr) {
 		_ = c.Close() // refused; its error does not matter
 		m.stats.limited.Add(1)
-		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total", zap.Stringer("from", a))
+		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total (LimitNOFILE; see docs/scale.md)", zap.Stringer("from", a))
 	})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.calls, m.names = newListener(m), newListener(m)

@@ -199,7 +199,7 @@ func checkSnapshot(f *os.File) (*raft.SnapshotMeta, error) {
 	}
 	meta := new(raft.SnapshotMeta)
 	if err := json.Unmarshal(raw, meta); err != nil {
-		return nil, fmt.Errorf("the metadata of the snapshot file cannot be decoded: %w", err)
+		return nil, fmt.Errorf("the snapshot file is damaged: its metadata cannot be decoded: %w", err)
 	}
 	meta.Size = size - metaSize
 	return meta, nil

@@ -310,7 +310,7 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	if err == nil && v == nil && !r.mirror.Stats().Connected {
 		// A known name can be answered as stale, but a missing name may have been
 		// registered.
-		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there", dc)
+		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: check \"consul members -wan\"", dc)
 	}
 	if err != nil {
 		return nil, st, err

@@ -149,7 +149,7 @@ func (l *locker) run(ctx context.Context, client *api.Client, prefix string, arg
 	defer end()
 	h, err := l.lock(client, prefix, session)
 	if err != nil {
-		l.Fail("Lock setup failed: %s", err)
+		l.Fail("Lock setup failed: prefix %q: %s", prefix, err)
 		return 1
 	}
 	l.verbosef("Attempting acquisition of %s", h.what)
