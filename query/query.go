@@ -86,7 +86,7 @@ func (d DNS) Duration() (ttl time.Duration, ok bool) {
 // Validate returns an error if the definition is invalid. Clients know the texts.
 func (q *Query) Validate() error {
 	if q.Service.Service == "" {
-		return fault.Newf(fault.Invalid, "Must provide a Service name to query: set Service.Service in the prepared query")
+		return fault.Newf(fault.Invalid, "Must provide a Service name to query")
 	}
 	f := &q.Service.Failover
 	if f.NearestN < 0 {

@@ -17,7 +17,7 @@ func TestValidate(t *testing.T) {
 		want   string
 	}{
 		"right":            {func(*query.Query) {}, ""},
-		"no service":       {func(q *query.Query) { q.Service.Service = "" }, "Must provide a Service name to query: set Service.Service in the prepared query"},
+		"no service":       {func(q *query.Query) { q.Service.Service = "" }, "Must provide a Service name to query"},
 		"negative nearest": {func(q *query.Query) { q.Service.Failover.NearestN = -1 }, "Bad NearestN '-1', must be >= 0 in the prepared query's Failover"},
 		"targets and nearest": {func(q *query.Query) {
 			q.Service.Failover = query.Failover{NearestN: 1, Targets: []query.Target{{Datacenter: "dc2"}}}

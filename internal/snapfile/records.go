@@ -68,10 +68,10 @@ func Records(state io.Reader, visit func(Record) error) (head Header, err error)
 		}
 	}
 	if n, err := io.Copy(io.Discard, dec.Buffered()); n != 0 || err != nil {
-		return head, fault.Newf(fault.Invalid, "the snapshot is damaged after its last record; use another one: %w", or(err, errTail))
+		return head, fault.Newf(fault.Invalid, "could not read the snapshot after its last record: %w", or(err, errTail))
 	}
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		return head, fault.Newf(fault.Invalid, "could not read the end of the snapshot's state: %w", or(err, errTail))
+		return head, fault.Newf(fault.Invalid, "could not read the snapshot after its last record: %w", or(err, errTail))
 	}
 	return head, nil
 }
