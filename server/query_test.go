@@ -113,7 +113,7 @@ func TestQueryLife(t *testing.T) {
 	}{
 		"nothing":          {&rpc.QueryApplyRequest{}, "Must provide query"},
 		"an ID of its own": {&rpc.QueryApplyRequest{Query: &query.Query{ID: "x", Service: query.Service{Service: "x"}}}, "ID must be empty when creating a new prepared query"},
-		"no service":       {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query: set Service.Service in the prepared query"},
+		"no service":       {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query"},
 		"template": {&rpc.QueryApplyRequest{Query: &query.Query{Template: query.Template{Type: "magic"}, Service: query.Service{Service: "x"}}},
 			"raft apply failed: failed compiling template: Bad Template.Type 'magic'"},
 		"name": {&rpc.QueryApplyRequest{Query: &query.Query{Name: "Renamed", Service: query.Service{Service: "x"}}},
