@@ -94,6 +94,8 @@ type Mirror struct {
 	conn   connector
 	cache  cacheHints
 
+	sweepWanted chan struct{} // has room for one
+
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
 	pending       map[*entry]struct{} // entries without a first answer
@@ -184,7 +186,7 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 		deps.Saved = noStorage{}
 	}
 	m := &Mirror{
-		cfg: cfg, deps: deps,
+		cfg: cfg, deps: deps, sweepWanted: make(chan struct{}, 1),
 		entries: map[Subject]*entry{}, pending: map[*entry]struct{}{}, relaySessions: map[*relaySession]struct{}{},
 	}
 	m.confirm.limit, m.confirm.pause = cfg.Confirm, cfg.ConfirmPause

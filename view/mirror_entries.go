@@ -220,6 +220,7 @@ func (m *Mirror) add(s Subject) *entry {
 	e := &entry{mirror: m, subject: s, since: time.Now()}
 	m.entries[s] = e
 	m.pending[e] = struct{}{}
+	m.sweepSoon()
 	return e
 }
 
@@ -376,46 +377,5 @@ func forget(excess []*entry) {
 			m.remove(e, nil)
 		}
 		m.mu.Unlock()
-	}
-}
-
-// sweep removes unused entries and subscriptions until Close.
-func (m *Mirror) sweep() {
-	const tick = time.Second // all limits are a second or longer
-	t := time.NewTicker(tick)
-	defer t.Stop()
-	idle := time.Now()
-	for {
-		select {
-		case <-m.life.Done():
-			return
-		case now := <-t.C:
-			m.mu.Lock()
-			m.sweepPending(now)
-			m.sweepKept(now)
-			if now.Sub(idle) >= m.cfg.Idle/8 { // exact enough for Idle
-				idle = now
-				m.sweepIdle(now)
-			}
-			m.mu.Unlock()
-		}
-	}
-}
-
-func (m *Mirror) sweepPending(now time.Time) {
-	const grace = 2 * time.Second // time for a person to repeat a query
-	for e := range m.pending {
-		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
-			m.remove(e, nil)
-		}
-	}
-}
-
-func (m *Mirror) sweepIdle(now time.Time) {
-	limit := now.Add(-m.cfg.Idle).Unix()
-	for _, e := range m.entries {
-		if e.subscribed.Load() && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil && e.used.Load() < limit {
-			m.unsubscribe(e)
-		}
 	}
 }

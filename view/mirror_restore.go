@@ -80,6 +80,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 func (m *Mirror) keep(e *entry) {
 	if !m.history.kept {
 		m.history.kept = true
+		m.sweepSoon()
 		m.deps.Logger.Warn("the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. Restore a snapshot: see docs/backup.md",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}

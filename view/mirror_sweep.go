@@ -1,0 +1,58 @@
+package view
+
+import "time"
+
+// sweep removes unused entries and subscriptions until Close. It runs each second only while
+// there are pending or kept entries, because wakeups are most of an idle agent's CPU time.
+func (m *Mirror) sweep() {
+	idle := time.NewTicker(max(m.cfg.Idle/8, time.Second)) // exact enough for Idle
+	defer idle.Stop()
+	var soon <-chan time.Time
+	for wanted := m.sweepWanted; ; {
+		select {
+		case <-m.life.Done():
+			return
+		case <-wanted:
+			wanted, soon = nil, time.After(time.Second) // all limits are a second or longer
+		case now := <-soon:
+			wanted = m.sweepWanted
+			m.mu.Lock()
+			m.sweepPending(now)
+			m.sweepKept(now)
+			if len(m.pending) > 0 || m.history.kept {
+				m.sweepSoon()
+			}
+			m.mu.Unlock()
+		case now := <-idle.C:
+			m.mu.Lock()
+			m.sweepIdle(now)
+			m.mu.Unlock()
+		}
+	}
+}
+
+// sweepSoon schedules a sweep of the pending and kept entries.
+func (m *Mirror) sweepSoon() {
+	select {
+	case m.sweepWanted <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Mirror) sweepPending(now time.Time) {
+	const grace = 2 * time.Second // time for a person to repeat a query
+	for e := range m.pending {
+		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
+			m.remove(e, nil)
+		}
+	}
+}
+
+func (m *Mirror) sweepIdle(now time.Time) {
+	limit := now.Add(-m.cfg.Idle).Unix()
+	for _, e := range m.entries {
+		if e.subscribed.Load() && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil && e.used.Load() < limit {
+			m.unsubscribe(e)
+		}
+	}
+}
