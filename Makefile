@@ -124,7 +124,7 @@ test-cluster: ## run a cluster of real processes under faults (root; FULL=1 for 
 	@GO=$(GO) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
-torture: ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root)
+torture: ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
 	@GO=$(GO) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 test-hostile: ## besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)

@@ -11,7 +11,7 @@ if [ -n "${1:-}" ]; then
 	limit=4h
 fi
 if [ -n "${TORTURE:-}" ]; then
-	args+=(-torture "$TORTURE")
+	args+=(-torture "$TORTURE" -fault "${FAULT:-}")
 	limit=4h
 fi
 if [ "$(id -u)" != 0 ]; then

@@ -393,7 +393,7 @@ func (r *rounds) run(s *Store) {
 func (s *Store) confirmLeadership() error {
 	n := s.node.Load()
 	term, _ := s.leadership.established()
-	committed := n.CommitIndex()
+	committed, began := n.CommitIndex(), time.Now()
 	if term == 0 || term != n.CurrentTerm() {
 		return s.notLeader()
 	}
@@ -403,11 +403,31 @@ func (s *Store) confirmLeadership() error {
 		}
 		return err
 	}
-	if n.CurrentTerm() != term {
+	if !s.awaitMajority(term, began) {
 		return s.notLeader()
 	}
 	if !s.fsm.Wait(s.nonCommands.LastCommand(committed), s.ctx.Done(), s.gate.Shutting()) {
 		return fault.Newf(fault.Unavailable, "this server is shutting down or its disk has failed, so it cannot answer a consistent read; use another server")
 	}
 	return nil
+}
+
+// awaitMajority waits until a majority has accepted heartbeats that were sent at since or later.
+// It returns false when this server no longer leads in term. raft's VerifyLeader starts these
+// heartbeats, but also counts servers without a vote, and answers to earlier messages, which a
+// leader that was paused finds in its sockets.
+func (s *Store) awaitMajority(term uint64, since time.Time) bool {
+	const recheck = 20 * time.Millisecond // of the leadership, which ends within leaseTimeout
+	for n := s.node.Load(); n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {
+		if f := n.GetConfiguration(); f.Error() == nil && s.lease.confirmed(f.Configuration().Servers, term, since) {
+			return true
+		}
+		select {
+		case <-s.lease.answered:
+		case <-time.After(recheck):
+		case <-s.ctx.Done():
+			return false
+		}
+	}
+	return false
 }

@@ -49,7 +49,10 @@ type lease struct {
 	mu      sync.Mutex
 	term    uint64                      // in which the heartbeats of sent were answered
 	sent    map[raft.ServerID]time.Time // when the last answered heartbeat was sent
+	revoked bool                        // there is no further lease in term
 	current atomic.Pointer[leaseEnd]
+
+	answered chan struct{} // signals a change of sent; has room for one
 }
 
 // leaseEnd is a lease in a term.
@@ -68,7 +71,7 @@ var errPromised = errors.New("this server refused to vote for another one, becau
 
 func newLease(s *Store) *lease {
 	m := time.Duration(s.cfg.Multiplier)
-	return &lease{s: s, length: m * leaseTime, promise: m * promiseTime, epoch: time.Now()}
+	return &lease{s: s, length: m * leaseTime, promise: m * promiseTime, epoch: time.Now(), answered: make(chan struct{}, 1)}
 }
 
 // extendPromise makes this server support no other candidate for promiseTime from now.
@@ -92,6 +95,12 @@ func (l *lease) Received(term uint64) {
 	if n := l.s.node.Load(); n == nil || term >= n.CurrentTerm() { // raft refuses messages of older terms
 		l.extendPromise()
 	}
+}
+
+// Follows implements transport.Elections.
+func (l *lease) Follows(term uint64) bool {
+	n := l.s.node.Load()
+	return n != nil && n.State() == raft.Follower && n.CurrentTerm() == term
 }
 
 // CheckCandidacy implements transport.Elections.
@@ -143,19 +152,42 @@ func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 	voters, known := l.voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term != l.term {
-		if term < l.term {
-			return
-		}
-		l.term, l.sent = term, map[raft.ServerID]time.Time{}
-	}
-	if l.sent == nil { // the lease was revoked in this term
+	if l.enter(term); term < l.term || sent.Before(l.sent[id]) {
 		return
 	}
 	l.sent[id] = sent
-	if until := quorumSent(l.sent, voters, known); !until.IsZero() {
+	select {
+	case l.answered <- struct{}{}:
+	default:
+	}
+	if until := quorumSent(l.sent, voters, known); !until.IsZero() && !l.revoked {
 		l.current.Store(&leaseEnd{term: term, until: until.Add(l.length)})
 	}
+}
+
+// enter forgets the answers of earlier terms. mu is held.
+func (l *lease) enter(term uint64) {
+	if term > l.term {
+		l.term, l.sent, l.revoked = term, map[raft.ServerID]time.Time{}, false
+	}
+}
+
+// confirmed reports whether a majority of the voters has accepted heartbeats that this server
+// has sent in a term, at since or later.
+func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var voters, accepted int
+	for _, sv := range servers {
+		if sv.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if string(sv.ID) == l.s.cfg.NodeID || l.term == term && !l.sent[sv.ID].Before(since) {
+			accepted++
+		}
+	}
+	return accepted > voters/2
 }
 
 // quorumSent returns when the latest heartbeats were sent that a majority, including the leader
@@ -208,11 +240,11 @@ func (l *lease) voters() (all int, known []raft.ServerID) {
 func (l *lease) Revoke() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sent = nil
-	l.current.Store(nil)
 	if n := l.s.node.Load(); n != nil {
-		l.term = n.CurrentTerm()
+		l.enter(n.CurrentTerm())
 	}
+	l.revoked = true
+	l.current.Store(nil)
 }
 
 // holds reports whether no other server can have been elected until now, and everything that

@@ -115,6 +115,33 @@ func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 	}
 }
 
+// TestOldRepliesConfirmNoRead checks that a leader which is cut off does not answer a consistent
+// read because of replies to heartbeats that it has sent before the read began.
+func TestOldRepliesConfirmNoRead(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, dir)
+		l.stay = true
+		var delay atomic.Int64
+		l.wrap = func(w *raft.InmemTransport) raft.Transport {
+			return slowTransport{w, func(time.Duration) time.Duration { return time.Duration(delay.Load()) }}
+		}
+		for _, id := range []string{"a", "b", "c"} {
+			l.add(id, 3, false)
+			l.start(id)
+		}
+		s := l.settled(3, 15*time.Second)
+		delay.Store(int64(300 * time.Millisecond))
+		<-time.After(200 * time.Millisecond) // each follower has accepted a heartbeat
+		l.connect(s.cfg.NodeID, false)
+		delay.Store(0)
+		if err := s.VerifyLeader(t.Context()); err == nil {
+			t.Error("the read was confirmed")
+		}
+		<-time.After(time.Second) // until the replies have arrived
+	})
+}
+
 // TestLeaseOfSingleServer checks that a single server has a lease without heartbeats.
 func TestLeaseOfSingleServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

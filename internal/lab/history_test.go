@@ -4,9 +4,11 @@ package lab
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -151,6 +153,8 @@ func (c *caller) once(ctx context.Context, at *agent, key string) {
 	}
 }
 
+var onlyFault = flag.String("fault", "", "the only kind of fault in TestTorture, such as \"paused leader\"")
+
 // faultInjector injects faults into a cluster and repairs them.
 type faultInjector struct {
 	lab  *lab
@@ -170,6 +174,11 @@ func (m *faultInjector) once() {
 	kinds := []string{"kill", "stop", "partition", "deaf", "bridge", "loss", "full disk", "hung disk", "kill all",
 		"paused leader", "late replies", "quick restart", "hand over"}
 	kind := kinds[l.rand.IntN(len(kinds))]
+	if *onlyFault != "" {
+		if kind = *onlyFault; !slices.Contains(kinds, kind) {
+			l.t.Fatalf("-fault must be one of %q", kinds)
+		}
+	}
 	if kind == "paused leader" || kind == "late replies" || kind == "hand over" {
 		victims = m.leader() // these faults put the leader's reads at risk
 	}

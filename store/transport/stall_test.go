@@ -74,3 +74,32 @@ func TestHeartbeatToStoppedRaftIsAnswered(t *testing.T) {
 		t.Error("the leader gets no error")
 	}
 }
+
+// follower is a server that follows in one term.
+type follower struct {
+	Elections
+	term uint64
+}
+
+func (follower) Received(uint64)            {}
+func (f follower) Follows(term uint64) bool { return term == f.term }
+
+func TestNewTermGoesThroughMainLoop(t *testing.T) {
+	for term, wantDirect := range map[uint64]bool{2: true, 3: false} {
+		synctest.Test(t, func(t *testing.T) {
+			wire, direct, queued := new(heartbeats), false, false
+			g := NewGuard(Config{Transport: wire, Gate: disklog.NewGate(zap.NewNop()), Elections: follower{term: 2}})
+			g.SetHeartbeatHandler(func(raft.RPC) { direct = true })
+			go wire.handle(raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}, RespChan: make(chan raft.RPCResponse, 1)})
+			synctest.Wait()
+			select {
+			case <-g.Consumer():
+				queued = true
+			default:
+			}
+			if direct != wantDirect || queued == wantDirect {
+				t.Errorf("term %d: handled beside the main loop: %v, in it: %v", term, direct, queued)
+			}
+		})
+	}
+}

@@ -114,6 +114,8 @@ type Config struct {
 type Elections interface {
 	// Received is called with the term of each message from a leader, before raft receives it.
 	Received(term uint64)
+	// Follows reports whether this server is a follower in a term.
+	Follows(term uint64) bool
 	// Answered is called for each heartbeat that a follower has accepted, with the time when it
 	// was sent.
 	Answered(id raft.ServerID, term uint64, sent time.Time)
@@ -226,7 +228,9 @@ func (d *Guard) currentAddress(id raft.ServerID, addr raft.ServerAddress) raft.S
 // Consumer implements raft.Transport.
 func (d *Guard) Consumer() <-chan raft.RPC { return d.in }
 
-// SetHeartbeatHandler implements raft.Transport.
+// SetHeartbeatHandler implements raft.Transport. handle runs beside raft's main loop, so it gets
+// only heartbeats that change neither term nor role. A deposed leader would otherwise append its
+// waiting writes under the term of its successor, and keep them in place of that one's entries.
 func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 	d.Transport.SetHeartbeatHandler(func(call raft.RPC) {
 		if d.cfg.Gate.IsShut() {
@@ -234,6 +238,10 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 			return
 		}
 		d.received(call)
+		if in, ok := call.Command.(*raft.AppendEntriesRequest); ok && d.cfg.Elections != nil && !d.cfg.Elections.Follows(in.Term) {
+			d.Deliver(call)
+			return
+		}
 		// raft answers before handle returns, or never if it has shut down. The connection outlives
 		// a raft that is replaced, and the leader would wait for transportTimeout.
 		answer := make(chan raft.RPCResponse, 1)
