@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -54,7 +55,21 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	if old != nil && m.conn.session.Load() == nil {
 		return old, nil // without a session there is nothing to wait for
 	}
-	return m.await(ctx, e, m.cfg.Wait, func(v *value) bool { return v != old || m.conn.current(v) })
+	began := time.Now()
+	answered := func(v *value) bool { return v != old || m.conn.current(v) }
+	v, err := m.await(ctx, e, m.cfg.Wait, answered)
+	left := m.cfg.Wait - time.Since(began)
+	if err != nil || !e.removed || answered(v) || left <= 0 {
+		return v, err
+	}
+	// The entry was evicted before its answer came.
+	if e, err = m.want(s); err == nil {
+		v, err = m.await(ctx, e, left, answered)
+	}
+	if errors.Is(err, ErrNotReady) {
+		return old, nil
+	}
+	return v, err
 }
 
 // Follow waits until a service has changed after the index min, and returns it; it is

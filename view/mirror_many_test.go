@@ -83,3 +83,23 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 		}
 	})
 }
+
+// TestMirrorEvictsAwaitedName checks that a lookup gets the current answer, not the last known
+// one, if its name is evicted while it waits for a server.
+func TestMirrorEvictsAwaitedName(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""), set("a", "d", "db", ""))
+		budget := view.NewBudget(view.BudgetConfig{Names: 1, Bytes: 1 << 20})
+		shared := func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Budget = budget }
+		slow := newNetwork(s)
+		slow.lag = 10 * time.Millisecond
+		m, other := newMirror(t, slow, shared), newMirror(t, newNetwork(s), shared)
+		evict := time.Now().Add(time.Minute) // uses are counted in whole seconds
+		want(t, "at first", say(m, t, "web"), "web: a/w")
+		<-time.After(time.Until(evict) - slow.lag/2)
+		s.apply(6, set("b", "w", "web", ""))
+		time.AfterFunc(time.Until(evict), func() { say(other, t, "db") })
+		want(t, "evicted meanwhile", say(m, t, "web"), "web: a/w b/w")
+	})
+}
