@@ -54,7 +54,8 @@ const (
 	leaseTimeout = 700 * time.Millisecond
 	// commitTimeout is how soon followers learn that an entry is committed if no other entry
 	// follows; raft takes up to twice as long. Their views, and so their DNS answers, wait for
-	// it. The transport omits most of the empty messages that raft creates at this rate.
+	// it. Sending an empty message to each follower at this rate costs the leader a few
+	// hundredths of a core.
 	commitTimeout = 6 * time.Millisecond
 	// foreignTimeout bounds the request that asks a new server for its cluster. It allows for a
 	// WAN round trip and a busy machine.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -14,46 +13,9 @@ import (
 
 func TestStalledPipelineIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pipeline{AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
-		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
+		p := pipeline{&fullPipeline{closed: make(chan struct{})}, NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
+		if _, err := p.AppendEntries(nil, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Error(err)
-		}
-	})
-}
-
-// lastMessage records what a pipeline has sent last.
-type lastMessage struct {
-	raft.AppendPipeline
-	in *raft.AppendEntriesRequest
-}
-
-func (l *lastMessage) AppendEntries(in *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	l.in = in
-	return nil, nil
-}
-
-func TestPipelineOmitsRepetitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		last := new(lastMessage)
-		p := pipeline{AppendPipeline: last, guard: NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
-		for _, step := range []struct {
-			name    string
-			pause   time.Duration
-			entries int
-			commit  uint64
-			sent    bool
-		}{
-			{"the first message", 0, 0, 0, true},
-			{"an entry", 0, 1, 0, true},
-			{"its commit", 0, 0, 1, true},
-			{"no news", repeatPause / 2, 0, 1, false},
-			{"no news after the pause", repeatPause / 2, 0, 1, true},
-		} {
-			<-time.After(step.pause)
-			in := &raft.AppendEntriesRequest{Entries: make([]*raft.Log, step.entries), LeaderCommitIndex: step.commit}
-			if _, err := p.AppendEntries(in, nil); err != nil || (last.in == in) != step.sent {
-				t.Errorf("%s: sent %v, %v", step.name, last.in == in, err)
-			}
 		}
 	})
 }

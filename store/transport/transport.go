@@ -25,6 +25,10 @@ const (
 	// transportTimeout bounds a call to another server; raft extends it by the size of a
 	// snapshot.
 	transportTimeout = 10 * time.Second
+	// pipelineStall is how long a message may wait for room in a pipeline before that is closed;
+	// raft then continues with single calls. After a rejection raft stops reading the answers, so a
+	// full pipeline would block the replication to that follower forever.
+	pipelineStall = 2 * time.Second
 )
 
 // Layer opens and accepts raft's connections. Dial sends the node ID of the wanted server, so
@@ -264,7 +268,7 @@ func (d *Guard) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, guard: d}
+	p := &pipeline{inner, d}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.pipelinesClosed {
@@ -359,4 +363,27 @@ func (d *Guard) Close() error {
 		return c.Close()
 	}
 	return nil
+}
+
+// pipeline sends nothing while the gate is shut, because even an empty message tells a follower
+// that its leader is alive.
+type pipeline struct {
+	raft.AppendPipeline
+	guard *Guard
+}
+
+func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.guard.cfg.Gate.IsShut() {
+		return nil, disklog.ErrGateShut
+	}
+	stalled := time.AfterFunc(pipelineStall, func() { _ = p.AppendPipeline.Close() }) // has no errors
+	defer stalled.Stop()
+	return p.AppendPipeline.AppendEntries(in, out)
+}
+
+func (p *pipeline) Close() error {
+	p.guard.mu.Lock()
+	delete(p.guard.pipelines, p)
+	p.guard.mu.Unlock()
+	return p.AppendPipeline.Close()
 }
