@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"consul.internal/internal/version"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -12,10 +13,15 @@ import (
 // creates no second one.
 func TestConsulServiceInConfig(t *testing.T) {
 	dir, addr := t.TempDir(), freeAddr(t)
-	entry := func(n *node, is func(*api.ServiceEntry) bool) (last *api.ServiceEntry) {
+	entry := func(t *testing.T, n *node, is func(*api.ServiceEntry) bool) (last *api.ServiceEntry) {
+		defer func() {
+			if t.Failed() && last != nil {
+				t.Logf("the last entry was %+v", last.Service)
+			}
+		}()
 		n.await(t, "the server's entry", func() bool {
 			all, _, err := n.client.Health().Service("consul", "", true, nil)
-			if err != nil || len(all) != 1 {
+			if err != nil || len(all) != 1 || len(all[0].Checks) == 0 { // the check is the leader's
 				return false
 			}
 			last = all[0]
@@ -25,13 +31,13 @@ func TestConsulServiceInConfig(t *testing.T) {
 	}
 	t.Run("defined", func(t *testing.T) {
 		n := launch(t, addr, "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", `service { name = "consul" tags = ["ui"] port = 8500 meta { own = "1" } }`)
-		first := entry(n, func(e *api.ServiceEntry) bool { return slices.Contains(e.Service.Tags, "ui") })
-		if m := first.Service.Meta; first.Service.Port != 8500 || m["own"] != "1" || m["raft_version"] != "3" {
+		first := entry(t, n, func(e *api.ServiceEntry) bool { return slices.Contains(e.Service.Tags, "ui") })
+		if m := first.Service.Meta; first.Service.Port != 8500 || m["own"] != "1" || m["raft_version"] != "3" || m["version"] != version.Human() {
 			t.Errorf("it is %+v", first.Service)
 		}
 	})
 	t.Run("no more", func(t *testing.T) {
 		n := launch(t, addr, "", "-server", "-bootstrap", "-data-dir="+dir)
-		entry(n, func(e *api.ServiceEntry) bool { return len(e.Service.Tags) == 0 && e.Service.Port == 8300 })
+		entry(t, n, func(e *api.ServiceEntry) bool { return len(e.Service.Tags) == 0 && e.Service.Port == 8300 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"net"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -85,12 +86,8 @@ func (c clusterView) Members() []leader.Member {
 
 // versionOf returns a build without its revision.
 func versionOf(build string) string {
-	for i := range len(build) {
-		if build[i] == ':' {
-			return build[:i]
-		}
-	}
-	return build
+	version, _, _ := strings.Cut(build, ":")
+	return version
 }
 
 // probeTime limits the leader's own probe of a member that gossip reports as failed. It

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"go.uber.org/zap"
@@ -27,6 +28,8 @@ type fakeCluster struct {
 	consul map[string]*catalog.Service
 	trace  []string
 	broken error
+
+	beforeWrite func() // runs before a registration or transaction is applied; optional
 }
 
 func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error {
@@ -49,7 +52,11 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		for _, c := range w.checks {
 			out.(*rpc.ChecksReply).Checks = append(out.(*rpc.ChecksReply).Checks, c)
 		}
+	case *rpc.TxnRequest:
+		w.interfere()
+		out.(*rpc.TxnReply).Errors = w.transact(in.Ops)
 	case *rpc.RegisterRequest:
+		w.interfere()
 		w.nodes[in.Node.Name] = in.Node
 		if in.Service != nil {
 			w.consul[in.Node.Name] = in.Service
@@ -64,6 +71,38 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		w.trace = append(w.trace, in.Node+" gone")
 	default:
 		return fmt.Errorf("%s is not expected", method)
+	}
+	return nil
+}
+
+func (w *fakeCluster) interfere() {
+	if w.beforeWrite != nil {
+		w.beforeWrite()
+	}
+}
+
+// transact applies all operations, or none if a check-and-set fails.
+func (w *fakeCluster) transact(ops []kv.Op) []kv.OpError {
+	for i, op := range ops {
+		stale := op.Node != nil && op.Node.Verb == kv.CAS && w.nodes[op.Node.Node.Name] != nil
+		if s := op.Service; s != nil && s.Verb == kv.CAS && w.consul[s.Node] != nil {
+			stale = w.consul[s.Node].ModifyIndex != s.Service.ModifyIndex
+		}
+		if stale {
+			return []kv.OpError{{OpIndex: i, What: "index is stale"}}
+		}
+	}
+	for _, op := range ops {
+		switch {
+		case op.Node != nil:
+			w.nodes[op.Node.Node.Name] = &op.Node.Node
+		case op.Service != nil:
+			w.consul[op.Service.Node] = &op.Service.Service
+		default:
+			c := &op.Check.Check
+			w.checks[c.Node] = c
+			w.trace = append(w.trace, c.Node+" "+string(c.Status))
+		}
 	}
 	return nil
 }
@@ -146,7 +185,10 @@ func TestMembersInTheCatalog(t *testing.T) {
 		w.consul["s"] = &own
 		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false", me, server, replica)
 		own.Meta = map[string]string{"version": "old"}
-		step("raft + id-s 10.0.0.1:8300 false|s passing|raft + id-r 10.0.0.1:8300 false", me, server, replica)
+		step("raft + id-s 10.0.0.1:8300 false|raft + id-r 10.0.0.1:8300 false", me, server, replica)
+		if got := w.consul["s"]; !got.SameContent(leader.OwnService(server.Server)) {
+			t.Errorf("the entry of an older version was not replaced: %+v", got)
+		}
 		foreign := client("f", leader.Alive)
 		foreign.Server = &leader.ServerInfo{Port: 8300, Cluster: "another"}
 		r.ClusterID = func() string { return "ours" }

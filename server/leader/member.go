@@ -1,13 +1,10 @@
 package leader
 
 import (
-	"cmp"
 	"context"
-	"strconv"
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/version"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -93,27 +90,39 @@ func (r *Reconciler) join(ctx context.Context, m Member) error {
 
 func (m Member) address() string { return joinPort(m.Address, m.Server.Port) }
 
+func (m Member) node() *catalog.Node {
+	return &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address}
+}
+
 // alive registers a living member unless the catalog has it already. If the catalog has it as
 // critical and certain is false, alive returns errProbeFirst: the pool may not have noticed its
 // failure yet.
 func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
-	var service *catalog.Service
-	if m.Server != nil {
-		service = OwnService(m.Server)
-	}
-	same, err := r.registered(ctx, m, service, certain)
-	if err != nil || same {
+	node, check, err := r.lookup(ctx, m.Name)
+	if err != nil {
 		return err
 	}
-	if err := r.removeNamesake(ctx, m); err != nil {
-		return err
+	known := node != nil && node.ID == m.ID && check != nil
+	passing := known && check.Status == catalog.Passing
+	if known && !passing && !certain && r.Reachable != nil {
+		return errProbeFirst
 	}
-	r.Log.Info("member joined, marking health alive", zap.String("member", m.Name))
+	if !passing {
+		if err := r.removeNamesake(ctx, m); err != nil {
+			return err
+		}
+		r.Log.Info("member joined, marking health alive", zap.String("member", m.Name))
+	}
+	switch {
+	case m.Server != nil:
+		return r.registerServer(ctx, m, passing)
+	case passing:
+		return nil
+	}
 	_, err = rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
-		Registration: catalog.Registration{Node: &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address},
+		Registration: catalog.Registration{Node: m.node(),
 			// Keep the node's metadata and tagged addresses, which its own agent registers.
 			SkipNodeUpdate: true,
-			Service:        service,
 			Checks:         []*catalog.Check{health(m.Name, catalog.Passing, aliveOutput)}},
 	})
 	return err
@@ -153,7 +162,7 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 		return nil
 	}
 	r.Log.Info("member failed, marking health critical", zap.String("member", m.Name))
-	return r.critical(ctx, &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address})
+	return r.critical(ctx, m.node())
 }
 
 // critical marks a registered node critical.
@@ -208,59 +217,4 @@ func (r *Reconciler) lookup(ctx context.Context, name string) (*catalog.Node, *c
 		}
 	}
 	return node.Node, nil, nil
-}
-
-// registered reports whether the catalog has the member in its current state.
-func (r *Reconciler) registered(ctx context.Context, m Member, service *catalog.Service, certain bool) (bool, error) {
-	node, check, err := r.lookup(ctx, m.Name)
-	if err != nil || node == nil || node.ID != m.ID || check == nil {
-		return false, err
-	}
-	if check.Status != catalog.Passing {
-		if !certain && r.Reachable != nil {
-			err = errProbeFirst
-		}
-		return false, err
-	}
-	if service == nil {
-		return true, nil
-	}
-	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
-	if err != nil {
-		return false, err
-	}
-	for _, s := range out.Services {
-		if s.ID == service.ID {
-			return s.SameContent(service) || isExtended(s, service), nil
-		}
-	}
-	return false, nil
-}
-
-// isExtended reports whether have is want with tags, metadata, checks or another port from the
-// configuration of its server. Its agent keeps such an entry up to date.
-func isExtended(have, want *catalog.Service) bool {
-	if !have.EnableTagOverride {
-		return false
-	}
-	for k, v := range want.Meta {
-		if have.Meta[k] != v {
-			return false
-		}
-	}
-	return true
-}
-
-// OwnService returns the "consul" service of a server.
-func OwnService(s *ServerInfo) *catalog.Service {
-	// All servers speak the same protocol versions.
-	meta := map[string]string{
-		"raft_version": "3", "serf_protocol_current": "2", "serf_protocol_min": "1", "serf_protocol_max": "5",
-		"non_voter": strconv.FormatBool(s.NonVoter), "read_replica": strconv.FormatBool(s.NonVoter),
-		"version": cmp.Or(s.Version, version.Version),
-	}
-	return &catalog.Service{
-		ID: catalog.ServiceConsul, Name: catalog.ServiceConsul, Port: s.Port,
-		Tags: []string{}, Weights: catalog.DefaultWeights, Meta: meta,
-	}
 }
