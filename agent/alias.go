@@ -17,8 +17,8 @@ type follower struct {
 	target func(token string) rpc.Target
 }
 
-// follow returns the checks that an alias check depends on: from memory for services of
-// this node, and from the servers for those of other nodes.
+// follow returns the checks that an alias check depends on. It reads them from memory if they
+// belong to this node, and from the servers otherwise.
 func (f *follower) follow(ctx context.Context, id string, d *checks.Definition, last uint64) (checks.Followed, error) {
 	if d.AliasNode == "" || strings.EqualFold(d.AliasNode, f.node) {
 		return f.followLocal(ctx, id, d.AliasService, last)
@@ -74,9 +74,8 @@ func (f *follower) followRemote(ctx context.Context, d *checks.Definition, last 
 	return out, nil
 }
 
-// await returns when the checks or the services of a node have changed since last. It
-// watches both, because a service without checks can disappear without a change of
-// checks.
+// await blocks until a node's checks or services change after the index last. It watches both,
+// because removing a service that has no checks leaves the node's checks unchanged.
 func (f *follower) await(ctx context.Context, req rpc.NodeRequest, last uint64) error {
 	ctx, stop := context.WithCancel(ctx)
 	req.MinIndex = last

@@ -15,7 +15,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// ServiceInfo is a service in the answers of /v1/agent/service and /v1/agent/services.
+// ServiceInfo describes a service in /v1/agent/service and /v1/agent/services responses.
 type ServiceInfo struct {
 	Kind              string                            `json:"Kind,omitempty"`
 	ID                string                            `json:"ID"`
@@ -29,18 +29,19 @@ type ServiceInfo struct {
 	TaggedAddresses   map[string]catalog.ServiceAddress `json:"TaggedAddresses,omitempty"`
 	Weights           catalog.Weights                   `json:"Weights"`
 	EnableTagOverride bool                              `json:"EnableTagOverride"`
-	ContentHash       string                            `json:"ContentHash,omitempty"` // only in the answer for a single service
+	ContentHash       string                            `json:"ContentHash,omitempty"` // set only in single-service responses
 	Proxy             *ProxyInfo                        `json:"Proxy,omitempty"`
 	Connect           *catalog.Connect                  `json:"Connect,omitempty"`
 	Locality          *catalog.Locality                 `json:"Locality,omitempty"`
 	Datacenter        string                            `json:"Datacenter"`
-	Caller            *CallerInfo                       `json:"Caller,omitempty"` // only in the answer for a single sidecar
+	Caller            *CallerInfo                       `json:"Caller,omitempty"` // set only in single-service responses for a sidecar
 }
 
-// CallerInfo has connect.unit and connect.user of a sidecar's service, for consul connect proxy.
+// CallerInfo passes the connect.unit and connect.user settings of a sidecar's service to the
+// "consul connect proxy" command.
 type CallerInfo struct{ Unit, User string }
 
-// ProxyInfo is catalog.Proxy without an empty mode.
+// ProxyInfo is like catalog.Proxy, but its JSON encoding omits an empty Mode.
 type ProxyInfo struct {
 	DestinationServiceName string         `json:"DestinationServiceName,omitempty"`
 	DestinationServiceID   string         `json:"DestinationServiceID,omitempty"`
@@ -58,15 +59,15 @@ type ProxyInfo struct {
 	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty"`
 }
 
-// HealthInfo is the health of a service in the answers of /v1/agent/health/service.
+// HealthInfo describes a service's health in /v1/agent/health/service responses.
 type HealthInfo struct {
 	AggregatedStatus catalog.Status // passing, warning, critical or maintenance
 	Service          *ServiceInfo
 	Checks           []HealthCheckInfo
 }
 
-// HealthCheckInfo is a check in a HealthInfo. Its fields differ from those of other
-// answers.
+// HealthCheckInfo describes a check in a HealthInfo. Other endpoints encode checks with a
+// different set of fields.
 type HealthCheckInfo struct {
 	Node        string
 	CheckID     string
@@ -84,8 +85,8 @@ type HealthCheckInfo struct {
 	ModifyIndex uint64
 }
 
-// HealthCheckDefinition is always empty, because agents do not reveal the definitions of
-// checks.
+// HealthCheckDefinition is the definition in a HealthCheckInfo. It is always empty, because
+// agents do not expose check definitions.
 type HealthCheckDefinition struct {
 	HTTP                           string
 	Header                         map[string][]string
@@ -111,7 +112,7 @@ func (l *Local) Node() *catalog.Node {
 	return l.state.node
 }
 
-// Services returns the services by ID.
+// Services returns this node's services, keyed by ID.
 func (l *Local) Services() map[string]*ServiceInfo {
 	all := l.state.allServices()
 	out := make(map[string]*ServiceInfo, len(all))
@@ -121,7 +122,7 @@ func (l *Local) Services() map[string]*ServiceInfo {
 	return out
 }
 
-// NameOf returns the name of a service by its ID.
+// NameOf returns the name of the service with the given ID.
 func (l *Local) NameOf(id string) (name string, ok bool) {
 	e, ok := l.state.service(id)
 	if !ok {
@@ -130,13 +131,13 @@ func (l *Local) NameOf(id string) (name string, ok bool) {
 	return e.service.Name, true
 }
 
-// Check returns a check, which must not be changed.
+// Check returns the check with the given ID. The caller must not modify it.
 func (l *Local) Check(id string) (*catalog.Check, bool) {
 	e, ok := l.state.check(id)
 	return e.check, ok
 }
 
-// Service returns one service, with its content hash.
+// Service returns the service with the given ID, including its content hash.
 func (l *Local) Service(id string) (*ServiceInfo, error) {
 	e, ok := l.state.service(id)
 	if !ok {
@@ -151,8 +152,8 @@ func (l *Local) Service(id string) (*ServiceInfo, error) {
 	return info, err
 }
 
-// contentHash returns the same hash as Consul's agents, so that a client that waits for a
-// change can switch between agents. It hashes the type of the official client.
+// contentHash computes the same hash as Consul's agents, so that a client with a blocking query
+// can switch between agents. To match, it hashes info as the official client's api.AgentService.
 func contentHash(info *ServiceInfo) (string, error) {
 	data, err := json.Marshal(info)
 	if err != nil {
@@ -170,8 +171,8 @@ func contentHash(info *ServiceInfo) (string, error) {
 	return strconv.FormatUint(sum, 16), err
 }
 
-// WaitService returns a service when its content hash differs from hash, or unchanged
-// when ctx ends.
+// WaitService blocks until the service's content hash differs from hash or ctx is done, and then
+// returns the service.
 func (l *Local) WaitService(ctx context.Context, id, hash string) (*ServiceInfo, error) {
 	for {
 		_, bell := l.state.watch()
@@ -187,7 +188,7 @@ func (l *Local) WaitService(ctx context.Context, id, hash string) (*ServiceInfo,
 	}
 }
 
-// Checks returns the checks by ID. They are shared and must not be changed.
+// Checks returns this node's checks, keyed by ID. They are shared and must not be modified.
 func (l *Local) Checks() map[string]*catalog.Check {
 	all := l.state.allChecks()
 	out := make(map[string]*catalog.Check, len(all))
@@ -197,7 +198,7 @@ func (l *Local) Checks() map[string]*catalog.Check {
 	return out
 }
 
-// ServiceHealth returns the health of one service by its ID.
+// ServiceHealth returns the health of the service with the given ID.
 func (l *Local) ServiceHealth(id string) (*HealthInfo, error) {
 	e, ok := l.state.service(id)
 	if !ok {
@@ -206,8 +207,8 @@ func (l *Local) ServiceHealth(id string) (*HealthInfo, error) {
 	return health(l.info(e.service), l.Checks()), nil
 }
 
-// ServicesHealth returns the health of all services with a name, sorted by ID, and their
-// worst status.
+// ServicesHealth returns the health of every service with the given name, sorted by ID, and the
+// worst status among them.
 func (l *Local) ServicesHealth(name string) ([]*HealthInfo, catalog.Status, error) {
 	checks, services := l.Checks(), l.state.allServices()
 	var out []*HealthInfo

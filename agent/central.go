@@ -18,15 +18,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// defaultsPause separates two blocking queries for defaults, so that a series of writes causes
-// few reads.
+// defaultsPause is the delay between blocking queries for defaults, so that a burst of writes
+// causes only a few reads.
 const defaultsPause = time.Second
 
-// defaults are entries of the kinds proxy-defaults and service-defaults. The agent reports its
-// proxies and gateways with their settings, but saves them as they were registered.
+// defaults is a list of proxy-defaults and service-defaults config entries. The agent merges them
+// into the proxies and gateways it reports, but persists those services as they were registered.
 type defaults []*configentry.Entry
 
-// merge returns a service with the settings that apply to it.
+// merge returns svc with the applicable defaults merged in.
 func (d defaults) merge(svc *catalog.Service) *catalog.Service {
 	if len(d) == 0 {
 		return svc
@@ -41,15 +41,15 @@ func (d defaults) merge(svc *catalog.Service) *catalog.Service {
 	})
 }
 
-// defaultsWatch has the blocking queries that notice changed defaults. They run only while the
-// agent has a proxy or gateway. Only Syncer.run uses it.
+// defaultsWatch tracks the blocking queries that watch for changed defaults. The queries run only
+// while the agent has a proxy or gateway. It is used only by Syncer.run.
 type defaultsWatch struct {
-	stop context.CancelFunc // nil while they do not run
+	stop context.CancelFunc // nil while the queries are not running
 	wg   sync.WaitGroup
 }
 
-// mergeDefaults reads the defaults of those proxies and gateways that lack the current ones, each
-// with the token of its registration.
+// mergeDefaults fetches and applies defaults for each proxy or gateway whose defaults are out of
+// date, using the token it was registered with.
 func (s *Syncer) mergeDefaults(ctx context.Context) error {
 	byToken, version, needed := s.state.withoutDefaults()
 	switch w := &s.watch; {
@@ -75,7 +75,7 @@ func (s *Syncer) mergeDefaults(ctx context.Context) error {
 	return nil
 }
 
-// readDefaults returns the defaults of some proxies and of their upstreams.
+// readDefaults fetches the defaults for the given proxies and their upstreams.
 func (s *Syncer) readDefaults(ctx context.Context, token string, services []*catalog.Service) (defaults, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -104,15 +104,15 @@ func (s *Syncer) readDefaults(ctx context.Context, token string, services []*cat
 	return slices.Concat(global.Entries, own.Entries), nil
 }
 
-// watchDefaults expires the defaults after each change of a kind, until ctx ends. It needs only
-// the index, so its filter matches no entry and its token needs no rights.
+// watchDefaults expires the defaults whenever an entry of the given kind changes, until ctx is
+// done. It needs only the index, so its filter matches nothing and its token needs no permissions.
 func (s *Syncer) watchDefaults(ctx context.Context, kind string) {
 	var index uint64
 	for failures, pause := 0, time.Duration(0); sleep.For(ctx, pause); {
 		out, err := rpc.Call(ctx, s.deps.Caller, rpc.ConfigList, &rpc.ConfigListRequest{
 			Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(""), Consistency: rpc.Stale, MinIndex: index, Filter: "Kind is empty"},
 		})
-		if err != nil { // the synchronisation logs missing servers and invalid tokens
+		if err != nil { // the sync loop already logs unreachable servers and invalid tokens
 			failures++
 			pause = s.backoff(failures)
 			continue
@@ -135,8 +135,8 @@ func (s *state) expireDefaults() {
 	s.changed()
 }
 
-// withoutDefaults returns the registrations whose defaults are older than version, by their
-// tokens. needed is false if the agent has no proxy or gateway.
+// withoutDefaults returns the services whose defaults are out of date, grouped by token, and the
+// current defaults version. needed is false if the agent has no proxy or gateway.
 func (s *state) withoutDefaults() (byToken map[string][]*catalog.Service, version uint64, needed bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -154,7 +154,7 @@ func (s *state) withoutDefaults() (byToken map[string][]*catalog.Service, versio
 	return byToken, s.defaultsVersion, needed
 }
 
-// setDefaults applies defaults to those registrations that have not been replaced meanwhile.
+// setDefaults applies the fetched defaults to services, skipping any that have since been replaced.
 func (s *state) setDefaults(services []*catalog.Service, found defaults, version uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

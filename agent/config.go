@@ -19,33 +19,30 @@ import (
 )
 
 const (
-	// DefaultCheckUpdateInterval is the default of check_update_interval: how long a
-	// change that only affects a check's output may wait before it is sent to the
-	// servers.
+	// DefaultCheckUpdateInterval is the default for check_update_interval: how long the agent may
+	// delay sending a check update in which only the output changed.
 	DefaultCheckUpdateInterval = 5 * time.Minute
-	// DefaultSyncInterval is the time between complete comparisons with the catalog in
-	// small clusters, as documented for anti-entropy.
+	// DefaultSyncInterval is the documented anti-entropy interval for small clusters: the time
+	// between full comparisons with the catalog.
 	DefaultSyncInterval = time.Minute
-	// syncWait is how long a request waits until the servers have its change. It is
-	// longer than an election, which takes 1.1 s.
+	// syncWait is how long a request waits for the servers to accept its change. It outlasts a
+	// leader election, which takes 1.1 s.
 	syncWait = 3 * time.Second
 	// unreachableWait is how long a request waits if no server can be reached. The check
 	// for reachable servers starts after reachableDelay.
 	unreachableWait = 500 * time.Millisecond
 	reachableDelay  = 250 * time.Millisecond
-	// shortDNSWait is how long a request waits for DNS at this agent if the previous one
-	// waited in vain.
+	// shortDNSWait is how long a request waits for its change to appear in this agent's DNS if
+	// the previous such wait failed.
 	shortDNSWait = 250 * time.Millisecond
-	// requestRetry is the first pause after a failed synchronisation if requests are
-	// waiting.
+	// requestRetry is the initial backoff after a failed synchronisation while requests are waiting.
 	requestRetry = 25 * time.Millisecond
-	// leaderPoll is how often the syncer checks in memory whether there is a leader
-	// again.
+	// leaderPoll is how often the syncer polls Deps.HasLeader while it waits to retry.
 	leaderPoll = 100 * time.Millisecond
-	// singleSyncTime is how long changes are sent one by one after a server did not
-	// support CatalogSync.
+	// singleSyncTime is how long the syncer sends changes one at a time after finding that a
+	// server does not support CatalogSync.
 	singleSyncTime = time.Minute
-	// maxSyncBytes limits a batch of changes. It is well below the largest message.
+	// maxSyncBytes limits the size of a batch of changes. It is well below the message size limit.
 	maxSyncBytes = 2 << 20
 	// retryMin and retryMax bound the pause after a failed synchronisation. The first
 	// retry is quick, because elections take a second.
@@ -54,18 +51,18 @@ const (
 	// callTimeout bounds one call to the servers, so that a server that hangs does not
 	// stop the synchronisation.
 	callTimeout = 30 * time.Second
-	// maxLoggedDenials limits how many logged denials are remembered, so that each is
-	// logged once. It is more than the services of one machine.
+	// maxLoggedDenials limits how many ACL denials are remembered to avoid logging them twice. It
+	// exceeds the number of services expected on one machine.
 	maxLoggedDenials = 1024
 	// reapInterval is how often critical services are checked for deregistration, as
 	// documented.
 	reapInterval = 30 * time.Second
-	// minDeregisterAfter is the least deregister_critical_service_after, as documented.
+	// minDeregisterAfter is the documented minimum for deregister_critical_service_after.
 	minDeregisterAfter = time.Minute
-	// stateFlushTime collects heartbeats of TTL checks before they are written. A restart
-	// may lose a second of them.
+	// stateFlushTime is how long TTL heartbeats are batched before they are written to disk. A
+	// restart may lose the last second of heartbeats.
 	stateFlushTime = time.Second
-	// maxStateAge limits TTLs for adding them to a time, which could overflow.
+	// maxStateAge caps a TTL so that adding it to a time cannot overflow.
 	maxStateAge = 100 * 365 * 24 * time.Hour
 	// versionMetaKey is the key of the agent's version in the node metadata.
 	versionMetaKey = "consul-version"
@@ -83,8 +80,8 @@ type Config struct {
 	NodeMeta        map[string]string
 	Locality        *catalog.Locality // optional
 	Version         string            // added to the node metadata
-	// Server is the entry that the leader registers for this server; nil on client
-	// agents. A definition with the same ID is merged with it.
+	// Server is the service that the leader registers for this server; nil on client agents. It
+	// is merged into a local definition with the same ID.
 	Server  *catalog.Service
 	DataDir string // "" disables persistence
 
@@ -92,13 +89,13 @@ type Config struct {
 	// permits them in configuration files only.
 	EnableScriptChecks      bool
 	EnableLocalScriptChecks bool
-	CheckUpdateInterval     time.Duration  // 0 sends changes of output immediately
+	CheckUpdateInterval     time.Duration  // 0 sends output changes immediately
 	CheckOutputMaxSize      int            // bytes; 0 means checks.DefaultOutputMaxSize
 	SyncInterval            time.Duration  // 0 means DefaultSyncInterval
 	Systemd                 checks.Systemd // for os_service checks
 
 	SidecarPorts, ExposePorts PortRange
-	ProxyBind                 string // address of the built-in proxy, for the checks of sidecars; optional
+	ProxyBind                 string // optional; the built-in proxy's address, used by sidecar checks
 
 	Set Set // content of the configuration files; see Local.Reload
 }
@@ -204,12 +201,12 @@ type Deps struct {
 	Rand        func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 	Tokens      *tokens.Store     // tokens for definitions without one; optional
 	ClusterSize func() int        // number of members of the datacenter; nil means a small cluster
-	// Reachable reports whether any server answers before the context ends. Optional.
+	// Reachable reports whether any server responds before the context is done. It may be nil.
 	Reachable func(context.Context) bool
-	// HasLeader reports from memory whether the servers have a leader. Optional.
+	// HasLeader reports, from cached state, whether the servers have a leader. It may be nil.
 	HasLeader func() bool
-	// Shown waits until DNS at this agent shows all changes up to an index of the raft
-	// log. Optional.
+	// Shown waits until this agent's DNS answers reflect all changes up to the given raft index.
+	// It may be nil.
 	Shown    func(ctx context.Context, index uint64) error
 	CheckTLS checks.TLSFunc // TLS settings for checks; nil means no client certificate
 }

@@ -11,8 +11,8 @@ import (
 	"consul.internal/definition"
 )
 
-// Duties returns the registrations of services and checks with their tokens. It leaves out
-// checks that are registered like their service.
+// Duties lists the token and the permission that each service and check registration needs. It
+// omits maintenance checks and checks with the same token and origin as their service.
 func (l *Local) Duties() (out []acl.Duty) {
 	add := func(what, own string, from origin, r acl.Resource, name string) {
 		d := acl.Duty{

@@ -10,8 +10,8 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// fileQueue collects changes of files, so that the changes of many requests are written
-// to disk together. If a file changes several times, the last change wins.
+// fileQueue batches file updates, so that those of many requests are written to disk together.
+// If a file is updated several times, the last update wins.
 type fileQueue struct {
 	mu   sync.Mutex // guards next
 	next *fileGroup // nil if nothing is queued
@@ -26,7 +26,7 @@ type fileGroup struct {
 	err   error
 }
 
-// put queues the new content of a file. nil removes it.
+// put queues data to be written to path. If data is nil, the file is removed instead.
 func (q *fileQueue) put(path string, data []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -44,11 +44,11 @@ func (q *fileQueue) group() *fileGroup {
 	return q.next
 }
 
-// flush writes all queued changes. The caller must hold the lock as for group.
+// flush writes all queued changes. It has the same locking requirement as group.
 func (q *fileQueue) flush() error { return q.group().wait() }
 
-// wait returns when the group is on disk, or failed to be written. The first caller
-// writes the group for all.
+// wait blocks until the group is on disk or the write has failed. The first caller performs the
+// write, and all callers share its result.
 func (g *fileGroup) wait() error {
 	if g == nil {
 		return nil
@@ -65,8 +65,8 @@ func (g *fileGroup) wait() error {
 	return g.err
 }
 
-// write writes the files. It writes checks before their services and removes them after
-// these, so that a power cut never leaves a service without its checks.
+// write applies the changes to disk. Checks are written before services and removed after them,
+// so that a power failure never leaves a service without its checks.
 func (g *fileGroup) write() error {
 	checks, services := make(map[string][]byte), make(map[string][]byte)
 	var goneChecks, goneServices []string

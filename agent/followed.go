@@ -6,8 +6,9 @@ import (
 	"consul.internal/catalog"
 )
 
-// withoutFollowed leaves out the services that this node has in a followed cluster only, with their
-// checks. The leader moves them to another node; a deregistration would interrupt their answers.
+// withoutFollowed filters out services, and their checks, that were copied from a followed cluster
+// and are not registered at this agent. The leader moves them to another node; deregistering them
+// would briefly drop them from query results.
 func (s *state) withoutFollowed(services []*catalog.Service, checks []*catalog.Check) ([]*catalog.Service, []*catalog.Check) {
 	if !slices.ContainsFunc(services, (*catalog.Service).Followed) {
 		return services, checks

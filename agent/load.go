@@ -9,14 +9,14 @@ import (
 	"consul.internal/checks"
 )
 
-// load registers the services and checks of the configuration files, and the persisted
-// ones. mu must be held.
+// load registers the services and checks from the configuration files and the data directory.
+// mu must be held.
 func (r *registrar) load(plan *setPlan, set *Set) error {
 	states, err := r.files.loadStates(time.Now())
 	if err != nil {
 		return err
 	}
-	for id, s := range states { // the limit may have been reduced since
+	for id, s := range states { // the size limit may have been lowered since the output was saved
 		s.Output = checks.Clean(s.Output, r.cfg.CheckOutputMaxSize)
 		states[id] = s
 	}
@@ -59,7 +59,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err := r.loadChecks(saved, states); err != nil {
 		return err
 	}
-	for id := range states { // delete states without a check
+	for id := range states { // delete orphaned states
 		if _, ok := r.state.check(id); !ok && !r.files.hasCheck(id) {
 			if err := r.files.remove(r.files.statePath(id)); err != nil {
 				return err

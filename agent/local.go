@@ -23,11 +23,11 @@ type Local struct {
 
 	mu       sync.Mutex // guards cancel and stopSync
 	cancel   context.CancelFunc
-	stopSync context.CancelFunc // nil unless the synchronisation runs
+	stopSync context.CancelFunc // nil unless the syncer is running
 	wg       sync.WaitGroup
 }
 
-// New returns a Local. Open starts it.
+// New validates cfg and creates a Local. Call Open to start it.
 func New(cfg Config, deps Deps) (*Local, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -52,11 +52,11 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	return l, nil
 }
 
-// UseProxy makes p run the sidecars. Call it before Open.
+// UseProxy sets the proxy that runs the sidecars. It must be called before Open.
 func (l *Local) UseProxy(p Proxy) { l.reg.proxy = p }
 
-// Open loads the persisted registrations and starts the checks and the synchronisation.
-// It does not wait for a server. Everything stops when ctx ends or Close is called.
+// Open loads the persisted registrations and starts the checks and the syncer. It does not wait
+// for a server. Everything stops when ctx is done or Close is called.
 func (l *Local) Open(ctx context.Context) error {
 	l.reg.ports.load()
 	plan, err := l.cfg.plan(&l.cfg.Set, l.reg.ports)
@@ -86,8 +86,8 @@ func (l *Local) Open(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the checks and the synchronisation. The catalog keeps the registrations,
-// and the disk the results of checks, for a restart of the agent.
+// Close stops the checks and the syncer. In preparation for a restart, it leaves the
+// registrations in the catalog and saves the check results to disk.
 func (l *Local) Close() error {
 	l.mu.Lock()
 	cancel, registered := l.cancel, l.stopSync != nil
@@ -105,8 +105,8 @@ func (l *Local) Close() error {
 	return err
 }
 
-// StopSync stops the synchronisation but not the checks. An agent that leaves calls it,
-// so that the services that it deregisters are not registered again.
+// StopSync stops the syncer but leaves the checks running. An agent calls it when leaving the
+// cluster, so that its deregistered services are not registered again.
 func (l *Local) StopSync() {
 	l.mu.Lock()
 	stop := l.stopSync
@@ -117,7 +117,7 @@ func (l *Local) StopSync() {
 	}
 }
 
-// SyncNow starts a comparison with the catalog.
+// SyncNow triggers a full synchronisation with the catalog, without waiting for it.
 func (l *Local) SyncNow() { l.syncer.Now() }
 
 // reap deregisters services with a check that has been critical for longer than its

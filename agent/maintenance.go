@@ -30,10 +30,9 @@ func maintenancePlan(serviceID, reason, token string) *checkPlan {
 	}}
 }
 
-// EnableServiceMaintenance puts a service into maintenance: it is critical until
-// maintenance is disabled, also after a restart. If it is already in maintenance, the
-// reason does not change. Like all methods that change maintenance, it waits as
-// RegisterService does.
+// EnableServiceMaintenance puts a service into maintenance mode, which keeps it critical, even
+// across restarts, until the mode is disabled. A service already in maintenance keeps its original
+// reason. Like the other maintenance methods, it waits for the servers as RegisterService does.
 func (l *Local) EnableServiceMaintenance(ctx context.Context, id, reason string) error {
 	return l.change(ctx, "", []string{catalog.ServiceMaintenancePrefix + id}, func() error {
 		e, ok := l.state.service(id)
@@ -44,7 +43,7 @@ func (l *Local) EnableServiceMaintenance(ctx context.Context, id, reason string)
 	})
 }
 
-// DisableServiceMaintenance ends the maintenance of a service, if it is enabled.
+// DisableServiceMaintenance turns off maintenance mode for a service. It is idempotent.
 func (l *Local) DisableServiceMaintenance(ctx context.Context, id string) error {
 	check := catalog.ServiceMaintenancePrefix + id
 	return l.change(ctx, "", []string{check}, func() error {
@@ -60,7 +59,7 @@ func (l *Local) EnableNodeMaintenance(ctx context.Context, reason string) error 
 	return l.change(ctx, "", []string{catalog.NodeMaintenance}, func() error { return l.reg.enable(maintenancePlan("", reason, "")) })
 }
 
-// DisableNodeMaintenance ends the maintenance of the node, if it is enabled.
+// DisableNodeMaintenance turns off maintenance mode for the node. It is idempotent.
 func (l *Local) DisableNodeMaintenance(ctx context.Context) error {
 	return l.change(ctx, "", []string{catalog.NodeMaintenance}, func() error { return l.reg.dropCheck(catalog.NodeMaintenance) })
 }

@@ -18,20 +18,20 @@ type passes struct {
 	current *pass // running pass, or nil
 	next    *pass
 	waiting int // number of waiting requests
-	// unanswered is set when a request has waited in vain. Further requests do not wait
-	// until a pass succeeds.
+	// unanswered is set when a request times out waiting. Later requests do not wait until a
+	// pass has succeeded.
 	unanswered bool
-	// dnsBehind is set when this agent's DNS did not show a change in time.
+	// dnsBehind is set when a change did not appear in this agent's DNS in time.
 	dnsBehind bool
 }
 
-// pass is one synchronisation. All other fields are set before done is closed.
+// pass is one round of synchronisation. Its results are set before done is closed.
 type pass struct {
 	done    chan struct{}
 	then    *pass            // next pass; nil after the synchronisation has stopped
 	version uint64           // version of the state that was sent
 	failed  bool             // some changes were not sent; the next pass retries them
-	index   uint64           // index of the raft log with the changes; 0 if nothing was sent
+	index   uint64           // raft index that includes the changes; 0 if nothing was sent
 	outcome map[string]error // results by job key; nil means success
 }
 
@@ -56,7 +56,7 @@ func (s *passes) begin() *pass {
 	return s.current
 }
 
-// end ends the running pass and wakes its requests.
+// end finishes the running pass and wakes the requests waiting for it.
 func (s *passes) end(failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +102,7 @@ func (s *passes) anyWaiting() bool {
 	return s.waiting > 0
 }
 
-// giveUp makes further requests not wait. It returns true if they did wait so far.
+// giveUp stops later requests from waiting. It reports whether waiting was still enabled.
 func (s *passes) giveUp() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,11 +111,11 @@ func (s *passes) giveUp() bool {
 	return waited
 }
 
-// waitSynced waits until the servers have a change and this agent's DNS shows it. p is
-// the result of first before the change, and version the version of the state after it.
-// If the servers refuse a change of one of the keys, it returns a RefusedError. If they
-// do not answer in time, it logs that and returns nil, because the change is synchronised
-// later. The caller must hold no lock.
+// waitSynced waits until the servers have accepted a change and this agent's DNS reflects it. p is
+// the result of passes.first before the change, and version is the state's version after it.
+// If the servers reject the change to any of keys, waitSynced returns a RefusedError. If they do
+// not respond in time, it logs a warning and returns nil, because the change is synchronised
+// later. The caller must not hold any lock.
 func (s *Syncer) waitSynced(ctx context.Context, p *pass, version uint64, keys ...string) error {
 	if p == nil {
 		return nil
@@ -126,7 +126,7 @@ func (s *Syncer) waitSynced(ctx context.Context, p *pass, version uint64, keys .
 	defer wg.Wait()
 	bounded, cancel := context.WithTimeout(ctx, syncWait)
 	defer cancel()
-	select { // end the pause after a failure
+	select { // cut short the backoff after a failure
 	case s.asked <- struct{}{}:
 	default:
 	}
@@ -179,7 +179,7 @@ func (s *Syncer) checkReachable(ctx context.Context, giveUp func()) {
 	}
 }
 
-// waitDNS waits until this agent's DNS shows all changes up to an index.
+// waitDNS waits until this agent's DNS answers reflect all changes up to index.
 func (s *Syncer) waitDNS(ctx context.Context, index uint64) {
 	if index == 0 || s.deps.Shown == nil {
 		return
@@ -206,14 +206,14 @@ type RefusedError struct{ Err error }
 
 func (e *RefusedError) Error() string { return e.Err.Error() }
 
-// Unwrap returns the servers' own error.
+// Unwrap returns the underlying error from the servers.
 func (e *RefusedError) Unwrap() error { return e.Err }
 
 // serviceKey and checkKey return the keys of the results in pass.outcome.
 func serviceKey(id string) string { return "service " + id }
 func checkKey(id string) string   { return "check " + id }
 
-// keysOf returns the keys of a service and of checks.
+// keysOf returns the pass.outcome keys for the given service and checks.
 func keysOf(serviceID string, checkIDs ...string) []string {
 	var keys []string
 	if serviceID != "" {

@@ -26,14 +26,14 @@ const (
 	// fileFormat is the version of the persisted files. Files with other versions are not
 	// loaded.
 	fileFormat = 1
-	// maxFileSize limits a persisted file. It is a multiple of MaxBody, because JSON
-	// escapes some bytes with six.
+	// maxFileSize limits the size of a persisted file. It is several times MaxBody, because JSON
+	// escaping can turn one byte into six.
 	maxFileSize = 8 * definition.MaxBody
-	// servicesDir is the directory of services below the data directory.
+	// servicesDir is the subdirectory of the data directory in which services are persisted.
 	servicesDir = "services"
 )
 
-// savedService is the file of a service from the HTTP API.
+// savedService is the on-disk form of a service registered through the HTTP API.
 type savedService struct {
 	Format  int
 	Token   string `json:",omitempty"`
@@ -41,21 +41,21 @@ type savedService struct {
 	Sidecar *definition.Sidecar `json:",omitempty"`
 }
 
-// savedCheck is the file of a check from the HTTP API. For maintenance mode, which its ID
-// shows, Definition only has ID, Notes and ServiceID.
+// savedCheck is the on-disk form of a check registered through the HTTP API. A maintenance check,
+// recognised by its ID, sets only ID, Notes, ServiceID and Token in Definition.
 type savedCheck struct {
 	Format     int
 	OfService  bool // defined together with its service
 	Definition checks.Definition
 }
 
-// savedState is the file with the state of a TTL check.
+// savedState is the on-disk state of a TTL check.
 type savedState struct {
 	Format  int
 	ID      string
 	Status  catalog.Status
 	Output  string
-	Expires time.Time // expiry of the check, unless the file's modification time is later
+	Expires time.Time // when the TTL expires; a later file modification time overrides it
 }
 
 // files persists the registrations from the HTTP API in the data directory. If dir is "",
@@ -136,14 +136,14 @@ func (f *files) saveState(s savedState) error {
 	return f.write(f.statePath(s.ID), s)
 }
 
-// touchState sets the modification time of a TTL check's state to its deadline.
+// touchState sets the modification time of a TTL check's state file to deadline.
 func (f *files) touchState(id string, deadline time.Time) error {
 	if f.dir == "" {
 		return nil
 	}
 	err := os.Chtimes(f.statePath(id), deadline, deadline)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // deregistered meanwhile
+		return nil // the check has since been deregistered
 	}
 	return err
 }
@@ -272,7 +272,8 @@ func decodeSavedState(data []byte) (savedState, error) {
 	return s, nil
 }
 
-// readSaved decodes a file of the current format. It limits the nesting depth as for request bodies.
+// readSaved decodes a persisted file into v. The file must use the current format and respect the
+// same nesting limit as a request body.
 func readSaved(data []byte, v any) error {
 	if err := hclconf.CheckDepth(data); err != nil {
 		return err
@@ -287,11 +288,11 @@ func readSaved(data []byte, v any) error {
 	return json.Unmarshal(data, v)
 }
 
-// reader decodes a file. It returns the ID that the file is about, and a function that
-// adds the content to the result.
+// reader decodes a persisted file. It returns the service or check ID found in the file and a
+// function that adds the decoded value to the result.
 type reader func(data []byte) (id string, take func(), err error)
 
-// each reads all files in a directory. It logs files that read rejects.
+// each calls read for every file in the subdirectory sub. Rejected files are logged and skipped.
 func (f *files) each(sub string, read reader) error {
 	if f.dir == "" {
 		return nil
@@ -302,7 +303,7 @@ func (f *files) each(sub string, read reader) error {
 		return fmt.Errorf("could not read the data directory: %w", err)
 	}
 	for _, e := range entries {
-		// Names that begin with a dot are temporary files that a power cut has left.
+		// Dot files are temporary files left behind by a power failure.
 		if e.IsDir() || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}

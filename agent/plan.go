@@ -33,7 +33,7 @@ type checkPlan struct {
 	id        string
 	def       *checks.Definition // nil for maintenance mode
 	ofService bool               // defined together with its service
-	check     *catalog.Check     // without the node and the service's name and tags, which are set when it is applied
+	check     *catalog.Check     // the node, service name and service tags are filled in when the plan is applied
 	token     string
 }
 
@@ -104,9 +104,9 @@ func (c *Config) planRegisteredCheck(def *checks.Definition) (*checkPlan, error)
 	return planCheck(&d, fromAPI), nil
 }
 
-// completeServerService adds the leader's settings to a definition of the service
-// "consul". The leader does not overwrite an entry with EnableTagOverride and the
-// metadata of its server.
+// completeServerService merges the settings that the leader would register into a local definition
+// of the "consul" service. The leader leaves an entry alone if it has EnableTagOverride set and
+// carries the server's metadata.
 func (c *Config) completeServerService(svc *catalog.Service) {
 	if svc.ID != catalog.ServiceConsul {
 		return
@@ -137,7 +137,7 @@ func planOwnCheck(d *checks.Definition) *checkPlan {
 	return p
 }
 
-// durationText formats a duration of a check that was defined together with its service.
+// durationText formats the interval or timeout of a check defined with its service. Zero yields "".
 func durationText(d time.Duration) string {
 	if d == 0 {
 		return ""
@@ -145,7 +145,7 @@ func durationText(d time.Duration) string {
 	return d.String()
 }
 
-// planCheck returns the plan for a check that was defined by itself.
+// planCheck returns the plan for a standalone check.
 func planCheck(d *checks.Definition, from origin) *checkPlan {
 	p := planAny(d)
 	p.check.Interval, p.check.Timeout = d.Interval.String(), d.Timeout.String()
@@ -162,7 +162,7 @@ func planAny(d *checks.Definition) *checkPlan {
 	}}
 }
 
-// validateCheck validates a check from the HTTP API, and whether this agent may run it.
+// validateCheck verifies that a check from the HTTP API is valid and that this agent may run it.
 func (c *Config) validateCheck(d *checks.Definition) error {
 	if err := definition.ValidateCheck(d); err != nil {
 		return err
@@ -190,7 +190,7 @@ func serviceOf(d *definition.Service) *catalog.Service {
 	if svc.Meta == nil {
 		svc.Meta = map[string]string{}
 	}
-	// The address is also the default for the tagged addresses of its family.
+	// The LAN and WAN tagged addresses of the same IP family default to the service address.
 	var lan, wan string
 	switch addressFamily(svc.Address) {
 	case 4:

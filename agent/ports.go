@@ -16,30 +16,30 @@ import (
 	"consul.internal/definition"
 )
 
-// PortRange has the ports that the agent may assign. Min 0 means none.
+// PortRange is an inclusive range of ports that the agent may assign. It is empty if Min is 0.
 type PortRange struct{ Min, Max int }
 
-// assignedPort is the port of a sidecar, or of a check that it exposes.
+// assignedPort records a port assigned to a sidecar or to one of its exposed checks.
 type assignedPort struct {
-	Sidecar string // its ID
+	Sidecar string // the sidecar's service ID
 	Check   string `json:",omitempty"`
 	Port    int
 }
 
-// savedPorts is the file of the assigned ports.
+// savedPorts is the on-disk form of the port assignments.
 type savedPorts struct {
 	Format int
 	Ports  []assignedPort
 }
 
-// ports assigns ports to sidecars. They are saved, because other agents keep their last known
-// ports while the servers are away.
+// ports assigns ports to sidecars. Assignments are persisted, because other agents keep using the
+// last known ports while the servers are unreachable.
 type ports struct {
 	files *files
-	state *state // nil for a validation
+	state *state // nil when only validating a configuration
 
-	// planning is held from take until the registration. A reload excludes all others, because it
-	// releases the ports of every sidecar.
+	// planning is held from the call to take until the sidecar is registered. A reload holds it
+	// exclusively, because it releases the unused ports of every sidecar.
 	planning sync.RWMutex
 
 	mu       sync.Mutex
@@ -63,11 +63,11 @@ func (p *ports) load() {
 	p.assigned = saved.Ports
 }
 
-// save is called with mu held.
+// save queues the assignments for writing. mu must be held.
 func (p *ports) save() error { return p.files.write(p.path(), savedPorts{fileFormat, p.assigned}) }
 
-// take returns the port that a sidecar or its check had before, else the lowest free one.
-// reserved has the ports that definitions name.
+// take assigns a port to a sidecar or its check: the previous port if possible, otherwise the
+// lowest free one. It skips the reserved ports, which definitions set explicitly.
 func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]bool) (int, error) {
 	busy := maps.Clone(reserved)
 	if p.state != nil {
@@ -97,8 +97,8 @@ func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]boo
 	return 0, fmt.Errorf("no port provided for %q and none left in the configured range [%d, %d]: see %s", cmp.Or(check, sidecar), from.Min, from.Max, keys)
 }
 
-// release frees those ports of some sidecars that their registrations do not use, or that have
-// no registration. Without IDs it looks at all sidecars.
+// release frees the ports that the given sidecars no longer use, which is all of them for a sidecar
+// that is not registered. If ids is empty, it considers every sidecar.
 func (p *ports) release(ids ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,6 +111,6 @@ func (p *ports) release(ids ...string) {
 		return !ok || e.sidecar == nil || e.service.Port != a.Port && !slices.ContainsFunc(e.sidecar.Checks, func(x definition.Exposed) bool { return x.ListenerPort == a.Port })
 	})
 	if len(p.assigned) < before {
-		_ = p.save() // numbers and names can be encoded
+		_ = p.save() // encoding integers and strings cannot fail
 	}
 }

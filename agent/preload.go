@@ -11,12 +11,12 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// Preload fills the data directory of an agent that has not run yet with registrations, as if they
-// had come over its HTTP API. Its methods reject registrations that the agent would not load.
+// Preload seeds a new agent's data directory with registrations, as if they had been made through
+// its HTTP API. Its methods reject registrations that the agent would not load.
 type Preload struct {
 	cfg   Config
-	paths files             // without a directory
-	files map[string][]byte // by path below the data directory
+	paths files             // dir is empty, so the paths are relative
+	files map[string][]byte // keyed by path relative to the data directory
 }
 
 // NewPreload returns an empty Preload for an agent with this configuration.
@@ -28,7 +28,7 @@ func (p *Preload) Service(s *catalog.Service, sidecar *definition.Sidecar, token
 	return preload(p, p.paths.servicePath(s.ID), savedService{Format: fileFormat, Token: token, Service: s, Sidecar: sidecar}, decodeSavedService)
 }
 
-// Check adds a check or a maintenance mode.
+// Check adds a check, which may be a maintenance check.
 func (p *Preload) Check(d checks.Definition) error {
 	return preload(p, p.paths.checkPath(d.ID), savedCheck{Format: fileFormat, Definition: d}, func(data []byte) (*checkPlan, error) {
 		return decodeSavedCheck(&p.cfg, data)
@@ -52,7 +52,7 @@ func preload[T any](p *Preload, path string, content any, decode func([]byte) (T
 	return nil
 }
 
-// Save creates the data directory.
+// Save creates the data directory dir and writes the registrations to it.
 func (p *Preload) Save(dir string) error {
 	if err := (&files{dir: dir}).open(); err != nil {
 		return err

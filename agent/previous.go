@@ -7,16 +7,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// previous has the registrations before a change. They are restored if the servers refuse
-// the change.
+// previous is a snapshot of registrations, used to roll back a change that the servers reject.
 type previous struct {
 	serviceID string
-	service   *serviceEntry          // nil if it did not exist
-	checks    map[string]*checkEntry // by ID; nil if it did not exist
+	service   *serviceEntry          // nil if the service did not exist
+	checks    map[string]*checkEntry // by ID; a nil entry means the check did not exist
 }
 
-// snapshot returns the current registrations of a service with all its checks, and of
-// further checks. mu must be held.
+// snapshot captures the current registrations of a service, its checks, and the additional checks
+// in checkIDs. mu must be held.
 func (r *registrar) snapshot(serviceID string, checkIDs ...string) previous {
 	f := previous{serviceID: serviceID, checks: make(map[string]*checkEntry)}
 	if serviceID != "" {
@@ -34,7 +33,7 @@ func (r *registrar) snapshot(serviceID string, checkIDs ...string) previous {
 	return f
 }
 
-// same reports whether both have the same definitions.
+// same reports whether f and o contain the same definitions.
 func (f previous) same(o previous) bool {
 	if (f.service == nil) != (o.service == nil) || f.service != nil && f.service.base != o.service.base || len(f.checks) != len(o.checks) {
 		return false
@@ -48,8 +47,8 @@ func (f previous) same(o previous) bool {
 	return true
 }
 
-// rollBack reverts a failed change that led from before to after, unless the
-// registrations have changed again. The caller must hold no lock.
+// rollBack undoes a failed change, given snapshots taken before and after it. It does nothing if
+// the registrations have changed again since. The caller must not hold any lock.
 func (l *Local) rollBack(before, after previous, cause error) {
 	l.reg.mu.Lock()
 	defer l.reg.mu.Unlock()
@@ -71,7 +70,7 @@ func (l *Local) rollBack(before, after previous, cause error) {
 	}
 }
 
-// restore reverts the registrations from after to before. mu must be held.
+// restore undoes a change, given snapshots taken before and after it. mu must be held.
 func (r *registrar) restore(before, after previous) error {
 	var errs []error
 	if before.service == nil && after.service != nil {

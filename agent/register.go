@@ -9,21 +9,21 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// RegisterOptions are the options of a registration over HTTP.
+// RegisterOptions controls how RegisterService treats an existing registration.
 type RegisterOptions struct {
 	// ReplaceExistingChecks removes checks of the service that are not in the definition.
 	ReplaceExistingChecks bool
 }
 
-// RegisterService registers a service from the HTTP API and persists it. It replaces a
-// service with the same ID. It returns when the servers have accepted or refused it, or
-// do not answer.
+// RegisterService registers and persists a service from the HTTP API, replacing any service with
+// the same ID. It blocks until the servers accept or reject the service, or fail to respond in
+// time.
 func (l *Local) RegisterService(ctx context.Context, def *definition.Service, opts RegisterOptions) error {
 	p, err := l.cfg.planRegistered(def)
 	if err != nil {
 		return err
 	}
-	given := def.SidecarService("", 1) // any port, for the validation
+	given := def.SidecarService("", 1) // placeholder port, used only for validation
 	if given == nil {
 		return l.register(ctx, p, opts)
 	}
@@ -31,7 +31,7 @@ func (l *Local) RegisterService(ctx context.Context, def *definition.Service, op
 		return err
 	}
 	if l.reg.proxy != nil && given.Proxy.LocalServiceSocketPath != "" && !l.cfg.EnableScriptChecks {
-		// The agent would open any socket that it may, such as Docker's, for the caller.
+		// Otherwise a caller could reach any socket the agent can open, such as Docker's.
 		return fault.Newf(fault.Invalid, "The built-in proxy connects to a Unix socket only for services in the agent's configuration files, unless enable_script_checks is true")
 	}
 	l.reg.ports.planning.RLock()
@@ -56,8 +56,8 @@ func (l *Local) register(ctx context.Context, p *servicePlan, opts RegisterOptio
 	return l.change(ctx, p.service.ID, ids, func() error { return l.registerService(p, opts) })
 }
 
-// change calls do with the registrar's lock held. Then it waits, without the lock, for
-// the disk and the servers.
+// change runs the function do under the registrar's lock. It then releases the lock and waits for
+// the change to reach the disk and the servers, rolling it back if either rejects it.
 func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string, do func() error) error {
 	l.reg.mu.Lock()
 	before, first := l.reg.snapshot(serviceID, checkIDs...), l.syncer.passes.first()
@@ -78,7 +78,7 @@ func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string,
 	return err
 }
 
-// registerService must be called with the registrar's lock held.
+// registerService persists and applies p. The registrar's lock must be held.
 func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
 	c := change{from: fromAPI, service: p, checks: p.checks}
 	if opts.ReplaceExistingChecks {
@@ -106,8 +106,8 @@ func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
 	return l.reg.start(c)
 }
 
-// DeregisterService deregisters a service with its checks and its sidecar. It waits as
-// RegisterService does.
+// DeregisterService deregisters a service along with its checks and its sidecar. Like
+// RegisterService, it waits for the servers.
 func (l *Local) DeregisterService(ctx context.Context, id string) error {
 	if _, exists := l.state.service(id); exists {
 		if car, ok := l.sidecarOf(id); ok {
@@ -119,7 +119,7 @@ func (l *Local) DeregisterService(ctx context.Context, id string) error {
 	return l.change(ctx, id, nil, func() error { return l.deregisterService(id) })
 }
 
-// deregisterService must be called with the registrar's lock held.
+// deregisterService removes a service and its checks. The registrar's lock must be held.
 func (l *Local) deregisterService(id string) error {
 	if _, ok := l.state.service(id); !ok {
 		return errUnknownService(id)
@@ -138,8 +138,8 @@ func (l *Local) deregisterService(id string) error {
 	return nil
 }
 
-// RegisterCheck registers a check from the HTTP API, of the node or of a registered
-// service, and persists it. It waits as RegisterService does.
+// RegisterCheck registers and persists a check from the HTTP API. The check must belong to the node
+// or to a registered service. Like RegisterService, it waits for the servers.
 func (l *Local) RegisterCheck(ctx context.Context, def *checks.Definition) error {
 	p, err := l.cfg.planRegisteredCheck(def)
 	if err != nil {
@@ -148,7 +148,7 @@ func (l *Local) RegisterCheck(ctx context.Context, def *checks.Definition) error
 	return l.change(ctx, "", []string{p.id}, func() error { return l.registerCheck(p) })
 }
 
-// registerCheck must be called with the registrar's lock held.
+// registerCheck persists and applies p. The registrar's lock must be held.
 func (l *Local) registerCheck(p *checkPlan) error {
 	if id := p.check.ServiceID; id != "" {
 		e, ok := l.state.service(id)
@@ -165,7 +165,8 @@ func (l *Local) registerCheck(p *checkPlan) error {
 	return l.reg.start(change{from: fromAPI, checks: []*checkPlan{p}})
 }
 
-// DeregisterCheck deregisters a check. It waits as RegisterService does.
+// DeregisterCheck removes the check with the given ID. Like RegisterService, it waits for the
+// servers.
 func (l *Local) DeregisterCheck(ctx context.Context, id string) error {
 	return l.change(ctx, "", []string{id}, func() error {
 		if _, ok := l.state.check(id); !ok {

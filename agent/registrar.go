@@ -43,7 +43,7 @@ func (r *registrar) start(c change) error {
 	for _, p := range c.checks {
 		old, ok := r.state.check(p.id)
 		if ok && keepsResult(&old, p, c.from) && reflect.DeepEqual(old.def, p.def) {
-			continue // unchanged, keeps running
+			continue // an unchanged check keeps running
 		}
 		// A late result of the old check must not be reported for the new one.
 		r.runner.Remove(p.id)
@@ -60,15 +60,15 @@ func (r *registrar) start(c change) error {
 		r.runner.Remove(id)
 	}
 	if len(add) == 0 && r.state.has(c) {
-		return nil // unchanged services cause no work at a reload
+		return nil // a reload skips unchanged services
 	}
 	r.state.apply(c)
 	if c.service != nil {
-		r.updateProxy(c.service.service.ID) // a sidecar listens before its check runs
+		r.updateProxy(c.service.service.ID) // a sidecar must be listening before its check runs
 	}
 	sidecar := c.service != nil && c.service.sidecar != nil
 	for _, p := range add {
-		// A TTL that started before a restart continues.
+		// A TTL keeps counting down across a restart.
 		var left = p.def.TTL
 		saved, restored := c.restored[p.id]
 		if restored {
@@ -77,8 +77,8 @@ func (r *registrar) start(c change) error {
 		if err := r.runner.Add(p.id, p.def, left); err != nil {
 			return err
 		}
-		// At the start of the agent the first runs are spread over the interval, unless
-		// there is an earlier result to verify, or the agent itself is the sidecar.
+		// At agent startup, first runs are staggered across the interval, unless there is a restored
+		// result to verify or the check belongs to a built-in sidecar.
 		if sidecar && r.proxy == nil && !restored {
 			r.runner.RunAfter(p.id, proxyStart)
 		} else if c.restored == nil || restored || sidecar {
@@ -113,7 +113,7 @@ func (r *registrar) dropCheck(id string) error {
 	return nil
 }
 
-// warnUndiscoverable logs names and tags of a service that are invalid in DNS.
+// warnUndiscoverable logs a warning if the service's name or any of its tags is not valid in DNS.
 func (r *registrar) warnUndiscoverable(p *servicePlan) {
 	name, tags := definition.Undiscoverable(p.service.Name, p.service.Tags)
 	if name {

@@ -6,9 +6,9 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Reload replaces the services and checks of the configuration files. Those from the HTTP
-// API stay, unless the Set defines the same ID. An invalid Set changes nothing. Unchanged
-// checks keep running.
+// Reload replaces the services and checks defined in configuration files. Registrations from the
+// HTTP API are kept unless set defines the same ID, and unchanged checks keep running. If set is
+// invalid, nothing changes.
 func (l *Local) Reload(set *Set) error {
 	l.reg.ports.planning.Lock()
 	defer l.reg.ports.planning.Unlock()
@@ -56,8 +56,8 @@ func (r *registrar) applySettings(set *Set) {
 	r.state.setDiscardOutput(set.DiscardCheckOutput)
 }
 
-// dropOldSet removes services and checks of earlier configuration files that the plan
-// does not have. mu must be held.
+// dropOldSet removes the file-defined services and checks that are no longer in plan. mu must be
+// held.
 func (r *registrar) dropOldSet(plan *setPlan) error {
 	for id, e := range r.state.allServices() {
 		if e.from != fromFile || plan.hasService(id) {
@@ -85,8 +85,8 @@ func (r *registrar) dropOldSet(plan *setPlan) error {
 func (r *registrar) applyServices(plan *setPlan, restored map[string]savedState) error {
 	for _, p := range plan.services {
 		r.warnUndiscoverable(p)
-		// A persisted registration with the same ID is deleted. Otherwise it would
-		// return when the service is removed from the file.
+		// Delete any persisted registration with the same ID. Otherwise it would reappear when
+		// the service is removed from the configuration.
 		if err := r.files.remove(r.files.servicePath(p.service.ID)); err != nil {
 			return err
 		}
@@ -123,8 +123,8 @@ func (r *registrar) applyChecks(plan *setPlan, restored map[string]savedState) e
 	return r.start(change{from: fromFile, checks: plan.checks, restored: restored})
 }
 
-// removeSavedChecks deletes persisted checks that a configuration file now defines. Their
-// states stay. mu must be held.
+// removeSavedChecks deletes persisted checks that a configuration file now defines, but keeps
+// their saved states. mu must be held.
 func (r *registrar) removeSavedChecks(plans []*checkPlan) error {
 	for _, p := range plans {
 		if err := r.files.remove(r.files.checkPath(p.id)); err != nil {

@@ -16,12 +16,12 @@ import (
 	"consul.internal/checks"
 )
 
-// resultLife is how long after the agent's end the results of its checks are used at a
-// start: enough for a restart, and no longer than a usual interval of checks.
+// resultLife is how long check results saved at shutdown remain usable: long enough for a restart,
+// but no longer than a typical check interval.
 const resultLife = 30 * time.Second
 
-// savedResults is the file with the last results of the checks that the agent runs. A
-// restarted agent begins with them, so that its services do not turn critical.
+// savedResults is the on-disk form of the latest check results. A restarted agent starts from
+// these results, so that its services do not turn critical.
 type savedResults struct {
 	Format  int
 	Saved   time.Time
@@ -39,12 +39,12 @@ func (f *files) resultsPath() string { return filepath.Join(f.dir, "check-result
 // definitionSum returns a fingerprint of what a check does. A new token does not change it.
 func definitionSum(def checks.Definition) string {
 	def.Token = ""
-	data, _ := json.Marshal(def) // it has no type that can fail
+	data, _ := json.Marshal(def) // a Definition always marshals
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
 }
 
-// saveResults writes the results of all checks but TTL checks, which have files of their own.
+// saveResults persists the results of all checks except TTL checks, which have their own files.
 func (r *registrar) saveResults() error {
 	saved := savedResults{Format: fileFormat, Saved: time.Now(), Results: map[string]savedResult{}}
 	for id, e := range r.state.allChecks() {
@@ -60,8 +60,8 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults adds to states the recent results of the checks whose definitions have not
-// changed. It deletes the file, which is outdated as soon as the checks run.
+// takeResults copies recently saved results into states, for checks whose definitions have not
+// changed. It then deletes the results file, which is outdated as soon as the checks run.
 func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan) error {
 	if r.files.dir == "" {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"consul.internal/definition"
 )
 
-// proxyStart delays the first check of a sidecar that is a process of its own, which can start only
-// after the registration.
+// proxyStart is the delay before the first check of an external sidecar process, which cannot start
+// until it has been registered.
 const proxyStart = 5 * time.Second
 
 // Proxy runs the sidecars of this machine. Its methods do not block.
@@ -19,7 +19,7 @@ type Proxy interface {
 	Remove(id string)
 }
 
-// namedPorts returns the ports that definitions and their sidecars name.
+// namedPorts returns the ports that defs and their sidecars set explicitly.
 func namedPorts(defs ...definition.Service) map[int]bool {
 	named := map[int]bool{}
 	for i := range defs {
@@ -34,8 +34,8 @@ func namedPorts(defs ...definition.Service) map[int]bool {
 	return named
 }
 
-// planSidecar assigns ports and returns the plan for the valid sidecar of def. It sets the
-// exposed ports in parent, the plan for def itself.
+// planSidecar assigns ports to def's sidecar, which must be valid, and returns the sidecar's plan.
+// It also records the exposed check ports in parent, the plan for def itself.
 func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free *ports, named map[int]bool) (_ *servicePlan, err error) {
 	id, given, port := parent.service.ID+definition.SidecarSuffix, def.Connect.SidecarService, 0
 	if given.Port == 0 && given.SocketPath == "" {
@@ -59,7 +59,8 @@ func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free 
 	return p, nil
 }
 
-// updateProxy passes the present registration of an ID to the proxy. mu must be held.
+// updateProxy tells the proxy about the current registration, if any, of the service with the given
+// ID. mu must be held.
 func (r *registrar) updateProxy(id string) {
 	r.ports.release(id)
 	switch e, _ := r.state.service(id); {
@@ -77,8 +78,8 @@ func (l *Local) sidecarOf(id string) (string, bool) {
 	return id + definition.SidecarSuffix, e.sidecar != nil
 }
 
-// proxyInfo returns a proxy as the agent's endpoints show it. As in Consul, that differs from the
-// catalog in two members.
+// proxyInfo converts p to the form that the agent endpoints return. As in Consul, it differs from
+// the catalog's form in two fields: Upstreams and Expose.
 func proxyInfo(p catalog.Proxy) *ProxyInfo {
 	each := func(list []catalog.Object, change func(catalog.Object)) (out []any) {
 		for _, o := range list {
@@ -100,7 +101,7 @@ func proxyInfo(p catalog.Proxy) *ProxyInfo {
 	return (*ProxyInfo)(&p)
 }
 
-// withoutVirtual returns the tagged addresses of a service without the one that the servers add.
+// withoutVirtual returns the tagged addresses of s, minus the virtual address that the servers add.
 func withoutVirtual(s *catalog.Service) map[string]catalog.ServiceAddress {
 	if s.MeshService() == "" {
 		return s.TaggedAddresses

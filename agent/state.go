@@ -13,9 +13,9 @@ import (
 	"consul.internal/definition"
 )
 
-// state has the services and checks of this node in memory, and whether each is
-// synchronised with the servers. Its catalog values are shared and never modified, only
-// replaced. No method blocks.
+// state keeps this node's services and checks in memory and tracks which are in sync with the
+// servers. The catalog values it stores are shared, so they are replaced rather than modified.
+// No method blocks.
 type state struct {
 	updateInterval time.Duration
 	rand           func(int64) int64
@@ -31,30 +31,30 @@ type state struct {
 	nodeSynced    bool
 	services      map[string]*serviceEntry
 	checks        map[string]*checkEntry
-	byService     map[string]map[string]*checkEntry // checks by service ID, "" for those of the node
-	goneServices  map[string]string                 // token by ID of deregistered services that the servers may still have
+	byService     map[string]map[string]*checkEntry // checks by service ID; node checks are under ""
+	goneServices  map[string]string                 // service ID to token, for deregistered services the servers may still list
 	goneChecks    map[string]goneCheck
 	version       uint64        // increases with each change
 	updated       chan struct{} // closed and replaced at each change
 
-	defaultsVersion uint64 // increases when the servers may have other defaults
+	defaultsVersion uint64 // incremented when the defaults may have changed on the servers
 }
 
 type serviceEntry struct {
 	service *catalog.Service
-	base    *catalog.Service    // as registered; service may have other tags from the catalog, and defaults
+	base    *catalog.Service    // as registered, without overridden tags or merged defaults
 	sidecar *definition.Sidecar // as in servicePlan
 	token   string
 	from    origin
 	synced  bool
-	refused bool // refused by the servers; another registration retries it
-	known   bool // the servers have it, possibly in an earlier version
+	refused bool // rejected by the servers; retried when registered again
+	known   bool // the catalog has some version of the service
 	// changed is true if the definition changed since the last synchronisation, so
 	// that its tags take precedence over those in the catalog.
 	changed bool
 
 	defaults        defaults // merged into service
-	defaultsVersion uint64   // of the state when they were read; 0 before that
+	defaultsVersion uint64   // state.defaultsVersion when defaults was fetched; 0 if not yet fetched
 }
 
 type checkEntry struct {
@@ -64,11 +64,11 @@ type checkEntry struct {
 	from          origin
 	ofService     bool // defined together with its service
 	synced        bool
-	pending       bool           // without a result so far; it is sent with its first result
+	pending       bool           // no result yet; the check is sent once it has one
 	refused       bool           // as in serviceEntry
-	known         *catalog.Check // version that the servers have, except for status and output; nil if none
-	criticalSince time.Time      // zero if it is not critical
-	deferred      *time.Timer    // set while a change of the output waits
+	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
+	criticalSince time.Time      // zero unless the check is critical
+	deferred      *time.Timer    // non-nil while an output update is being delayed
 	due           time.Time      // when deferred fires
 }
 
@@ -114,7 +114,7 @@ func (s *state) setDiscardOutput(on bool) {
 	s.discardOutput = on
 }
 
-// service returns a copy of an entry.
+// service returns a copy of the service entry with the given ID.
 func (s *state) service(id string) (serviceEntry, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -125,7 +125,7 @@ func (s *state) service(id string) (serviceEntry, bool) {
 	return *e, true
 }
 
-// check returns a copy of an entry.
+// check returns a copy of the check entry with the given ID.
 func (s *state) check(id string) (checkEntry, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -136,7 +136,7 @@ func (s *state) check(id string) (checkEntry, bool) {
 	return *e, true
 }
 
-// allServices returns the services by ID.
+// allServices returns copies of all service entries, keyed by ID.
 func (s *state) allServices() map[string]serviceEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -147,7 +147,7 @@ func (s *state) allServices() map[string]serviceEntry {
 	return out
 }
 
-// allChecks returns the checks by ID.
+// allChecks returns copies of all check entries, keyed by ID.
 func (s *state) allChecks() map[string]checkEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -169,15 +169,15 @@ func (s *state) checkIDsOf(serviceID string) []string {
 // so that a service is never visible without its checks.
 type change struct {
 	from       origin
-	service    *servicePlan // to register; its checks are in checks
+	service    *servicePlan // service to register; its checks go in the checks field
 	checks     []*checkPlan
 	restored   map[string]savedState // states from before a restart
 	dropChecks []string
-	// dropService removes a service with all its checks.
+	// dropService is the ID of a service to remove along with its checks.
 	dropService string
 }
 
-// has reports whether a change from the configuration files would change nothing.
+// has reports whether c comes from the configuration files and applying it would be a no-op.
 func (s *state) has(c change) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -244,7 +244,7 @@ func (s *state) putService(p *servicePlan, from origin) {
 		e.defaults, e.defaultsVersion = old.defaults, old.defaultsVersion
 	default:
 		e.changed = true
-		e.service, e.defaults = old.defaults.merge(svc), old.defaults // until they are read again
+		e.service, e.defaults = old.defaults.merge(svc), old.defaults // keep the old defaults until they are refetched
 	}
 	s.services[svc.ID] = e
 	delete(s.goneServices, svc.ID)
@@ -268,8 +268,8 @@ func (s *state) setServiceInfo(c *checkEntry, svc *catalog.Service) {
 	c.check, c.synced = &next, false
 }
 
-// putCheck adds a check. Its status is the one saved before a restart, else that of the
-// check it replaces, else the one in the definition. mu must be held.
+// putCheck adds a check. Its status comes from the first of these that applies: the state saved
+// before a restart, the check being replaced, or the definition. mu must be held.
 func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored bool) {
 	check := *p.check
 	check.Node = s.node.Name
@@ -307,7 +307,7 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 		old.cancelDeferred()
 		if old.check.SameContent(&check) && old.token == p.token {
 			e.check, e.synced = old.check, old.synced && !old.refused
-			// Registering a service again must not restart the wait for the output.
+			// Re-registering a service must not postpone a delayed output update.
 			if waits {
 				s.deferOutput(p.id, e, time.Until(old.due))
 			}
@@ -316,9 +316,8 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 	delete(s.goneChecks, p.id)
 }
 
-// keepsResult reports whether a check keeps its result when it is registered again.
-// Clients that register a service every few seconds, and reloads, must not make it
-// critical.
+// keepsResult reports whether a check keeps its result when it is re-registered. Neither a reload
+// nor a client that re-registers its service every few seconds should turn the check critical.
 func keepsResult(old *checkEntry, p *checkPlan, from origin) bool {
 	if old.def == nil || p.def == nil || old.def.Kind() != p.def.Kind() || old.check.ServiceID != p.check.ServiceID {
 		return false
@@ -348,8 +347,8 @@ func (s *state) dropCheck(id string) {
 	}
 }
 
-// UpdateCheck implements checks.Sink. A new status is synchronised immediately, a new
-// output after the update interval.
+// UpdateCheck implements checks.Sink. A status change is synchronised immediately; a change to the
+// output alone is delayed by the update interval.
 func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -387,19 +386,19 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	s.changed()
 }
 
-// outputWait returns how long a change of output waits: the update interval, and up to a
-// quarter more, so that the outputs of many checks are not sent together.
+// outputWait returns how long to delay an output update: the update interval plus up to 25% jitter,
+// so that many checks do not send their output at once.
 func (s *state) outputWait() time.Duration {
 	return s.updateInterval + time.Duration(s.rand(int64(s.updateInterval/4)+1))
 }
 
-// deferOutput delays a change of output. mu must be held.
+// deferOutput schedules a check's output to be synchronised after a delay. mu must be held.
 func (s *state) deferOutput(id string, e *checkEntry, wait time.Duration) {
 	e.due = time.Now().Add(wait)
 	e.deferred = time.AfterFunc(wait, func() { s.outputDue(id, e) })
 }
 
-// outputDue synchronises a delayed change of output.
+// outputDue triggers the synchronisation of a delayed output update.
 func (s *state) outputDue(id string, e *checkEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -418,8 +417,8 @@ func (e *checkEntry) cancelDeferred() {
 	}
 }
 
-// overdue returns the services with a check that has been critical for longer than its
-// definition allows, by service ID, with the ID of that check.
+// overdue finds checks that have been critical for longer than their definitions allow. It returns
+// a map from service ID to the ID of such a check.
 func (s *state) overdue(now time.Time) map[string]string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -459,9 +458,9 @@ func (s *state) followed(self, serviceID string) (found []*catalog.Check, exists
 	return found, exists || serviceID == ""
 }
 
-// follows reports whether an alias check of a service depends on c: a check of the
-// service, or of its node. Alias checks of the node are excluded, because two of them
-// would keep each other critical.
+// follows reports whether an alias check for serviceID depends on c, that is, whether c belongs to
+// that service or to its node. Node-level alias checks are excluded, because two of them would
+// keep each other critical.
 func follows(c *catalog.Check, serviceID string) bool {
 	if c.ServiceID == "" {
 		return c.Type != string(checks.KindAlias)

@@ -11,10 +11,10 @@ import (
 	"consul.internal/definition"
 )
 
-// job is one write to the catalog: a registration or a deregistration. Its values are
-// compared by pointer afterwards, so that a change during the write is not lost.
+// job is one write to the catalog: a registration or a deregistration. After the write, its
+// pointers are compared with those in the state, so that a concurrent change is not lost.
 type job struct {
-	node         *catalog.Node // without service and checks, only the node is written
+	node         *catalog.Node // if service and checks are nil, only the node is written
 	service      *catalog.Service
 	checks       []*catalog.Check
 	token        string
@@ -23,16 +23,15 @@ type job struct {
 	skipNodeInfo bool
 }
 
-// jobs returns the changes that the servers do not have yet, and the version of the state
-// that they lead to. Deregistrations come first, so that a new service can reuse the ID
-// of a check.
+// jobs returns the changes not yet sent to the servers, and the state version they correspond to.
+// Deregistrations come first, so that a new service can reuse a check ID.
 func (s *state) jobs() ([]*job, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var out []*job
 	for _, id := range slices.Sorted(maps.Keys(s.goneServices)) {
 		out = append(out, &job{dropService: id, token: s.goneServices[id]})
-		if id == catalog.ServiceConsul && s.own != nil && s.services[id] == nil { // restore the leader's entry of this server
+		if id == catalog.ServiceConsul && s.own != nil && s.services[id] == nil { // restore the entry the leader registered for this server
 			out = append(out, &job{node: s.node, service: s.own, skipNodeInfo: true})
 		}
 	}
@@ -56,7 +55,7 @@ func (s *state) jobs() ([]*job, uint64) {
 		}
 		own, from := e.token, e.from
 		if svc != nil && definition.IsMaintenance(id) {
-			own, from = svc.token, svc.from // who may register the service may also write this check
+			own, from = svc.token, svc.from // a token that can register the service can also write this check
 		}
 		g := group{e.check.ServiceID, s.tokenFor(own, from, id == catalog.NodeMaintenance)}
 		pending[g] = append(pending[g], e.check)
@@ -76,8 +75,8 @@ func (s *state) jobs() ([]*job, uint64) {
 	return out, s.version
 }
 
-// tokenFor returns the token for a registration: its own, else the agent's token for its
-// origin.
+// tokenFor returns the token to use for a registration: the registration's own token if set,
+// otherwise the agent token if agents is true, otherwise the token configured for its origin.
 func (s *state) tokenFor(own string, from origin, agents bool) string {
 	switch {
 	case own != "":
@@ -102,8 +101,8 @@ func unsynced[E any](entries map[string]E, synced func(E) bool) []string {
 	return out
 }
 
-// resultsOnly returns a job with those checks of j whose definitions the servers already
-// have, or nil. The agent's own token may update these.
+// resultsOnly returns a job limited to the checks in j whose definitions the servers already have,
+// or nil if there are none. The agent token is allowed to update such checks.
 func (s *state) resultsOnly(j *job) *job {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -159,14 +158,14 @@ func (s *state) done(j *job, refused bool) {
 		case e.check == c:
 			e.synced, e.refused = true, refused
 		case !refused && !e.synced && e.deferred == nil && s.updateInterval > 0 && e.check.Status == c.Status && sameButResult(e.check, c):
-			e.synced = true // except for a newer output
+			e.synced = true // only the output is newer
 			s.deferOutput(c.CheckID, e, s.outputWait())
 		}
 	}
 }
 
-// compare compares the state with the catalog's entries of this node and marks the
-// differences for jobs.
+// compare diffs the state against the catalog's entries for this node and marks whatever differs
+// as out of sync.
 func (s *state) compare(node *catalog.Node, services []*catalog.Service, checks []*catalog.Check) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -249,8 +248,8 @@ func sameNode(remote, own *catalog.Node) bool {
 	return own.SameContent(&r)
 }
 
-// sameService compares services. It compares the proxy settings as JSON, because numbers
-// may have different types.
+// sameService reports whether two services are equivalent. Proxy settings are compared as JSON,
+// because equal numbers may have different Go types.
 func sameService(own, remote *catalog.Service) bool {
 	a, b := *own, *remote
 	a.Proxy, b.Proxy = catalog.Proxy{}, catalog.Proxy{}
@@ -266,8 +265,8 @@ func sameService(own, remote *catalog.Service) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// sameCheck compares checks without the fields that agents do not set. ignoreOutput is
-// set while a change of output waits.
+// sameCheck reports whether two checks are equal, ignoring fields that agents do not set. Callers
+// set ignoreOutput while an output update is being delayed.
 func sameCheck(own, remote *catalog.Check, ignoreOutput bool) bool {
 	r := *remote
 	r.Definition, r.Node = own.Definition, own.Node
@@ -277,7 +276,7 @@ func sameCheck(own, remote *catalog.Check, ignoreOutput bool) bool {
 	return own.SameContent(&r)
 }
 
-// sameResults reports whether the checks only differ in status and output.
+// sameResults reports whether two checks are equal apart from status and output.
 func sameResults(own, remote *catalog.Check) bool {
 	r := *remote
 	r.Status = own.Status

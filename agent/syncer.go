@@ -21,14 +21,14 @@ type Syncer struct {
 	cfg     Config
 	deps    Deps
 	state   *state
-	changes chan struct{} // the state has changed
-	now     chan struct{} // compare with the catalog now
-	asked   chan struct{} // a request waits for its change
+	changes chan struct{} // signals that the state has changed
+	now     chan struct{} // requests an immediate comparison with the catalog
+	asked   chan struct{} // signals that a request is waiting for its change
 	passes  passes
-	// singleUntil is the end of the time in which changes are sent one by one. Only run
-	// uses it.
+	// singleUntil is when to stop sending changes one at a time. It is accessed only by the run
+	// goroutine.
 	singleUntil time.Time
-	// blocked has the changes that ACLs deny, each logged once. Only run uses it.
+	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
 	blocked map[string]bool
 	watch   defaultsWatch
 }
@@ -41,7 +41,7 @@ func newSyncer(cfg Config, deps Deps) *Syncer {
 	return s
 }
 
-// changed starts a synchronisation.
+// changed triggers a synchronisation without blocking.
 func (s *Syncer) changed() {
 	select {
 	case s.changes <- struct{}{}:
@@ -49,7 +49,7 @@ func (s *Syncer) changed() {
 	}
 }
 
-// Now starts a comparison with the catalog, for example when there is a new leader.
+// Now triggers a full comparison with the catalog, for example after a leader change.
 func (s *Syncer) Now() {
 	select {
 	case s.now <- struct{}{}:
@@ -57,15 +57,15 @@ func (s *Syncer) Now() {
 	}
 }
 
-// run synchronises until ctx ends. It sends one call at a time, so that the servers apply
+// run synchronises until ctx is done. It makes one call at a time, so that the servers apply
 // changes in order.
 func (s *Syncer) run(ctx context.Context) {
 	defer s.watch.wg.Wait()
 	defer s.passes.close()
 	full := time.NewTimer(s.cfg.SyncInterval)
 	defer full.Stop()
-	failures, compare := 0, true // the first comparison comes before any change
-	denials := 0                 // comparisons in a row after which ACLs denied a change
+	failures, compare := 0, true // compare with the catalog before sending any change
+	denials := 0                 // consecutive passes in which ACLs denied a change
 	for {
 		for _, c := range []chan struct{}{s.changes, s.asked} { // this pass includes all changes so far
 			select {
@@ -83,7 +83,7 @@ func (s *Syncer) run(ctx context.Context) {
 		s.passes.end(err != nil && !errors.Is(err, fault.Denied))
 		if err != nil {
 			if progress {
-				failures = 0 // the servers answer
+				failures = 0 // the servers are responding
 			}
 			failures++
 			wait := s.backoff(failures)
@@ -101,7 +101,7 @@ func (s *Syncer) run(ctx context.Context) {
 		switch {
 		case p.denied():
 			denials++
-			// The node or the token may be new to the servers.
+			// Retry soon: the servers may not know the node or the token yet.
 			full.Reset(min(retryMin<<min(denials-1, 16), s.interval()))
 		case compare:
 			denials = 0
@@ -122,9 +122,8 @@ func (s *Syncer) run(ctx context.Context) {
 	}
 }
 
-// recover waits after a failure. It ends early if a request waits for its change or a
-// leader returns. compare is true if a comparison is due, and ok is false if ctx has
-// ended.
+// recover backs off after a failure, returning early if a request is waiting for its change or a
+// leader is elected. compare reports whether a comparison is due; ok is false if ctx is done.
 func (s *Syncer) recover(ctx context.Context, full <-chan time.Time, wait time.Duration, failures int) (compare, ok bool) {
 	if s.passes.anyWaiting() {
 		wait = min(wait, requestRetry<<min(failures-1, 10))
@@ -154,7 +153,7 @@ func (s *Syncer) recover(ctx context.Context, full <-chan time.Time, wait time.D
 	}
 }
 
-// backoff returns the pause after n failures in a row. Half of it is random.
+// backoff returns the delay after n consecutive failures, reduced by up to 50% jitter.
 func (s *Syncer) backoff(n int) time.Duration {
 	d := retryMax
 	if n <= 6 { // 250 ms doubled six times reaches the maximum
@@ -163,8 +162,8 @@ func (s *Syncer) backoff(n int) time.Duration {
 	return d/2 + time.Duration(s.deps.Rand(int64(d/2)))
 }
 
-// interval returns the time until the next comparison. As documented, it grows with each
-// doubling of the cluster above 128 nodes. Up to a quarter is added at random.
+// interval returns the time until the next comparison, including up to 25% jitter. As documented,
+// it grows each time the cluster size doubles beyond 128 nodes.
 func (s *Syncer) interval() time.Duration {
 	d := s.cfg.SyncInterval
 	if n := s.deps.ClusterSize(); n > 128 {
@@ -173,11 +172,10 @@ func (s *Syncer) interval() time.Duration {
 	return d + time.Duration(s.deps.Rand(int64(d/4)+1))
 }
 
-// sync sends all changes to the servers, after a comparison with the catalog if compare
-// is set. It reports whether the servers accepted any change, and records in p what they
-// refused.
+// sync sends all pending changes to the servers, first comparing with the catalog if compare is
+// set. It reports whether the servers accepted any change, and records rejections in p.
 func (s *Syncer) sync(ctx context.Context, compare bool, p *pass) (progress bool, err error) {
-	unmerged := s.mergeDefaults(ctx) // a failure must not hold back the results of checks
+	unmerged := s.mergeDefaults(ctx) // a failure here must not delay check results
 	var denied error
 	if compare {
 		err := s.compare(ctx)
@@ -215,8 +213,8 @@ func (s *Syncer) compare(ctx context.Context) error {
 		return err
 	}
 	if n := node.Node; n != nil && n.ID != "" && !strings.EqualFold(n.ID, s.cfg.NodeID) {
-		// Another node has this name. Its services must not be deregistered. The
-		// servers decide about the name when this node registers.
+		// Another node owns this name, and its services must not be deregistered. The servers
+		// resolve the conflict when this node registers.
 		s.state.compare(nil, nil, nil)
 		return nil
 	}
@@ -231,8 +229,8 @@ func (s *Syncer) target(token string) rpc.Target {
 	return rpc.Target{Datacenter: s.cfg.Datacenter, Token: token}
 }
 
-// logDenied reports whether err is a denial by ACLs. It logs each denial once until it
-// ends.
+// logDenied reports whether err is an ACL denial. Repeated denials of the same operation are logged
+// only once.
 func (s *Syncer) logDenied(err error, what, key, id string) bool {
 	mark := what + "\x00" + id
 	if !errors.Is(err, fault.Denied) {
@@ -241,7 +239,7 @@ func (s *Syncer) logDenied(err error, what, key, id string) bool {
 	}
 	if !s.blocked[mark] {
 		if len(s.blocked) >= maxLoggedDenials {
-			clear(s.blocked) // persisting denials are logged again
+			clear(s.blocked) // ongoing denials will be logged again
 		}
 		s.blocked[mark] = true
 		s.deps.Logger.Warn(what+" blocked by ACLs", zap.String(key, id), zap.Error(err))

@@ -14,8 +14,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// write sends jobs to the servers. Permanent errors are logged and recorded in p; the
-// next comparison retries those jobs. Any other error is returned, and its jobs remain.
+// write sends jobs to the servers. Permanent errors are logged and recorded in p; the next
+// comparison retries those jobs. Any other error is returned, and the affected jobs stay pending.
 func (s *Syncer) write(ctx context.Context, jobs []*job, p *pass) (progress bool, err error) {
 	errs := s.send(ctx, jobs, p)
 	s.retryDenied(ctx, jobs, errs, p)
@@ -96,7 +96,7 @@ func (s *Syncer) markDone(p *pass, j, part *job, err *error) {
 	}
 }
 
-// failing returns a critical check of a service, or nil.
+// failing returns the first critical service check in j, or nil.
 func (j *job) failing() *catalog.Check {
 	for _, c := range j.checks {
 		if c.Status == catalog.Critical && c.ServiceID != "" {
@@ -106,7 +106,7 @@ func (j *job) failing() *catalog.Check {
 	return nil
 }
 
-// sendAny calls send if there are jobs.
+// sendAny is like send but does nothing if jobs is empty.
 func (s *Syncer) sendAny(ctx context.Context, jobs []*job, p *pass) []error {
 	if len(jobs) == 0 {
 		return nil
@@ -173,7 +173,7 @@ func (s *Syncer) sendOne(ctx context.Context, c rpc.SyncChange) error {
 	return err
 }
 
-// ignoreNotFound returns nil if a job deregisters something that does not exist.
+// ignoreNotFound returns err, or nil if j tried to deregister something that does not exist.
 func ignoreNotFound(j *job, err error) error {
 	if errors.Is(err, fault.NotFound) && (j.dropService != "" || j.dropCheck != "") {
 		return nil
@@ -193,7 +193,7 @@ func (s *Syncer) change(j *job) rpc.SyncChange {
 	}}
 }
 
-// batches splits jobs into groups that are sent in one call.
+// batches splits jobs into groups that each fit in one call.
 func batches(jobs []*job) [][]*job {
 	var out [][]*job
 	begin, bytes := 0, 0
@@ -226,7 +226,7 @@ func (j *job) weight() int {
 	return n
 }
 
-// sameButResult reports whether two versions of a check only differ in status and output.
+// sameButResult reports whether two versions of a check are equal apart from status and output.
 func sameButResult(a, b *catalog.Check) bool {
 	if a == nil || b == nil {
 		return false

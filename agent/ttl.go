@@ -14,8 +14,8 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// UpdateTTL sets the status and output of a TTL check and restarts its TTL. If the status
-// changes, it waits as RegisterService does.
+// UpdateTTL sets the status and output of a TTL check and resets its TTL. If the status changes,
+// it waits for the servers, like RegisterService.
 func (l *Local) UpdateTTL(ctx context.Context, id string, status catalog.Status, output string) error {
 	if !status.Valid() {
 		return fault.Newf(fault.Invalid, "Invalid check status: '%s'", status)
@@ -43,10 +43,9 @@ func (l *Local) UpdateTTL(ctx context.Context, id string, status catalog.Status,
 	return nil
 }
 
-// ttlStates persists the states of TTL checks, so that they keep their status and
-// deadline over a restart. A new status is written immediately. A heartbeat only sets the
-// modification time of the file to the deadline, which needs no disk write and survives
-// the end of the process.
+// ttlStates persists the state of TTL checks, so that they keep their status and deadline across
+// a restart. A status change is written immediately. A heartbeat only sets the file's modification
+// time to the deadline, which avoids a disk write yet survives a process exit.
 type ttlStates struct {
 	reg  *registrar
 	wake chan struct{}
@@ -56,10 +55,10 @@ type ttlStates struct {
 	due     map[string]time.Time // deadlines that are not saved yet
 }
 
-// writtenState is the content of a TTL check's file.
+// writtenState records what was last written to a TTL check's state file.
 type writtenState struct {
 	status catalog.Status
-	again  time.Time // when a heartbeat writes the file again, with its output
+	again  time.Time // after this time, a heartbeat rewrites the file to refresh the output
 }
 
 func newTTLStates(reg *registrar) *ttlStates {
@@ -79,7 +78,7 @@ func (t *ttlStates) UpdateCheck(id string, status catalog.Status, output string)
 	t.reg.state.UpdateCheck(id, status, output)
 }
 
-// schedule saves the deadline of a heartbeat soon.
+// schedule queues a check's deadline to be saved in the background.
 func (t *ttlStates) schedule(id string, deadline time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,8 +89,8 @@ func (t *ttlStates) schedule(id string, deadline time.Time) {
 	}
 }
 
-// save writes the current states of TTL checks with their deadlines. It waits for the
-// disk without the lock, so that registrations do not.
+// save writes the current state and deadline of the given TTL checks. It holds no lock while
+// waiting for the disk, so that it does not block registrations.
 func (t *ttlStates) save(deadlines map[string]time.Time) error {
 	var errs []error
 	var saved *fileGroup
@@ -115,7 +114,7 @@ func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	defer t.reg.mu.Unlock()
 	e, ok := t.reg.state.check(id)
 	if !ok || e.def == nil || e.def.Kind() != checks.KindTTL {
-		return nil, nil // deregistered meanwhile
+		return nil, nil // the check has since been deregistered
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,7 +151,8 @@ func (t *ttlStates) takeDue() map[string]time.Time {
 	return out
 }
 
-// run saves deadlines stateFlushTime after the first one, and the rest when ctx ends.
+// run saves scheduled deadlines in batches, each collected for stateFlushTime. When ctx is done,
+// it saves a final batch and returns.
 func (t *ttlStates) run(ctx context.Context) {
 	for ending := false; !ending; {
 		select {

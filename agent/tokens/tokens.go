@@ -16,10 +16,10 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Kind is one of the agent's own tokens.
+// Kind identifies one of the agent's own tokens.
 type Kind string
 
-// The agent's own tokens, by their names in the configuration.
+// Token kinds, named as in the configuration.
 const (
 	Default     Kind = "default"                          // for requests without a token
 	Agent       Kind = "agent"                            // for the agent's own operations
@@ -32,7 +32,7 @@ const (
 // fileFormat is the version of the file. Files with other versions are not loaded.
 const fileFormat = 1
 
-// tokensFile is the file with tokens from the HTTP API, below the data directory.
+// tokensFile is the file in the data directory that stores tokens set through the HTTP API.
 const tokensFile = "acl-tokens.json"
 
 // savedTokens is the content of tokensFile.
@@ -41,8 +41,8 @@ type savedTokens struct {
 	Tokens map[Kind]string `json:"tokens"`
 }
 
-// Store has the agent's own tokens. Tokens from the HTTP API take precedence over the
-// configuration. They last until the process ends, or longer if they are persisted.
+// Store holds the agent's own tokens. Tokens set through the HTTP API override configured ones, and
+// are lost on exit unless persistence is enabled.
 type Store struct {
 	log *zap.Logger
 
@@ -55,8 +55,8 @@ type Store struct {
 	saved map[Kind]string // content of the file
 }
 
-// New returns a store with the tokens in files and, if persist is set, those in the data
-// directory.
+// New returns a Store initialised with the tokens from the configuration files and, if persist is
+// set, those saved in dataDir.
 func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (*Store, error) {
 	t := &Store{log: log, files: files, set: map[Kind]string{}, saved: map[Kind]string{}}
 	if !persist || dataDir == "" {
@@ -84,8 +84,8 @@ func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (
 	return t, nil
 }
 
-// Changed sets a function that is called after each change. It must be called before any
-// change.
+// Changed registers a callback to run after each token change. It must be called before the Store
+// is first modified.
 func (t *Store) Changed(call func()) { t.changed = call }
 
 func (t *Store) notify() {
@@ -94,7 +94,7 @@ func (t *Store) notify() {
 	}
 }
 
-// Get returns the secret of a token, or "".
+// Get returns the secret of the given kind of token, or "" if it is not set.
 func (t *Store) Get(kind Kind) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -129,7 +129,7 @@ func (t *Store) Agent() string { return t.first(Agent, Default) }
 // DNS returns the token for DNS queries; "" is the anonymous token.
 func (t *Store) DNS() string { return t.first(DNS, Default) }
 
-// FileServices returns the token for services in configuration files without one.
+// FileServices returns the token for file-defined services that do not specify their own.
 func (t *Store) FileServices() string { return t.first(FileService, Default) }
 
 // IsRecovery reports whether secret is the recovery token. It compares in constant time.
@@ -138,8 +138,8 @@ func (t *Store) IsRecovery(secret string) bool {
 	return own != "" && subtle.ConstantTimeCompare([]byte(own), []byte(secret)) == 1
 }
 
-// Set sets a token from the HTTP API; "" removes it. If it cannot be persisted, it does
-// not change.
+// Set stores a token from the HTTP API; an empty secret clears it. If persisting fails, the previous
+// token stays in effect.
 func (t *Store) Set(kind Kind, secret string) error {
 	switch kind {
 	case Default, Agent, Recovery, Replication, DNS, FileService:
@@ -176,8 +176,8 @@ func (t *Store) put(kind Kind, secret string) error {
 	return nil
 }
 
-// Reload sets the tokens of a reloaded configuration. A token that changed in it replaces
-// one from the HTTP API, unless that is persisted.
+// Reload replaces the configured tokens. A token whose configured value has changed overrides one
+// set through the HTTP API, unless the latter was persisted.
 func (t *Store) Reload(files map[Kind]string) {
 	t.take(files)
 	t.notify()

@@ -14,14 +14,13 @@ import (
 )
 
 const (
-	// checkEvery is how often the tokens are checked. Invalid tokens also show up
-	// earlier: DNS reports its token, and denied updates are logged.
+	// checkEvery is the maximum interval between token checks. An invalid token is often noticed
+	// sooner, because the DNS server reports a rejected token and denied updates are logged.
 	checkEvery = 5 * time.Minute
-	// checkSoon is the pause after no server answered. It is also the time before a new
-	// token is reported as invalid, because a server may not have replicated it yet.
+	// checkSoon is the retry delay when no server responds. It is also the grace period before a
+	// new token is reported as invalid, because a server may not have replicated it yet.
 	checkSoon = 2 * time.Second
-	// warnBefore is how long before the expiry of a token the warnings start. They repeat
-	// every warnEvery.
+	// warnBefore is how far ahead of a token's expiry warnings begin. They repeat every warnEvery.
 	warnBefore = 7 * 24 * time.Hour
 	warnEvery  = 24 * time.Hour
 	// refusedEvery is how often a datacenter that refuses the DNS token is logged.
@@ -37,7 +36,7 @@ var consequence = map[Kind]string{
 	FileService: "services in configuration files cannot be registered",
 }
 
-// Watcher warns when tokens of the agent are invalid or expire within days.
+// Watcher logs a warning when one of the agent's tokens is invalid or will expire within a week.
 type Watcher struct {
 	store *Store
 	ask   acl.Ask
@@ -48,28 +47,28 @@ type Watcher struct {
 	seen map[use]*tokenStatus
 }
 
-// use is a secret and what it is used for.
+// use pairs a token's secret with the purpose it serves.
 type use struct {
 	kind   Kind
 	secret string
 }
 
-// tokenStatus is the result of the last checks of a token.
+// tokenStatus records the outcome of recent checks of a token.
 type tokenStatus struct {
 	accessor string               // "" if the token has not been valid since the agent started
-	doubted  time.Time            // when it was first refused
-	invalid  bool                 // it is invalid, and that was logged
-	warned   time.Time            // when its expiry was last logged
-	refused  map[string]time.Time // by datacenter that refuses it: when that was last logged
+	doubted  time.Time            // when the token was first rejected
+	invalid  bool                 // the token has been logged as invalid
+	warned   time.Time            // when the last expiry warning was logged
+	refused  map[string]time.Time // when each datacenter's rejection of the token was last logged
 }
 
-// NewWatcher returns a Watcher for the tokens of a store.
+// NewWatcher returns a Watcher that checks the tokens in store by calling ask.
 func NewWatcher(store *Store, ask acl.Ask, log *zap.Logger) *Watcher {
 	return &Watcher{store: store, ask: ask, log: log, wake: make(chan struct{}, 1), seen: map[use]*tokenStatus{}}
 }
 
-// Run checks the tokens until ctx ends: at the start, after each change, at the expiry of
-// a token, and every few minutes.
+// Run checks the tokens at startup, after each change, when one expires, and every few minutes. It
+// returns when ctx is done.
 func (w *Watcher) Run(ctx context.Context) {
 	for {
 		timer := time.NewTimer(w.check(ctx))
@@ -84,7 +83,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// Check starts a check of the tokens. It does not wait.
+// Check triggers a check of all tokens without waiting for it.
 func (w *Watcher) Check() {
 	select {
 	case w.wake <- struct{}{}:
@@ -94,7 +93,7 @@ func (w *Watcher) Check() {
 
 // check checks all tokens and returns the time until the next check.
 func (w *Watcher) check(ctx context.Context) time.Duration {
-	next := checkEvery/2 + rand.N(checkEvery/2) // spreads the load of many agents
+	next := checkEvery/2 + rand.N(checkEvery/2) // jitter spreads the load from many agents
 	present := map[use]bool{}
 	for _, kind := range []Kind{Default, Agent, Replication, DNS, FileService} {
 		secret := w.store.Get(kind)
@@ -167,8 +166,8 @@ func (w *Watcher) update(u use, said *acl.Resolved, err error) time.Duration {
 	return min(checkEvery, max(left, 0)+time.Millisecond)
 }
 
-// invalid logs once that a token is invalid. err is the error of the servers and may be
-// nil. mu must be held.
+// invalid logs, only once, that a token is invalid. err is the servers' error and may be nil.
+// mu must be held.
 func (w *Watcher) invalid(u use, s *tokenStatus, err error) {
 	if s.invalid {
 		return
@@ -189,9 +188,9 @@ func remedy(kind Kind) string {
 	return "set it with `consul acl set-agent-token " + string(kind) + " SECRET` or in acl.tokens." + string(kind)
 }
 
-// RefusedDNS records that a datacenter refuses the DNS token, and logs it. If it is this
-// agent's own datacenter and the token has never been valid, the token is checked first.
-// The result is the accessor ID of the token.
+// RefusedDNS records and logs that a datacenter rejected the DNS token, and returns the token's
+// accessor ID. If own is true, meaning the local datacenter, and the token has never been valid,
+// the token is rechecked before anything is logged.
 func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor string) {
 	kind := DNS
 	if w.store.Get(DNS) == "" {
