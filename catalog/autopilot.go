@@ -2,14 +2,14 @@ package catalog
 
 import "time"
 
-// Autopilot is the configuration that the leader promotes and removes servers by.
+// Autopilot configures how the leader promotes and removes servers.
 type Autopilot struct {
 	CleanupDeadServers      bool
 	LastContactThreshold    time.Duration
 	MaxTrailingLogs         uint64
 	MinQuorum               uint
 	ServerStabilizationTime time.Duration
-	// Kept and shown for clients that set them; they change nothing here.
+	// The next three fields are stored and returned for client compatibility but have no effect.
 	RedundancyZoneTag       string
 	DisableUpgradeMigration bool
 	UpgradeVersionTag       string

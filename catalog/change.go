@@ -5,23 +5,23 @@ type Op uint8
 
 // Kinds of changes.
 const (
-	// NodeSet: the node was added or changed.
+	// NodeSet means that a node was added or changed.
 	NodeSet Op = iota + 1
-	// NodeGone: the node was deleted. Only Node.Name is set.
+	// NodeGone means that a node was deleted. Only Node.Name is set.
 	NodeGone
-	// InstanceSet: the instance was added, or its node, service or checks have changed.
+	// InstanceSet means that an instance was added, or that its node, service or checks changed.
 	InstanceSet
-	// InstanceGone: the instance was deleted. Only Node.Name, Service.ID and Service.Name are
-	// set.
+	// InstanceGone means that an instance was deleted. Only Node.Name, Service.ID and
+	// Service.Name are set.
 	InstanceGone
-	// ResolverSet: the service's resolver was added or changed.
+	// ResolverSet means that a service's resolver was added or changed.
 	ResolverSet
-	// ResolverGone: the service's resolver was deleted. Only Resolver.Service is set.
+	// ResolverGone means that a service's resolver was deleted. Only Resolver.Service is set.
 	ResolverGone
 )
 
-// Change is a change of the catalog, as views receive it. It has the complete new value, so
-// applying it twice has no further effect.
+// Change is a catalog update delivered to views. It carries the complete new value, so applying it
+// is idempotent.
 type Change struct {
 	Op       Op
 	Node     *Node     // NodeSet, NodeGone
@@ -29,10 +29,9 @@ type Change struct {
 	Resolver *Resolver `cbor:",omitempty"` // ResolverSet, ResolverGone
 }
 
-// Batch has the changes of one transaction. Views receive batches in the order of their
-// indexes.
+// Batch groups the changes made by one transaction. Views receive batches in index order.
 type Batch struct {
 	Index   uint64
-	Reset   bool // discard the previous state; Changes has the complete new one
+	Reset   bool // discard the previous state; Changes describes the complete new state
 	Changes []Change
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Status is the status of a check.
+// Status is the health state that a check reports.
 type Status string
 
 // Values of Status. Maintenance and Any are only for queries.
@@ -19,12 +19,12 @@ const (
 	Any         Status = "any"
 )
 
-// Valid reports whether a check can have the status.
+// Valid reports whether s is a status that a check can have: Passing, Warning or Critical.
 func (s Status) Valid() bool { return s == Passing || s == Warning || s == Critical }
 
 // IDs of special checks.
 const (
-	// SerfHealth is the leader's check of whether a node is alive.
+	// SerfHealth is the node liveness check, which the leader maintains.
 	SerfHealth = "serfHealth"
 	// NodeMaintenance is the check that puts a node into maintenance mode.
 	NodeMaintenance = "_node_maintenance"
@@ -76,8 +76,8 @@ type CheckDefinition struct {
 	DeregisterCriticalServiceAfter Duration            `json:"DeregisterCriticalServiceAfter,omitzero"`
 	AliasNode                      string              `json:"AliasNode,omitempty"`
 	AliasService                   string              `json:"AliasService,omitempty"`
-	// SessionName is for checks of type TypeSession, which are critical while no session has
-	// this name.
+	// SessionName applies to checks of type TypeSession. Such a check is critical while no session
+	// with this name exists.
 	SessionName string `json:"SessionName,omitempty" level:"2"`
 }
 
@@ -128,8 +128,8 @@ func (d *CheckDefinition) same(o *CheckDefinition) bool {
 		a.SessionName == b.SessionName
 }
 
-// Duration is a time.Duration that is written as text such as "10s" in JSON. It also accepts
-// nanoseconds.
+// Duration is a time.Duration that is encoded in JSON as a string such as "10s". Decoding also
+// accepts an integer number of nanoseconds.
 type Duration time.Duration
 
 // MarshalJSON implements json.Marshaler.

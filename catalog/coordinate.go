@@ -17,8 +17,8 @@ type Coordinate struct {
 	Height     float64
 }
 
-// CoordinateDims is the number of dimensions that the gossip pools use. Coordinates with
-// another number cannot be compared.
+// CoordinateDims is the number of dimensions in the gossip pools' coordinates. Coordinates of
+// different dimensionality cannot be compared.
 const CoordinateDims = 8
 
 // NodeCoordinate is the coordinate of a node. Only coordinates of the same segment can be

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// Counts has the number of entries in a catalog.
+// Counts summarises the size of a catalog.
 type Counts struct {
 	Nodes     int
-	Services  int // service names
+	Services  int // distinct service names
 	Instances int
 	Native    int            // instances with Connect.Native
 	Servers   int            // instances of the service "consul"
-	Kinds     map[string]int // instances by Kind, without those of Kind ""; immutable
+	Kinds     map[string]int // instances per non-empty Kind; must not be modified
 }
 
-// Add adds n instances like s; n can be negative.
+// Add adjusts the counts for n instances of s. A negative n removes instances.
 func (c *Counts) Add(s *Service, n int) {
 	c.Instances += n
 	if s.Connect.Native {
@@ -42,7 +42,7 @@ type Tally struct {
 	Total, Passing, Warning, Critical int
 }
 
-// Add counts one of them by its worst status.
+// Add counts one node, instance or check under its worst status.
 func (t *Tally) Add(worst Status) {
 	t.Total++
 	switch worst {
@@ -55,7 +55,7 @@ func (t *Tally) Add(worst Status) {
 	}
 }
 
-// Overview has the tallies of nodes, of instances by service, and of checks by name.
+// Overview summarises catalog health: nodes, instances per service, and checks per name.
 type Overview struct{ Nodes, Services, Checks []*Tally }
 
 // Tallies returns the tallies sorted by name.

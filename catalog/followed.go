@@ -14,13 +14,13 @@ const (
 	MetaPublished = "published-from"
 )
 
-// Followed reports whether the service is a copy from a followed cluster.
+// Followed reports whether the service was copied from a followed Consul cluster.
 func (s *Service) Followed() bool { return s.Meta[MetaFollowed] != "" }
 
-// Stale reports whether the node is a copy that its cluster no longer confirms.
+// Stale reports whether the node was copied from a followed cluster and may be out of date.
 func (n *Node) Stale() bool { return n.Meta[MetaFollowed] == FollowedStale }
 
-// AnyStale reports whether some instance is a copy that its cluster no longer confirms.
+// AnyStale reports whether any instance was copied from a followed cluster and may be out of date.
 func AnyStale(instances []*Instance) bool {
 	return slices.ContainsFunc(instances, func(i *Instance) bool {
 		mark := i.Service.Meta[MetaFollowed]

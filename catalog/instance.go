@@ -2,7 +2,7 @@ package catalog
 
 import "slices"
 
-// Instance is an instance of a service with its node, and the checks of both.
+// Instance combines a service with the node it runs on and the checks of both.
 type Instance struct {
 	Node    *Node    `json:"Node"`
 	Service *Service `json:"Service"`
@@ -12,10 +12,10 @@ type Instance struct {
 // Status returns the worst status of the instance's checks, or Passing if it has none.
 func (i *Instance) Status() Status { return Worst(i.Checks) }
 
-// HasTag reports whether the service has a tag, ignoring case.
+// HasTag reports whether the instance's service has the given tag, ignoring case.
 func (i *Instance) HasTag(tag string) bool { return i.Service.HasTag(tag) }
 
-// HasTag reports whether the service has a tag, ignoring case.
+// HasTag reports whether the service has the given tag, ignoring case.
 func (s *Service) HasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return EqualFold(t, tag) })
 }
@@ -33,7 +33,7 @@ func (i *Instance) Weight() int {
 	return w.Passing
 }
 
-// Worst returns the worst status of some checks, or Passing if there are none.
+// Worst returns the worst status among checks, or Passing if there are none.
 func Worst(checks []*Check) Status {
 	worst := Passing
 	for _, c := range checks {

@@ -4,5 +4,5 @@ package catalog
 type Inventory struct {
 	*Node
 	Services []*Service
-	Checks   []*Check // of the node and its services
+	Checks   []*Check // both node and service checks
 }

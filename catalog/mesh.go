@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// TaggedVirtual is the tag of a service's virtual address.
+// TaggedVirtual is the TaggedAddresses key for a service's virtual address.
 const TaggedVirtual = "consul-virtual"
 
-// MeshService returns the service that clients of the mesh reach through s: the destination of
-// a proxy, or s itself if it is native; "" for others.
+// MeshService returns the name of the service that mesh clients reach through s: the destination
+// if s is a proxy, s.Name if s is mesh-native, and "" otherwise.
 func (s *Service) MeshService() string {
 	switch {
 	case s.Proxy.DestinationServiceName != "":
@@ -22,20 +22,20 @@ func (s *Service) MeshService() string {
 	return ""
 }
 
-// Derived is the prefix of synthetic names that carry mesh data. Views treat them as
-// services, so that they are pushed, relayed and saved like any other name. They begin with a
-// NUL byte, which no registration has.
+// Derived is a prefix for synthetic names that carry mesh data. Views treat these names as
+// services, so they are pushed, relayed and saved like any other. Each prefix begins with a NUL
+// byte, which a registered name cannot contain.
 type Derived string
 
 const (
-	// Endpoints has the proxies and native instances of a service, its resolver and its virtual
-	// address.
+	// Endpoints prefixes names that carry a service's proxies, native instances, resolver and
+	// virtual address.
 	Endpoints Derived = "\x00connect/"
-	// Policy has the config entries that the proxies of a service obey, or those of AllServices.
-	// It exists for every service of the mesh, even without entries: a proxy must tell "no
-	// intentions" from "not known".
+	// Policy prefixes names that carry the config entries for one service's proxies, or for
+	// AllServices. Every mesh service has such a name, even without entries, because a proxy must
+	// distinguish "no intentions" from "unknown".
 	Policy Derived = "\x00policy/"
-	// Owner has the service that a virtual address belongs to.
+	// Owner prefixes names that map a virtual address to its service.
 	Owner Derived = "\x00owner/"
 )
 
@@ -45,7 +45,7 @@ const AllServices = "*"
 // Of returns the derived name of a service or address.
 func (d Derived) Of(name string) string { return string(d) + name }
 
-// Cut is the inverse of Of. ok is false for names of another kind.
+// Cut is the inverse of Of. ok is false if derived does not have the prefix d.
 func (d Derived) Cut(derived string) (name string, ok bool) {
 	return strings.CutPrefix(derived, string(d))
 }
@@ -53,21 +53,21 @@ func (d Derived) Cut(derived string) (name string, ok bool) {
 // IsDerived reports whether a name is of any Derived kind.
 func IsDerived(name string) bool { return name != "" && name[0] == 0 }
 
-// Mesh is the content of a Derived name, besides its instances and resolver.
+// Mesh is the data that a Derived name carries in addition to its instances and resolver.
 type Mesh struct {
 	Service string // the service that the name describes
 
 	Virtual        string        `cbor:",omitempty"` // Endpoints: the virtual address
-	ConnectTimeout time.Duration `cbor:",omitempty"` // Endpoints: of the resolver
+	ConnectTimeout time.Duration `cbor:",omitempty"` // Endpoints: the resolver's connect timeout
 
 	Entries          string `cbor:",omitempty"` // Policy: a JSON list of config entries
 	DefaultIntention string `cbor:",omitempty"` // Policy of AllServices: the server's default_intention_policy
 	ACLDeny          bool   `cbor:",omitempty"` // Policy of AllServices: the server's acl.default_policy is deny
 }
 
-// Each datacenter gives its services addresses in 240.0.0.0/8. The rest of 240.0.0.0/4, without
-// 255.0.0.0/8, has a /16 for each remote datacenter. A hash of the datacenter's name selects
-// it, so that all agents agree without storing anything.
+// Each datacenter assigns its services addresses from 240.0.0.0/8. The rest of 240.0.0.0/4, except
+// 255.0.0.0/8, is divided into one /16 per remote datacenter. The block is chosen by hashing the
+// datacenter's name, so all agents agree without storing anything.
 const (
 	virtualOctet = 240
 	remoteBlocks = 14 << 8
@@ -85,8 +85,9 @@ func remoteBlock(datacenter string) [2]byte {
 	return [2]byte{virtualOctet + 1 + byte(n>>8), byte(n)}
 }
 
-// RemoteVirtual returns the address by which other datacenters reach a virtual address of
-// datacenter. ok is false if ParseVirtual could not reverse that with the known datacenters.
+// RemoteVirtual translates a virtual address in the given datacenter to the address that other
+// datacenters use for it. ok is false if ParseVirtual, given the known datacenters, could not
+// reverse the translation.
 func RemoteVirtual(datacenter string, own netip.Addr, known []string) (remote netip.Addr, ok bool) {
 	block, a := remoteBlock(datacenter), own.As16()
 	remote = netip.AddrFrom4([4]byte{block[0], block[1], a[14], a[15]})
@@ -94,8 +95,8 @@ func RemoteVirtual(datacenter string, own netip.Addr, known []string) (remote ne
 	return remote, ok && back == own && EqualFold(dc, datacenter)
 }
 
-// ParseVirtual returns the datacenter of a virtual address, "" for the agent's own, and the
-// address that it has there. ok is false unless exactly one datacenter fits.
+// ParseVirtual returns the datacenter that addr belongs to ("" for the local one) and the
+// corresponding address within that datacenter. ok is false unless exactly one datacenter matches.
 func ParseVirtual(addr netip.Addr, known []string) (datacenter string, own netip.Addr, ok bool) {
 	if !addr.Is4() {
 		return "", addr, false

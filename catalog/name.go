@@ -45,7 +45,7 @@ func EqualFold(a, b string) bool {
 	return true
 }
 
-// CompareFold compares the folded forms of two names.
+// CompareFold compares two names lexically, ignoring ASCII case.
 func CompareFold(a, b string) int {
 	for i := range min(len(a), len(b)) {
 		x, y := a[i], b[i]
@@ -91,6 +91,6 @@ func ValidDNSName(s string) bool {
 	return true
 }
 
-// Printable reports whether a name has no control characters. They could be used to forge lines
+// Printable reports whether name is free of control characters, which could be used to forge lines
 // in logs or terminals.
 func Printable(name string) bool { return !strings.ContainsFunc(name, unicode.IsControl) }

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// member returns the value of a key in CamelCase or snake_case, or nil.
+// member returns the value for key, which may be spelled in CamelCase or snake_case, or nil if
+// there is none.
 func (o Object) member(key string) any {
 	if v, ok := o[key]; ok {
 		return v
@@ -21,7 +22,7 @@ func (o Object) member(key string) any {
 	return nil
 }
 
-// Text returns a member as text, or "" if it is missing.
+// Text returns the value for key as a string, or "" if the key is missing.
 func (o Object) Text(key string) string {
 	if v := o.member(key); v != nil {
 		return fmt.Sprint(v)
@@ -29,7 +30,8 @@ func (o Object) Text(key string) string {
 	return ""
 }
 
-// Int returns a member as a number, or 0. The types of numbers differ between HCL, JSON and CBOR.
+// Int returns the value for key as an int, or 0 if it is missing or not a number. It accepts any
+// numeric type, because HCL, JSON and CBOR decode numbers differently.
 func (o Object) Int(key string) int {
 	f, err := strconv.ParseFloat(o.Text(key), 64)
 	if err != nil || !(math.Abs(f) < math.MaxInt) {
@@ -38,10 +40,10 @@ func (o Object) Int(key string) int {
 	return int(f)
 }
 
-// List returns the objects of a member, which may be one object or a list.
+// List returns the objects stored under key, whose value may be a single object or a list.
 func (o Object) List(key string) []Object { return Objects(o.member(key)) }
 
-// Child returns the first object of a member, or nil.
+// Child returns the first object stored under key, or nil.
 func (o Object) Child(key string) Object {
 	if list := o.List(key); len(list) > 0 {
 		return list[0]
@@ -49,7 +51,7 @@ func (o Object) Child(key string) Object {
 	return nil
 }
 
-// Objects returns the objects in a value, which may be one object or a list.
+// Objects returns the objects in v, which may be a single object or a list.
 func Objects(v any) (out []Object) {
 	switch v := v.(type) {
 	case map[string]any:

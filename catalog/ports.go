@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// ServicePort is a named port of a service with several ports.
+// ServicePort is one named port of a multi-port service.
 type ServicePort struct {
 	Name    string `json:"Name" cbor:",omitempty" level:"2" hcl:"name" doc:"name, unique within the service"`
 	Port    int    `json:"Port" cbor:",omitempty" level:"2" hcl:"port" doc:"port number"`
 	Default bool   `json:"Default" cbor:",omitempty" level:"2" hcl:"default" doc:"use this port in DNS answers; exactly one port must be the default"`
 }
 
-// ServicePorts has the named ports of a service in the order of its registration.
+// ServicePorts lists a service's named ports in registration order.
 type ServicePorts []ServicePort
 
 // Default returns the port that is marked as default, or 0.
@@ -26,8 +26,8 @@ func (p ServicePorts) Default() int {
 	return 0
 }
 
-// Validate validates the ports with the same rules as the official client. Port is the
-// service's own port, which must be the default one.
+// Validate checks p against the same rules as the official client. The port argument is the
+// service's Port field, which must equal the default port in p.
 func (p ServicePorts) Validate(port int) error {
 	if len(p) == 0 {
 		return nil

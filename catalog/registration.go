@@ -9,7 +9,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Registration creates or updates a node, and optionally a service and checks of it.
+// Registration creates or updates a node and, optionally, a service and checks on that node.
 type Registration struct {
 	Node *Node
 	// SkipNodeUpdate leaves an existing node unchanged.
@@ -18,16 +18,16 @@ type Registration struct {
 	Checks         []*Check
 }
 
-// Deregistration removes the service with ServiceID and its checks, else the check with
-// CheckID, else the whole node.
+// Deregistration removes a service and its checks if ServiceID is set, a single check if only
+// CheckID is set, and the whole node otherwise.
 type Deregistration struct {
 	Node      string
 	ServiceID string
 	CheckID   string
 }
 
-// Validate checks everything that does not depend on the state. Callers use it to refuse
-// invalid requests before they are written to the log.
+// Validate performs the checks that do not need the catalog state, so that callers can reject an
+// invalid request before it is written to the raft log.
 func (r *Registration) Validate() error {
 	if r.Node == nil || r.Node.Name == "" {
 		return fault.Newf(fault.Invalid, "Must provide node")
@@ -79,7 +79,7 @@ func (r *Registration) validateCheck(c *Check) error {
 	return nil
 }
 
-// Validate checks everything that does not depend on the state.
+// Validate returns an error if d does not name a node. It does not consult the catalog state.
 func (d *Deregistration) Validate() error {
 	if d.Node == "" {
 		return fault.Newf(fault.Invalid, "Must provide node")
@@ -87,7 +87,7 @@ func (d *Deregistration) Validate() error {
 	return nil
 }
 
-// HasNUL reports whether a name contains the byte that ends names in index keys.
+// HasNUL reports whether any of names contains a NUL byte, the name terminator in index keys.
 func HasNUL(names ...string) bool {
 	return slices.ContainsFunc(names, func(s string) bool { return strings.IndexByte(s, 0) >= 0 })
 }

@@ -1,13 +1,13 @@
 package catalog
 
-// Resolver has the parts of a service-resolver config entry that select the instances for a
-// service name.
+// Resolver is the part of a service-resolver config entry that determines which instances a service
+// name resolves to.
 type Resolver struct {
 	Service       string // name of the service
 	DefaultSubset string // "" means all instances
 	Subsets       map[string]Subset
 	Redirect      *Target             // use the instances of this target instead
-	Failover      map[string][]Target // by subset, or "*" for all others: targets to try in turn if there is no healthy instance
+	Failover      map[string][]Target // targets to try in order if no instance is healthy, by subset ("*" is the default)
 	Mesh          *Mesh               `cbor:",omitempty" json:",omitempty"` // only for Derived names
 }
 
@@ -17,7 +17,7 @@ type Subset struct {
 	OnlyPassing bool
 }
 
-// Target is the target of a redirect or failover.
+// Target is the destination of a redirect or failover.
 type Target struct {
 	Service    string // "" means the same service
 	Subset     string // "" means the target's default subset

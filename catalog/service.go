@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// ServiceConsul is the service that each server registers itself as.
+// ServiceConsul is the service name under which every server is registered.
 const ServiceConsul = "consul"
 
 // Service is an instance of a service on a node.
@@ -19,7 +19,7 @@ type Service struct {
 	Address           string                    `json:"Address"`
 	TaggedAddresses   map[string]ServiceAddress `json:"TaggedAddresses,omitempty"`
 	Meta              map[string]string         `json:"Meta"`
-	Port              int                       `json:"Port"` // same as the default one in Ports, if there are any
+	Port              int                       `json:"Port"` // equals the default port in Ports, if Ports is set
 	Ports             ServicePorts              `json:"Ports,omitempty" level:"2"`
 	SocketPath        string                    `json:"SocketPath,omitempty"`
 	Weights           Weights                   `json:"Weights"`
@@ -45,16 +45,16 @@ type Locality struct {
 
 func (l *Locality) same(o *Locality) bool { return l == o || l != nil && o != nil && *l == *o }
 
-// Weights has the SRV weights of an instance by status.
+// Weights specifies an instance's SRV weight for each health status.
 type Weights struct {
 	Passing int `json:"Passing"`
 	Warning int `json:"Warning"`
 }
 
-// DefaultWeights apply if a registration has none.
+// DefaultWeights is used when a registration specifies no weights.
 var DefaultWeights = Weights{Passing: 1, Warning: 1}
 
-// Proxy has the registration of a sidecar proxy.
+// Proxy holds the proxy-specific settings of a sidecar's registration.
 type Proxy struct {
 	DestinationServiceName string         `json:"DestinationServiceName,omitempty" hcl:"destination_service_name,destination_service" doc:"service that the proxy is for"`
 	DestinationServiceID   string         `json:"DestinationServiceID,omitempty" hcl:"destination_service_id" doc:"ID of that service"`
@@ -72,7 +72,7 @@ type Proxy struct {
 	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty" hcl:"envoy_extensions" later:"mesh" doc:"extensions of the proxy software"`
 }
 
-// Object is a JSON object that is stored unchanged. It is {} if missing.
+// Object is a JSON object that is stored as given. A nil Object is encoded as {}.
 type Object map[string]any
 
 // MarshalJSON implements json.Marshaler.
@@ -83,7 +83,7 @@ func (o Object) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any(o))
 }
 
-// Connect has the mesh settings of a registration.
+// Connect holds a registration's service mesh settings.
 type Connect struct {
 	Native bool `json:"Native,omitempty"`
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// TagsByService returns the tags of all instances by service name.
+// TagsByService maps each service name to the sorted union of its instances' tags.
 func TagsByService(instances []*Instance) map[string][]string {
 	sets := map[string]map[string]struct{}{}
 	for _, i := range instances {

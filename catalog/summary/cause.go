@@ -8,15 +8,16 @@ import (
 	"consul.internal/history"
 )
 
-// maxNames limits Names.First.
+// maxNames is the maximum length of Names.First.
 const maxNames = 8
 
-// Cause is a failing check of a node, or a service's failing checks that share a name.
+// Cause is a source of failures: either one failing node check, or all of a service's failing
+// checks with the same name and status.
 type Cause struct {
-	Check *catalog.Check // the one that has failed for the longest time
+	Check *catalog.Check // the check that has been failing longest
 	Since history.Moment
 	Nodes Names
-	// Down has the affected services whose instances are all critical, Degraded the others.
+	// Down lists the affected services whose instances are all critical; Degraded lists the rest.
 	Down, Degraded Names
 }
 
@@ -29,10 +30,10 @@ type Names struct {
 	Count int
 }
 
-// More returns the number of names that First lacks.
+// More returns the number of names omitted from First.
 func (n Names) More() int { return n.Count - len(n.First) }
 
-// add adds a name unless it repeats the last one.
+// add counts name and appends it if there is room. It skips a name that equals *last.
 func (n *Names) add(name string, last *string) {
 	if name == *last {
 		return

@@ -18,32 +18,34 @@ const (
 	Links    = "links"
 )
 
-// MaxSize is the largest number of items in a Result.
+// MaxSize is the maximum number of items in a Result.
 const MaxSize = 500
 
-// Query selects a part of a list.
+// Query specifies how to filter, sort and paginate a list.
 type Query struct {
 	List   string
-	Search string // part of a name, tag, ID or address
+	Search string // substring of a name, tag, ID or address
 	State  string
-	Tag    string // a whole tag if a service has it, else a part of one
-	// Sort is "name", "instances", "address" or "health" (also ""); a leading "-" reverses it.
+	Tag    string // matched exactly if any service has this tag, otherwise as a substring
+	// Sort is "name", "instances", "address" or "health" (the default). A leading "-" reverses
+	// the order.
 	Sort       string
 	Page, Size int // pages count from 1; a page past the end selects the last one
 }
 
-// Result has the selected part of a list.
+// Result is the page of a list that a Query selects.
 type Result struct {
-	Services, Nodes int    // numbers in the catalog
-	States          Health // rows that match all but Query.State, by their worst status
-	Matches         int    // length of the whole list
+	Services, Nodes int    // totals for the whole catalog
+	States          Health // matching rows by worst status, ignoring the Query.State filter
+	Matches         int    // number of matches across all pages
 
 	Rows   []Row
 	Causes []*Cause
 	Links  []Link
 }
 
-// Select answers a query. since returns when a check began to fail; it may be nil.
+// Select returns the page that q asks for. The since function, which may be nil, reports when a
+// check began to fail.
 func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Result {
 	r := Result{Services: len(c.Services), Nodes: len(c.Nodes)}
 	q.Search = strings.ToLower(strings.TrimSpace(q.Search))
@@ -128,14 +130,15 @@ func (it *Item) matches(search string) bool {
 		})
 }
 
-// minIDSearch is the shortest search that looks at IDs: "db" is part of many UUIDs.
+// minIDSearch is the minimum length of a search term that is matched against IDs. A shorter term
+// such as "db" would match many UUIDs.
 const minIDSearch = 4
 
 func contains(lower string, texts ...string) bool {
 	return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(strings.ToLower(s), lower) })
 }
 
-// Link says that a service's sidecar has another service as an upstream.
+// Link records that Source's sidecar has Destination as an upstream.
 type Link struct{ Source, Destination string }
 
 func (c Catalog) links(search string) (all []Link) {

@@ -12,7 +12,7 @@ import (
 // Health counts checks or instances by status.
 type Health struct{ Passing, Warning, Critical int }
 
-// Add increments the count of a status.
+// Add increments the counter for status s. Maintenance counts as critical.
 func (h *Health) Add(s catalog.Status) {
 	switch s {
 	case catalog.Critical, catalog.Maintenance:
@@ -27,12 +27,12 @@ func (h *Health) Add(s catalog.Status) {
 // All returns the total of all statuses.
 func (h Health) All() int { return h.Passing + h.Warning + h.Critical }
 
-// State returns the worst status, or "none".
+// State returns the worst status counted, or "none" if all counts are zero.
 func (h Health) State() string {
 	return [...]string{"critical", "warning", "none", "passing"}[h.severity()]
 }
 
-// severity is lowest for the worst state.
+// severity returns a sort key that orders the worst state first.
 func (h Health) severity() int {
 	switch {
 	case h.Critical > 0:
@@ -45,19 +45,19 @@ func (h Health) severity() int {
 	return 3
 }
 
-// Row is a service or node in its list.
+// Row is one entry in the list of services or nodes.
 type Row struct {
 	Name   string
-	Health Health // of a service's instances, or of all checks on a node
+	Health Health // counts a service's instances, or all checks on a node
 
-	Tags  []string // of a service
-	Nodes int      // number of nodes with the service
+	Tags  []string // services only
+	Nodes int      // number of nodes running the service
 
-	ID, Address string // of a node
+	ID, Address string // nodes only
 	Maintenance bool
 }
 
-// Item is a Row with the records that it was counted from. It is immutable.
+// Item is a Row together with the records it was computed from. It is immutable.
 type Item struct {
 	Row
 	instances []*catalog.Instance
@@ -65,7 +65,7 @@ type Item struct {
 	checks    []*catalog.Check
 }
 
-// Service returns the Item of a service's instances, which are sorted by node.
+// Service summarises a service's instances, which must be sorted by node.
 func Service(name string, instances []*catalog.Instance) *Item {
 	it := &Item{Row: Row{Name: name}, instances: instances}
 	for n, i := range instances {
@@ -82,7 +82,7 @@ func Service(name string, instances []*catalog.Instance) *Item {
 	return it
 }
 
-// Node returns the Item of a node with all checks on it.
+// Node summarises a node, given all the checks on it.
 func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 	it := &Item{Row: Row{Name: n.Name, ID: n.ID, Address: n.Address}, node: n, checks: checks}
 	for _, c := range checks {
@@ -92,10 +92,10 @@ func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 	return it
 }
 
-// Catalog has all services and nodes, sorted by name, ignoring case.
+// Catalog lists all services and nodes, sorted by name, ignoring case.
 type Catalog struct{ Services, Nodes []*Item }
 
-// Of returns the Catalog of an inventory that is sorted by node.
+// Of builds a Catalog from inventory, which must be sorted by node.
 func Of(inventory []*catalog.Inventory) (c Catalog) {
 	byName := map[string][]*catalog.Instance{}
 	for _, n := range inventory {
@@ -116,7 +116,7 @@ func Of(inventory []*catalog.Inventory) (c Catalog) {
 	return c
 }
 
-// Readable returns the part of the catalog about readable services and nodes.
+// Readable returns c restricted to the services and nodes that the two predicates accept.
 func (c Catalog) Readable(service, node func(name string) bool) (part Catalog) {
 	hiddenInstance := func(i *catalog.Instance) bool { return !node(i.Node.Name) || !service(i.Service.Name) }
 	for _, it := range c.Services {
