@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// aliasRetryMin and aliasRetryMax bound the pause after an alias check could not read
-	// the checks that it depends on.
+	// aliasRetryMin and aliasRetryMax bound the backoff after an alias check fails to read the
+	// checks it depends on.
 	aliasRetryMin = time.Second
 	aliasRetryMax = 30 * time.Second
 )
 
-// follow updates an alias check when the checks that it depends on change. If these
-// cannot be read, the alias keeps its status.
+// follow updates an alias check whenever the checks it depends on change. While they cannot be
+// read, the alias keeps its last status.
 func (r *Runner) follow(c *check) {
 	var last uint64
 	retry := aliasRetryMin

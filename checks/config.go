@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// DefaultOutputMaxSize is the default of check_output_max_size.
+	// DefaultOutputMaxSize is the default limit on a check's output (check_output_max_size), in
+	// bytes.
 	DefaultOutputMaxSize = 4096
 	// DefaultTimeout is the default timeout of network probes, as documented for HTTP and
 	// TCP checks.
 	DefaultTimeout = 10 * time.Second
-	// DefaultScriptTimeout is the default timeout of scripts, as documented.
+	// DefaultScriptTimeout is the documented default timeout for script checks.
 	DefaultScriptTimeout = 30 * time.Second
-	// MinInterval is the least interval between probes, so that a typing error does not
-	// cause high load.
+	// MinInterval is the minimum interval between probes. It keeps a typo from causing high load.
 	MinInterval = time.Second
-	// DefaultMaxProbes limits concurrent network probes. Each needs a socket, and the
-	// limit of open files may be 1024.
+	// DefaultMaxProbes limits concurrent network probes. Each needs a socket, and the open file
+	// limit may be as low as 1024.
 	DefaultMaxProbes = 512
 	// DefaultMaxScripts limits concurrent scripts, each of which is a process.
 	DefaultMaxScripts = 64
@@ -66,27 +66,27 @@ type Sink interface {
 	UpdateCheck(id string, status catalog.Status, output string)
 }
 
-// Followed has the checks that an alias check depends on, at an index.
+// Followed is a snapshot of the checks that an alias check depends on.
 type Followed struct {
-	Checks []*catalog.Check // without the alias itself
+	Checks []*catalog.Check // excludes the alias check itself
 	Found  bool             // the service (or node) exists
-	Index  uint64           // last for the next call
+	Index  uint64           // pass as the last argument of the next FollowFunc call
 }
 
-// FollowFunc returns the checks that an alias check depends on. If last is not 0, it
-// waits until they may have changed since last, or ctx ends.
+// FollowFunc returns the checks that an alias check depends on. If last is a non-zero index, it
+// blocks until the checks may have changed after that index or ctx is done.
 type FollowFunc func(ctx context.Context, id string, d *Definition, last uint64) (Followed, error)
 
-// TLSFunc returns the TLS settings for checks: certificate, trusted authorities and
-// server name. It is called for each connection, so that new certificates are used. The
-// caller may modify the result.
+// TLSFunc returns the TLS settings for checks: the client certificate, trusted CAs and server name.
+// It is called for each connection, so that renewed certificates take effect. The caller may modify
+// the result.
 type TLSFunc func() *tls.Config
 
 // Deps are the components that a Runner uses.
 type Deps struct {
 	Sink   Sink
 	Follow FollowFunc        // nil disables alias checks
-	TLS    TLSFunc           // nil means no client certificate and the system's authorities
+	TLS    TLSFunc           // nil means the system's root CAs and no client certificate
 	Logger *zap.Logger       // optional
 	Rand   func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 }

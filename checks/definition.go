@@ -7,12 +7,12 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Definition is the definition of a health check. It must have exactly one kind.
+// Definition describes a health check. It must set the fields of exactly one kind of check.
 //
-// Configuration files and registrations over HTTP are decoded into it by the `hcl` tags.
-// For durations and limits zero means the default.
+// Both configuration files and HTTP registrations are decoded using the `hcl` tags. A zero duration
+// or limit selects the default.
 type Definition struct {
-	Pos hclconf.Range `hcl:",range" json:"-"` // position in a file; cleared by the validation
+	Pos hclconf.Range `hcl:",range" json:"-"` // position in the source file; cleared during validation
 
 	ID        string         `hcl:"id,check_id" doc:"ID on this machine; default is the name"`
 	Name      string         `hcl:"name" doc:"name"`

@@ -26,16 +26,16 @@ const (
 	dockerSocket = "unix:///var/run/docker.sock"
 	// dockerShell is the default shell in a container, as documented.
 	dockerShell = "/bin/sh"
-	// dockerAnswer limits a response of the engine, except for output. The longest, of
-	// inspect, has 2 KiB.
+	// dockerAnswer limits the size of an engine response, other than command output. The largest,
+	// the inspect response, is about 2 KiB.
 	dockerAnswer = 64 << 10
-	// dockerPoll is the interval for polling a command that has closed its output but not
-	// ended.
+	// dockerPoll is the polling interval for a command that has closed its output but not yet
+	// exited.
 	dockerPoll = 50 * time.Millisecond
 )
 
-// Docker is the address of the Docker engine. The zero value uses DOCKER_HOST,
-// DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.
+// Docker specifies how to reach the Docker engine. The zero value uses the environment variables
+// DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.
 type Docker struct {
 	Host    string // such as unix:///var/run/docker.sock or tcp://127.0.0.1:2375
 	CertDir string // directory with ca.pem, cert.pem and key.pem; "" disables TLS
@@ -194,8 +194,7 @@ func (e *engine) inspect(ctx context.Context, id string) (running bool, code int
 	return false, *out.ExitCode, nil
 }
 
-// wait waits for the end of a command that has closed its output, and returns its exit
-// code.
+// wait polls until a command that has closed its output exits, and returns the exit code.
 func (e *engine) wait(ctx context.Context, id string) (int, error) {
 	for {
 		running, code, err := e.inspect(ctx, id)
@@ -212,8 +211,8 @@ func (e *engine) wait(ctx context.Context, id string) (int, error) {
 	}
 }
 
-// demultiplex copies the output in an engine's stream. Each frame has a header of eight
-// bytes: stream number, three zeros, length.
+// demultiplex copies the payload of Docker's multiplexed stream from src to dst. Each frame has an
+// 8-byte header: the stream number, three zero bytes and the payload length.
 func demultiplex(dst io.Writer, src io.Reader) error {
 	var head [8]byte
 	for {
@@ -259,13 +258,13 @@ func orDefault(s, def string) string {
 	return s
 }
 
-// dockerProbe runs a command in a container and evaluates its exit code as for scripts.
-// Docker cannot stop a command: after a timeout it continues, and no new one is started
-// until it has ended.
+// dockerProbe returns a probe that runs a command in a container and interprets the exit code like
+// a script's. Docker cannot stop a command, so one that times out keeps running, and the probe
+// starts no new command until it exits.
 func dockerProbe(d *Definition, where Docker, timeout time.Duration, maxSize int) probe {
 	e, unusable := newEngine(where)
 	cmd := dockerCommand(d)
-	var left string // exec ID of a command that may still run after a timeout
+	var left string // exec ID of a timed-out command that may still be running
 	return func(ctx context.Context) (catalog.Status, string) {
 		if unusable != nil {
 			return catalog.Critical, unusable.Error()

@@ -15,10 +15,10 @@ import (
 	"consul.internal/catalog"
 )
 
-// maxHealthReply limits a response, which normally has a few bytes.
+// maxHealthReply limits the size of a gRPC health response, which is normally a few bytes.
 const maxHealthReply = 4 << 10
 
-// aLongTimeAgo is a deadline that ends blocked reads and writes.
+// aLongTimeAgo is a deadline in the past, used to interrupt blocked reads and writes.
 var aLongTimeAgo = time.Unix(1, 0)
 
 // grpcProbe calls the standard gRPC health service. The target is HOST:PORT or
@@ -30,7 +30,7 @@ func grpcProbe(d *Definition, own TLSFunc) probe {
 		if d.GRPCUseTLS {
 			creds = credentials.NewTLS(tlsConfig(d, own))
 		}
-		// With passthrough the dialer resolves the name for each probe.
+		// The passthrough scheme makes the dialer resolve the name on every probe.
 		conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(creds),
 			grpc.WithUserAgent("Consul Health Check"), grpc.WithDisableServiceConfig(), grpc.WithNoProxy(),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxHealthReply)))
@@ -58,7 +58,7 @@ func h2pingProbe(d *Definition, own TLSFunc) probe {
 			return catalog.Critical, fmt.Sprintf("Failed to dial to %s: %s", d.H2PING, err)
 		}
 		defer conn.Close() //nolint:errcheck // the client connection below may have closed it already
-		// The preface of NewClientConn is written without a context.
+		// NewClientConn takes no context, so use a deadline to interrupt its write of the preface.
 		stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(aLongTimeAgo) })
 		defer stop()
 		//lint:ignore SA1019 the connections of net/http, which are to replace it, cannot ping

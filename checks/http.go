@@ -22,8 +22,8 @@ const (
 	maxHeaderBytes = 64 << 10
 )
 
-// httpClients has two shared transports, one that verifies certificates and one that does
-// not. Checks with tls_server_name have their own.
+// httpClients shares two transports among HTTP checks: one verifies certificates and one does not.
+// A check that sets tls_server_name gets its own transport.
 type httpClients struct {
 	own              TLSFunc
 	verify, insecure *http.Transport
@@ -35,9 +35,9 @@ func newHTTPClients(own TLSFunc) *httpClients {
 
 func newTransport(d *Definition, own TLSFunc) *http.Transport {
 	return &http.Transport{
-		// Each probe opens a new connection, because a healthy service must accept them.
+		// Open a new connection for each probe: a healthy service must accept new connections.
 		DisableKeepAlives: true,
-		// Not TLSClientConfig, so that each connection uses the current certificate.
+		// Use a dialer instead of TLSClientConfig, so each connection gets the current certificate.
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return dialTLS(ctx, tlsConfig(d, own), addr)
 		},
@@ -56,7 +56,7 @@ func (h *httpClients) get(d *Definition) *http.Client {
 	return &http.Client{Transport: t, CheckRedirect: redirects(d)}
 }
 
-// tlsConfig returns the agent's TLS settings with those of the check.
+// tlsConfig returns the agent's TLS settings with the check's overrides applied.
 func tlsConfig(d *Definition, own TLSFunc) *tls.Config {
 	c := own()
 	c.ServerName = cmp.Or(d.TLSServerName, c.ServerName)
@@ -64,8 +64,8 @@ func tlsConfig(d *Definition, own TLSFunc) *tls.Config {
 	return c
 }
 
-// redirects returns the redirect policy of a check. The check's headers may contain a
-// secret, so they are not sent to other hosts, or unencrypted after https.
+// redirects returns a check's redirect policy. The check's headers may contain secrets, so they are
+// dropped on a redirect to another host or from https to http.
 func redirects(d *Definition) func(*http.Request, []*http.Request) error {
 	return func(req *http.Request, via []*http.Request) error {
 		first := via[0].URL
@@ -86,7 +86,8 @@ func redirects(d *Definition) func(*http.Request, []*http.Request) error {
 	}
 }
 
-// httpProbe is passing for status 2xx, warning for 429, and critical otherwise.
+// httpProbe returns a probe that reports passing for a 2xx response, warning for 429, and critical
+// otherwise.
 func httpProbe(d *Definition, client *http.Client, maxSize int) probe {
 	method := d.Method
 	if method == "" {

@@ -6,10 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// Clean returns the beginning of s as valid UTF-8 with at most size bytes, without
-// cutting a character.
+// Clean converts s to valid UTF-8 and truncates it to at most size bytes without splitting a rune.
 func Clean(s string, size int) string {
-	// Avoids copying a long output.
+	// Truncate first to avoid copying a long output.
 	if len(s) > size+utf8.UTFMax {
 		s = s[:size+utf8.UTFMax]
 	}
@@ -55,7 +54,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// String returns the kept output. If it is incomplete, the first line says so.
+// String returns the retained output, preceded by a notice if it was truncated.
 func (t *tail) String() string {
 	s := string(t.buf[t.next:]) + string(t.buf[:t.next])
 	if t.total <= int64(t.size) {

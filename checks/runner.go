@@ -12,7 +12,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// probe runs a check once. It must return when ctx ends.
+// probe runs a check once. It must return promptly when ctx is done.
 type probe func(ctx context.Context) (catalog.Status, string)
 
 // Runner runs checks. An idle check needs a timer but no goroutine, except for alias
@@ -33,10 +33,10 @@ type Runner struct {
 	checks map[string]*check
 }
 
-// ErrClosed is returned after Close.
+// ErrClosed is returned by Add after the Runner has been closed.
 var ErrClosed = errors.New("the check cannot be started or changed: the agent is shutting down")
 
-// New returns a Runner without checks.
+// New validates cfg and returns an idle Runner. Use Add to start checks.
 func New(cfg Config, deps Deps) (*Runner, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -66,19 +66,19 @@ type check struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
-	// mu prevents reports after Remove.
+	// mu guards the fields below and ensures that no result is reported after Remove.
 	mu       sync.Mutex
 	removed  bool
-	early    bool // the current run is ahead of schedule; the next one is spread
+	early    bool // this run was triggered early, so the next gets a random delay
 	timer    *time.Timer
 	deadline time.Time // TTL checks: expiry
 	output   string    // TTL checks: last output
 	counts   threshold
 }
 
-// Add starts a check. It replaces a check with the same ID. ttlLeft is the remaining time
-// of a TTL check after a restart; 0 means its whole TTL. The definition must be valid and
-// must not change afterwards.
+// Add starts a check, replacing any check with the same ID. ttlLeft is the time remaining for a TTL
+// check restored after a restart; 0 means the full TTL. The definition must be valid and must not
+// be modified afterwards.
 func (r *Runner) Add(id string, d *Definition, ttlLeft time.Duration) error {
 	if err := r.cfg.Systemd.Supports(d); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (r *Runner) start(c *check, ttlLeft time.Duration) error {
 // RunNow runs a new check immediately. It has no effect on TTL and alias checks.
 func (r *Runner) RunNow(id string) { r.RunAfter(id, 0) }
 
-// RunAfter is RunNow after a delay.
+// RunAfter is like RunNow but runs the check after the given delay.
 func (r *Runner) RunAfter(id string, delay time.Duration) {
 	r.mu.Lock()
 	c := r.checks[id]
@@ -192,8 +192,8 @@ func (r *Runner) maxSize(d *Definition) int {
 	return r.cfg.OutputMaxSize
 }
 
-// Remove stops a check and cancels its probe. After it returns, the sink gets no further
-// result of the check.
+// Remove stops a check and cancels its probe. Once Remove returns, the sink receives no more results
+// for that check.
 func (r *Runner) Remove(id string) {
 	r.mu.Lock()
 	c := r.checks[id]

@@ -12,11 +12,11 @@ import (
 	"consul.internal/catalog"
 )
 
-// scriptGrace is how long the output is read after a script has ended, because its
-// children may keep the pipe open.
+// scriptGrace limits how long output is read after a script exits, because its child processes may
+// keep the pipe open.
 const scriptGrace = time.Second
 
-// execute runs a command and writes its output to out. When ctx ends, it kills the whole
+// execute runs a command and writes its output to out. If ctx is done first, it kills the whole
 // process group.
 func execute(ctx context.Context, out io.Writer, command string, args ...string) error {
 	cmd := exec.CommandContext(ctx, command, args...)

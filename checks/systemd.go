@@ -11,20 +11,21 @@ import (
 )
 
 const (
-	// systemdRunDir exists where systemd is the init system, see sd_booted(3).
+	// systemdRunDir exists only if systemd is the init system; see sd_booted(3).
 	systemdRunDir = "/run/systemd/system"
-	// maxUnitName is the length limit of unit names, see systemd.unit(5).
+	// maxUnitName is the maximum length of a unit name; see systemd.unit(5).
 	maxUnitName = 255
-	// systemctlOutput is enough for three properties and an error message.
+	// systemctlOutput is how many bytes of systemctl output are kept: enough for three properties
+	// and an error message.
 	systemctlOutput = 1024
 )
 
 // ErrNoServiceManager is returned for os_service checks on machines without systemd.
 var ErrNoServiceManager = errors.New("not implemented: os_service checks need systemd, which is not running on this machine; use another kind of check")
 
-// Systemd configures how os_service checks query systemd. The zero value is the default.
+// Systemd configures how os_service checks query systemd. The zero value uses the defaults.
 type Systemd struct {
-	RunDir  string // exists if systemd runs; "" means /run/systemd/system
+	RunDir  string // directory that exists if systemd is running; "" means /run/systemd/system
 	Command string // "" means systemctl
 }
 
@@ -42,8 +43,8 @@ func (s Systemd) Supports(d *Definition) error {
 	return nil
 }
 
-// validUnit reports whether name has only characters that unit names may have. It rejects
-// patterns, which systemctl would accept.
+// validUnit reports whether name is a valid systemd unit name. It rejects glob patterns, which
+// systemctl would accept.
 func validUnit(name string) bool {
 	if len(name) > maxUnitName {
 		return false
@@ -57,8 +58,8 @@ func validUnit(name string) bool {
 	return true
 }
 
-// osServiceProbe is passing while a unit is active, and critical otherwise, also while it
-// starts or stops. If its state is unknown, the check is warning.
+// osServiceProbe returns a probe that reports passing while a unit is active, warning if its state
+// is unknown, and critical otherwise, including while it is starting or stopping.
 func osServiceProbe(d *Definition, s Systemd) probe {
 	command := orDefault(s.Command, "systemctl")
 	return func(ctx context.Context) (catalog.Status, string) {
@@ -74,7 +75,7 @@ func osServiceProbe(d *Definition, s Systemd) probe {
 	}
 }
 
-// unitStatus evaluates the properties that systemctl prints.
+// unitStatus derives a check's status and output from the properties that systemctl printed.
 func unitStatus(name, shown string) (catalog.Status, string) {
 	var load, active, sub string
 	for line := range strings.Lines(shown) {

@@ -11,7 +11,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// tcpProbe is passing if it can connect, with TLS if configured.
+// tcpProbe returns a probe that passes if it can connect, using TLS if configured.
 func tcpProbe(d *Definition, own TLSFunc) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		conn, err := dial(ctx, d, own, d.TCP, d.TCPUseTLS)
@@ -38,8 +38,8 @@ func dialTLS(ctx context.Context, cfg *tls.Config, addr string) (net.Conn, error
 	return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 }
 
-// udpProbe sends one datagram. It is passing with a response and without one, because
-// most services ignore unknown datagrams. It is critical if the port is closed.
+// udpProbe returns a probe that sends one datagram and reports critical if the port is closed. The
+// probe passes even without a response, because most services ignore unknown datagrams.
 func udpProbe(d *Definition) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		conn, err := new(net.Dialer).DialContext(ctx, "udp", d.UDP)
@@ -47,7 +47,7 @@ func udpProbe(d *Definition) probe {
 			return catalog.Critical, err.Error()
 		}
 		defer conn.Close() //nolint:errcheck // a datagram socket has nothing to flush
-		// End the read when ctx ends.
+		// Interrupt the read when ctx is done.
 		stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(aLongTimeAgo) })
 		defer stop()
 		if _, err := conn.Write([]byte("health")); err != nil {

@@ -2,7 +2,7 @@ package checks
 
 import "consul.internal/catalog"
 
-// threshold changes a status only after the configured number of equal results in a row.
+// threshold delays a status change until the configured number of consecutive successes or failures.
 type threshold struct {
 	successes, failures int
 }

@@ -40,7 +40,7 @@ func (r *Runner) expire(c *check) {
 	r.deps.Sink.UpdateCheck(c.id, catalog.Critical, Clean(Expired(c.output), c.maxSize))
 }
 
-// Expired returns the output of an expired TTL check. last is its last output.
+// Expired returns the output to report for an expired TTL check, given its last output.
 func Expired(last string) string {
 	const text = "TTL expired"
 	switch {

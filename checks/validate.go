@@ -12,7 +12,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Kind is the kind of a check, as in the catalog's Check.Type.
+// Kind identifies how a check determines health. Its values are those of catalog.Check.Type.
 type Kind string
 
 // The kinds of checks.
@@ -37,7 +37,7 @@ func (d *Definition) Kind() Kind {
 	return ""
 }
 
-// kinds returns all kinds that the definition has fields for.
+// kinds returns every kind whose fields are set in d.
 func (d *Definition) kinds() []Kind {
 	var out []Kind
 	add := func(given bool, k Kind) {
@@ -58,8 +58,8 @@ func (d *Definition) kinds() []Kind {
 	return out
 }
 
-// RunsCommands reports whether the check runs a command, on the machine or in a
-// container. The agent must permit such checks.
+// RunsCommands reports whether the check runs a command, on the host or in a container. Such checks
+// must be enabled in the agent's configuration.
 func (d *Definition) RunsCommands() bool { return len(d.Args) > 0 || d.DockerContainerID != "" }
 
 // Supported returns an error if this machine cannot run the check.
