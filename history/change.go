@@ -1,7 +1,7 @@
-// Package history remembers the recent changes of a server's state, for the web pages.
+// Package history records recent changes to a server's state for the web UI.
 //
-// The history is in memory only and not replicated: each server notes when it applied a change.
-// It has no values of keys and no secrets.
+// The history is kept in memory and is not replicated: each server records when it applied a change.
+// It contains no KV values and no secrets.
 package history
 
 import (
@@ -16,7 +16,7 @@ import (
 	"consul.internal/query"
 )
 
-// Kind is the kind of a changed object.
+// Kind identifies the type of object that changed.
 type Kind string
 
 // Kinds of objects.
@@ -45,29 +45,29 @@ const (
 // maxDetail limits the output of a check in a Change, in bytes.
 const maxDetail = 160
 
-// Change is one change of one object.
+// Change describes a single change to one object.
 type Change struct {
 	At    time.Time
 	Index uint64
 	Kind  Kind
 	Verb  string
-	ID    string // for a config entry its kind
+	ID    string // the object's ID, or a config entry's kind
 	Name  string
-	// Node and Service are the names of those that the object belongs to.
+	// Node and Service name the node and service that the object belongs to, if any.
 	Node, Service string
-	// From and To are the statuses of a check; "" if it did not exist.
+	// From and To are a check's old and new status, or "" where the check does not exist.
 	From, To catalog.Status
 	Detail   string
 }
 
-// size estimates the memory that a Change keeps in use.
+// size estimates the memory retained by c, in bytes.
 func (c *Change) size() int {
 	const fixed = 200
 	return fixed + len(c.ID) + len(c.Name) + len(c.Node) + len(c.Service) + len(c.Detail)
 }
 
-// describe compares two versions of a record, of which one may be nil. It returns false for
-// changes that are not kept, such as new output of a check.
+// describe builds a Change from the old and new versions of a record, one of which may be nil. It
+// returns false for changes that are not recorded, such as an update to a check's output.
 func describe(before, after any) (Change, bool) {
 	c, record := Change{Verb: Changed}, after
 	switch {
@@ -108,7 +108,7 @@ func describe(before, after any) (Change, bool) {
 		c.Kind, c.ID, c.Name = Config, r.Kind, r.Name
 	case *query.Query:
 		c.Kind, c.ID, c.Name = Query, r.ID, r.Name
-		return c, r.Name != "" // the ID of a query without a name is its secret
+		return c, r.Name != "" // an unnamed query's ID is a secret
 	case *acl.Token:
 		c.Kind, c.ID, c.Name = Token, r.AccessorID, cmp.Or(r.Name, r.Description)
 	case *acl.Policy:

@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// queueBytes limits each queue of a Log: about 8,000 changes.
+	// queueBytes is the capacity of each of a Log's queues, enough for about 8,000 changes.
 	queueBytes = 2 << 20
-	// maxMarks limits each list of marks: one for each minute of a week.
+	// maxMarks is the capacity of each list of marks, enough for a week at one mark per minute.
 	maxMarks = 7 * 24 * 60
 )
 
-// Log has the most recent changes. It is safe for concurrent use.
+// Log retains the most recent changes. It is safe for concurrent use.
 type Log struct {
 	now func() time.Time
 
 	mu sync.Mutex
-	// Kinds have separate queues, so that busy keys do not displace a failed check.
+	// Changes are queued by kind, so that frequent KV writes cannot evict a check failure.
 	queues           [4]queue
 	seconds, minutes marks
 	began            time.Time
-	failing          map[checkID]time.Time // when each check that does not pass got its status
+	failing          map[checkID]time.Time // when each failing check entered its current status
 }
 
 type checkID struct{ node, id string }
 
 func idOf(node, id string) checkID { return checkID{catalog.Fold(node), catalog.Fold(id)} }
 
-// queue has changes, oldest first.
+// queue is a size-limited list of changes, oldest first.
 type queue struct {
 	changes []*Change
 	bytes   int
@@ -60,7 +60,7 @@ func (q *queue) add(c *Change) {
 	}
 }
 
-// mark is the first index that was applied in a second or minute.
+// mark records the first raft index applied within a given second or minute.
 type mark struct {
 	index uint64
 	unix  int64
@@ -87,7 +87,7 @@ func New(now func() time.Time) *Log {
 	return l
 }
 
-// Reset empties the log. It is called when the state was replaced as a whole.
+// Reset empties the log. It is called when the entire state has been replaced.
 func (l *Log) Reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,8 +95,8 @@ func (l *Log) Reset() {
 	l.seconds, l.minutes, l.began, l.failing = nil, nil, l.now(), map[checkID]time.Time{}
 }
 
-// Record notes that a record was changed by a transaction that begins at index. before is nil
-// for a new record, after for a deleted one.
+// Record logs a change made by the transaction that begins at index, given the old and new versions
+// of a record. The old version is nil for a creation, and the new one is nil for a deletion.
 func (l *Log) Record(index uint64, before, after any) {
 	c, kept := describe(before, after)
 	c.At, c.Index = l.now(), index
@@ -115,8 +115,8 @@ func (l *Log) Record(index uint64, before, after any) {
 	}
 }
 
-// List returns at most limit wanted changes of a kind ("" for all), newest first, and the time
-// after which the list is complete.
+// List returns up to limit changes that are of the given kind ("" for any) and satisfy wanted,
+// newest first. It also returns the time after which the list is complete.
 func (l *Log) List(kind Kind, limit int, wanted func(*Change) bool) (list []*Change, since time.Time) {
 	l.mu.Lock()
 	since = l.began
@@ -142,7 +142,8 @@ func (l *Log) List(kind Kind, limit int, wanted func(*Change) bool) (list []*Cha
 	return list[:min(limit, len(list))], since
 }
 
-// When returns the time of a record's index: to the second for recent ones, else to the minute.
+// When returns the time at which a raft index was applied, accurate to the second for recent indexes
+// and to the minute for older ones.
 func (l *Log) When(index uint64) Moment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +158,7 @@ func (l *Log) When(index uint64) Moment {
 	return Moment{l.began, true}
 }
 
-// FailingSince returns when a check that does not pass got its status.
+// FailingSince returns when the failing check c entered its current status.
 func (l *Log) FailingSince(c *catalog.Check) Moment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
