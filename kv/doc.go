@@ -1,6 +1,5 @@
-// Package kv has the types of the key/value store: entries, sessions, events, and the
-// operations of transactions, with their limits and the validation that does not need the
-// state.
+// Package kv defines the types of the key/value store: entries, sessions, events and transaction
+// operations, along with their limits and stateless validation.
 //
-// Package store/state stores them and validates the rest.
+// Package store/state stores them and performs the validation that depends on the state.
 package kv

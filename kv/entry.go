@@ -9,7 +9,7 @@ import (
 type Entry struct {
 	LockIndex   uint64 `cbor:",omitempty"` // number of times that the key was locked
 	Key         string
-	Flags       uint64 `cbor:",omitempty"`                   // for clients; not interpreted
+	Flags       uint64 `cbor:",omitempty"`                   // opaque value for use by clients
 	Value       []byte `cbor:",omitempty"`                   // nil if empty
 	Session     string `json:",omitempty" cbor:",omitempty"` // session that holds the lock
 	CreateIndex uint64
@@ -21,15 +21,15 @@ func (e *Entry) Same(other *Entry) bool {
 	return e.LockIndex == other.LockIndex && e.Flags == other.Flags && e.Session == other.Session && slices.Equal(e.Value, other.Value)
 }
 
-// Bare returns the entry without its value.
+// Bare returns a copy of the entry without its value.
 func (e *Entry) Bare() *Entry {
 	c := *e
 	c.Value = nil
 	return &c
 }
 
-// AddName appends a key to a sorted list of names without duplicates. If separator is not "",
-// the key is cut after the first separator that follows the prefix.
+// AddName appends key to the sorted list names, unless that would create a duplicate. If separator
+// is not empty, key is first truncated after the first separator that follows prefix.
 func AddName(names []string, key, prefix, separator string) []string {
 	if separator != "" {
 		if i := strings.Index(key[len(prefix):], separator); i >= 0 {
@@ -44,7 +44,7 @@ func AddName(names []string, key, prefix, separator string) []string {
 
 // Limits that cannot be configured.
 const (
-	// MaxKey is the maximum length of a key in bytes. It must fit into the header of a request.
+	// MaxKey is the maximum length of a key in bytes. A key must fit in an HTTP request header.
 	MaxKey = 32 << 10
 	// MaxOps is the maximum number of operations in a transaction, as in Consul.
 	MaxOps = 128

@@ -10,32 +10,32 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Event is a user event for the agents of a datacenter. Only the agents that it matches keep
-// it, and only for a limited number of later events.
+// Event is a user event broadcast to the agents of a datacenter. An agent keeps only the events
+// whose filters it matches, and only a limited number of recent ones.
 type Event struct {
 	ID            string
 	Name          string
 	Payload       []byte `cbor:",omitempty"`
 	NodeFilter    string `cbor:",omitempty"` // regular expression for the node name
 	ServiceFilter string `cbor:",omitempty"` // regular expression for the names of the node's services
-	TagFilter     string `cbor:",omitempty"` // regular expression for the tags of such a service
+	TagFilter     string `cbor:",omitempty"` // regular expression for the tags of a matching service
 	Version       int
 	LTime         uint64 // Lamport time in the gossip pool
 
-	Received time.Time `json:"-" cbor:"-"` // when this agent received it
+	Received time.Time `json:"-" cbor:"-"` // when this agent received the event
 }
 
-// EventVersion is the current version of events.
+// EventVersion is the current version of the event format.
 const EventVersion = 1
 
-// MaxEvent is the maximum size of an encoded event in bytes. It shares a packet with other
-// messages.
+// MaxEvent is the maximum size of an encoded event in bytes. An event has to share a gossip packet
+// with other messages.
 const MaxEvent = 512
 
-// Filter has the compiled filters of an event.
+// Filter is the compiled form of an event's node, service and tag filters.
 type Filter struct{ node, service, tag *regexp.Regexp }
 
-// Filter compiles the filters. The error names the invalid one.
+// Filter validates the event and compiles its filters. If a filter is invalid, the error says which.
 func (e *Event) Filter() (f Filter, err error) {
 	if e.Name == "" {
 		return f, fault.Newf(fault.Invalid, "Missing name")
@@ -57,7 +57,8 @@ func (e *Event) Filter() (f Filter, err error) {
 	return f, nil
 }
 
-// Matches reports whether an event is for a node. Services has its services' names and tags.
+// Matches reports whether the filter selects the given node. The services iterator yields the name
+// and tags of each service on that node.
 func (f Filter) Matches(node string, services iter.Seq2[string, []string]) bool {
 	if f.node != nil && !f.node.MatchString(node) {
 		return false
@@ -81,7 +82,7 @@ func (f Filter) Matches(node string, services iter.Seq2[string, []string]) bool 
 	return false
 }
 
-// Index returns the index of an event for blocking queries. It is made from its ID, a UUID.
+// Index returns the event's index for blocking queries, which is derived from its UUID.
 func (e *Event) Index() uint64 {
 	hex := strings.ReplaceAll(e.ID, "-", "")
 	if len(hex) != 32 {

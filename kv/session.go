@@ -8,15 +8,15 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Session is a lease on locks. It ends with its node, with one of its checks, or if it is not
-// renewed in time.
+// Session is a lease under which locks are held. It is invalidated when its node is removed, when
+// one of its checks fails or is removed, or when it is not renewed in time.
 type Session struct {
 	ID            string
 	Name          string
 	Node          string
-	LockDelay     time.Duration // nanoseconds, as clients read it
+	LockDelay     time.Duration // encoded in nanoseconds, as clients expect
 	Behavior      Behavior
-	TTL           string   // duration; "" means that it need not be renewed
+	TTL           string   // duration string; "" means the session needs no renewal
 	NodeChecks    []string // check IDs
 	ServiceChecks []ServiceCheck
 	CreateIndex   uint64
@@ -29,7 +29,7 @@ type ServiceCheck struct {
 	Namespace string `json:",omitempty" cbor:",omitempty"`
 }
 
-// Behavior says what happens to the keys that a session has locked when it ends.
+// Behavior determines what happens to a session's locked keys when the session ends.
 type Behavior string
 
 // Values of Behavior.
@@ -40,24 +40,24 @@ const (
 
 // Limits for sessions.
 const (
-	// MinTTL is the default of session_ttl_min.
+	// MinTTL is the default lower limit on session TTLs (session_ttl_min).
 	MinTTL = 10 * time.Second
-	// LeastTTL is the smallest value of session_ttl_min. Expired sessions are deleted through
-	// the raft log, so a lower value would cause too many writes. The log applies this limit,
-	// because it must be the same on all servers and during replay.
+	// LeastTTL is the lowest allowed session_ttl_min. Expired sessions are deleted through the raft
+	// log, so a lower value would cause too many writes. Log entries are validated against this
+	// fixed limit, because the outcome must be the same on all servers and during replay.
 	LeastTTL = time.Second
 	MaxTTL   = 24 * time.Hour
-	// MaxLockDelay is the maximum lock delay. Longer ones are reduced to it.
+	// MaxLockDelay is the maximum lock delay. Longer delays are capped at this value.
 	MaxLockDelay = time.Minute
-	// DefaultLockDelay is the lock delay of sessions without one.
+	// DefaultLockDelay is used for sessions that do not specify a lock delay.
 	DefaultLockDelay = 15 * time.Second
-	// TTLFactor times its TTL after the last renewal, a session expires. The TTL is a lower
-	// bound.
+	// TTLFactor is the multiple of its TTL after which an unrenewed session expires. The TTL
+	// itself is only a lower bound.
 	TTLFactor = 2
 )
 
-// Validate validates what does not depend on the state, and sets defaults. Least is the minimum
-// TTL.
+// Validate fills in defaults and performs the checks that do not need the stored state. The
+// argument is the minimum allowed TTL.
 func (s *Session) Validate(least time.Duration) error {
 	switch s.Behavior {
 	case "":
@@ -97,11 +97,11 @@ func (s *Session) Lease() time.Duration {
 	return ttl
 }
 
-// Delay returns how long keys cannot be locked again after the session has ended.
+// Delay returns the effective lock delay: how long the session's keys cannot be locked after it ends.
 func (s *Session) Delay() time.Duration { return max(0, min(s.LockDelay, MaxLockDelay)) }
 
-// DependsOn reports whether the session ends when a check of its node becomes critical. Same
-// compares two check IDs.
+// DependsOn reports whether the session ends if the given check on its node turns critical. Check
+// IDs are compared by calling same.
 func (s *Session) DependsOn(check string, same func(a, b string) bool) bool {
 	return slices.ContainsFunc(s.NodeChecks, func(id string) bool { return same(id, check) }) ||
 		slices.ContainsFunc(s.ServiceChecks, func(c ServiceCheck) bool { return same(c.ID, check) })

@@ -6,7 +6,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// Op is an operation of a transaction. Exactly one field is set.
+// Op is one operation in a transaction. Exactly one field is set.
 type Op struct {
 	KV      *KeyOp     `json:",omitempty" cbor:",omitempty"`
 	Node    *NodeOp    `json:",omitempty" cbor:",omitempty"`
@@ -43,7 +43,7 @@ type CheckOp struct {
 	Check catalog.Check
 }
 
-// Result is the result of an operation.
+// Result holds the record returned by one operation in a transaction.
 type Result struct {
 	KV      *Entry           `json:",omitempty" cbor:",omitempty"`
 	Node    *catalog.Node    `json:",omitempty" cbor:",omitempty"`
@@ -51,13 +51,13 @@ type Result struct {
 	Check   *catalog.Check   `json:",omitempty" cbor:",omitempty"`
 }
 
-// OpError is the error of an operation that made the transaction fail.
+// OpError describes an operation that caused its transaction to fail.
 type OpError struct {
 	OpIndex int
 	What    string
 }
 
-// Failed is the error of a transaction. It has the errors of all failed operations.
+// Failed is the error returned for a failed transaction. It lists every operation that failed.
 type Failed []OpError
 
 func (f Failed) Error() string {
@@ -82,20 +82,20 @@ func (o *Op) verb() (v Verb, noun string, known bool) {
 	return "", "", false
 }
 
-// Changes reports whether an operation can change anything.
+// Changes reports whether the operation can modify the state.
 func (o *Op) Changes() bool {
 	v, _, known := o.verb()
 	return known && v.Changes()
 }
 
-// Reads reports whether an operation only returns a record.
+// Reads reports whether the operation is a single-record read: Get or GetOrEmpty.
 func (o *Op) Reads() bool {
 	v, _, _ := o.verb()
 	return v == Get || v == GetOrEmpty
 }
 
-// ValidateOps validates operations as far as possible without the state. It returns the errors
-// of those that can never succeed.
+// ValidateOps validates ops as far as possible without the stored state. It returns an error for each
+// operation that can never succeed.
 func ValidateOps(ops []Op) Failed {
 	var failed Failed
 	for i := range ops {

@@ -1,6 +1,6 @@
 package kv
 
-// Verb is the verb of an operation.
+// Verb names the action that a transaction operation performs.
 type Verb string
 
 // Verbs. Nodes, services and checks support Get, Set, CAS, Delete and DeleteCAS only.
@@ -20,7 +20,7 @@ const (
 	DeleteCAS      Verb = "delete-cas"
 )
 
-// Changes reports whether a verb can change anything. Unknown verbs cannot.
+// Changes reports whether v can modify the state. It returns false for unknown verbs.
 func (v Verb) Changes() bool {
 	switch v {
 	case Set, CAS, Lock, Unlock, Delete, DeleteTree, DeleteCAS:
@@ -29,7 +29,7 @@ func (v Verb) Changes() bool {
 	return false
 }
 
-// OfKeys reports whether keys support a verb.
+// OfKeys reports whether v is valid in a key operation.
 func (v Verb) OfKeys() bool {
 	switch v {
 	case Get, GetOrEmpty, GetTree, CheckIndex, CheckSession, CheckNotExists:
@@ -38,7 +38,7 @@ func (v Verb) OfKeys() bool {
 	return v.Changes()
 }
 
-// OfCatalog reports whether nodes, services and checks support a verb.
+// OfCatalog reports whether v is valid in a node, service or check operation.
 func (v Verb) OfCatalog() bool {
 	switch v {
 	case Get, Set, CAS, Delete, DeleteCAS:
