@@ -1,6 +1,6 @@
-// Package query has the definitions of prepared queries. It validates them, renders templates,
-// selects instances, and plans the failover to other datacenters.
+// Package query defines prepared queries. It validates them, renders templates, selects instances,
+// and plans failover to remote datacenters.
 //
-// The caller provides the definitions, instances and datacenters. The package does no I/O and
-// reads no clock.
+// The caller provides the definitions, instances and datacenters. The package does no I/O and never
+// reads the clock.
 package query

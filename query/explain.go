@@ -7,7 +7,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// Excluded returns why the query does not select an instance, or "" if it does.
+// Excluded returns the reason the query rejects instance i, or "" if the query selects it.
 func (s *Service) Excluded(i *catalog.Instance) string {
 	for _, c := range i.Checks {
 		switch status := s.status(&catalog.Instance{Checks: []*catalog.Check{c}}); {

@@ -13,7 +13,7 @@ import (
 type Query struct {
 	ID   string `json:"ID" hcl:"ID"`
 	Name string `json:"Name" hcl:"Name"`
-	// Session is the ID of a session. The query is deleted when the session ends. Optional.
+	// Session optionally ties the query to a session ID. The query is deleted when that session ends.
 	Session  string   `json:"Session" hcl:"Session"`
 	Token    string   `json:"Token" hcl:"Token"`
 	Template Template `json:"Template" hcl:"Template"`
@@ -24,34 +24,34 @@ type Query struct {
 	ModifyIndex uint64 `json:"ModifyIndex"`
 }
 
-// Template makes a query match all names that begin with its own.
+// Template makes a query match every name that has the query's name as a prefix.
 type Template struct {
 	Type            string `json:"Type" hcl:"Type"` // PrefixMatch, or "" if the query is not a template
 	Regexp          string `json:"Regexp" hcl:"Regexp"`
 	RemoveEmptyTags bool   `json:"RemoveEmptyTags" hcl:"RemoveEmptyTags"`
 }
 
-// PrefixMatch is the only type of templates.
+// PrefixMatch is the only supported template type.
 const PrefixMatch = "name_prefix_match"
 
-// DNS has the settings for DNS answers.
+// DNS controls how a query's results are served over DNS.
 type DNS struct {
 	TTL string `json:"TTL" hcl:"TTL"` // duration; "" means the TTL in the agent's configuration
 }
 
-// Service selects instances. In a template its texts can have variables.
+// Service specifies which instances a query selects. In a template, its strings may contain variables.
 type Service struct {
 	Service        string            `json:"Service" hcl:"Service"`
-	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // refused in new queries
+	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // unsupported; rejected in new queries
 	Failover       Failover          `json:"Failover" hcl:"Failover"`
-	OnlyPassing    bool              `json:"OnlyPassing" hcl:"OnlyPassing"`       // exclude instances in state warning
+	OnlyPassing    bool              `json:"OnlyPassing" hcl:"OnlyPassing"`       // also exclude instances with a warning status
 	IgnoreCheckIDs []string          `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore
-	Near           string            `json:"Near" hcl:"Near"`                     // sort by distance from this node; or NearAgent or NearIP
-	Tags           []string          `json:"Tags" hcl:"Tags"`                     // required tags, or excluded ones if they begin with "!"
+	Near           string            `json:"Near" hcl:"Near"`                     // node to sort by distance from: a name, NearAgent or NearIP
+	Tags           []string          `json:"Tags" hcl:"Tags"`                     // required tags; a "!" prefix excludes the tag instead
 	NodeMeta       map[string]string `json:"NodeMeta" hcl:"NodeMeta"`
 	ServiceMeta    map[string]string `json:"ServiceMeta" hcl:"ServiceMeta"`
-	Connect        bool              `json:"Connect" hcl:"Connect"`       // return instances that support the mesh instead
-	IncludeAll     bool              `json:"IncludeAll" hcl:"IncludeAll"` // stored without effect
+	Connect        bool              `json:"Connect" hcl:"Connect"`       // return mesh-capable instances instead
+	IncludeAll     bool              `json:"IncludeAll" hcl:"IncludeAll"` // stored but ignored
 }
 
 // Special values of Service.Near.
@@ -60,30 +60,30 @@ const (
 	NearIP    = "_ip"    // the node with the client's address
 )
 
-// Failover says where to look if the datacenter has no matching instance.
+// Failover specifies which datacenters to try when the local one has no matching instance.
 type Failover struct {
-	NearestN            int      `json:"NearestN" hcl:"NearestN"`                       // first this number of datacenters, the nearest first
-	SkipLocalDatacenter bool     `json:"SkipLocalDatacenter" hcl:"SkipLocalDatacenter"` // stored without effect
-	Datacenters         []string `json:"Datacenters" hcl:"Datacenters"`                 // then these datacenters
+	NearestN            int      `json:"NearestN" hcl:"NearestN"`                       // number of nearest datacenters to try first
+	SkipLocalDatacenter bool     `json:"SkipLocalDatacenter" hcl:"SkipLocalDatacenter"` // stored but ignored
+	Datacenters         []string `json:"Datacenters" hcl:"Datacenters"`                 // tried in order after the nearest ones
 	Targets             []Target `json:"Targets" hcl:"Targets"`                         // alternative to NearestN and Datacenters
 }
 
 // Target is a failover target.
 type Target struct {
-	Peer       string `json:"Peer" hcl:"Peer"` // ignored: targets with a peer are skipped, as there is no cluster peering
+	Peer       string `json:"Peer" hcl:"Peer"` // cluster peering is unsupported, so a target that sets Peer is skipped
 	Datacenter string `json:"Datacenter" hcl:"Datacenter"`
 }
 
 // IsTemplate reports whether the query is a template.
 func (q *Query) IsTemplate() bool { return q.Template.Type != "" }
 
-// Duration returns the TTL. Ok is false if none is set.
+// Duration returns the parsed TTL. ok is false if the TTL is unset or invalid.
 func (d DNS) Duration() (ttl time.Duration, ok bool) {
 	ttl, err := time.ParseDuration(d.TTL)
 	return ttl, d.TTL != "" && err == nil
 }
 
-// Validate returns an error if the definition is invalid. Clients know the texts.
+// Validate returns an error if the definition is invalid. Clients match on the error messages.
 func (q *Query) Validate() error {
 	if q.Service.Service == "" {
 		return fault.Newf(fault.Invalid, "Must provide a Service name to query")

@@ -61,8 +61,8 @@ func (f *Failover) Enabled() bool {
 	return f.NearestN > 0 || len(f.Datacenters) > 0 || len(f.Targets) > 0
 }
 
-// Plan returns the datacenters to fail over to, in order and without duplicates. Known has all
-// known datacenters, the nearest first; others are skipped.
+// Plan returns the datacenters to fail over to, in order and without duplicates. The known slice
+// lists all datacenters, nearest first; targets that are not in it are skipped.
 func (f *Failover) Plan(local string, known []string) []string {
 	var plan []string
 	add := func(dc string) bool {
@@ -93,8 +93,8 @@ func (f *Failover) Plan(local string, known []string) []string {
 	return plan
 }
 
-// Brief replaces the checks of instances by a single one with their worst status, so that the
-// output of checks is not sent over the network.
+// Brief returns copies of instances in which the checks are collapsed into one with the worst
+// status, so that check output is not sent over the network.
 func Brief(instances []*catalog.Instance) []*catalog.Instance {
 	sum := map[catalog.Status][]*catalog.Check{}
 	out := make([]*catalog.Instance, len(instances))

@@ -12,9 +12,9 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// TemplateInput has the values for rendering a template.
+// TemplateInput supplies the values that Render substitutes into a template.
 type TemplateInput struct {
-	Name    string // with the client's case
+	Name    string // requested name, in the case the client used
 	Segment string // network segment of the agent; always ""
 }
 
@@ -27,7 +27,7 @@ func (q *Query) Compile() error {
 	return err
 }
 
-// Render returns the query that a template defines for a name.
+// Render expands the template q for the requested name and returns the resulting query.
 func (q *Query) Render(a TemplateInput) (*Query, error) {
 	if q.Template.Type != PrefixMatch {
 		return nil, fault.Newf(fault.Invalid, "Bad Template.Type '%s'", q.Template.Type)
@@ -53,7 +53,7 @@ func (q *Query) Render(a TemplateInput) (*Query, error) {
 	return out, nil
 }
 
-// interpolate replaces the variables in the texts of a service, which must not be shared.
+// interpolate expands the variables in the strings of s in place, so s must not be shared.
 func (s *Service) interpolate(v *values) error {
 	r := renderer{v: v}
 	r.text("Service", &s.Service)
@@ -102,13 +102,13 @@ func (r *renderer) table(field string, m map[string]string) {
 	}
 }
 
-// values has the values of the variables.
+// values holds what each template variable expands to.
 type values struct {
 	full, prefix, suffix, segment string
 	matches                       []string
 }
 
-// expand replaces each ${...}. $${ becomes ${.
+// expand replaces each ${...} in s with its value. The escape $${ yields a literal ${.
 func (v *values) expand(s string) (string, error) {
 	var b strings.Builder
 	for {
@@ -136,7 +136,7 @@ func (v *values) expand(s string) (string, error) {
 	}
 }
 
-// value returns the value of an expression. It is "" for a missing group.
+// value evaluates a template expression. A reference to a missing regexp group yields "".
 func (v *values) value(expr string) (string, error) {
 	switch expr {
 	case "name.full":
