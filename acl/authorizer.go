@@ -7,22 +7,22 @@ import (
 
 // Authorizer decides what a token may do. It is immutable.
 type Authorizer struct {
-	defaultAccess Access // Write or Deny, if no rule applies
-	unguarded     bool   // everything is allowed, including tokens
+	defaultAccess Access // Write or Deny; used when no rule matches
+	unguarded     bool   // allow everything, including ACL management
 	rules         *Rules
-	lengths       [resources][]int // lengths of the prefixes in rules, the longest first
+	lengths       [resources][]int // distinct prefix lengths in rules, longest first
 	keyListPolicy bool             // listing keys requires List instead of Read
-	strict        *Authorizer      // the same rules with the default policy deny; nil unless it is allow
+	strict        *Authorizer      // the same rules under default deny; nil unless the default is allow
 }
 
-// Everything returns an Authorizer that allows everything.
+// Everything returns an Authorizer that grants every request, including ACL management.
 func Everything() *Authorizer {
 	return &Authorizer{defaultAccess: Write, unguarded: true, rules: &Rules{}}
 }
 
-// Options has the ACL settings of the datacenter.
+// Options holds the datacenter-wide settings that affect authorization.
 type Options struct {
-	DefaultAllow  bool // allow what no rule applies to, except access to ACLs
+	DefaultAllow  bool // allow requests that match no rule, except for access to ACLs
 	KeyListPolicy bool // listing keys requires "list"
 }
 
@@ -54,13 +54,13 @@ func (a *Authorizer) WithDefault(allow bool) *Authorizer {
 	return &open
 }
 
-// Allowed reports whether access to a resource is allowed. The name is "" for resources without
-// names.
+// Allowed reports whether the wanted level of access to a resource is granted. For unnamed
+// resources, such as Operator, name is empty.
 func (a *Authorizer) Allowed(r Resource, name string, want Access) bool {
 	if a.unguarded {
 		return true
 	}
-	if r == Intention && name == "*" { // such an intention applies to every service
+	if r == Intention && name == "*" { // a wildcard intention applies to every service
 		if want == Write {
 			return a.Under(r, "", want)
 		}
@@ -72,8 +72,8 @@ func (a *Authorizer) Allowed(r Resource, name string, want Access) bool {
 	return enough(a.access(r, name), want)
 }
 
-// Under reports whether access to everything with a prefix is allowed, as needed to delete a
-// tree of keys.
+// Under reports whether access is allowed to every name with the given prefix, as is required
+// to delete a tree of keys.
 func (a *Authorizer) Under(r Resource, prefix string, want Access) bool {
 	if a.unguarded {
 		return true
@@ -92,7 +92,7 @@ func (a *Authorizer) Under(r Resource, prefix string, want Access) bool {
 	return true
 }
 
-// Any reports whether access may be allowed to at least one name with a prefix.
+// Any reports whether access may be allowed to at least one name with the given prefix.
 func (a *Authorizer) Any(r Resource, prefix string, want Access) bool {
 	prefix = r.fold(prefix)
 	if a.unguarded || enough(a.byPrefix(r, prefix), want) {
@@ -122,8 +122,8 @@ func (a *Authorizer) access(r Resource, name string) Access {
 	return a.byPrefix(r, name)
 }
 
-// global returns the access to a resource without names. Mesh and peering rules default to
-// those for operator. Access to ACLs always needs a rule.
+// global returns the access level for an unnamed resource. Mesh and Peering fall back to the
+// operator rule. Access to ACLs always requires an explicit rule.
 func (a *Authorizer) global(r Resource) Access {
 	given := a.rules.global[r]
 	switch {
@@ -137,7 +137,7 @@ func (a *Authorizer) global(r Resource) Access {
 	return a.defaultAccess
 }
 
-// byPrefix returns the access of the rule with the longest matching prefix.
+// byPrefix returns the access granted by the longest matching prefix rule, or the default.
 func (a *Authorizer) byPrefix(r Resource, name string) Access {
 	for _, n := range a.lengths[r] {
 		if n <= len(name) {

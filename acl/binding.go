@@ -8,22 +8,22 @@ import (
 	"consul.internal/internal/filter"
 )
 
-// Proven is a client's identity as verified by an auth method: values and lists of a JWT, or a
-// service account.
+// Proven is a client identity that an auth method has verified: either the mapped claims of a
+// JWT or a Kubernetes service account.
 type Proven struct {
 	Value          map[string]string
 	List           map[string][]string
-	ServiceAccount *ServiceAccount // for type kubernetes only
+	ServiceAccount *ServiceAccount // set only by kubernetes auth methods
 }
 
 // ServiceAccount is a Kubernetes service account.
 type ServiceAccount struct {
 	Namespace string `json:"namespace"`
-	Name      string `json:"name"` // or the service name in its annotation
+	Name      string `json:"name"` // overridden by the service-name annotation, if present
 	UID       string `json:"uid"`
 }
 
-// Types that selectors are applied to.
+// Binding rule selectors are evaluated against these types.
 type (
 	claims struct {
 		Value map[string]string   `json:"value"`
@@ -34,7 +34,7 @@ type (
 	}
 )
 
-// selector compiles the Selector of a rule for the kind of identity in p.
+// selector compiles a binding rule's selector and returns a function that evaluates it against p.
 func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 	if p.ServiceAccount != nil {
 		f, err := filter.New[account](text)
@@ -44,7 +44,7 @@ func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 	return func() (bool, error) { return f.Match(claims{p.Value, p.List}) }, err
 }
 
-// variable returns the value of a variable in binding rules, such as value.NAME.
+// variable returns the value of a binding rule variable, such as value.NAME.
 func (p *Proven) variable(name string) (v string, known bool) {
 	if a := p.ServiceAccount; a != nil {
 		v, known = map[string]string{"serviceaccount.namespace": a.Namespace, "serviceaccount.name": a.Name, "serviceaccount.uid": a.UID}[name]
@@ -56,12 +56,12 @@ func (p *Proven) variable(name string) (v string, known bool) {
 	return v, known
 }
 
-// maxBindName is the maximum length of BindName before variables are replaced. The result is
-// validated by its type.
+// maxBindName is the maximum length of BindName before interpolation. The interpolated name is
+// validated according to BindType.
 const maxBindName = 1024
 
-// Validate validates a rule for an auth method whose identities have the same fields as the
-// sample.
+// Validate checks the rule against sample, an identity with every field that the rule's auth
+// method can provide.
 func (b *BindingRule) Validate(sample *Proven) error {
 	if err := b.names(sample); err != nil {
 		return fmt.Errorf("Invalid Binding Rule: invalid BindName or BindVars: %w", err)
@@ -108,7 +108,7 @@ func (b *BindingRule) vars(p *Proven) (*TemplateVariables, error) {
 	return &TemplateVariables{Name: name}, err
 }
 
-// Bind adds the rule's grants to a token if its selector matches p. Policies and roles are
+// Bind adds the rule's grants to t if the rule's selector matches p. Policies and roles are
 // added by name; the caller looks up their IDs.
 func (b *BindingRule) Bind(t *Token, p *Proven, datacenter string) error {
 	match, err := p.selector(b.Selector)
@@ -169,8 +169,8 @@ func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string)
 	return nil
 }
 
-// interpolate replaces variables such as ${value.NAME} and ${serviceaccount.name}. $${ becomes
-// ${.
+// interpolate expands variables such as ${value.NAME} and ${serviceaccount.name} in text.
+// The escape sequence "$${" yields a literal "${".
 func interpolate(text string, p *Proven) (string, error) {
 	if len(text) > maxBindName {
 		return "", fmt.Errorf("BindName or BindVars.Name is longer than %d bytes in the binding rule: shorten it", maxBindName)

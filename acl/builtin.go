@@ -6,7 +6,7 @@ const (
 	ReadOnlyName   = "builtin/global-read-only"
 )
 
-// builtinRules returns rules with the same access to every resource.
+// builtinRules returns policy text that grants the given access level on every resource.
 func builtinRules(a Access) string {
 	text := ""
 	for r := range resources {

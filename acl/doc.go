@@ -1,6 +1,6 @@
-// Package acl has the types of access control, the policy language, and the decisions that
-// follow from policies.
+// Package acl defines the access control types, parses the policy language and makes
+// authorization decisions.
 //
-// It does not store tokens. A Resolver fetches the policies of a token from the servers and
-// caches them for the configured time.
+// It does not store tokens. A Resolver fetches a token's policies from the servers and caches
+// them for the configured TTL.
 package acl

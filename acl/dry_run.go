@@ -2,15 +2,15 @@ package acl
 
 import "sync/atomic"
 
-// dryRun reports the permissions that a request has only by the default policy.
+// dryRun reports the permissions that a request is granted only because the default is allow.
 type dryRun struct {
 	report   func(Permission)
-	reported atomic.Uint32 // a bit for each Resource
+	reported atomic.Uint32 // bit set of the resources already reported
 }
 
-// DryRun returns a principal for one request that decides as b does, and calls report for what
-// the default policy deny would refuse. It reports only the first name of each resource, so
-// that long lists cost no more than short ones.
+// DryRun returns a per-request principal that makes the same decisions as b, but calls report
+// for any access that a default-deny policy would refuse. Only the first name is reported for
+// each resource, so long lists cost no more than short ones.
 func (b *Principal) DryRun(report func(Permission)) *Principal {
 	if b.strict == nil {
 		return b
@@ -20,7 +20,7 @@ func (b *Principal) DryRun(report func(Permission)) *Principal {
 	return &observed
 }
 
-// Allowed is Authorizer.Allowed with the dry run.
+// Allowed is like Authorizer.Allowed, but in a dry run it also reports would-be denials.
 func (b *Principal) Allowed(r Resource, name string, want Access) bool {
 	allowed := b.Authorizer.Allowed(r, name, want)
 	if allowed && b.dryRun.observes(r) && !b.strict.Allowed(r, name, want) {
@@ -29,7 +29,7 @@ func (b *Principal) Allowed(r Resource, name string, want Access) bool {
 	return allowed
 }
 
-// Under is Authorizer.Under with the dry run.
+// Under is like Authorizer.Under, but in a dry run it also reports would-be denials.
 func (b *Principal) Under(r Resource, prefix string, want Access) bool {
 	allowed := b.Authorizer.Under(r, prefix, want)
 	if allowed && b.dryRun.observes(r) && !b.strict.Under(r, prefix, want) {

@@ -8,19 +8,19 @@ import (
 	"slices"
 )
 
-// Finder finds policies and roles by ID. It returns nil if there is none.
+// Finder looks up policies and roles by ID. Its methods return nil for an unknown ID.
 type Finder interface {
 	FindPolicy(id string) *Policy
 	FindRole(id string) *Role
 }
 
-// Grants has everything that a token grants.
+// Grants holds a token's effective policies and roles.
 type Grants struct {
-	Policies []*Policy // without duplicates; includes the synthetic ones of identities and templates
+	Policies []*Policy // deduplicated; includes synthetic policies for identities and templates
 	Roles    []*Role
 }
 
-// Grants returns the policies and roles of the token. Missing ones are skipped.
+// Grants resolves the token's policies and roles, skipping any that no longer exist.
 func (t *Token) Grants(find Finder) Grants {
 	g := Grants{}
 	g.gather(find, t.Policies, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)
@@ -59,8 +59,8 @@ func (g *Grants) add(p *Policy) {
 	g.Policies = append(g.Policies, p)
 }
 
-// Authorizer returns an Authorizer for a datacenter. An invalid policy is an error, because
-// without it something might be allowed that it denies.
+// Authorizer compiles the policies that apply in datacenter. It fails if one is invalid,
+// because skipping that policy could drop a deny rule.
 func (g Grants) Authorizer(datacenter string, o Options) (*Authorizer, error) {
 	var all []*Rules
 	for _, p := range g.Policies {

@@ -18,13 +18,13 @@ type NodeIdentity struct {
 	Datacenter string
 }
 
-// Valid names of identities. They become part of rules.
+// Identity names must match these patterns, because they are interpolated into rules.
 var (
 	serviceIdentityName = regexp.MustCompile(`^[a-z0-9]([a-z0-9\-_]*[a-z0-9])?$`)
 	nodeIdentityName    = regexp.MustCompile(`^[a-z0-9]([a-z0-9\-_]*[a-z0-9])?$`)
 )
 
-// maxIdentityName is the maximum length of the names.
+// maxIdentityName is the maximum length of a service or node identity's name.
 const maxIdentityName = 256
 
 // Validate returns an error if the name is invalid.
@@ -68,10 +68,10 @@ func ruleBlock(kind, name string, a Access) string {
 	return fmt.Sprintf("\n%s %q {\n\tpolicy = %q\n}", kind, name, a)
 }
 
-// syntheticSuffix is the end of the names of synthetic policies, as in Consul.
+// syntheticSuffix is appended to the name of every synthetic policy, as in Consul.
 const syntheticSuffix = "6c62272e07bb014262b821756295c58d"
 
-// synthetic returns a synthetic policy with the given rules.
+// synthetic builds the policy for an identity or template. Its ID is derived from the rules.
 func synthetic(description string, datacenters []string, rules string) *Policy {
 	name := hex.EncodeToString([]byte(rules)) + syntheticSuffix
 	p := &Policy{ID: name, Name: "synthetic-policy-" + name, Description: description, Rules: rules, Datacenters: datacenters}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Translate converts rules in the legacy format of Consul before 1.4. There, each name was a
-// prefix.
+// Translate converts rules from the legacy (pre-1.4) Consul format, in which every name was a
+// prefix, to the current format.
 func Translate(text string) (string, error) {
 	r, err := Parse(text)
 	if err != nil {

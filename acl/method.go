@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// AuthMethod is a way to log in and get a token.
+// AuthMethod configures how clients exchange an external credential for an ACL token.
 type AuthMethod struct {
 	Name          string
 	Type          string
 	DisplayName   string        `json:",omitempty"`
 	Description   string        `json:",omitempty"`
-	MaxTokenTTL   time.Duration `json:",omitempty"` // maximum TTL of its tokens; 0 means no limit
-	TokenLocality string        `json:",omitempty"` // LocalTokens (also "") or GlobalTokens
+	MaxTokenTTL   time.Duration `json:",omitempty"` // maximum TTL of issued tokens; 0 means no limit
+	TokenLocality string        `json:",omitempty"` // LocalTokens (the default) or GlobalTokens
 	Config        map[string]any
 	CreateIndex   uint64
 	ModifyIndex   uint64
 }
 
-// Types of auth methods. Some of them are known but not supported.
+// Auth method types. Some are recognized but not supported.
 const (
 	MethodJWT        = "jwt"
 	MethodOIDC       = "oidc"
@@ -76,14 +76,14 @@ func (m *AuthMethod) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// BindingRule says what an auth method's clients are granted.
+// BindingRule determines the permissions of clients that log in through an auth method.
 type BindingRule struct {
 	ID          string
 	Description string
 	AuthMethod  string
 	Selector    string             // filter for the verified identity; "" matches all
 	BindType    string             // one of the constants below
-	BindName    string             // may have variables such as ${value.x}
+	BindName    string             // may contain variables such as ${value.x}
 	BindVars    *TemplateVariables `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64

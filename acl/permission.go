@@ -2,17 +2,17 @@ package acl
 
 import "fmt"
 
-// Scope says which names a Permission is about.
+// Scope specifies which names a Permission covers.
 type Scope uint8
 
-// Scopes.
+// Values of Permission.Scope.
 const (
 	OneName  Scope = iota // Name itself
 	AllNames              // every name with the prefix Name
 	AnyName               // at least one name with the prefix Name
 )
 
-// Permission is an access to names of a resource.
+// Permission is a level of access to one or more names of a resource.
 type Permission struct {
 	Resource Resource
 	Access   Access
@@ -20,7 +20,7 @@ type Permission struct {
 	Scope    Scope
 }
 
-// Valid reports whether resource, access and scope exist. The other methods require that.
+// Valid reports whether p's resource, access and scope are in range, as the other methods assume.
 func (p Permission) Valid() bool {
 	return p.Resource < resources && p.Access >= Read && p.Access <= Write && p.Scope <= AnyName
 }
@@ -28,7 +28,7 @@ func (p Permission) Valid() bool {
 // Kind returns the permission without its name, such as "service:write".
 func (p Permission) Kind() string { return p.Resource.String() + ":" + p.Access.String() }
 
-// String returns the permission for messages, such as `service:write on "web"`.
+// String formats the permission for use in messages, such as `service:write on "web"`.
 func (p Permission) String() string {
 	switch {
 	case p.Name == "" && p.Scope == AllNames:
@@ -41,7 +41,7 @@ func (p Permission) String() string {
 	return fmt.Sprintf("%s on the prefix %q", p.Kind(), p.Name)
 }
 
-// Lacks returns those of the permissions that are not granted.
+// Lacks returns the subset of wanted that is not granted.
 func (a *Authorizer) Lacks(wanted ...Permission) (lacking []Permission) {
 	for _, p := range wanted {
 		has := a.Allowed

@@ -6,18 +6,18 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Principal is the owner of a token with its permissions.
+// Principal represents the holder of a token, together with the token's permissions.
 type Principal struct {
 	*Authorizer
-	Accessor string     // accessor ID; "" without access control
-	Ends     *time.Time // expiration of the token; nil means never
-	Rules    string     // fingerprint of the rules; "" without access control
+	Accessor string     // accessor ID; "" if ACLs are disabled
+	Ends     *time.Time // when the token expires; nil means never
+	Rules    string     // fingerprint of the rules; "" if ACLs are disabled
 
-	resolved *Resolved // the servers' reply; nil if it comes from the down policy
+	resolved *Resolved // the servers' reply; nil if the down policy produced this principal
 	dryRun   *dryRun   // optional; see DryRun
 }
 
-// Policies returns the policies of a principal from a Resolver; none if the down policy applies.
+// Policies returns the policies that a Resolver fetched for b, or nil if the down policy produced b.
 func (b *Principal) Policies() []*Policy {
 	if b.resolved == nil {
 		return nil
@@ -25,10 +25,10 @@ func (b *Principal) Policies() []*Policy {
 	return b.resolved.Policies
 }
 
-// Unguarded returns the principal of all requests without access control.
+// Unguarded returns the principal used for all requests when ACLs are disabled.
 func Unguarded() *Principal { return &Principal{Authorizer: Everything()} }
 
-// Need returns a permission-denied error if access is not allowed. Clients know the text.
+// Need returns a permission-denied error if access is not allowed. Clients match on the error text.
 func (b *Principal) Need(r Resource, name string, want Access) error {
 	if b.Allowed(r, name, want) {
 		return nil
@@ -39,5 +39,5 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 // Expired reports whether the token has expired.
 func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }
 
-// ErrNoToken returns the error for an unknown secret. Clients know the text.
+// ErrNoToken returns the error for an unknown secret. Clients match on its text.
 func ErrNoToken() error { return fault.Newf(fault.Denied, "ACL not found") }

@@ -17,23 +17,23 @@ const (
 	// fetchTimeout is the time limit for a request to the servers. It is longer than an
 	// election.
 	fetchTimeout = 10 * time.Second
-	// unknownTTL is the maximum time for which an unknown secret is cached. A new token
-	// therefore works everywhere soon.
+	// unknownTTL caps how long an unknown secret is cached. It is short so that a new token soon
+	// works on every agent.
 	unknownTTL = time.Second
-	// downPause is how long cached results are used after the servers did not answer. On an
-	// isolated agent few requests have to wait, and it soon notices when the servers are back.
+	// downPause is how long cached results are reused after a failed lookup. It keeps most requests
+	// on an isolated agent from blocking, yet lets the agent notice quickly when the servers return.
 	downPause = 2 * time.Second
 )
 
 // Down policies: what is allowed while no server can be reached.
 const (
-	DownAllow  = "allow"        // everything
-	DownDeny   = "deny"         // nothing
+	DownAllow  = "allow"        // allow everything
+	DownDeny   = "deny"         // deny everything
 	DownExtend = "extend-cache" // use the cached result, even if expired, or else the default policy
 	DownAsync  = "async-cache"  // like DownExtend, and refresh expired results in the background
 )
 
-// Resolved is the servers' reply for a secret.
+// Resolved is the result of looking up a token secret on the servers.
 type Resolved struct {
 	Accessor string
 	Ends     *time.Time
@@ -48,11 +48,11 @@ type ResolverConfig struct {
 	DownPolicy string        // default DownExtend
 }
 
-// Ask requests the policies of a secret from the servers. Errors of kind Denied or NotFound
-// mean that the secret is unknown, all others that no server could be reached.
+// Ask fetches a token's policies from the servers. An error of kind Denied or NotFound means
+// that the secret is unknown; any other error means that no server could be reached.
 type Ask func(ctx context.Context, secret string) (*Resolved, error)
 
-// Resolver returns the principal for a secret and caches it. It is safe for concurrent use.
+// Resolver maps token secrets to principals and caches the results. It is safe for concurrent use.
 type Resolver struct {
 	cfg   ResolverConfig
 	fetch Ask
@@ -62,7 +62,7 @@ type Resolver struct {
 	wg     sync.WaitGroup
 
 	mu       sync.Mutex
-	allow    bool // the present default policy; cfg has that of the start
+	allow    bool // current default policy; cfg holds only the initial value
 	closed   bool
 	failedAt time.Time               // time of the last failed request; zero after a success
 	tokens   map[string]*cachedToken // by secret
@@ -82,7 +82,7 @@ type lookup struct {
 	err       error
 }
 
-// NewResolver returns a Resolver. The caller must close it.
+// NewResolver returns a Resolver that calls ask on a cache miss. The caller must close it.
 func NewResolver(cfg ResolverConfig, ask Ask) (*Resolver, error) {
 	switch cfg.DownPolicy {
 	case "":
@@ -99,7 +99,8 @@ func NewResolver(cfg ResolverConfig, ask Ask) (*Resolver, error) {
 // TTL returns the lifetime of cached results.
 func (r *Resolver) TTL() time.Duration { return r.cfg.TTL }
 
-// SetDefault changes the default policy. Cached tokens stay, since no server may be reachable.
+// SetDefault changes the default policy. Cached tokens are updated rather than dropped, since
+// the servers may be unreachable.
 func (r *Resolver) SetDefault(allow bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -160,8 +161,8 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	return current(f.principal, time.Now())
 }
 
-// Resolved returns the servers' last reply for a secret, for callers that make their own
-// decisions. It is an error if there has never been one.
+// Resolved returns the servers' last reply for secret, for callers that evaluate the policies
+// themselves. It returns an error if no such reply is available.
 func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolved, error) {
 	b, err := r.Principal(ctx, secret)
 	if err != nil {
@@ -223,7 +224,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 		r.tokens[secret] = &cachedToken{fresh, now}
 		f.principal = fresh
 	case errors.Is(err, fault.Denied), errors.Is(err, fault.NotFound):
-		delete(r.tokens, secret) // regardless of its lifetime
+		delete(r.tokens, secret) // even if its TTL has not expired
 		evict(r.unknown, func(at time.Time) bool { return now.Sub(at) >= unknownTTL })
 		r.unknown[secret] = now
 		f.err = ErrNoToken()
@@ -246,7 +247,7 @@ func (r *Resolver) usesExpired() bool {
 	return r.cfg.DownPolicy == DownExtend || r.cfg.DownPolicy == DownAsync
 }
 
-// defaultAccess returns the principal according to the down policy. The caller holds r.mu.
+// fallback returns the principal that the down policy prescribes. The caller must hold r.mu.
 func (r *Resolver) fallback(secret string) *Principal {
 	old := r.tokens[secret]
 	if old != nil { // later requests must not wait for servers that have just failed
@@ -265,8 +266,8 @@ func (r *Resolver) fallback(secret string) *Principal {
 	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: "nothing"}
 }
 
-// evict removes entries from a full cache: expired ones, and if that is not enough, others. It
-// removes an eighth at once, because it has to check all entries.
+// evict makes room in a full cache by removing expired entries and then, if needed, arbitrary
+// ones. It frees at least an eighth of the cache to amortize the cost of the scan.
 func evict[V any](m map[string]V, over func(V) bool) {
 	if len(m) < maxCached {
 		return

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Review says whether the tokens of an agent can do their work. It is the answer of
-// /v1/internal/acl/agent, and has no secrets.
+// Review reports whether an agent's tokens have the permissions that the agent needs. It is the
+// response body of /v1/internal/acl/agent and contains no secrets.
 type Review struct {
 	Node, Datacenter, PrimaryDatacenter string
 	Server                              bool
@@ -15,19 +15,19 @@ type Review struct {
 	Duties                              []Duty
 }
 
-// Duty is something that an agent does with a token.
+// Duty is an agent task that requires an ACL token.
 type Duty struct {
 	What  string // such as `service "web"`
-	Kind  string // key in acl.tokens of the token that is meant for it; "" if the definition brings one
+	Kind  string // acl.tokens key of the intended token; "" if the definition has its own token
 	Needs []Permission
 
-	Secret   string       `json:"-"` // of the token in use
-	Accessor string       // of that token; "" if it is not valid
-	Lacks    []Permission // under the default policy deny
-	Refused  bool         // it also fails under the present default policy
+	Secret   string       `json:"-"` // secret of the token in use
+	Accessor string       // accessor ID of the token in use; "" if the token is invalid
+	Lacks    []Permission // permissions that would be missing under default deny
+	Refused  bool         // the duty also fails under the current default policy
 }
 
-// Problem describes why a duty with Lacks fails.
+// Problem describes why the duty fails. It assumes that d.Lacks is not empty.
 func (d *Duty) Problem() string {
 	var lacks []string
 	for _, p := range d.Lacks {
@@ -42,7 +42,7 @@ func (d *Duty) Problem() string {
 	return fmt.Sprintf("the token for %s (accessor %s) lacks %s", d.What, d.Accessor, strings.Join(lacks, " and "))
 }
 
-// Remedy says how to give the duty a sufficient token at the agent of a node.
+// Remedy returns instructions for giving the agent on node a token that is sufficient for d.
 func (d *Duty) Remedy(node string) string {
 	switch d.Kind {
 	case "":

@@ -10,24 +10,24 @@ import (
 // Access is a level of access. Higher levels include the lower ones, except for Deny.
 type Access uint8
 
-// Levels of access. None is the level without a rule.
+// Access levels. None means that no rule applies.
 const (
 	None Access = iota
 	Deny
 	Read
-	List // for keys: Read, and list them
+	List // keys only: Read plus listing
 	Write
 )
 
 var accessNames = [...]string{"", "deny", "read", "list", "write"}
 
-// String returns the word in rules.
+// String returns the access level as it is spelled in rules.
 func (a Access) String() string { return accessNames[min(int(a), len(accessNames)-1)] }
 
 // Resource is a kind of resource that rules apply to.
 type Resource uint8
 
-// Resources. Rules for Agent and the following ones have names.
+// Resource kinds. From Agent onward, rules apply to individual names or prefixes.
 const (
 	ACL Resource = iota
 	Keyring
@@ -50,14 +50,14 @@ var resourceNames = [resources]string{
 	"agent", "event", "intention", "key", "node", "query", "service", "session",
 }
 
-// String returns the word in rules and error messages.
+// String returns the resource as it is spelled in rules and error messages.
 func (r Resource) String() string { return resourceNames[r] }
 
-// named reports whether rules for the resource have names.
+// named reports whether rules for r apply to individual names or prefixes.
 func (r Resource) named() bool { return r >= Agent }
 
-// fold returns the form of a name for comparisons. Names in the catalog and in DNS are not
-// case-sensitive, so neither are the rules for them.
+// fold normalizes name for comparison. Catalog and DNS names are case-insensitive, so the
+// rules that match them are too.
 func (r Resource) fold(name string) string {
 	switch r {
 	case Agent, Intention, Node, Query, Service, Session:
@@ -66,13 +66,13 @@ func (r Resource) fold(name string) string {
 	return name
 }
 
-// Rules has the rules of one or several policies.
+// Rules is the parsed form of one or more policies.
 type Rules struct {
 	global [resources]Access // for resources without names
 	names  [resources]names  // for resources with names
 }
 
-// names has the rules for the names of a resource.
+// names holds the exact-match and prefix rules for one resource.
 type names struct {
 	exact, prefix map[string]Access
 }
@@ -88,8 +88,8 @@ func (n *names) set(prefix bool, name string, a Access) {
 	(*m)[name] = combine((*m)[name], a)
 }
 
-// combine returns the access if several policies have the same rule: Deny if one of them denies
-// it, or else the highest.
+// combine merges the access levels of two rules for the same name. Deny takes precedence;
+// otherwise the higher level wins.
 func combine(a, b Access) Access {
 	if a == Deny || b == Deny {
 		return Deny
@@ -114,7 +114,7 @@ func Merge(all ...*Rules) *Rules {
 	return sum
 }
 
-// folded returns the rules with folded names.
+// folded returns a copy of r with all names normalized by Resource.fold.
 func (r *Rules) folded() *Rules {
 	out := &Rules{global: r.global}
 	for i := range resources {
@@ -128,7 +128,7 @@ func (r *Rules) folded() *Rules {
 	return out
 }
 
-// rule is a block for a resource with a name. A sentinel is accepted but has no effect, as in
+// rule is the policy block for a named resource. Sentinel is accepted but ignored, as in
 // Consul's community edition.
 type rule struct {
 	Policy     string         `hcl:"policy"`
@@ -160,8 +160,8 @@ type document struct {
 	SessionPrefix map[string]rule `hcl:"session_prefix"`
 }
 
-// maxRules is the maximum length of a policy. It is small enough that policies can be parsed at
-// each use.
+// maxRules is the maximum size of a policy in bytes. It is small enough that policies can be
+// parsed on every use.
 const maxRules = 512 << 10
 
 // Parse parses a policy in HCL or JSON.
@@ -208,7 +208,7 @@ func Parse(text string) (*Rules, error) {
 	return r, nil
 }
 
-// add adds the rule of one block.
+// add validates one policy block and merges it into r.
 func (r *Rules) add(res Resource, prefix bool, name string, rule rule) error {
 	kind := res.String()
 	if prefix {
@@ -225,7 +225,7 @@ func (r *Rules) add(res Resource, prefix bool, name string, rule rule) error {
 		}
 		return nil
 	}
-	intentions := Read // the default: who may read a service may also see its intentions
+	intentions := Read // by default, read access to a service includes its intentions
 	switch {
 	case rule.Intentions != "":
 		if intentions = access(rule.Intentions, false); intentions == None {

@@ -13,12 +13,12 @@ type TemplatedPolicy struct {
 	Datacenters       []string           `json:",omitempty"`
 }
 
-// TemplateVariables has the variables of a template.
+// TemplateVariables holds the values that are substituted into a template.
 type TemplateVariables struct {
 	Name string `json:"name"`
 }
 
-// Template is a built-in policy with a variable name.
+// Template is a built-in policy, optionally parameterized by a name.
 type Template struct {
 	ID           string `json:"-"`
 	TemplateName string
@@ -45,7 +45,7 @@ const nameSchema = `{
 // templateIDs is the common prefix of the templates' IDs.
 const templateIDs = "00000000-0000-0000-0000-00000000000"
 
-// namePlaceholder is replaced by the name.
+// namePlaceholder marks where TemplateVariables.Name is substituted into a template.
 const namePlaceholder = "{{.Name}}"
 
 // Templates returns all templates, sorted by name.
@@ -68,7 +68,7 @@ func Templates() []Template {
 	}
 }
 
-// FindTemplate returns the template with a name.
+// FindTemplate looks up a template by name and reports whether it exists.
 func FindTemplate(name string) (Template, bool) {
 	for _, t := range Templates() {
 		if t.TemplateName == name {
@@ -78,10 +78,10 @@ func FindTemplate(name string) (Template, bool) {
 	return Template{}, false
 }
 
-// Needs reports whether the template needs a name.
+// Needs reports whether the template requires TemplateVariables.Name.
 func (t *Template) Needs() bool { return t.Schema != "" }
 
-// Validate returns an error if the template is unknown or its name is missing or invalid.
+// Validate returns an error if the template is unknown or its name variable is missing or invalid.
 func (t *TemplatedPolicy) Validate() error {
 	template, ok := FindTemplate(t.TemplateName)
 	if !ok {
@@ -102,7 +102,7 @@ func (t *TemplatedPolicy) Validate() error {
 	return nil
 }
 
-// Policy returns the synthetic policy of the template. The grant must be valid.
+// Policy expands the template into a synthetic policy. t must have passed Validate.
 func (t *TemplatedPolicy) Policy() *Policy {
 	template, _ := FindTemplate(t.TemplateName)
 	name := ""

@@ -34,7 +34,7 @@ type Token struct {
 	NodeIdentities    []NodeIdentity    `json:",omitempty"`
 	TemplatedPolicies []TemplatedPolicy `json:",omitempty"`
 	Local             bool              // valid in its own datacenter only
-	AuthMethod        string            `json:",omitempty"` // auth method of the login that created it
+	AuthMethod        string            `json:",omitempty"` // auth method that issued the token, if any
 	ExpirationTime    *time.Time        `json:",omitempty"`
 	CreateTime        time.Time
 	Hash              []byte
@@ -53,7 +53,7 @@ type Policy struct {
 	Name        string
 	Description string
 	Rules       string
-	Datacenters []string `json:",omitempty"` // where it applies; empty means everywhere
+	Datacenters []string `json:",omitempty"` // datacenters in which the policy applies; empty means all
 	Hash        []byte
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -73,7 +73,7 @@ type Role struct {
 	ModifyIndex       uint64
 }
 
-// hashOf returns the hash of a record, which the caller has cleared of hash and indexes.
+// hashOf returns the hash of a record. The caller must first zero its hash and index fields.
 func hashOf(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -83,28 +83,28 @@ func hashOf(v any) []byte {
 	return sum[:]
 }
 
-// Seal sets the hash.
+// Seal recomputes t.Hash from the token's contents, ignoring the indexes.
 func (t *Token) Seal() {
 	plain := *t
 	plain.Hash, plain.CreateIndex, plain.ModifyIndex = nil, 0, 0
 	t.Hash = hashOf(plain)
 }
 
-// Seal sets the hash.
+// Seal recomputes p.Hash from the policy's contents, ignoring the indexes.
 func (p *Policy) Seal() {
 	plain := *p
 	plain.Hash, plain.CreateIndex, plain.ModifyIndex = nil, 0, 0
 	p.Hash = hashOf(plain)
 }
 
-// Seal sets the hash.
+// Seal recomputes r.Hash from the role's contents, ignoring the indexes.
 func (r *Role) Seal() {
 	plain := *r
 	plain.Hash, plain.CreateIndex, plain.ModifyIndex = nil, 0, 0
 	r.Hash = hashOf(plain)
 }
 
-// appliesIn reports whether a list of datacenters includes one; an empty list includes all.
+// appliesIn reports whether datacenter is in the list. An empty list matches every datacenter.
 func appliesIn(datacenters []string, datacenter string) bool {
 	return len(datacenters) == 0 || slices.Contains(datacenters, datacenter)
 }

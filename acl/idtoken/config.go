@@ -22,8 +22,8 @@ type Config struct {
 	JWTSupportedAlgs  []string
 	BoundAudiences    []string
 	BoundIssuer       string
-	ClaimMappings     map[string]string // name of the value, by claim or JSON pointer to it
-	ListClaimMappings map[string]string // the same for lists
+	ClaimMappings     map[string]string // maps a claim name or JSON pointer to a value name
+	ListClaimMappings map[string]string // like ClaimMappings, for list-valued claims
 
 	JWTValidationPubKeys []string
 	JWKSURL              string
@@ -31,13 +31,13 @@ type Config struct {
 	OIDCDiscoveryURL     string
 	OIDCDiscoveryCACert  string
 
-	// Tolerances for times: 0 means the default, a negative value none.
+	// Leeway for the time claims. Zero selects the default; a negative value allows no leeway.
 	ExpirationLeeway, NotBeforeLeeway, ClockSkewLeeway Leeway
 
 	browser
 }
 
-// browser has the settings for browser logins, which clients send empty.
+// browser holds the unsupported OIDC browser login settings. Clients send them with empty values.
 type browser struct {
 	OIDCClientID        string
 	OIDCClientSecret    string
@@ -50,16 +50,16 @@ type browser struct {
 }
 
 const (
-	// startLeeway is the assumed lifetime of a token that has only a start or an end, as
-	// documented by Consul.
+	// startLeeway is the assumed lifetime of a token that lacks either a start time or an expiry,
+	// as documented by Consul.
 	startLeeway = 150 * time.Second
 	// skewLeeway is the default tolerance for clock differences, as documented by Consul.
 	skewLeeway = time.Minute
-	// maxKeys is the maximum number of keys. A token may be checked with each of them.
+	// maxKeys limits the keys per auth method, since a token may be checked against every key.
 	maxKeys = 64
 )
 
-// Leeway is a duration, in JSON either nanoseconds or a text such as "150s".
+// Leeway is a duration that decodes from a JSON number of nanoseconds or a string such as "150s".
 type Leeway time.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -99,14 +99,14 @@ func ReadConfig(in map[string]any) (*Config, error) {
 	}
 	c := new(Config)
 	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields() // a misspelled restriction would have no effect
+	d.DisallowUnknownFields() // otherwise a misspelled restriction would be silently ignored
 	if err := d.Decode(c); err != nil {
 		return nil, err
 	}
 	return c, c.validate()
 }
 
-// algorithms has the supported signature algorithms, which use public keys.
+// algorithms lists the supported signature algorithms, all of which are asymmetric.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.ES256, jose.ES384, jose.ES512, jose.PS256, jose.PS384, jose.PS512, jose.EdDSA,
 }

@@ -1,5 +1,6 @@
-// Package idtoken verifies JWTs (RFC 7519) of clients that log in. It checks the signature,
-// issuer, audience and times, and maps claims to values and lists.
+// Package idtoken verifies the JWTs (RFC 7519) that clients present at login. It checks the
+// signature, issuer, audience and validity period, and maps claims to named values and lists.
 //
-// The keys are configured, or fetched and cached. Package acl decides what a client is granted.
+// Keys are either configured statically or fetched and cached. Package acl decides what a client
+// is granted.
 package idtoken

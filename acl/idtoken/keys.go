@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// fetchTimeout is the time limit for fetching keys. Logins wait for it.
+	// fetchTimeout bounds a key fetch, which logins have to wait for.
 	fetchTimeout = 5 * time.Second
 	// maxDocument is the maximum size of a fetched document. The largest known key sets are
 	// below 50 KiB.
@@ -29,29 +29,29 @@ const (
 	// keysFresh is how long keys are used before they are fetched again. A revoked key is
 	// rejected after this time.
 	keysFresh = 10 * time.Minute
-	// keysLast is how long keys are used if they cannot be fetched.
+	// keysLast is how long cached keys remain usable when they cannot be refreshed.
 	keysLast = time.Hour
-	// fetchPause is the minimum interval between fetches, so that invalid tokens cannot cause
-	// many of them.
+	// fetchPause is the minimum interval between fetches, so that invalid tokens cannot trigger
+	// a flood of requests.
 	fetchPause = 10 * time.Second
-	// maxRedirects allows for a changed host and a changed path.
+	// maxRedirects allows one redirect to a new host and one to a new path.
 	maxRedirects = 2
 )
 
-// remote has the keys from a URL.
+// remote fetches and caches the signing keys published at a URL.
 type remote struct {
 	client    *http.Client
-	jwks      string // URL
-	discovery string // URL of the issuer, whose discovery document has the URL of the keys; "" if jwks is set
+	jwks      string // URL of the key set
+	discovery string // issuer URL for OIDC discovery; "" if jwks is set
 
-	keys atomic.Pointer[keySet] // nil if there are none
+	keys atomic.Pointer[keySet] // nil if no keys are cached
 
-	turn      chan struct{} // held to fetch; guards the fields below
+	turn      chan struct{} // semaphore held during a fetch; guards the fields below
 	lastFetch time.Time
-	err       error // of the last fetch
+	err       error // error from the last fetch
 }
 
-// keySet has the keys of one fetch. It is immutable.
+// keySet is the immutable result of one key fetch.
 type keySet struct {
 	keys []jose.JSONWebKey
 	at   time.Time // time of the fetch
@@ -72,9 +72,9 @@ func (s *keySet) try(t *jwt.JSONWebToken, into ...any) error {
 	return tryKeys(t, s.keys, into...)
 }
 
-// newRemote returns the keys for a configuration with a URL.
+// newRemote returns a key cache for the JWKS or OIDC discovery URL in c.
 func newRemote(c *Config) (*remote, error) {
-	ca, err := tlsx.ParseAuthorities(c.JWKSCACert + c.OIDCDiscoveryCACert) // claimAt most one of them is set
+	ca, err := tlsx.ParseAuthorities(c.JWKSCACert + c.OIDCDiscoveryCACert) // at most one of the two is set
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 	return nil
 }
 
-// fetch fetches the keys. The caller holds r.turn.
+// fetch downloads the key set and replaces the cached keys. The caller must hold r.turn.
 func (r *remote) fetch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -143,7 +143,7 @@ func (r *remote) fetch(ctx context.Context) error {
 		if err := r.get(ctx, strings.TrimSuffix(r.discovery, "/")+"/.well-known/openid-configuration", &says); err != nil {
 			return err
 		}
-		// OpenID Connect Discovery 1.0, section 4.3
+		// The issuer must match the discovery URL (OpenID Connect Discovery 1.0, section 4.3).
 		if says.Issuer != r.discovery {
 			return fmt.Errorf("OIDCDiscoveryURL is %q, but the issuer there has the URL %q: set it to that URL", r.discovery, says.Issuer)
 		}
@@ -175,10 +175,10 @@ func (r *remote) fetch(ctx context.Context) error {
 	return nil
 }
 
-// claims verifies the signature of a token and decodes its claims. If no key fits, the keys are
-// fetched again, because they may have changed.
+// claims verifies a token's signature and decodes its claims. If no key matches, it fetches the
+// keys again in case they have been rotated.
 func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) error {
-	// Valid tokens do not wait for a fetch that an invalid one has caused.
+	// Fast path: a valid token need not wait for a fetch triggered by an invalid token.
 	if now := r.keys.Load(); now.age() <= keysFresh && now.try(t, into...) == nil {
 		return nil
 	}
@@ -188,7 +188,7 @@ func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) e
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	// The result is shared, so the fetch must not end with the first caller.
+	// Other callers share the result, so this caller's cancellation must not abort the fetch.
 	detached := context.WithoutCancel(ctx)
 	if age := r.keys.Load().age(); age > keysFresh && time.Since(r.lastFetch) > fetchPause {
 		if r.err = r.fetch(detached); r.err != nil && age > keysLast {
@@ -205,7 +205,7 @@ func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) e
 	return r.explain(err)
 }
 
-// explain adds the error of the last fetch if there are no keys.
+// explain replaces err with the last fetch error if verification failed for lack of keys.
 func (r *remote) explain(err error) error {
 	if err != nil && r.keys.Load() == nil && r.err != nil {
 		return fmt.Errorf("could not fetch the keys that verify JWTs: %w", r.err)
@@ -215,7 +215,7 @@ func (r *remote) explain(err error) error {
 
 var errSignature = errors.New("no known key successfully validated the token signature: check that the JWT comes from the issuer whose keys the auth method has")
 
-// tryKeys verifies a token with the key that it names, or with all keys if it names none.
+// tryKeys verifies t with the key matching its key ID, or tries every key if t has no key ID.
 func tryKeys(t *jwt.JSONWebToken, keys []jose.JSONWebKey, into ...any) error {
 	kid := ""
 	if len(t.Headers) > 0 {

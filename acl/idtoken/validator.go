@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxToken is the maximum length of a token. Those of Kubernetes and large identity
-	// providers are below 16 KiB.
+	// maxToken is the maximum token size in bytes. Tokens issued by Kubernetes and the major
+	// identity providers are under 16 KiB.
 	maxToken = 64 << 10
 	// maxItems is the maximum length of a list in a claim.
 	maxItems = 1000
@@ -27,10 +27,10 @@ const (
 type Validator struct {
 	cfg    *Config
 	fixed  []jose.JSONWebKey
-	remote *remote // nil if the keys are configured
+	remote *remote // nil if the keys are configured statically
 }
 
-// New returns a Validator for a configuration from ReadConfig.
+// New returns a Validator for cfg, which must come from ReadConfig.
 func New(cfg *Config) (*Validator, error) {
 	v := &Validator{cfg: cfg}
 	keys, err := cfg.keys()
@@ -46,7 +46,7 @@ func New(cfg *Config) (*Validator, error) {
 	return v, err
 }
 
-// Sample returns an identity with all values that the method can have, to validate binding
+// Sample returns a placeholder identity with every mapped value set, for validating binding
 // rules.
 func (v *Validator) Sample() *acl.Proven {
 	p := &acl.Proven{Value: map[string]string{}}
@@ -56,7 +56,7 @@ func (v *Validator) Sample() *acl.Proven {
 	return p
 }
 
-// Reach fetches the keys, to report errors when the auth method is configured.
+// Reach fetches any remote keys up front, so that errors surface when the method is configured.
 func (v *Validator) Reach(ctx context.Context) error {
 	if v.remote == nil {
 		return nil
@@ -73,7 +73,7 @@ func (v *Validator) Reach(ctx context.Context) error {
 	return nil
 }
 
-// Prove verifies a token and returns the identity in it.
+// Prove verifies a token and returns the identity it asserts.
 func (v *Validator) Prove(ctx context.Context, text string) (*acl.Proven, error) {
 	switch {
 	case text == "":
@@ -101,13 +101,13 @@ func (v *Validator) Prove(ctx context.Context, text string) (*acl.Proven, error)
 	return v.mapClaims(all)
 }
 
-// validateClaims checks the issuer, the audience and the times.
+// validateClaims checks the issuer, audience and validity period.
 func (v *Validator) validateClaims(c *jwt.Claims) error {
 	begin, end := c.NotBefore, c.Expiry
 	if begin == nil && end == nil && c.IssuedAt == nil {
 		return errors.New("the JWT has none of the claims iat, nbf and exp; at least one is needed")
 	}
-	if end == nil { // a token without expiration expires soon
+	if end == nil { // give a token without an exp claim a short lifetime
 		from := latest(begin, c.IssuedAt)
 		end = jwt.NewNumericDate(from.Add(v.cfg.ExpirationLeeway.orDefault(startLeeway)))
 	}
@@ -123,7 +123,7 @@ func (v *Validator) validateClaims(c *jwt.Claims) error {
 		if issuer != "" && issuer != v.cfg.OIDCDiscoveryURL {
 			return jwt.ErrInvalidIssuer
 		}
-		issuer = v.cfg.OIDCDiscoveryURL // its keys are valid for this issuer only
+		issuer = v.cfg.OIDCDiscoveryURL // discovered keys are valid for this issuer only
 	}
 	if err := timed.ValidateWithLeeway(jwt.Expected{Issuer: issuer, Time: time.Now()}, v.cfg.ClockSkewLeeway.orDefault(skewLeeway)); err != nil {
 		return err
@@ -148,7 +148,7 @@ func latest(a, b *jwt.NumericDate) time.Time {
 	return b.Time()
 }
 
-// mapClaims returns the claims that the configuration maps.
+// mapClaims builds an identity by applying ClaimMappings and ListClaimMappings to the claims.
 func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 	p := &acl.Proven{Value: map[string]string{}, List: map[string][]string{}}
 	for claim, name := range v.cfg.ClaimMappings {
@@ -171,7 +171,7 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 		}
 		items, ok := found.([]any)
 		if !ok {
-			items = []any{found} // a single item is often written without a list
+			items = []any{found} // issuers often encode a one-element list as a bare value
 		}
 		if len(items) > maxItems {
 			return nil, fmt.Errorf("error mapping claims: claim %q has more than %d items: remove it from the auth method's ListClaimMappings", claim, maxItems)

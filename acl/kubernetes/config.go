@@ -13,10 +13,10 @@ import (
 // Config is the configuration of an auth method of type kubernetes.
 type Config struct {
 	Host              string // host, host:port or URL of the API server
-	CACert            string // PEM; empty means the system's authorities
+	CACert            string // PEM; if empty, the system roots are used
 	ServiceAccountJWT string // token for requests to the API server
 
-	// Settings of Consul Enterprise, which must be empty.
+	// These settings exist only in Consul Enterprise and must be left unset.
 	MapNamespaces            bool
 	ConsulNamespacePrefix    string
 	ConsulNamespaceOverrides map[string]string
@@ -62,7 +62,7 @@ func readConfig(in map[string]any) (*Config, *url.URL, error) {
 	return c, host, nil
 }
 
-// isJWT reports whether a text has the format of a signed JWT: three parts in base64url.
+// isJWT reports whether text looks like a signed JWT: three dot-separated base64url parts.
 func isJWT(text string) bool {
 	parts := strings.Split(text, ".")
 	for _, part := range parts {

@@ -1,3 +1,3 @@
-// Package kubernetes verifies the tokens of Kubernetes service accounts by the
-// TokenReview API of their cluster, for auth methods of type kubernetes.
+// Package kubernetes implements the kubernetes auth method, which verifies service account
+// tokens through the cluster's TokenReview API.
 package kubernetes

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// reviewTimeout is the time limit for a login: both requests to the API server, and the
-	// wait for other logins.
+	// reviewTimeout bounds a whole login, including the wait for a free slot and both requests
+	// to the API server.
 	reviewTimeout = 5 * time.Second
-	// maxReviews is the maximum number of concurrent logins of one auth method.
+	// maxReviews is the maximum number of concurrent logins per auth method.
 	maxReviews = 16
-	// maxToken is the maximum length of a token. Those of Kubernetes are below 16 KiB.
+	// maxToken is the maximum token size in bytes. Kubernetes tokens are under 16 KiB.
 	maxToken = 64 << 10
 	// maxReply is the maximum length of a reply. A service account can have 256 KiB of
 	// annotations.
@@ -32,13 +32,13 @@ const (
 	// maxQuoted is the maximum length of quoted text in errors.
 	maxQuoted = 200
 
-	// nameAnnotation is the annotation of a service account with the name of its service.
+	// nameAnnotation is the service account annotation that overrides the service name.
 	nameAnnotation = "consul.hashicorp.com/service-name"
-	// userPrefix is the prefix of the user names of service accounts.
+	// userPrefix starts the user name of every service account.
 	userPrefix = "system:serviceaccount:"
 )
 
-// Names in Kubernetes: a namespace is a DNS label, a service account a DNS subdomain.
+// In Kubernetes, a namespace name is a DNS label and a service account name is a DNS subdomain.
 var (
 	label     = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 	subdomain = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
@@ -77,7 +77,7 @@ func New(config map[string]any) (*Reviewer, error) {
 	}}, nil
 }
 
-// Sample returns an identity with all fields set, to validate binding rules.
+// Sample returns a placeholder identity with all fields set, for validating binding rules.
 func (r *Reviewer) Sample() *acl.Proven {
 	return &acl.Proven{ServiceAccount: &acl.ServiceAccount{Namespace: "a", Name: "a", UID: "a"}}
 }
@@ -110,7 +110,7 @@ func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error)
 	return &acl.Proven{ServiceAccount: account}, nil
 }
 
-// tokenReview has the used fields of a TokenReview in authentication.k8s.io/v1.
+// tokenReview is the subset of an authentication.k8s.io/v1 TokenReview that this package uses.
 type tokenReview struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -127,7 +127,7 @@ type tokenReview struct {
 	} `json:"status,omitzero"`
 }
 
-// review lets the API server verify a token.
+// review asks the API server to verify token.
 func (r *Reviewer) review(ctx context.Context, token string) (*acl.ServiceAccount, error) {
 	ask := tokenReview{APIVersion: "authentication.k8s.io/v1", Kind: "TokenReview"}
 	ask.Spec.Token = token
@@ -154,7 +154,7 @@ func (r *Reviewer) review(ctx context.Context, token string) (*acl.ServiceAccoun
 	return &acl.ServiceAccount{Namespace: namespace, Name: name, UID: s.User.UID}, nil
 }
 
-// complete reads the service account and its annotation with the name of the service.
+// complete fetches the service account, checks its UID and applies its service-name annotation.
 func (r *Reviewer) complete(ctx context.Context, a *acl.ServiceAccount) error {
 	var found struct {
 		Metadata struct {
@@ -216,6 +216,5 @@ func (r *Reviewer) call(ctx context.Context, method, path string, body []byte, i
 	return nil
 }
 
-// quoted quotes the beginning of a text from the API server, so that it is safe in logs and
-// terminals.
+// quoted truncates and quotes text from the API server, making it safe for logs and terminals.
 func quoted(text string) string { return fmt.Sprintf("%.*q", maxQuoted, text) }
