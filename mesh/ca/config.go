@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// The providers.
+// Names of the supported CA providers.
 const (
 	Consul = "consul" // keys in the replicated state
 	Vault  = "vault"
@@ -29,40 +29,40 @@ const (
 	MaxLeafTTL = 8760 * time.Hour
 )
 
-// MaxSkew is how far the clocks of agent and server may differ. With more, one of them is wrong,
-// and a new certificate may be of less use than the old one.
+// MaxSkew is the maximum clock skew between an agent and a server. Beyond it, one clock must be
+// wrong, and a new certificate may be less usable than the one it replaces.
 const MaxSkew = 15 * time.Minute
 
-// Config is the configuration of a datacenter's authority, as a user has written it.
+// Config is a datacenter's CA configuration as the user supplied it.
 type Config struct {
 	Provider                 string
 	Config                   map[string]any
-	State                    map[string]any `cbor:",omitempty"` // only in answers
+	State                    map[string]any `cbor:",omitempty"` // set only in responses
 	ForceWithoutCrossSigning bool
 	CreateIndex, ModifyIndex uint64
 }
 
-// Settings are the values of Config.Config, with defaults. A field is set by its name, or by
-// the same in snake case.
+// Settings is the decoded form of Config.Config, with defaults applied. A key is either the
+// field name or its snake_case equivalent.
 type Settings struct {
 	LeafCertTTL, IntermediateCertTTL, RootCertTTL time.Duration
 
 	PrivateKeyType   string
 	PrivateKeyBits   int
-	CSRMaxPerSecond  float64 // for each server; 0 disables the limit
-	CSRMaxConcurrent int     // for each server; 0 disables the limit
+	CSRMaxPerSecond  float64 // per server; 0 disables the limit
+	CSRMaxConcurrent int     // per server; 0 disables the limit
 	LeafDNSNames     bool
-	ClusterID        string // of the trust domain; read when the authority is created
+	ClusterID        string // determines the trust domain; read only when the CA is created
 
-	// Provider consul.
+	// Settings for the "consul" provider.
 	PrivateKey, RootCert string
-	RootGeneration       int  // another number makes a new root
-	UseIntermediate      bool // the primary datacenter signs leaves with an intermediate too
+	RootGeneration       int  // changing this number generates a new root
+	UseIntermediate      bool // sign leaves with an intermediate even in the primary datacenter
 
 	VaultSettings
 }
 
-// VaultSettings are the settings of provider vault.
+// VaultSettings configures the "vault" provider.
 type VaultSettings struct {
 	Address, Token, Namespace                        string
 	RootPKIPath, RootPKINamespace                    string
@@ -75,10 +75,10 @@ func defaultTTLs() map[string]any {
 	return map[string]any{"LeafCertTTL": "72h", "IntermediateCertTTL": "8760h", "RootCertTTL": "87600h"}
 }
 
-// fold makes the spellings of a key equal.
+// fold normalizes a key so that its CamelCase and snake_case spellings compare equal.
 func fold(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
 
-// SettingName returns the name of the setting that a key spells, or "".
+// SettingName returns the name of the Settings field that key refers to, or "" if there is none.
 func SettingName(key string) string {
 	key = fold(key)
 	f, ok := reflect.TypeFor[Settings]().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) })
@@ -88,13 +88,13 @@ func SettingName(key string) string {
 	return f.Name
 }
 
-// UnknownKeys returns the sorted keys that spell no setting.
+// UnknownKeys returns the keys in c.Config that match no setting, in sorted order.
 func (c *Config) UnknownKeys() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Config)), func(key string) bool { return SettingName(key) != "" })
 }
 
-// FromFile returns the configuration of ca_provider and ca_config, in the spelling of the HTTP
-// API.
+// FromFile builds a Config from the agent's ca_provider and ca_config settings, converting the
+// keys to their HTTP API spelling.
 func FromFile(provider string, values map[string]any) Config {
 	c := Config{Provider: cmp.Or(provider, Consul), Config: defaultTTLs()}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -132,13 +132,14 @@ func (s *Settings) decode(values map[string]any) error {
 		}
 		seen[name] = key
 		if want := assign(reflect.ValueOf(s).Elem().FieldByName(name).Addr().Interface(), value); want != "" {
-			return fmt.Errorf("the CA setting %s must be %s", key, want) // the value may be a secret
+			return fmt.Errorf("the CA setting %s must be %s", key, want) // omit the value, which may be a secret
 		}
 	}
 	return nil
 }
 
-// assign stores a value of JSON or HCL in a field. If it does not fit, assign returns what would.
+// assign stores a JSON or HCL value in field. If the value is unsuitable, assign returns a
+// description of the expected type.
 func assign(field, value any) (want string) {
 	text := fmt.Sprint(value)
 	_, isText := value.(string)

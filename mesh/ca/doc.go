@@ -1,4 +1,4 @@
-// Package ca has the types and rules of the mesh's certificate authority: identities,
-// configuration, roots and their certificates. Package authority runs it on servers, package
-// vault is its client of Vault, and package leaf keeps the certificates of an agent.
+// Package ca defines the types and rules of the mesh's certificate authority (CA): identities,
+// configuration and root certificates. Package authority runs the CA on servers, package vault
+// is the Vault provider, and package leaf manages an agent's certificates.
 package ca

@@ -10,17 +10,17 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// maxName bounds the name of a service or node. Fully escaped, its SPIFFE ID stays below the
-// 2,048 bytes that every implementation accepts.
+// maxName is the maximum length of a service or node name. Even when fully escaped, the SPIFFE ID
+// stays below the 2,048 bytes that every implementation accepts.
 const maxName = 512
 
-// The paths of SPIFFE IDs, before and after the datacenter.
+// The parts of a SPIFFE ID's path that precede and follow the datacenter name.
 const (
 	servicePrefix, serviceInfix = "/ns/default/dc/", "/svc/"
 	agentPrefix, agentInfix     = "/agent/client/dc/", "/id/"
 )
 
-// TrustSuffix follows the cluster's ID in a trust domain, whatever the DNS domain is.
+// TrustSuffix is appended to the cluster ID to form the trust domain, regardless of the DNS domain.
 const TrustSuffix = ".consul"
 
 // ID is the identity in a leaf certificate. Either Service or Agent is set.
@@ -42,7 +42,7 @@ func (id ID) URI() *url.URL {
 // IDOf returns the identity in a certificate. It does not verify the certificate.
 func IDOf(c *x509.Certificate) (ID, error) { return ParseID(c.URIs) }
 
-// ParseID returns the identity in the URIs of a certificate or a signing request.
+// ParseID extracts the identity from the URI SANs of a certificate or signing request.
 func ParseID(uris []*url.URL) (ID, error) {
 	if len(uris) != 1 {
 		return ID{}, fault.Newf(fault.Invalid, "a certificate of the mesh has exactly one URI, its SPIFFE ID; this one has %d", len(uris))
@@ -73,8 +73,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckDNSName returns an error unless a leaf may have a DNS name. It refuses every name that
-// matches server.DATACENTER.DOMAIN, for any datacenter.
+// CheckDNSName returns an error if name is not allowed in a leaf certificate. It rejects every
+// name that matches server.DATACENTER.DOMAIN, for any datacenter.
 func CheckDNSName(name, domain string) error {
 	host := strings.ToLower(strings.TrimSuffix(name, "."))
 	if below, ok := strings.CutSuffix(host, "."+strings.ToLower(strings.Trim(domain, "."))); ok {
@@ -89,8 +89,8 @@ func CheckDNSName(name, domain string) error {
 	return nil
 }
 
-// Disabled returns the error of the mesh's operations while connect.enabled is false. Clients
-// match its text.
+// Disabled returns the error that mesh operations fail with when connect.enabled is false.
+// Clients match on its text.
 func Disabled() error {
 	return fault.Newf(fault.Conflict, "Connect must be enabled in order to use this endpoint")
 }

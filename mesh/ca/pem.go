@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// maxCSR bounds a signing request. It has room for hundreds of names.
+// maxCSR is the maximum size of a signing request in bytes, enough for hundreds of names.
 const maxCSR = 16 << 10
 
 func curves() map[int]elliptic.Curve {
@@ -34,7 +34,7 @@ func checkKeyKind(kind string, bits int) error {
 	return nil
 }
 
-// KeyKind returns type and length of a public key, or an error if the mesh cannot use it.
+// KeyKind returns a public key's type and size, or an error if the mesh does not support the key.
 func KeyKind(public crypto.PublicKey) (kind string, bits int, err error) {
 	switch k := public.(type) {
 	case *ecdsa.PublicKey:
@@ -47,7 +47,7 @@ func KeyKind(public crypto.PublicKey) (kind string, bits int, err error) {
 	return "", 0, errors.New("the key must be an EC key, or an RSA key of 2048 to 8192 bits")
 }
 
-// NewKey creates a private key, and returns it in PEM form too.
+// NewKey generates a private key and returns it along with its PEM encoding.
 func NewKey(kind string, bits int) (crypto.Signer, string, error) {
 	if err := checkKeyKind(kind, bits); err != nil {
 		return nil, "", err
@@ -86,7 +86,7 @@ func Encode(certs ...*x509.Certificate) string {
 	return b.String()
 }
 
-// ParseChain returns the certificates of a PEM text, at least one.
+// ParseChain parses all certificates in PEM-encoded text. It is an error if there are none.
 func ParseChain(text string) ([]*x509.Certificate, error) {
 	var chain []*x509.Certificate
 	for block, rest := pem.Decode([]byte(strings.TrimLeft(text, "\ufeff \t\r\n"))); block != nil; block, rest = pem.Decode(rest) {
@@ -105,7 +105,7 @@ func ParseChain(text string) ([]*x509.Certificate, error) {
 	return chain, nil
 }
 
-// ParseCert returns the first certificate of a PEM text.
+// ParseCert returns the first certificate in PEM-encoded text.
 func ParseCert(text string) (*x509.Certificate, error) {
 	chain, err := ParseChain(text)
 	if err != nil {
@@ -114,13 +114,13 @@ func ParseCert(text string) (*x509.Certificate, error) {
 	return chain[0], nil
 }
 
-// Verify returns an error unless the first certificate of a chain leads to one of the roots.
+// Verify checks that chain[0] chains to one of the roots at the given time.
 func Verify(chain []*x509.Certificate, roots *x509.CertPool, at time.Time) error {
 	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: Pool(chain[1:]...), CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	return err
 }
 
-// Pool returns a pool of certificates.
+// Pool returns a new x509.CertPool containing certs.
 func Pool(certs ...*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range certs {
@@ -142,7 +142,7 @@ func NewCSR(names *x509.CertificateRequest, kind string, bits int) (csr, key str
 // EncodeCSR returns a signing request in PEM form.
 func EncodeCSR(csr *x509.CertificateRequest) string { return encode("CERTIFICATE REQUEST", csr.Raw) }
 
-// ParseCSR returns the signing request of a PEM text, with its signature verified.
+// ParseCSR parses a PEM-encoded signing request and verifies its signature.
 func ParseCSR(text string) (*x509.CertificateRequest, error) {
 	if len(text) > maxCSR {
 		return nil, fmt.Errorf("the signing request has %d bytes, at most %d are accepted: ask for fewer names", len(text), maxCSR)
@@ -164,25 +164,26 @@ func ParseCSR(text string) (*x509.CertificateRequest, error) {
 	return csr, nil
 }
 
-// Proof shows that the sender of a signing request has the key of an earlier certificate.
+// Proof shows that the sender of a signing request holds the private key of an earlier certificate.
 type Proof struct {
-	Chain     string // PEM
-	Signature []byte // of the signing request
+	Chain     string // the earlier certificate and its chain, in PEM form
+	Signature []byte // signature over the signing request
 }
 
-// proofDigest has a prefix, so that no signature of another protocol is a proof.
+// proofDigest hashes csr with a domain-separation prefix, so that a signature made for another
+// protocol cannot serve as a proof.
 func proofDigest(csr string) []byte {
 	sum := sha256.Sum256([]byte("consul leaf renewal\x00" + csr))
 	return sum[:]
 }
 
-// Prove signs a signing request with the key of a leaf.
+// Prove creates a Proof by signing csr with the private key of an existing leaf certificate.
 func Prove(csr, chain string, key crypto.Signer) (*Proof, error) {
 	signature, err := key.Sign(rand.Reader, proofDigest(csr), crypto.SHA256)
 	return &Proof{chain, signature}, err
 }
 
-// Check returns an error unless the proof was made for csr, with a valid certificate of id.
+// Check verifies that p is a signature over csr by the holder of a valid certificate for id.
 func (p *Proof) Check(csr string, id ID, roots *x509.CertPool, now time.Time) error {
 	if p == nil {
 		return errors.New("the renewal request has no earlier certificate as proof")
@@ -203,5 +204,5 @@ func (p *Proof) Check(csr string, id ID, roots *x509.CertPool, now time.Time) er
 // Hex returns bytes as pairs of hexadecimal digits, separated by colons.
 func Hex(b []byte) string { return strings.ReplaceAll(fmt.Sprintf("% x", b), " ", ":") }
 
-// HalfLife returns the middle of a certificate's lifetime.
+// HalfLife returns the midpoint of a certificate's validity period.
 func HalfLife(c *x509.Certificate) time.Time { return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 2) }

@@ -9,16 +9,17 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// hidden replaces a secret in answers. In a request it keeps the stored value.
+// hidden is the placeholder for secrets in responses. In a request it means "keep the stored value".
 const hidden = "hidden"
 
-// isSecret also covers misspelled keys and those of other providers, since they are stored.
+// isSecret reports whether a setting must be redacted. It matches loosely, because misspelled
+// keys and other providers' keys are stored too.
 func isSecret(key string, value any) bool {
 	named := slices.ContainsFunc([]string{"token", "secret", "password", "authmethod"}, func(part string) bool { return strings.Contains(fold(key), part) })
 	return value != nil && value != "" && (named || fold(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY"))
 }
 
-// Shown returns the configuration for an answer, without secrets.
+// Shown returns a copy of c with secrets redacted, for use in API responses.
 func (c Config) Shown() Config {
 	shown, known := map[string]any{}, false
 	for key, value := range c.Config {
@@ -28,21 +29,22 @@ func (c Config) Shown() Config {
 		known = known || SettingName(key) != ""
 	}
 	if s, err := c.Settings(); err == nil && !known && len(shown) > 0 {
-		shown["IntermediateCertTTL"] = s.IntermediateCertTTL.String() // Consul shows this default beside unknown keys
+		shown["IntermediateCertTTL"] = s.IntermediateCertTTL.String() // Consul reports this default alongside unknown keys
 	}
 	c.Config = shown
-	c.State, _ = shown["test_state"].(map[string]any) // the official client tests State this way; no provider here has any
+	c.State, _ = shown["test_state"].(map[string]any) // for the official client's tests; no provider here keeps state
 	return c
 }
 
-// WithSecretsOf returns c with the values of stored in place of those that Shown has hidden.
+// WithSecretsOf returns a copy of c in which each value redacted by Shown is replaced by the
+// corresponding value from stored.
 func (c Config) WithSecretsOf(stored Config) (Config, error) {
 	c.Config = maps.Clone(c.Config)
 	for key, value := range c.Config {
 		if value != hidden {
 			continue
 		}
-		// Otherwise a request could have the stored token sent to any address.
+		// Do not reuse the token if Address changes, or a request could leak it to any host.
 		moved := fold(key) == "token" && fmt.Sprint(c.value("Address")) != fmt.Sprint(stored.value("Address"))
 		if c.Config[key] = stored.value(key); c.Config[key] == nil || moved {
 			return Config{}, fault.Newf(fault.Invalid, "%s is %q, which keeps the stored value, but there is none for this configuration: give the value itself", key, hidden)
@@ -51,7 +53,7 @@ func (c Config) WithSecretsOf(stored Config) (Config, error) {
 	return c, nil
 }
 
-// value returns the value of a setting in the spelling that Settings uses, or nil.
+// value returns the non-empty value of the named setting under any accepted spelling, or nil.
 func (c Config) value(name string) any {
 	for key, value := range c.Config {
 		if fold(key) == fold(name) && value != nil && value != "" {

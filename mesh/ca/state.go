@@ -10,25 +10,26 @@ import (
 	"time"
 )
 
-// State is a datacenter's authority in the replicated state. It is replaced as a whole.
-// Indexes that are 0 become that of the log entry.
+// State is the replicated state of a datacenter's CA. It is always replaced as a whole. When it
+// is stored, zero indexes are set to the index of the raft log entry.
 type State struct {
 	Config Config
 	Roots  Roots
-	// RootKey is the key of the active root; only in the primary datacenter, with provider consul.
+	// RootKey is the active root's private key. It is set only in the primary datacenter, and only
+	// with the "consul" provider.
 	RootKey string
 	// Intermediate signs the leaves. If it is empty, the active root does.
 	Intermediate Signer
-	// Secondaries has the ID of the root above each secondary datacenter's intermediate; only
-	// in the primary datacenter.
+	// Secondaries maps each secondary datacenter to the ID of the root that signed its
+	// intermediate. It is set only in the primary datacenter.
 	Secondaries map[string]string
 	Index       uint64
 }
 
-// Signer is a certificate that signs others.
+// Signer is a CA certificate together with its private key or a reference to that key.
 type Signer struct {
 	Cert string // PEM
-	Key  string // PEM with provider consul; the ID of the issuer, if it has one, with provider vault
+	Key  string // "consul" provider: PEM private key; "vault" provider: issuer ID, if any
 }
 
 // Roots are the certificates that a datacenter trusts. They contain no secret.
@@ -43,26 +44,27 @@ type Roots struct {
 type Root struct {
 	ID, Name            string
 	SerialNumber        uint64 // the lowest 63 bits
-	SigningKeyID        string // of the certificate that signs leaves
+	SigningKeyID        string // key ID of the certificate that signs leaves
 	ExternalTrustDomain string
 	NotBefore, NotAfter time.Time
 	RootCert            string   // followed by its issuers, if it is not self-signed
-	IntermediateCerts   []string // follow each leaf: the datacenter's intermediate, then CrossSigned
+	IntermediateCerts   []string // appended to each leaf: the datacenter's intermediate, then CrossSigned
 	Active              bool
 	PrivateKeyType      string
 	PrivateKeyBits      int
 	CreateIndex         uint64
 	ModifyIndex         uint64
 
-	// CrossSigned lead from this root to earlier ones, newest first.
+	// CrossSigned holds the certificates that chain this root to earlier roots, newest first.
 	CrossSigned []string `json:"-" cbor:"CrossSigned"`
-	// LeafTTL is the longest lifetime that any datacenter has given leaves below this root.
+	// LeafTTL is the longest leaf lifetime that any datacenter has used under this root.
 	LeafTTL time.Duration `json:"-" cbor:"LeafTTL"`
-	// RetireAt is when the root leaves the list; zero while a datacenter may sign below it.
+	// RetireAt is when the root will be removed. It is zero while any datacenter may still use it.
 	RetireAt time.Time `json:"-" cbor:"RetireAt"`
 }
 
-// NewRoot returns the root for a chain in PEM form, or why it cannot sign at that time.
+// NewRoot builds a Root from a PEM-encoded chain. It returns an error if the first certificate
+// cannot act as a CA at the given time.
 func NewRoot(text, provider, trustDomain string, now time.Time) (Root, error) {
 	chain, err := ParseChain(text)
 	if err != nil {
@@ -87,15 +89,15 @@ func NewRoot(text, provider, trustDomain string, now time.Time) (Root, error) {
 	return r, err
 }
 
-// Stamp formats a time for messages.
+// Stamp formats t as RFC 3339 in UTC, for use in messages.
 func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// Position returns the place of a root in the list, or -1.
+// Position returns the index in r.Roots of the root with the given ID, or -1.
 func (r *Roots) Position(id string) int {
 	return slices.IndexFunc(r.Roots, func(root Root) bool { return root.ID == id })
 }
 
-// Active returns the root below which this datacenter signs, or nil if there is none yet.
+// Active returns the root that this datacenter's new leaves chain to, or nil if there is none yet.
 func (r *Roots) Active() *Root {
 	if i := r.Position(r.ActiveRootID); i >= 0 {
 		return &r.Roots[i]
@@ -103,7 +105,7 @@ func (r *Roots) Active() *Root {
 	return nil
 }
 
-// CertPool returns the roots for verification. Their issuers are not trusted.
+// CertPool returns the root certificates as a pool for verification, excluding their issuers.
 func (r *Roots) CertPool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, root := range r.Roots {
@@ -114,7 +116,7 @@ func (r *Roots) CertPool() *x509.CertPool {
 	return pool
 }
 
-// PEM returns all roots with their intermediates.
+// PEM returns all roots and their intermediates as one PEM bundle.
 func (r *Roots) PEM() string {
 	var b strings.Builder
 	for _, root := range r.Roots {
@@ -123,14 +125,15 @@ func (r *Roots) PEM() string {
 	return b.String()
 }
 
-// Same reports whether two lists have the same trust domain, active root and certificates.
+// Same reports whether r and o have the same trust domain, active root and certificates.
 func (r *Roots) Same(o *Roots) bool {
 	return r.TrustDomain == o.TrustDomain && r.ActiveRootID == o.ActiveRootID && slices.EqualFunc(r.Roots, o.Roots, func(a, b Root) bool {
 		return a.RootCert == b.RootCert && slices.Equal(a.IntermediateCerts, b.IntermediateCerts)
 	})
 }
 
-// Clone returns a copy whose roots and secondaries can be changed. The copy of nil is empty.
+// Clone returns a copy of s whose Roots and Secondaries can be modified independently. If s is
+// nil, it returns an empty State.
 func (s *State) Clone() *State {
 	if s == nil {
 		return new(State)
@@ -140,7 +143,7 @@ func (s *State) Clone() *State {
 	return &c
 }
 
-// At returns a copy of the state as the log entry at index stores it.
+// At returns a copy of s with Index, and every other index that is zero, set to the given index.
 func (s *State) At(index uint64) *State {
 	c := s.Clone()
 	c.Index = index
@@ -159,7 +162,7 @@ func (s *State) At(index uint64) *State {
 // RootSigner returns the active root with its key.
 func (s *State) RootSigner() Signer { return Signer{s.Roots.Active().RootCert, s.RootKey} }
 
-// LeafSigner returns what signs the leaves.
+// LeafSigner returns the signer for leaves: the intermediate if there is one, else the active root.
 func (s *State) LeafSigner() Signer {
 	if s.Intermediate.Cert != "" {
 		return s.Intermediate

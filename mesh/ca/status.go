@@ -2,7 +2,7 @@ package ca
 
 import "time"
 
-// The kinds of certificates in a Lifetime.
+// Values of Lifetime.Kind.
 const (
 	KindRoot         = "root"
 	KindIntermediate = "intermediate"
@@ -10,25 +10,25 @@ const (
 	KindAgent        = "agent"
 )
 
-// Lifetime is the validity of a certificate in use, for metrics and consul doctor.
+// Lifetime describes the validity period of a certificate in use, for metrics and "consul doctor".
 type Lifetime struct {
 	Kind                string
-	Name                string    // of the service, node or datacenter
-	NotBefore, NotAfter time.Time // zero if no certificate could be had
-	Error               string    `json:",omitempty"` // of the last renewal
+	Name                string    // service, node or datacenter name
+	NotBefore, NotAfter time.Time // zero if no certificate could be obtained
+	Error               string    `json:",omitempty"` // error from the last renewal attempt
 }
 
-// ServerStatus is the authority as one server sees it.
+// ServerStatus is the status of the CA as seen by one server.
 type ServerStatus struct {
 	Server       string
-	Certificates []Lifetime // none if the authority has not been created
+	Certificates []Lifetime // empty if the CA has not been created
 	CannotSign   string     `json:",omitempty"`
 	Upkeep       string     `json:",omitempty"` // why the leader cannot renew an intermediate or token
-	// Behind lists the datacenters that still sign below an earlier root.
+	// Behind lists the datacenters that have not yet moved to the active root.
 	Behind []string `json:",omitempty"`
 }
 
-// Status has the certificates of an agent, and the status of its datacenter's servers.
+// Status describes an agent's leaf certificates and the CA status of its datacenter's servers.
 type Status struct {
 	Leaves  []Lifetime
 	Servers []ServerStatus

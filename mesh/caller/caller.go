@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// overflowUID is what the kernel reports for users of another user namespace.
+// overflowUID is the UID that the kernel reports for users in another user namespace.
 const overflowUID = 65534
 
-// Caller is a program on this machine.
+// Caller identifies the local process that opened a connection.
 type Caller struct {
 	UID    uint32
 	Cgroup string // path in the cgroup2 hierarchy; "" if it is not known
 }
 
-// Unit returns the systemd unit of the caller, or "". It is the first part of the cgroup that
-// is not a slice. Deeper parts do not count, because users choose the names of their own units.
+// Unit returns the caller's systemd unit, or "". The unit is the first cgroup path element that
+// is not a slice. Deeper elements are ignored, because users can name their own units freely.
 func (c Caller) Unit() string {
 	for part := range strings.SplitSeq(c.Cgroup, "/") {
 		if part != "" && !strings.HasSuffix(part, ".slice") {
@@ -30,8 +30,8 @@ func (c Caller) Unit() string {
 	return ""
 }
 
-// inContainer reports whether a container runtime has created the cgroup. A user ID there is
-// not the host's user of that number.
+// inContainer reports whether the cgroup was created by a container runtime. A UID in a container
+// does not identify the host user with the same number.
 func (c Caller) inContainer() bool {
 	for part := range strings.SplitSeq(c.Cgroup, "/") {
 		if slices.Contains([]string{"docker", "lxc", "machine.slice", "nomad", "nomad.slice", "libpod_parent"}, part) || strings.HasPrefix(part, "kubepods") || strings.HasPrefix(part, "lxc.payload") {
@@ -45,7 +45,7 @@ func (c Caller) inContainer() bool {
 	return false
 }
 
-// String names user and unit, for log lines.
+// String formats the caller's user and unit for logging.
 func (c Caller) String() string {
 	name := strconv.FormatUint(uint64(c.UID), 10)
 	if u, err := user.LookupId(name); err == nil {
@@ -54,15 +54,15 @@ func (c Caller) String() string {
 	return fmt.Sprintf("user %s, unit %s", name, cmp.Or(c.Unit(), "none"))
 }
 
-// Rule says which programs are a service.
+// Rule maps local processes to a service by systemd unit, cgroup or user.
 type Rule struct {
 	Service string
 	unit    string
-	uid     int64 // -1 for none
+	uid     int64 // -1 matches no user
 }
 
-// NewRule returns the rule for a unit or cgroup path, and a user's name or number. Either may be
-// "". If the user does not exist, it returns an error and a rule that matches no user.
+// NewRule returns a rule that matches a unit (or cgroup path) or a user name (or UID). Either may
+// be empty. If the user does not exist, NewRule returns an error and a rule that matches no user.
 func NewRule(service, unit, name string) (Rule, error) {
 	r := Rule{service, strings.TrimSuffix(unit, "/"), -1}
 	if name == "" {
@@ -86,8 +86,8 @@ func (r Rule) hasUnit(c Caller) bool {
 	return r.unit != "" && (r.unit == c.Unit() || r.unit+".service" == c.Unit())
 }
 
-// Match returns the index of the caller's rule: by its unit, else by its user. Rules of two
-// services must not both fit.
+// Match returns the index of the rule that matches c, trying units first and then users. It is
+// an error if rules for two different services match.
 func Match(rules []Rule, c Caller) (int, error) {
 	if c.UID == overflowUID {
 		return 0, fmt.Errorf("the calling program (%s) runs as the user nobody or in another user namespace; run it as a user of its own", c)

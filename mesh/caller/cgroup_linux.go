@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroups finds the paths of cgroups by their IDs, which are the inodes of their directories.
+// cgroups caches cgroup paths by ID, which is the inode number of the cgroup's directory.
 // The kernel neither reuses an ID nor renames a cgroup.
 type cgroups struct {
 	mu    sync.Mutex
@@ -19,8 +19,8 @@ type cgroups struct {
 	none  bool              // the machine has no cgroup2 hierarchy
 }
 
-// path returns the path of a cgroup, or "" on machines that have none. ok is false if the
-// hierarchy lacks it.
+// path returns the path of the cgroup with the given ID, or "" on machines without cgroup2.
+// ok is false if the cgroup is not found in the hierarchy.
 func (c *cgroups) path(id uint64) (_ string, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,13 +45,13 @@ func (c *cgroups) scan(root string) bool {
 		if err == nil && d.IsDir() && unix.Stat(path.Join(root, name), &st) == nil {
 			c.paths[st.Ino] = path.Join("/", name)
 		}
-		return nil // cgroups end during the walk
+		return nil // ignore errors: cgroups can disappear during the walk
 	})
 	return true
 }
 
-// cgroupOfProcess returns the cgroup of a process, or "" if it has ended or is hidden. A process
-// of another user has only inherited the ID.
+// cgroupOfProcess returns a process's cgroup, or "" if the process has exited or is hidden. If
+// the PID now belongs to a different user, it is assumed to have been reused.
 func cgroupOfProcess(cred *unix.Ucred) string {
 	dir := fmt.Sprint("/proc/", cred.Pid)
 	text, err := os.ReadFile(dir + "/cgroup")

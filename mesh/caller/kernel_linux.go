@@ -15,7 +15,8 @@ import (
 
 var errVanished = errors.New("the caller (user unknown, unit unknown) has closed its socket already, or is in another network namespace; a program that closes right after sending needs an upstream with local_bind_socket_path")
 
-// Kernel identifies callers. The zero value is ready, and safe for concurrent use.
+// Kernel identifies the processes behind local connections. The zero value is ready to use, and
+// a Kernel is safe for concurrent use.
 type Kernel struct {
 	cgroups cgroups
 
@@ -45,10 +46,10 @@ func control(c net.Conn, do func(fd int) error) error {
 	return cmp.Or(closed, err)
 }
 
-// Destination returns the address that the caller of a redirected IPv4 connection has dialed.
+// Destination returns the original destination address of a redirected IPv4 connection.
 func Destination(c net.Conn) (to netip.AddrPort, err error) {
 	err = control(c, func(fd int) error {
-		// This type has the size of the sockaddr_in that the kernel returns.
+		// IPv6Mreq serves only as a buffer for the sockaddr_in that the kernel returns.
 		v, err := unix.GetsockoptIPv6Mreq(fd, unix.SOL_IP, unix.SO_ORIGINAL_DST)
 		to = netip.AddrPortFrom(netip.AddrFrom4([4]byte(v.Multiaddr[4:])), binary.BigEndian.Uint16(v.Multiaddr[2:]))
 		return err
@@ -56,8 +57,8 @@ func Destination(c net.Conn) (to netip.AddrPort, err error) {
 	return to, err
 }
 
-// Of returns the caller of an accepted TCP or Unix connection. dialed is the result of
-// Destination, or zero without a redirect.
+// Of identifies the caller of an accepted TCP or Unix connection. The dialed address is the
+// result of Destination, or zero if the connection was not redirected.
 func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort) (Caller, error) {
 	from, tcp := c.RemoteAddr().(*net.TCPAddr)
 	if !tcp {
@@ -67,7 +68,7 @@ func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort) (Caller, error) {
 	if err != nil {
 		return Caller{}, err
 	}
-	// After a reset, another program may have got the caller's port.
+	// Make sure c is still connected: after a reset, another process may have reused the port.
 	if control(c, func(fd int) error { _, err := unix.Getpeername(fd); return err }) != nil {
 		return Caller{}, errVanished
 	}
@@ -82,7 +83,7 @@ func (k *Kernel) withCgroup(uid uint32, id uint64) (Caller, error) {
 	return Caller{uid, path}, nil
 }
 
-// ofUnix uses the credentials that the kernel keeps from the time of the connect.
+// ofUnix identifies a Unix socket's peer from the credentials recorded at connect time.
 func (k *Kernel) ofUnix(c net.Conn) (who Caller, err error) {
 	err = control(c, func(fd int) error {
 		cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
@@ -104,14 +105,15 @@ func (k *Kernel) ofUnix(c net.Conn) (who Caller, err error) {
 	return who, err
 }
 
-// Sizes and numbers of linux/inet_diag.h; see sock_diag(7).
+// Struct sizes and constants from linux/inet_diag.h; see sock_diag(7).
 const (
 	diagRequestSize = 56 // struct inet_diag_req_v2
 	diagMessageSize = 72 // struct inet_diag_msg
 	diagCgroupID    = 21 // INET_DIAG_CGROUP_ID
 )
 
-// lookUp returns user and cgroup of the TCP socket at from that is connected to to.
+// lookUp returns the UID and cgroup ID of the TCP socket with the given local (from) and
+// remote (to) addresses.
 func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err error) {
 	var msg [unix.NLMSG_HDRLEN + diagRequestSize]byte
 	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
@@ -147,8 +149,8 @@ func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err
 	return parseDiag(k.reply[:n])
 }
 
-// parseDiag accepts only a socket that is past its handshake and still has an owner. The kernel
-// reports user 0 for closed sockets, and a listener if no connection fits.
+// parseDiag decodes a sock_diag reply. It accepts only a connected socket that still has an owner,
+// because the kernel reports UID 0 for closed sockets and a listener if no connection matches.
 func parseDiag(reply []byte) (uid uint32, cgroup uint64, err error) {
 	if len(reply) < unix.NLMSG_HDRLEN+diagMessageSize || binary.NativeEndian.Uint16(reply[4:]) != unix.SOCK_DIAG_BY_FAMILY {
 		return 0, 0, errVanished

@@ -10,14 +10,14 @@ import (
 
 var errUnsupported = errors.New("the proxy can identify calling programs only on Linux; use upstreams without connect.user and connect.unit")
 
-// Kernel identifies callers on Linux only.
+// Kernel is a stub: callers can be identified only on Linux.
 type Kernel struct{}
 
-// Close does nothing.
+// Close is a no-op on this platform.
 func (*Kernel) Close() error { return nil }
 
-// Of returns an error.
+// Of is not supported on this platform and always returns an error.
 func (*Kernel) Of(net.Conn, netip.AddrPort) (Caller, error) { return Caller{}, errUnsupported }
 
-// Destination returns an error.
+// Destination is not supported on this platform and always returns an error.
 func Destination(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, errUnsupported }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Default decides where no intention applies.
+// Default is the policy for connections that match no intention.
 type Default struct {
 	Policy   string // default_intention_policy; "" leaves the decision to the ACLs
 	ACLAllow bool   // acl.default_policy is allow, or ACLs are off
@@ -14,8 +14,8 @@ type Default struct {
 // Allows reports whether connections without an intention are allowed.
 func (d Default) Allows() bool { return d.Policy == Allow || d.Policy == "" && d.ACLAllow }
 
-// With combines an agent's default with that of its servers. An agent that lacks a setting
-// in its own files must not open what the servers close.
+// With combines an agent's default with its servers' default, so that an agent whose config
+// omits a setting does not allow what the servers deny.
 func (d Default) With(servers Default) Default {
 	if d.Policy == "" {
 		d.Policy = servers.Policy
@@ -27,16 +27,16 @@ func (d Default) With(servers Default) Default {
 // Decision is the verdict on connections from one service to another.
 type Decision struct {
 	Allowed bool
-	// Matched reports that an intention decided, and not Default.
+	// Matched is true if the verdict came from an intention rather than from Default.
 	Matched bool
-	// Intentions are those that apply, the deciding one first. They are left out for a token
-	// that may not read them.
+	// Intentions lists the matching intentions, starting with the one that decided. It is omitted
+	// if the token may not read them.
 	Intentions []*Intention `json:",omitempty"`
 	Default    Default
 }
 
-// Decide decides a connection at layer 4. all is sorted by precedence, as Of returns it.
-// Layer 7 intentions deny, because a connection shows no requests.
+// Decide authorizes a connection at layer 4. The intentions must be sorted by precedence, as
+// returned by Of. Layer 7 intentions count as deny, because requests are not visible at layer 4.
 func Decide(all []*Intention, source, destination string, fallback Default) Decision {
 	d := Decision{Allowed: fallback.Allows(), Default: fallback}
 	for _, i := range all {
@@ -45,7 +45,7 @@ func Decide(all []*Intention, source, destination string, fallback Default) Deci
 		}
 		d.Intentions = append(d.Intentions, i)
 		allows := i.Action == Allow && !i.Layer7()
-		// Names that differ only in case have equal precedence; deny wins then.
+		// Names that differ only in case have equal precedence. In such a tie, deny wins.
 		if first := d.Intentions[0]; !d.Matched || i.Precedence == first.Precedence && !allows {
 			d.Intentions[0], d.Intentions[len(d.Intentions)-1] = i, first
 			d.Allowed, d.Matched = allows, true
@@ -54,7 +54,7 @@ func Decide(all []*Intention, source, destination string, fallback Default) Deci
 	return d
 }
 
-// WithDefault returns the decision under another default.
+// WithDefault returns d re-evaluated with fallback as the default policy.
 func (d Decision) WithDefault(fallback Default) Decision {
 	if d.Default = fallback; !d.Matched {
 		d.Allowed = fallback.Allows()
@@ -62,7 +62,7 @@ func (d Decision) WithDefault(fallback Default) Decision {
 	return d
 }
 
-// Reason returns the text of /v1/agent/connect/authorize.
+// Reason returns the explanation that /v1/agent/connect/authorize reports for d.
 func (d Decision) Reason() string {
 	switch {
 	case !d.Matched && d.Default.Policy != "":
@@ -81,7 +81,7 @@ func (d Decision) Reason() string {
 		layer, i.SourceNS, i.SourceName, i.DestinationNS, i.DestinationName, i.Precedence, what)
 }
 
-// Why names the deciding intention or default, for log lines and consul explain.
+// Why describes the intention or default that decided d, for logs and "consul explain".
 func (d Decision) Why() string {
 	switch {
 	case !d.Matched && d.Default.Policy != "":

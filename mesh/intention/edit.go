@@ -11,11 +11,11 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Op is a change of one intention.
+// Op is a write operation on a single intention.
 type Op string
 
-// Put and Delete find an intention by source and destination. The others are the older
-// operations, which use its ID.
+// Put and Delete identify an intention by source and destination. The remaining operations
+// belong to the legacy API, which identifies intentions by ID.
 const (
 	Put        Op = "put"
 	Delete     Op = "delete"
@@ -24,8 +24,8 @@ const (
 	DeleteByID Op = "delete-id"
 )
 
-// Edit returns the entry of i's destination after a change, without modifying old, which is
-// nil if the destination has no intentions. The caller validates the result.
+// Edit applies op to a copy of old, the config entry for i's destination, and returns the copy.
+// If the destination has no intentions, old is nil. The caller must validate the result.
 func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configentry.Entry, error) {
 	e := &configentry.Entry{Kind: configentry.KindServiceIntentions, Name: i.DestinationName}
 	e.Body.ServiceIntentions = new(configentry.ServiceIntentions)
@@ -49,7 +49,7 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 		err = checkPut(e, at, i)
 	case Create, UpdateByID:
 		err = checkByID(e, at, op, i)
-		now = now.UTC().Truncate(time.Second) // the raft log has whole seconds
+		now = now.UTC().Truncate(time.Second) // the raft log stores times in whole seconds
 		src.LegacyID, src.LegacyMeta, src.LegacyCreateTime, src.LegacyUpdateTime = i.ID, i.Meta, &now, &now
 	case Delete, DeleteByID:
 		src = nil
@@ -77,11 +77,11 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 	return e, nil
 }
 
-// Empty reports whether an entry has no intentions, so that it must be deleted.
+// Empty reports whether e has no intentions left and should therefore be deleted.
 func Empty(e *configentry.Entry) bool { return len(sources(e)) == 0 }
 
-// checkPut refuses fields that belong to the whole entry. at is the index of the replaced source,
-// or -1.
+// checkPut rejects fields that can be set only on the config entry as a whole. The at parameter
+// is the index of the source being replaced, or -1.
 func checkPut(e *configentry.Entry, at int, i *Intention) error {
 	switch {
 	case i.JWT != nil && e.Body.ServiceIntentions.JWT == nil:
@@ -96,7 +96,7 @@ func checkPut(e *configentry.Entry, at int, i *Intention) error {
 	return nil
 }
 
-// checkByID validates a write of the older endpoints.
+// checkByID validates a write made through the legacy, ID-based endpoints.
 func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
 	for _, tenant := range []string{i.SourceNS, i.DestinationNS, i.SourcePartition} {
 		if cmp.Or(tenant, Namespace) != Namespace && tenant != Wildcard {

@@ -18,7 +18,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Actions of intentions, and values of default policies.
+// Allow and Deny are the valid intention actions and default policies.
 const (
 	Allow = "allow"
 	Deny  = "deny"
@@ -32,7 +32,7 @@ const Namespace = "default"
 
 // Intention is one source of a service-intentions entry, in the format of the HTTP API.
 type Intention struct {
-	ID              string `json:"ID,omitempty"` // only if it was created by the older endpoints
+	ID              string `json:"ID,omitempty"` // set only for intentions created through the legacy endpoints
 	Description     string `json:"Description,omitempty"`
 	SourceNS        string
 	SourceName      string
@@ -56,8 +56,8 @@ type Intention struct {
 	ModifyIndex uint64
 }
 
-// Of returns the intentions of service-intentions entries, highest precedence first. It
-// skips nil entries.
+// Of returns the intentions in the given service-intentions entries, highest precedence first.
+// It skips nil entries.
 func Of(entries ...*configentry.Entry) []*Intention {
 	var all []*Intention
 	for _, e := range entries {
@@ -90,7 +90,7 @@ func fromSource(e *configentry.Entry, src *configentry.Source) *Intention {
 		i.Meta = src.LegacyMeta
 	}
 	if i.ID != "" {
-		content, _ := json.Marshal(i) // strings and numbers only
+		content, _ := json.Marshal(i) // cannot fail: only strings and numbers
 		sum := sha256.Sum256(content)
 		i.Hash, i.CreatedAt, i.UpdatedAt = sum[:], src.LegacyCreateTime, src.LegacyUpdateTime
 	}
@@ -112,17 +112,17 @@ func (i *Intention) String() string {
 	return fmt.Sprintf("%s => %s (%s)", i.SourceName, i.DestinationName, what)
 }
 
-// From reports whether the intention applies to connections from a service of this mesh.
+// From reports whether the intention's source matches the named service in the local mesh.
 func (i *Intention) From(service string) bool {
 	local := i.SourcePeer == "" && i.SourceSamenessGroup == "" && cmp.Or(i.SourcePartition, Namespace) == Namespace
 	return local && matches(i.SourceNS, Namespace) && matches(i.SourceName, service)
 }
 
-// To reports whether the intention applies to connections to a service.
+// To reports whether the intention's destination matches the named service.
 func (i *Intention) To(service string) bool { return matches(i.DestinationName, service) }
 
-// matches ignores case, as the catalog and ACL rules do. Otherwise the owner of "web" could
-// avoid a denial with a certificate for "WEB".
+// matches reports whether name matches pattern. Like the catalog and ACL rules, it ignores case;
+// otherwise the owner of "web" could evade a denial with a certificate for "WEB".
 func matches(pattern, name string) bool {
 	return pattern == Wildcard || catalog.EqualFold(pattern, name)
 }

@@ -8,8 +8,8 @@ import (
 	"consul.internal/mesh/ca/clocks"
 )
 
-// noteClock records whether a server's time agrees with this machine's, and returns an error if
-// it does not. Leaves then stay in use until they have ended by both clocks.
+// noteClock records whether a server's clock agrees with the local clock and returns an error if
+// not. While they disagree, a leaf stays in use until it has expired according to both.
 func (m *Manager) noteClock(server time.Time, agrees bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -20,8 +20,8 @@ func (m *Manager) noteClock(server time.Time, agrees bool) error {
 	return fault.Newf(fault.Conflict, "this machine's clock shows %s and a server's %s: correct the wrong one; no certificate is signed until then", ca.Stamp(time.Now()), ca.Stamp(server))
 }
 
-// compareClocks returns an error if other servers answer, and none has this machine's time. A
-// server signs for its own services, so its signing requests cannot reveal a wrong clock.
+// compareClocks returns an error if other servers respond but none agrees with the local clock.
+// A server signs its own services' leaves, so its signing requests cannot reveal clock skew.
 func (m *Manager) compareClocks() error {
 	if m.deps.Peers == nil {
 		return nil

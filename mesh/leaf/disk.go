@@ -26,14 +26,14 @@ type savedRoots struct {
 	Index, ServerIndex uint64
 }
 
-// savedLeaf is the file of a leaf. It has the token, which the renewal after a restart needs.
+// savedLeaf is the on-disk form of a leaf. It includes the token, for renewals after a restart.
 type savedLeaf struct {
 	CertPEM, KeyPEM, RootID, Token string
 	Index                          uint64
 	LastRead                       time.Time
 }
 
-// leafFile returns the name of a leaf's file. Services may have any character in their names.
+// leafFile returns a leaf's file name. Service names are hashed, as they may contain any character.
 func leafFile(id ca.ID) string {
 	if id.Agent != "" {
 		return "agent.json"
@@ -55,7 +55,7 @@ func (m *Manager) write(name string, content any) error {
 	return m.deps.WriteFile(filepath.Join(m.cfg.Dir, name), data)
 }
 
-// saveLeaf also saves the roots if they have changed: the leaf is of no use without them.
+// saveLeaf writes a leaf to disk. It first saves any changed roots, which the leaf depends on.
 func (m *Manager) saveLeaf(id ca.ID, l *Leaf, lastRead time.Time) error {
 	if err := m.writeRoots(); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (m *Manager) saveRoots() {
 	}
 }
 
-// writeRoots writes the present roots, unless the file has them.
+// writeRoots writes the current roots to disk unless they are already saved.
 func (m *Manager) writeRoots() error {
 	m.saving.Lock()
 	defer m.saving.Unlock()
@@ -86,7 +86,7 @@ func (m *Manager) writeRoots() error {
 	return err
 }
 
-// remove ends an entry and deletes its file. mu is held.
+// remove stops renewing an entry and deletes its file. m.mu must be held.
 func (m *Manager) remove(e *entry) {
 	delete(m.entries, e.id)
 	e.wakeUp()
@@ -98,7 +98,7 @@ func (m *Manager) remove(e *entry) {
 	}
 }
 
-// load reads all files. mu is held.
+// load reads the saved roots and leaves from disk. m.mu must be held.
 func (m *Manager) load() {
 	files, err := os.ReadDir(m.cfg.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +159,7 @@ func (m *Manager) loadLeaf(name string, data []byte) error {
 	return nil
 }
 
-// sorted returns the names of a certificate in a form that can be compared.
+// sorted merges DNS names and IP addresses into a sorted, deduplicated list for comparison.
 func sorted(names []string, ips []net.IP) []string {
 	all := slices.Clone(names)
 	for _, ip := range ips {

@@ -1,8 +1,7 @@
-// Package leaf keeps an agent's certificates: the roots of the mesh, a leaf for each service
-// that was asked for, and the agent's own one of auto_encrypt. Keys are created here and never
-// sent to a server. Everything is saved in the data directory, so that it outlives the servers
-// and a restart.
+// Package leaf manages an agent's certificates: the mesh's roots, a leaf for each requested
+// service, and the agent's auto_encrypt certificate. Keys are generated locally and never sent to
+// a server. Everything is saved in the data directory to survive server outages and restarts.
 //
-// One goroutine follows the roots by a blocking query, and one for each leaf renews it. None
-// runs before the first request.
+// One goroutine watches the roots with a blocking query, and each leaf has a goroutine that
+// renews it. No goroutine runs before the first request.
 package leaf

@@ -11,23 +11,24 @@ import (
 )
 
 const (
-	// After a rotation a leaf is renewed within rotationSpread after rotationDelay, in which the
-	// new root reaches its peers. In large clusters the servers' rate limit spreads them further.
+	// After a root rotation, a leaf is renewed after rotationDelay, which lets the new root reach
+	// its peers, plus a jitter of up to rotationSpread. In large clusters the servers' rate limit
+	// spreads the renewals further.
 	rotationDelay, rotationSpread = time.Second, 4 * time.Second
-	// unreadLimit is the least time for which a leaf is renewed although nobody reads it.
+	// unreadLimit is the minimum time that a leaf keeps being renewed after its last read.
 	unreadLimit = 7 * 24 * time.Hour
 )
 
-// Leaf is a certificate with its key. It never changes.
+// Leaf is a leaf certificate and its private key. It is immutable.
 type Leaf struct {
 	ID              ca.ID
-	CertPEM, KeyPEM string // CertPEM has the intermediates too
+	CertPEM, KeyPEM string // CertPEM includes the intermediates
 	TLS             *tls.Certificate
 	Index           uint64
-	Received        time.Time // from a server; zero if it was loaded from disk
+	Received        time.Time // when the leaf arrived from a server; zero if loaded from disk
 
 	rootID string
-	token  string // of the signing request
+	token  string // ACL token used for the signing request
 }
 
 func newLeaf(chain, key, rootID, token string) (*Leaf, error) {
@@ -41,7 +42,7 @@ func newLeaf(chain, key, rootID, token string) (*Leaf, error) {
 
 func (l *Leaf) lifetime() time.Duration { return max(l.TLS.Leaf.NotAfter.Sub(l.TLS.Leaf.NotBefore), 0) }
 
-// renewalTime returns a moment between 50 and 60 percent of the lifetime.
+// renewalTime returns a random time between 50% and 60% of the way through the leaf's lifetime.
 func (l *Leaf) renewalTime() time.Time {
 	return ca.HalfLife(l.TLS.Leaf).Add(rand.N(l.lifetime()/10 + 1))
 }
@@ -50,17 +51,17 @@ func (l *Leaf) issuedTo(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(l.token), []byte(token)) == 1
 }
 
-// entry is the leaf of one identity, with its readers. Manager.mu guards it.
+// entry tracks the leaf, renewal state and readers for one identity. It is guarded by Manager.mu.
 type entry struct {
 	source[Leaf]
 	id       ca.ID
-	due      time.Time // of the next attempt
-	demanded bool      // the next attempt begins at once
+	due      time.Time // time of the next renewal attempt
+	demanded bool      // start the next attempt immediately
 	trying   []string  // tokens of the attempt in progress; nil between attempts
 	denied   bool      // the servers have refused all tokens since the last success
 
-	readers   map[string]int // waiting ones, by token
-	lastToken *string        // of the latest reader
+	readers   map[string]int // number of waiting readers per token
+	lastToken *string        // the most recent reader's token
 	lastRead  time.Time
 }
 
@@ -93,7 +94,7 @@ func (e *entry) read(token string) (done func()) {
 	}
 }
 
-// demand asks for an attempt with a token, and returns the number of that attempt.
+// demand requests a renewal attempt that uses token and returns that attempt's sequence number.
 func (e *entry) demand(token string) int {
 	if slices.Contains(e.trying, token) {
 		return e.attempts + 1
@@ -111,8 +112,8 @@ func (e *entry) renewSoon() {
 	e.wakeUp()
 }
 
-// tokens returns the tokens to try, so that one revoked token does not end the renewal for
-// other readers.
+// tokens returns the distinct tokens to try for a renewal, so that one reader's revoked token
+// does not block renewal for the other readers.
 func (e *entry) tokens() []string {
 	var list []string
 	add := func(token string) {
@@ -134,15 +135,15 @@ func (e *entry) tokens() []string {
 
 func (e *entry) wanted() bool { return e.id.Agent != "" || len(e.readers) > 0 }
 
-// abandoned reports whether the entry is of no more use. A leaf stays until a renewal was
-// answered: with a wrong clock, it would only seem to be unread.
+// abandoned reports whether the entry is no longer needed. A leaf is kept until a server has
+// answered a renewal, because a wrong local clock could make it appear unused.
 func (e *entry) abandoned() bool {
 	switch {
 	case e.wanted():
 		return false
 	case e.value == nil:
 		return true
-	case e.denied: // such as after the end of a job and its token
+	case e.denied: // for example, a job has finished and its token was deleted
 		return time.Since(e.lastRead) > e.value.lifetime()/2
 	}
 	return e.attempts > 0 && e.err == nil && e.value.TLS.Leaf.NotBefore.Sub(e.lastRead) > max(unreadLimit, e.value.lifetime())

@@ -16,26 +16,26 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxLeaves bounds the leaves of an agent. Beyond it, the one that was read least recently goes.
+// maxLeaves limits the leaves cached per agent. At the limit, the least recently read is evicted.
 const maxLeaves = 4096
 
 // Config configures a Manager.
 type Config struct {
 	Disabled   bool
 	Datacenter string
-	Dir        string // "" keeps everything in memory only
-	// Agent is the node name for the agent's own certificate; "" asks for none.
+	Dir        string // where certificates are saved; "" keeps them in memory only
+	// Agent is the node name for the agent's own certificate. If empty, none is requested.
 	Agent    string
-	DNSNames []string // of the agent's certificate
+	DNSNames []string // DNS SANs for the agent's certificate
 	IPs      []net.IP
 }
 
 // Deps are the components that a Manager uses.
 type Deps struct {
 	Caller rpc.Caller
-	// Enroll reaches the servers without a certificate; required with Config.Agent.
+	// Enroll calls the servers without a client certificate. It is required if Config.Agent is set.
 	Enroll rpc.Caller
-	// Peers returns the other servers, if this agent is one; optional.
+	// Peers, which is optional, returns the other servers when this agent is itself a server.
 	Peers func() []rpc.Caller
 	// AgentToken returns the token for the agent's certificate; required with Config.Agent.
 	AgentToken func() string
@@ -43,42 +43,42 @@ type Deps struct {
 	WriteFile  func(path string, data []byte) error // optional; nil uses package durable
 }
 
-// Manager has the roots and leaves of an agent.
+// Manager caches an agent's CA roots and renews its leaf certificates.
 type Manager struct {
 	cfg  Config
 	deps Deps
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	saving sync.Mutex // orders the writes of the roots; taken before mu
+	saving sync.Mutex // serializes writes of the roots file; acquired before mu
 	saved  *Roots
 
 	mu        sync.Mutex
 	roots     source[Roots]
 	following bool
-	// offered are roots of another authority, which is trusted once it has signed a leaf.
+	// offered holds roots from an unrelated CA. They are trusted only once that CA has signed a leaf.
 	offered   *ca.Roots
-	entries   map[ca.ID]*entry // without trust domain and datacenter
-	lastIndex uint64           // of any leaf
-	ahead     time.Duration    // of this machine's clock, if a server has refused it
+	entries   map[ca.ID]*entry // keys omit the trust domain and datacenter
+	lastIndex uint64           // highest index assigned to any leaf
+	ahead     time.Duration    // how far the local clock is ahead, if a server has rejected its time
 }
 
 // source is a value that a goroutine fetches and readers wait for. Manager.mu guards it.
 type source[T any] struct {
 	value    *T
-	err      error         // of the last attempt
-	attempts int           // finished ones
+	err      error         // error from the last attempt
+	attempts int           // number of completed attempts
 	changed  chan struct{} // closed and replaced after each attempt
-	wake     chan struct{} // ends the goroutine's pause
+	wake     chan struct{} // wakes the fetching goroutine early
 }
 
 func newSource[T any]() source[T] {
 	return source[T]{changed: make(chan struct{}), wake: make(chan struct{}, 1)}
 }
 
-// finish ends an attempt.
+// finish records the result of an attempt and wakes all waiting readers.
 func (s *source[T]) finish(err error) {
 	s.err = err
 	s.attempts++
@@ -93,7 +93,7 @@ func (s *source[T]) wakeUp() {
 	}
 }
 
-// New returns a Manager. Open loads its files.
+// New returns an empty Manager. Call Open to load the saved certificates.
 func New(cfg Config, deps Deps) *Manager {
 	if deps.WriteFile == nil {
 		deps.WriteFile = durable.WriteFile
@@ -118,7 +118,7 @@ func (m *Manager) Open(context.Context) error {
 	return nil
 }
 
-// Close ends all renewals and waits.
+// Close stops all renewals and waits for their goroutines to exit.
 func (m *Manager) Close() error {
 	m.mu.Lock()
 	m.cancel()
@@ -129,7 +129,7 @@ func (m *Manager) Close() error {
 
 var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down and hands out no certificates")
 
-// wait releases mu until c is ready, or ctx or the manager has ended.
+// wait unlocks m.mu, blocks until c is ready, ctx is done or m is closed, and then relocks m.mu.
 func (m *Manager) wait(ctx context.Context, c <-chan struct{}) {
 	m.mu.Unlock()
 	defer m.mu.Lock()
@@ -140,16 +140,16 @@ func (m *Manager) wait(ctx context.Context, c <-chan struct{}) {
 	}
 }
 
-// pause is wait for at most d.
+// pause is like wait, but times out after d.
 func (m *Manager) pause(d time.Duration, c <-chan struct{}) {
 	ctx, cancel := context.WithTimeout(m.ctx, d)
 	defer cancel()
 	m.wait(ctx, c)
 }
 
-// Leaf returns a valid certificate of a service. If its index is after, Leaf waits for the next
-// one or for the end of ctx. The token is used for signing requests. It is not checked for a
-// certificate that the agent has: the caller must authorize the reader.
+// Leaf returns a valid certificate for service. If the certificate's index equals the after
+// argument, Leaf blocks until it is replaced or ctx is done. The token is used only for signing
+// requests and is not checked on a cache hit, so the caller must authorize the reader.
 func (m *Manager) Leaf(ctx context.Context, service, token string, after uint64) (*Leaf, error) {
 	if m.cfg.Disabled {
 		return nil, ca.Disabled()
@@ -187,8 +187,8 @@ func (m *Manager) Leaf(ctx context.Context, service, token string, after uint64)
 	}
 }
 
-// IssuedTo reports whether a server has signed the service's present certificate for a token,
-// and none has refused a renewal since.
+// IssuedTo reports whether the service's current certificate was obtained with token and no
+// server has denied a renewal since.
 func (m *Manager) IssuedTo(service, token string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,8 +206,8 @@ func (m *Manager) Agent() *Leaf {
 	return nil
 }
 
-// RetryAgent ends the backoff of the agent's own certificate, after a change of its token or
-// its servers.
+// RetryAgent skips any pending backoff and requests the agent's own certificate again. Call it
+// when the agent's token or server list changes.
 func (m *Manager) RetryAgent() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -217,7 +217,7 @@ func (m *Manager) RetryAgent() {
 	}
 }
 
-// Lifetimes lists the leaves.
+// Lifetimes returns each leaf's validity period and last renewal error, sorted by kind and name.
 func (m *Manager) Lifetimes() []ca.Lifetime {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -238,12 +238,12 @@ func (m *Manager) Lifetimes() []ca.Lifetime {
 	return list
 }
 
-// usable reports whether peers accept a leaf, which may be nil. mu is held.
+// usable reports whether l is non-nil, unexpired and under a trusted root. m.mu must be held.
 func (m *Manager) usable(l *Leaf) bool {
 	return l != nil && time.Now().Add(-m.ahead).Before(l.TLS.Leaf.NotAfter) && (m.roots.value == nil || m.roots.value.Position(l.rootID) >= 0)
 }
 
-// add creates an entry and starts its goroutine. mu is held.
+// add creates an entry and starts its renewal goroutine. m.mu must be held.
 func (m *Manager) add(id ca.ID) *entry {
 	e := &entry{source: newSource[Leaf](), id: id, readers: map[string]int{}}
 	m.entries[id] = e
@@ -254,7 +254,7 @@ func (m *Manager) add(id ca.ID) *entry {
 	return e
 }
 
-// makeRoom removes a leaf if there are too many. mu is held.
+// makeRoom evicts the least recently read idle leaf if the cache is full. m.mu must be held.
 func (m *Manager) makeRoom() error {
 	if len(m.entries) < maxLeaves {
 		return nil

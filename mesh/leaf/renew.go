@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the backoff of a renewal in a leaf's last hour. Before that, the
-	// bound is a 32nd of the rest of its life, and an hour at most.
+	// retryMin and retryMax bound the renewal backoff during a leaf's last hour. Earlier, the upper
+	// bound is 1/32 of the remaining lifetime, capped at one hour.
 	retryMin, retryMax = time.Second, 2 * time.Minute
-	// urgentRetryMax replaces retryMax while a missing certificate is waited for.
+	// urgentRetryMax replaces retryMax while a certificate is needed and no valid one is available.
 	urgentRetryMax = 10 * time.Second
-	// clockCheck is the longest pause. Timers do not notice that the clock was set, or that the
-	// machine was suspended.
+	// clockCheck caps each sleep, because timers do not account for wall clock changes or system
+	// suspend.
 	clockCheck = 15 * time.Minute
-	// warnInterval is the least time between two log lines about one leaf and one kind of error.
+	// warnInterval is the minimum interval between warnings for the same leaf and error kind.
 	warnInterval = time.Hour
-	// urgentWarnInterval replaces it while a missing certificate is waited for.
+	// urgentWarnInterval replaces warnInterval whenever urgentRetryMax applies.
 	urgentWarnInterval = 30 * time.Second
 )
 
-// keep renews a leaf until it is removed.
+// keep runs the renewal loop for e until the entry is removed.
 func (m *Manager) keep(e *entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,7 +62,8 @@ func (m *Manager) keep(e *entry) {
 			longest, quiet = urgentRetryMax, urgentWarnInterval
 		}
 		e.due = time.Now().Add(sleep.Backoff(failures, retryMin, longest))
-		// The first reader of a service gets the error itself. A first failure is usual at the start.
+		// Do not log errors that a service's first reader receives directly, or a first failure,
+		// which is normal at startup.
 		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= quiet {
 			warned[fault.Of(err)] = time.Now()
 			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()), zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
@@ -70,7 +71,7 @@ func (m *Manager) keep(e *entry) {
 	}
 }
 
-// renew gets a new leaf, saves it and puts it to use. mu is held, but not during calls and writes.
+// renew obtains, saves and installs a new leaf. m.mu must be held; it is released during I/O.
 func (m *Manager) renew(e *entry) error {
 	old, tokens := e.value, e.trying
 	m.mu.Unlock()
@@ -91,15 +92,15 @@ func (m *Manager) renew(e *entry) error {
 	m.mu.Unlock()
 	err = m.saveLeaf(e.id, next, lastRead)
 	m.mu.Lock()
-	// After a restart the agent would have the old leaf, so that one stays while it can.
+	// If saving failed, a restart would bring back the old leaf, so keep using it while possible.
 	if err != nil && m.usable(old) && time.Until(old.TLS.Leaf.NotAfter) > old.lifetime()/4 {
 		return fmt.Errorf("could not save the new certificate, so the old one stays in use: %w", err)
 	}
 	if e.value, e.due = next, next.renewalTime(); err != nil {
 		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart", zap.String(e.kind(), e.name()), zap.Error(err))
 	}
-	// Leaves get ever shorter near the end of their issuer, and a server that is cut off signs
-	// below an earlier root.
+	// Renew after retryMax if the leaf is very short-lived, as happens when its issuer is about to
+	// expire, or if a partitioned server signed it under an old root.
 	if soon := time.Now().Add(retryMax); e.due.Before(soon) || next.rootID != m.roots.value.ActiveRootID {
 		e.due = soon
 	}
@@ -107,8 +108,8 @@ func (m *Manager) renew(e *entry) error {
 	return nil
 }
 
-// request has a server sign a new key. If the servers refuse the trust domain, it asks for
-// theirs and tries once more.
+// request asks a server to sign a new key. If the servers reject the trust domain, it fetches
+// their current roots and tries once more.
 func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Roots, error) {
 	if old != nil {
 		if err := m.compareClocks(); err != nil {
@@ -134,7 +135,7 @@ func (m *Manager) request(id ca.ID, old *Leaf, tokens []string) (*Leaf, *ca.Root
 	}
 }
 
-// serversRoots returns the latest roots of the servers, or nil.
+// serversRoots returns the roots most recently received from the servers, or nil.
 func (m *Manager) serversRoots() *ca.Roots {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,7 +145,7 @@ func (m *Manager) serversRoots() *ca.Roots {
 	return m.offered
 }
 
-// explain adds the rule for renewals to the error of a missing leader.
+// explain annotates a no-leader error with the limits on signing without a leader.
 func explain(err error) error {
 	if errors.Is(err, fault.NoLeader) {
 		return fmt.Errorf("%w: without a leader, servers that have kept running only renew valid certificates, for one leaf lifetime", err)
@@ -161,7 +162,7 @@ func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, 
 	csr, key, err := ca.NewCSR(names, "ec", 256)
 	in := &rpc.CASignRequest{CSR: csr, RootsIndex: roots.Index}
 	if err == nil && old != nil {
-		in.Proof, err = ca.Prove(csr, old.CertPEM, old.TLS.PrivateKey.(crypto.Signer)) // as all keys of package tls are
+		in.Proof, err = ca.Prove(csr, old.CertPEM, old.TLS.PrivateKey.(crypto.Signer)) // every crypto/tls private key is a crypto.Signer
 	}
 	if err != nil {
 		return nil, nil, err

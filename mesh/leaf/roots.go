@@ -14,23 +14,24 @@ import (
 )
 
 const (
-	// rootsStale is how long the server that is asked for changes may have been without a leader.
+	// rootsStale is how long a server may be without a leader and still answer the roots query.
 	rootsStale = 10 * time.Second
-	// rootsPause follows a request for the roots that has brought nothing new.
+	// rootsPause is the delay after a roots query that returned no change.
 	rootsPause = 100 * time.Millisecond
 	// rootsRetryMax bounds the backoff while no server answers.
 	rootsRetryMax = 30 * time.Second
 )
 
-// Roots are the trusted certificates. They never change.
+// Roots is an immutable snapshot of the trusted root certificates.
 type Roots struct {
 	ca.Roots
 	Pool *x509.CertPool
-	// Index increases with each change, also if the servers' index does not.
+	// Index increases with each change, even if the servers' index does not.
 	Index uint64
 }
 
-// Roots returns the roots. If their index is after, it waits for a change or for the end of ctx.
+// Roots returns the current roots. If their index equals the after argument, it blocks until they
+// change or ctx is done.
 func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 	if m.cfg.Disabled {
 		return nil, ca.Disabled()
@@ -56,7 +57,7 @@ func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 	}
 }
 
-// follow starts the goroutine that keeps the roots current, unless it runs. mu is held.
+// follow starts the goroutine that watches the roots, if it is not running. m.mu must be held.
 func (m *Manager) follow() {
 	if m.following || m.ctx.Err() != nil {
 		return
@@ -90,13 +91,13 @@ func (m *Manager) follow() {
 	})
 }
 
-// fetchRoots waits for roots after an index of the servers, and returns the next index.
+// fetchRoots runs one blocking query for the roots and returns the server index to wait on next.
 func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
 	in := &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale, MinIndex: index, MaxWait: rpc.MaxWait}}
 	m.mu.Lock()
 	have := m.roots.value
-	// A cluster without an authority may be waiting for its restore. Only an agent that has
-	// nothing to lose, or cannot connect without a certificate, makes it create one.
+	// A cluster without a CA may be awaiting a snapshot restore. Ask it to create a CA only if this
+	// agent has no leaves to lose or cannot connect without a certificate.
 	in.Create = !m.hasLeaves() || m.cfg.Agent != ""
 	m.mu.Unlock()
 	if have != nil {
@@ -105,7 +106,7 @@ func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
 	out, err := rpc.Call(m.ctx, caller, rpc.CARoots, in)
 	fromLeader := false
 	if err == nil && have != nil && out.Roots.Index <= have.Roots.Index && !out.Roots.Same(&have.Roots) {
-		// This server is behind, or a snapshot was restored. The leader knows which.
+		// Either that server is lagging or a snapshot was restored. Ask the leader.
 		out, err = rpc.Call(m.ctx, caller, rpc.CARoots, &rpc.CARootsRequest{})
 		fromLeader = true
 	}
@@ -121,7 +122,7 @@ func (m *Manager) fetchRoots(caller rpc.Caller, index uint64) (uint64, error) {
 	return out.Index, nil
 }
 
-// hasLeaves reports whether a leaf is in use. mu is held.
+// hasLeaves reports whether any cached leaf is still usable. m.mu must be held.
 func (m *Manager) hasLeaves() bool {
 	for _, e := range m.entries {
 		if m.usable(e.value) {
@@ -131,13 +132,13 @@ func (m *Manager) hasLeaves() bool {
 	return false
 }
 
-// related reports whether two lists come from the same authority.
+// related reports whether a and b come from the same CA: they share the trust domain and a root.
 func related(a, b *ca.Roots) bool {
 	return a.TrustDomain == b.TrustDomain && slices.ContainsFunc(a.Roots, func(r ca.Root) bool { return b.Position(r.ID) >= 0 })
 }
 
-// offer uses roots of a server unless they are outdated, or would end all leaves at once. It
-// reports whether the roots have changed. mu is held.
+// offer adopts roots received from a server unless they are outdated or would invalidate all
+// leaves at once. It reports whether the roots changed. m.mu must be held.
 func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
 	have := m.roots.value
 	switch {
@@ -157,7 +158,7 @@ func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
 	return m.setRoots(next)
 }
 
-// setRoots replaces the roots, and reports whether they have changed. mu is held.
+// setRoots replaces the roots and reports whether they changed. m.mu must be held.
 func (m *Manager) setRoots(next *ca.Roots) bool {
 	roots := &Roots{Roots: *next, Pool: next.CertPool(), Index: next.Index}
 	have := m.roots.value
@@ -174,7 +175,7 @@ func (m *Manager) setRoots(next *ca.Roots) bool {
 	return true
 }
 
-// renewOutdated schedules the leaves that are not below the active root. mu is held.
+// renewOutdated schedules renewal of leaves not issued under the active root. m.mu must be held.
 func (m *Manager) renewOutdated(roots *ca.Roots) {
 	for _, e := range m.entries {
 		if e.value != nil && (e.value.rootID != roots.ActiveRootID || e.value.ID.TrustDomain != roots.TrustDomain) {
@@ -183,7 +184,7 @@ func (m *Manager) renewOutdated(roots *ca.Roots) {
 	}
 }
 
-// retryFailed ends the backoff of all renewals, when the servers answer again.
+// retryFailed reschedules all failed renewals. It is called when the servers are reachable again.
 func (m *Manager) retryFailed() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// chunk is the most that one system call reads: eight TLS records.
+	// chunk is the maximum size of a single read: eight TLS records.
 	chunk = 128 << 10
-	// smallChunk is the size of a direction's reads until one is full. While the garbage collector
-	// pauses the users of buffers, the other directions allocate new ones, and large ones would
-	// pause them too.
+	// smallChunk is the read size that a direction uses until a read fills the buffer. While the
+	// garbage collector stalls goroutines that hold pooled buffers, other directions must allocate
+	// their own, and large allocations would stall them too.
 	smallChunk = 4 << 10
 )
 
-// buffer is the memory of one direction while it has data. Idle connections have none.
+// buffer is the scratch space that a direction borrows while copying. Idle connections hold none.
 type buffer struct{ plain, cipher []byte }
 
 func newBuffer(size int) *buffer {
@@ -33,23 +33,23 @@ func (b *buffer) outgrown(n int) bool { return len(b.plain) == smallChunk && n =
 // errBulk means that a read has filled a small buffer, and that the socket may have more data.
 var errBulk = errors.New("the direction needs a large buffer")
 
-// errEmpty means that a socket has no data now. It is temporary, so that crypto/tls keeps a
-// partial record and continues with the next Read.
+// errEmpty means that a socket has no data available. It is a temporary error, so crypto/tls
+// keeps any partial record and resumes on the next Read.
 const errEmpty = syscall.EAGAIN
 
-// wire is the socket below a tls.Conn. After the handshake it lets several records share one
-// system call, and never blocks in Read.
+// wire is the connection underlying a tls.Conn. After the handshake it batches several records
+// into one system call and never blocks in Read.
 type wire struct {
 	stream
-	ours      bool // the peer is a proxy like this one
-	streaming bool // the handshake is over
+	ours      bool // the peer is also a built-in proxy
+	streaming bool // the handshake has completed
 	heard     bool // the peer has sent something
 
-	in      []byte // received, for Read
+	in      []byte // received bytes that Read has not yet returned
 	drained bool   // crypto/tls has no complete record
 
-	mu     sync.Mutex // crypto/tls also writes while it reads: alerts and key updates
-	out    []byte     // collects writes unless it is nil
+	mu     sync.Mutex // needed because crypto/tls writes alerts and key updates from Read
+	out    []byte     // if non-nil, buffers writes until flush
 	toPeer sender
 }
 
@@ -77,8 +77,8 @@ func (w *wire) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetWriteDeadline does nothing. crypto/tls would give its closing alert only 5 s, which
-// truncates the stream of a slow reader.
+// SetWriteDeadline is a no-op. Otherwise crypto/tls would allow only 5s for its close_notify
+// alert, truncating the stream for a slow reader.
 func (w *wire) SetWriteDeadline(time.Time) error { return nil }
 
 // collect buffers writes in scratch until flush.
@@ -96,16 +96,16 @@ func (w *wire) flush() error {
 	return err
 }
 
-// sender writes to a socket without allocating. Garbage from each message would start the
-// collector, which delays all connections.
+// sender writes to a socket without allocating. Per-message garbage would trigger GC cycles,
+// which delay all connections.
 type sender struct {
 	raw     syscall.RawConn
-	attempt func(fd uintptr) bool // the method try, bound once
+	attempt func(fd uintptr) bool // s.try, cached to avoid allocating a method value
 	rest    []byte
 	err     error
 }
 
-// write writes all of p. Each call must have the same socket.
+// write writes all of p. Every call must pass the same socket.
 func (s *sender) write(to stream, p []byte) (err error) {
 	if s.attempt == nil {
 		if s.raw, err = to.SyscallConn(); err != nil {
@@ -119,7 +119,7 @@ func (s *sender) write(to stream, p []byte) (err error) {
 	return cmp.Or(err, s.err)
 }
 
-// try writes as much as the socket takes, and returns false if it is full.
+// try writes as much of s.rest as possible and returns false if the socket would block.
 func (s *sender) try(fd uintptr) bool {
 	for s.err = nil; len(s.rest) > 0 && s.err == nil; {
 		var n int
@@ -129,20 +129,20 @@ func (s *sender) try(fd uintptr) bool {
 	return s.err != syscall.EAGAIN
 }
 
-// writeError is the failure of a direction's destination. The opposite direction continues,
-// because that socket may still have the answer.
+// writeError wraps a failure to write to a direction's destination. The reverse direction keeps
+// running, because that socket may still hold an unread response.
 type writeError struct{ error }
 
 // direction is one half of an established link.
 type direction struct {
 	*link
 	from stream
-	// move forwards the socket's data until an error: errEmpty, errBulk, or io.EOF at the regular end.
+	// move forwards data until it hits an error, such as errEmpty, errBulk or (on a clean close) io.EOF.
 	move func(l *link, fd uintptr, b *buffer) error
-	fd   int32 // of from; for parking
+	fd   int32 // file descriptor of the source socket, used for parking
 }
 
-// start runs the direction in a new goroutine, whose stack is small, unlike that of a handshake.
+// start runs d in a fresh goroutine, to avoid holding on to the handshake's large stack.
 func (d *direction) start() { d.p.wg.Go(d.carry) }
 
 // carry moves data until the direction ends or is parked.
@@ -197,7 +197,7 @@ func (d *direction) ended(err error) {
 	}
 }
 
-// encrypt moves data from the program to the peer.
+// encrypt copies data from the local application to the peer over TLS.
 func (l *link) encrypt(fd uintptr, b *buffer) error {
 	for {
 		n, err := readNow(fd, b.plain)
@@ -225,8 +225,8 @@ func (l *link) encrypt(fd uintptr, b *buffer) error {
 	}
 }
 
-// decrypt moves data from the peer to the program. It begins with the records that crypto/tls
-// has read together with the handshake.
+// decrypt copies data from the peer to the local application, starting with any records that
+// crypto/tls buffered during the handshake.
 func (l *link) decrypt(fd uintptr, b *buffer) error {
 	w := l.wire
 	defer func() { w.in = nil }()
@@ -252,9 +252,9 @@ func (l *link) decrypt(fd uintptr, b *buffer) error {
 			if b.outgrown(read) {
 				return errBulk
 			}
-			read, err = readNow(fd, b.cipher[:min(len(b.plain), chunk-16<<10)]) // leaves space for a partial record from before
+			read, err = readNow(fd, b.cipher[:min(len(b.plain), chunk-16<<10)]) // leave room for a previously buffered partial record
 			if w.in = b.cipher[:read]; err == io.EOF && w.ours {
-				return io.ErrUnexpectedEOF // only other software ends without the closing alert
+				return io.ErrUnexpectedEOF // a built-in proxy always sends close_notify
 			}
 		}
 		if err == io.EOF {

@@ -13,10 +13,10 @@ import (
 	"consul.internal/definition"
 )
 
-// exposedTimeout bounds each request to an exposed path, and the pause between two.
+// exposedTimeout bounds each request to an exposed path, and the idle time between requests.
 const exposedTimeout = time.Minute
 
-// serveExposed passes HTTP requests for one path to the program, without TLS and intentions.
+// serveExposed proxies HTTP requests for one path to the application, bypassing TLS and intentions.
 func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 	l.pair = Pair{Inbound, unknown, s.name}
 	from, own := l.accepted.RemoteAddr().(*net.TCPAddr).IP, l.accepted.LocalAddr().(*net.TCPAddr).IP
@@ -58,7 +58,7 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 	_ = server.Serve(&single{Conn: l.accepted, closed: make(chan struct{})})
 }
 
-// single is a connection, and a listener that has only this one.
+// single adapts one connection to a net.Listener that yields only that connection.
 type single struct {
 	net.Conn
 	taken  bool

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// protocol is the ALPN name that two built-in proxies agree on. The inbound one then sends one
-// status byte when it has reached its program, or failed to. Until then the outbound one sends
-// no data, so that it can still go to another instance.
+// protocol is the ALPN name negotiated between two built-in proxies. After the handshake, the
+// inbound proxy sends a status byte saying whether it reached its application. The outbound proxy
+// sends no data before that, so it can still fail over to another instance.
 const protocol = "consul-mesh/1"
 
 // Values of the status byte.
@@ -22,7 +22,7 @@ const (
 	statusFull
 )
 
-// denial is the refusal of a verified peer by the intentions.
+// denial is the error for an authenticated peer that the intentions do not allow.
 type denial struct {
 	error
 	source string
@@ -52,7 +52,8 @@ func (p *Proxy) serverConfig(st *state) *tls.Config {
 	}
 	ours := others.Clone()
 	ours.NextProtos = []string{protocol}
-	// With NextProtos, crypto/tls would refuse clients that offer only h2 and http/1.1.
+	// Use ALPN only if the client offers our protocol; otherwise crypto/tls would reject clients
+	// that offer only h2 and http/1.1.
 	others.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Contains(hello.SupportedProtos, protocol) {
 			return ours, nil
@@ -62,7 +63,7 @@ func (p *Proxy) serverConfig(st *state) *tls.Config {
 	return others
 }
 
-// serveInbound sets up a connection from a peer to the sidecar's program.
+// serveInbound sets up a connection from a peer to the sidecar's local application.
 func (p *Proxy) serveInbound(l *link, s *sidecar) {
 	l.sidecar, l.pair, l.wire = s, Pair{Inbound, unknown, s.name}, &wire{stream: l.accepted}
 	l.unverified()
@@ -75,10 +76,10 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 	}
 	err = l.acceptPeer(st)
 	if err != nil && !l.wire.heard && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, net.ErrClosed) {
-		l.release() // a TCP check
+		l.release() // the peer sent nothing: assume a TCP health check
 		return
 	}
-	// The peer chooses how long its handshake takes, and the intentions may have changed since.
+	// Authorize again: the peer can drag out the handshake, and intentions may have changed meanwhile.
 	enforced := p.enforced.Load()
 	if err == nil {
 		err = p.reauthorize(l)
@@ -87,7 +88,7 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 		err = l.reachProgram(st)
 	}
 	if l.finish(err); enforced != p.enforced.Load() {
-		p.PolicyChanged() // that pass has skipped the link
+		p.PolicyChanged() // a concurrent enforce pass may have skipped this link
 	}
 }
 
@@ -125,7 +126,7 @@ func (l *link) acceptPeer(st *state) error {
 	return refuse(reasonHandshake, "the TLS handshake with %s failed: %w", from, err)
 }
 
-// reachProgram applies the limits, connects to the program and sends the status byte.
+// reachProgram enforces the inbound limits, dials the local application and sends the status byte.
 func (l *link) reachProgram(st *state) (err error) {
 	status, now := byte(statusFull), time.Now()
 	switch s := l.sidecar; {
@@ -140,13 +141,13 @@ func (l *link) reachProgram(st *state) (err error) {
 		}
 	}
 	if l.wire.ours {
-		_, _ = l.tls.Write([]byte{status}) // the first read fails too
+		_, _ = l.tls.Write([]byte{status}) // a failure surfaces on the first read
 	}
 	return err
 }
 
-// reauthorize returns an error if the present intentions deny an inbound link. While they are
-// not known, as after the agent has left the catalog, the last decision stays.
+// reauthorize returns an error if the current intentions deny an inbound link. If they are
+// unavailable, for example after the agent has left the catalog, the previous decision stands.
 func (p *Proxy) reauthorize(l *link) error {
 	policy, err := p.deps.Source.Policy(p.life, l.pair.Destination)
 	if err != nil {

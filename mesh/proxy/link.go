@@ -20,35 +20,35 @@ type stream interface {
 	CloseWrite() error
 }
 
-// link is one connection through the proxy, from its accept to its end.
+// link holds the state of one proxied connection, from accept to close.
 type link struct {
 	p         *Proxy
 	accepted  stream
 	began     time.Time
-	handshake *list.Element // in Proxy.handshakes; guarded by Proxy.mu
-	limit     *atomic.Int64 // the count of a limit that includes it; optional
+	handshake *list.Element // element of Proxy.handshakes; guarded by Proxy.mu
+	limit     *atomic.Int64 // connection counter to decrement on release; may be nil
 
-	// These are set before established.
+	// The following fields are set before established becomes true.
 	pair    Pair
 	counts  *counts
 	sidecar *sidecar
-	plain   stream // to the program
-	wire    *wire  // to the peer
+	plain   stream // connection to the local application
+	wire    *wire  // connection to the peer
 	tls     *tls.Conn
 	halves  [2]direction
 	toPlain sender
 
 	established atomic.Bool
-	directions  atomic.Int32 // that have not ended
-	active      atomic.Bool  // data has passed since the last inspect
-	plainFailed atomic.Bool  // a write has taken the reset of plain, whose reader then sees a regular end
+	directions  atomic.Int32 // number of directions still running
+	active      atomic.Bool  // data was transferred since the last call to inspect
+	plainFailed atomic.Bool  // a write consumed plain's ECONNRESET, so its reader will see a clean EOF
 
-	// Only inspect uses these.
+	// The following fields are used only by inspect.
 	silentSince time.Time
 	orphaned    bool
 
 	mu      sync.Mutex
-	dialed  stream // the other socket; nil before there is one
+	dialed  stream // the outgoing socket; nil until dial succeeds
 	aborted bool
 }
 
@@ -65,11 +65,11 @@ func (p *Proxy) newLink(c stream) (*link, error) {
 	return l, nil
 }
 
-// maxHandshakes limits the connections of unknown peers, each of which takes some 30 KB.
+// maxHandshakes limits the number of unauthenticated connections, each of which uses about 30 KB.
 const maxHandshakes = 4096
 
-// unverified counts the link among the connections of unknown peers. If they are too many, the
-// oldest one is closed: silent peers must not keep others out.
+// unverified adds l to the list of unauthenticated connections. If the list is full, the oldest
+// connection is closed, so that stalled peers cannot lock out new ones.
 func (l *link) unverified() {
 	p := l.p
 	p.mu.Lock()
@@ -80,7 +80,7 @@ func (l *link) unverified() {
 	l.handshake = p.handshakes.PushBack(l)
 }
 
-// verified removes the link from the connections of unknown peers.
+// verified removes l from the list of unauthenticated connections.
 func (l *link) verified() {
 	l.p.mu.Lock()
 	defer l.p.mu.Unlock()
@@ -90,13 +90,14 @@ func (l *link) verified() {
 	}
 }
 
-// admit adds the link to a count, and reports whether that stays within most; 0 is no limit.
+// admit increments count until l is released and reports whether it is within the given limit.
+// A limit of 0 means unlimited.
 func (l *link) admit(count *atomic.Int64, most int) bool {
 	l.limit = count
 	return count.Add(1) <= int64(most) || most <= 0
 }
 
-// dial opens the other socket of the link, and closes that of an earlier attempt.
+// dial opens the link's outgoing socket, closing any socket left from an earlier attempt.
 func (l *link) dial(to address, deadline time.Time) (stream, error) {
 	d := net.Dialer{Deadline: deadline, KeepAlive: -1}
 	c, err := d.DialContext(l.p.life, to.network, to.at)
@@ -112,8 +113,8 @@ func (l *link) dial(to address, deadline time.Time) (stream, error) {
 	return l.dialed, nil
 }
 
-// reset closes a connection, which may be nil, so that its peer sees an error. A normal end
-// would make a truncated stream look complete.
+// reset closes c, which may be nil, so that its peer sees an error. A graceful close would make
+// a truncated stream look complete.
 func reset(c stream) {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -123,7 +124,7 @@ func reset(c stream) {
 	}
 }
 
-// abort resets both sockets. The goroutines of the link then release it.
+// abort resets both sockets, which causes the link's goroutines to exit and release it.
 func (l *link) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,7 +139,7 @@ func (l *link) abort() {
 	reset(l.dialed)
 }
 
-// release closes the sockets and forgets the link. The last goroutine of the link calls it.
+// release closes the sockets and unregisters the link. It is called by the link's last goroutine.
 func (l *link) release() {
 	if l.limit != nil {
 		l.limit.Add(-1)
@@ -150,7 +151,7 @@ func (l *link) release() {
 	l.p.mu.Lock()
 	delete(l.p.links, l)
 	l.p.mu.Unlock()
-	l.mu.Lock() // after a running abort
+	l.mu.Lock() // wait for any abort in progress
 	defer l.mu.Unlock()
 	_ = l.accepted.Close()
 	if l.dialed != nil {
@@ -158,14 +159,14 @@ func (l *link) release() {
 	}
 }
 
-// finish ends the setup of a link: it reports err, or starts to carry data.
+// finish completes a link's setup. It reports err if it is non-nil and otherwise starts copying.
 func (l *link) finish(err error) {
 	if err != nil {
 		if l.p.life.Err() == nil {
 			l.p.traffic.fail(l.pair, err)
 		}
 		if tcp, ok := l.accepted.(*net.TCPConn); ok && l.pair.Side == Outbound {
-			_ = tcp.SetLinger(0) // the program sees an error
+			_ = tcp.SetLinger(0) // send a reset, so that the application sees an error
 		}
 		l.release()
 		return
@@ -190,10 +191,10 @@ func (l *link) end(err error) {
 	l.abort()
 }
 
-// inspect applies the time limits to an established link.
+// inspect enforces the timeouts on an established link.
 func (l *link) inspect(now time.Time) {
 	first := l.silentSince.IsZero()
-	if first { // short connections save these system calls
+	if first { // enable keepalives only now, so that short connections avoid the system calls
 		for _, c := range []stream{l.plain, l.wire.stream} {
 			if tcp, ok := c.(*net.TCPConn); ok {
 				_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3})

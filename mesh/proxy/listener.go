@@ -17,22 +17,22 @@ import (
 // listener is an address that the proxy should listen on. Proxy.setup guards it.
 type listener struct {
 	address
-	fallback      string      // used if the machine does not have the address; optional
-	mode          os.FileMode // of a Unix socket; 0 leaves it to the umask
-	service, role string      // for messages
+	fallback      string      // optional address to use if the primary one is not local to this machine
+	mode          os.FileMode // Unix socket permissions; 0 leaves them to the umask
+	service, role string      // used in log and error messages
 	serve         func(*link)
 
-	socket *socket // nil while it is not open
-	err    error   // of the last attempt to open it
+	socket *socket // nil while not listening
+	err    error   // error from the last attempt to listen
 }
 
-// socket is an open listener. It outlives a sidecar whose next version has the same address.
+// socket is an open net.Listener. It survives a sidecar update that keeps the same address.
 type socket struct {
 	net.Listener
 	owner atomic.Pointer[listener]
 }
 
-// handOver gives the socket to next if that has the same address, and reports whether it did.
+// handOver transfers l's socket to next if their address and mode match, and reports whether it did.
 func (l *listener) handOver(next *listener) bool {
 	if l.socket == nil || l.address != next.address || l.mode != next.mode {
 		return false
@@ -49,7 +49,7 @@ func (l *listener) close() {
 	}
 }
 
-// listen opens a listener, which may be nil, unless it is open.
+// listen opens l's socket. It does nothing if l is nil or already open.
 func (p *Proxy) listen(l *listener) {
 	if l == nil || l.socket != nil || p.life.Err() != nil || p.draining.Load() && l.role == Inbound {
 		return
@@ -80,15 +80,15 @@ func (p *Proxy) open(l *listener) (net.Listener, error) {
 	return opened, err
 }
 
-// unixListener keeps the directory of its socket open. That may belong to a user, who must not
-// direct the change of mode or the removal to another file by a symbolic link.
+// unixListener holds its socket's directory open. The directory may belong to another user, who
+// must not be able to use a symlink to redirect the chmod or unlink to a different file.
 type unixListener struct {
 	*net.UnixListener
 	dir  *os.Root
 	name string
 }
 
-// listenUnix replaces a socket that a killed process has left, but no other file.
+// listenUnix listens on a Unix socket. It replaces a stale socket at path, but no other file.
 func listenUnix(path string, mode os.FileMode) (_ net.Listener, err error) {
 	l := unixListener{name: filepath.Base(path)}
 	if l.dir, err = os.OpenRoot(filepath.Dir(path)); err != nil {
@@ -136,7 +136,7 @@ func (p *Proxy) accept(s *socket) {
 		if err == nil {
 			l, err = p.newLink(c.(stream))
 		} else {
-			sleep.For(p.life, retryPause) // out of files
+			sleep.For(p.life, retryPause) // probably out of file descriptors
 		}
 		switch {
 		case err == nil:

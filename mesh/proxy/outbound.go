@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// connectTimeout is the default for the last instance that a connection can try, and
-	// shortTimeout for the others. That leaves time for one lost packet.
+	// connectTimeout is the default timeout for the last candidate instance. Earlier candidates get
+	// shortTimeout, which is still long enough to survive one lost packet.
 	connectTimeout = 10 * time.Second
 	shortTimeout   = 2 * time.Second
-	// maxSetup is the time after which a connection tries no further instance.
+	// maxSetup is how long a connection keeps trying further instances.
 	maxSetup = 30 * time.Second
-	// maxRejections is how many instances may reject the caller's certificate. One may lack the
-	// newest intention or root, but asking all of them would multiply each denial.
+	// maxRejections is how many instances may reject the caller before the proxy gives up. A single
+	// instance may lack the latest intention or root, but trying them all would amplify every denial.
 	maxRejections = 2
 )
 
-// serveUpstream sets up a connection to an upstream's port or socket.
+// serveUpstream handles a connection accepted on an upstream's local port or socket.
 func (p *Proxy) serveUpstream(l *link, s *sidecar, to target) {
 	l.pair = Pair{Outbound, unknown, to.name}
 	if s.identifies() {
@@ -80,7 +80,7 @@ func (p *Proxy) serveVirtual(l *link) {
 	l.finish(p.connect(ctx, l, s, to))
 }
 
-// identify returns the sidecar of the program that has opened a link.
+// identify returns the sidecar that belongs to the local process that opened l.
 func (p *Proxy) identify(l *link, dialed netip.AddrPort) (*sidecar, caller.Caller, error) {
 	all, at := p.callers.Load(), 0
 	who, err := p.kernel.Of(l.accepted, dialed)
@@ -93,7 +93,7 @@ func (p *Proxy) identify(l *link, dialed netip.AddrPort) (*sidecar, caller.Calle
 	return all.sidecars[at], who, nil
 }
 
-// connect connects a link to an instance of a target. It waits for the Source until ctx ends.
+// connect connects l to an instance of the target. ctx bounds the wait for data from the Source.
 func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) error {
 	l.sidecar, l.plain, l.pair = s, l.accepted, Pair{Outbound, s.name, to.name}
 	if to.peer != "" {
@@ -122,7 +122,7 @@ func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) err
 	if err = a.try(found); err == nil || a.exhausted() {
 		return err
 	}
-	// Failover targets, and instances that have become healthy meanwhile.
+	// Try again, including failover targets and instances that have since become healthy.
 	again, cancel := context.WithTimeout(p.life, p.cfg.Wait)
 	defer cancel()
 	found, _ = a.find(again, to, true)
@@ -162,12 +162,12 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result
 		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh: check its service's health and sidecars", to.name)
 	}
 	if err != nil {
-		sleep.For(ctx, time.Second) // unlike a service's name, each lookup costs a call
+		sleep.For(ctx, time.Second) // throttle retries: unlike service lookups, every query costs an RPC
 		return nil, err
 	}
 	res.Datacenter = a.p.datacenter(res.Datacenter)
 	a.route.lastQuery.Store(&res)
-	found := make([]Result, len(res.Instances)) // one for each keeps the order of the query
+	found := make([]Result, len(res.Instances)) // one Result per instance preserves the query's order
 	for i := range found {
 		found[i] = Result{res.Datacenter, res.Service, res.Instances[i : i+1]}
 	}
@@ -178,7 +178,7 @@ func (a *attempts) exhausted() bool {
 	return a.rejections >= maxRejections || time.Since(a.began) > maxSetup || a.p.life.Err() != nil
 }
 
-// try connects to the first instance that accepts, and else returns the last error.
+// try dials instances until one accepts the connection. If none does, it returns the last error.
 func (a *attempts) try(found []Result) error {
 	for {
 		e, more := a.route.pick(a.p, found, a.failed)
@@ -205,7 +205,7 @@ func (a *attempts) try(found []Result) error {
 	}
 }
 
-// reach connects to one instance.
+// reach dials one instance and performs the TLS handshake.
 func (a *attempts) reach(e *endpoint, deadline time.Time) error {
 	c, err := a.dial(hostPort(e.host, e.port), deadline)
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parking waits for the sockets of idle directions, so that these need no goroutine. Their stacks
-// would be half of an idle connection's memory.
+// parking polls the sockets of idle directions so that they need no goroutines. Goroutine stacks
+// would otherwise account for half of an idle connection's memory.
 type parking struct {
 	epoll *os.File // nil before open
 	fd    int
 
 	mu     sync.Mutex
-	parked map[int32]*direction // by socket
+	parked map[int32]*direction // keyed by file descriptor
 }
 
 func (k *parking) open() (err error) {
@@ -32,10 +32,10 @@ func (k *parking) open() (err error) {
 	return nil
 }
 
-// close ends run. All links must have been aborted.
+// close makes run return. All links must already have been aborted.
 func (k *parking) close() { _ = k.epoll.Close() }
 
-// run resumes the directions whose sockets have data or an error, until close.
+// run resumes directions as their sockets become readable or fail, until close is called.
 func (k *parking) run() {
 	raw, err := k.epoll.SyscallConn()
 	if err != nil {
@@ -58,7 +58,7 @@ func (k *parking) run() {
 	})
 }
 
-// park takes over a direction, and reports whether it could.
+// park registers an idle direction with epoll and reports whether it succeeded.
 func (k *parking) park(d *direction, socket syscall.RawConn) (ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,7 +71,7 @@ func (k *parking) park(d *direction, socket syscall.RawConn) (ok bool) {
 	return ok
 }
 
-// resume gives a parked direction a goroutine again, and ignores others. Its socket is still open.
+// resume restarts d's goroutine if d is parked. It must be called before d's socket is closed.
 func (k *parking) resume(d *direction) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -4,7 +4,7 @@ package proxy
 
 import "syscall"
 
-// parking does nothing: idle directions keep their goroutines.
+// parking is a no-op on this platform: idle directions keep their goroutines.
 type parking struct{}
 
 func (*parking) open() error                           { return nil }

@@ -1,8 +1,8 @@
 // Package proxy carries TCP connections between services over mutual TLS.
 //
-// One Proxy serves all sidecars of a machine. Outbound, it accepts a local program on an
-// upstream's port or socket, or at a virtual address, and connects to a healthy instance.
-// Inbound, it verifies the peer, applies the intentions and connects to the local program.
+// One Proxy serves all sidecars on a machine. Outbound, it accepts connections from local
+// applications on an upstream's port or socket, or at a virtual address, and dials a healthy
+// instance. Inbound, it verifies the peer, enforces intentions and dials the local application.
 // Certificates, instances and intentions come from a Source.
 package proxy
 
@@ -25,17 +25,17 @@ import (
 	"consul.internal/mesh/caller"
 )
 
-// Config has the settings of a Proxy. Zero limits mean their defaults.
+// Config configures a Proxy. Durations and limits that are zero take their default values.
 type Config struct {
 	Datacenter   string
-	Bind         string // address for sidecars that have none of their own
+	Bind         string // default bind address for sidecars
 	Redirect     string // host:port to which virtual addresses are redirected; "" disables them
 	TranslateWAN bool   // reach remote datacenters at their WAN addresses
 
 	Wait           time.Duration // how long a connection waits for certificates, intentions and instances
-	HalfClosed     time.Duration // how long a connection may be silent after one direction has ended
-	Sweep          time.Duration // interval of retries and of the checks of open connections
-	Park           time.Duration // how long a silent direction keeps its goroutine
+	HalfClosed     time.Duration // idle timeout for half-closed connections
+	Sweep          time.Duration // how often to retry failures and inspect open connections
+	Park           time.Duration // how long an idle direction keeps its goroutine
 	MaxConnections int
 }
 
@@ -47,11 +47,11 @@ type Deps struct {
 	Metrics *metrics.Registry // optional
 }
 
-// Proxy is the proxy of any number of services.
+// Proxy acts as the sidecar proxy for any number of local services.
 type Proxy struct {
 	cfg  Config
 	deps Deps
-	life context.Context // ends with Close
+	life context.Context // canceled by Close
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
@@ -59,13 +59,13 @@ type Proxy struct {
 	parking  parking
 	verifier verifier
 	traffic  traffic
-	small    sync.Pool     // *buffer of smallChunk
-	large    sync.Pool     // *buffer of chunk
-	work     chan func()   // to idle workers
+	small    sync.Pool     // pool of *buffer, size smallChunk
+	large    sync.Pool     // pool of *buffer, size chunk
+	work     chan func()   // hands jobs to idle workers
 	idle     atomic.Int32  // number of idle workers
-	changed  chan struct{} // a policy may have changed
-	added    chan struct{} // a sidecar was set
-	enforced atomic.Uint64 // calls of enforce
+	changed  chan struct{} // signaled when a policy may have changed
+	added    chan struct{} // signaled when a sidecar is added or updated
+	enforced atomic.Uint64 // number of enforce passes started
 
 	setup    sync.Mutex // guards the fields below, and the listeners of all sidecars
 	sidecars map[string]*sidecar
@@ -75,7 +75,7 @@ type Proxy struct {
 
 	mu         sync.Mutex // guards the fields below
 	links      map[*link]struct{}
-	handshakes list.List // *link of peers that are not verified yet, oldest first
+	handshakes list.List // *link values whose peers are not yet verified, oldest first
 }
 
 // New returns a Proxy without sidecars. Open starts it.
@@ -83,7 +83,7 @@ func New(cfg Config, deps Deps) *Proxy {
 	cfg.Wait, cfg.Sweep = cmp.Or(cfg.Wait, 5*time.Second), cmp.Or(cfg.Sweep, 5*time.Second)
 	cfg.HalfClosed = cmp.Or(cfg.HalfClosed, 15*time.Minute)
 	cfg.Park = cmp.Or(cfg.Park, 100*time.Millisecond)
-	// Each connection has two sockets, so that half of the files stay for the rest of the agent.
+	// At two sockets per connection, this leaves half the file descriptors for the rest of the agent.
 	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, connlimit.FileShare(4, 1<<18))
 	p := &Proxy{
 		cfg: cfg, deps: deps, sidecars: map[string]*sidecar{}, links: map[*link]struct{}{},
@@ -134,8 +134,8 @@ func (p *Proxy) Close() error {
 	return p.kernel.Close()
 }
 
-// Drain refuses new inbound connections, and waits until all connections have ended or ctx ends.
-// Programs can still connect to their upstreams, to finish their work.
+// Drain stops accepting inbound connections and waits until all connections have closed or ctx
+// is done. Local applications can still connect to their upstreams to finish their work.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.setup.Lock()
 	p.draining.Store(true)
@@ -147,7 +147,7 @@ func (p *Proxy) Drain(ctx context.Context) {
 	}
 }
 
-// PolicyChanged makes the proxy close the connections that are denied now. It does not block.
+// PolicyChanged tells the proxy to close connections that are no longer allowed. It does not block.
 func (p *Proxy) PolicyChanged() { signal(p.changed) }
 
 func signal(wake chan struct{}) {
@@ -157,7 +157,7 @@ func signal(wake chan struct{}) {
 	}
 }
 
-// every calls do after each Config.Sweep and each signal on wake, until Close.
+// every runs the callback once per Config.Sweep and whenever wake is signaled, until p is closed.
 func (p *Proxy) every(wake <-chan struct{}, do func()) {
 	tick := time.NewTicker(p.cfg.Sweep)
 	defer tick.Stop()
@@ -195,14 +195,14 @@ func (p *Proxy) prepare() {
 		}
 		for _, to := range s.upstreams {
 			if err == nil && !to.query {
-				_, _, _ = p.resolve(ctx, to, true) // a connection reports the error
+				_, _, _ = p.resolve(ctx, to, true) // errors are reported when a connection is attempted
 			}
 		}
 		cancel()
 	}
 }
 
-// sweep retries listeners and users, and checks the open connections.
+// sweep retries failed listeners and user lookups, and inspects the open connections.
 func (p *Proxy) sweep() {
 	p.setup.Lock()
 	p.listen(p.redirect)
@@ -224,11 +224,11 @@ func (p *Proxy) sweep() {
 	}
 }
 
-// retryPause is the interval at which a waiting connection asks the Source again.
+// retryPause is the interval at which a waiting connection polls the Source.
 const retryPause = 25 * time.Millisecond
 
-// await calls get until it succeeds or ctx ends. It then returns the last error that the end of
-// ctx did not cause.
+// await retries get until it succeeds or ctx is done. On failure it prefers the last error that
+// was not caused by ctx itself.
 func await[T any](ctx context.Context, get func() (T, error)) (v T, err error) {
 	for {
 		before := err
@@ -241,11 +241,11 @@ func await[T any](ctx context.Context, get func() (T, error)) (v T, err error) {
 	}
 }
 
-// maxIdleWorkers is how many goroutines wait for the next connection.
+// maxIdleWorkers is the maximum number of goroutines kept waiting for new connections.
 const maxIdleWorkers = 16
 
-// run calls job in a goroutine that has run others before, if one is idle. A handshake needs a
-// large stack, which is expensive to grow.
+// run executes job on an idle worker goroutine, or starts a new worker. Workers are reused because
+// a TLS handshake needs a large stack, which is expensive to grow.
 func (p *Proxy) run(job func()) {
 	select {
 	case p.work <- job:

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// maxRedirects ends loops of resolvers, and maxFailovers limits their targets, as in DNS.
+	// maxRedirects breaks service-resolver redirect loops, and maxFailovers limits the number of
+	// failover targets. DNS lookups use the same limits.
 	maxRedirects = 8
 	maxFailovers = 32
 )
 
 // target is the service or prepared query that a program connects to.
 type target struct {
-	datacenter, peer, name string // folded
+	datacenter, peer, name string // case-folded
 	query                  bool
 }
 
@@ -27,7 +28,7 @@ func (p *Proxy) targetOf(u definition.Upstream) target {
 	return target{p.datacenter(u.Datacenter), u.Peer, catalog.Fold(u.Name), u.Type == definition.UpstreamQuery}
 }
 
-// datacenter returns the folded name of a datacenter, and "" for the own one.
+// datacenter returns the case-folded datacenter name, or "" for the local datacenter.
 func (p *Proxy) datacenter(name string) string {
 	if catalog.EqualFold(name, p.cfg.Datacenter) {
 		return ""
@@ -35,9 +36,9 @@ func (p *Proxy) datacenter(name string) string {
 	return catalog.Fold(name)
 }
 
-// resolve returns the healthy instances of a service, the preferred ones first, and the
-// ConnectTimeout of its resolver. Unless all is set, it stops at the first failover target with
-// instances. It returns an error if there are none.
+// resolve returns a service's healthy instances in order of preference, and its resolver's
+// ConnectTimeout. If the all flag is false, it stops at the first target that has instances.
+// It returns an error if no instance is found.
 func (p *Proxy) resolve(ctx context.Context, to target, all bool) (found []Result, timeout time.Duration, err error) {
 	home, rules, subset, err := p.lookUp(ctx, catalog.Target{Service: to.name, Datacenter: to.datacenter})
 	if len(home.Instances) > 0 {
@@ -67,8 +68,8 @@ func (p *Proxy) resolve(ctx context.Context, to target, all bool) (found []Resul
 	return nil, timeout, cmp.Or(err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
 }
 
-// lookUp follows the redirects of a target. It returns the healthy instances at their end, with
-// the resolver and subset there.
+// lookUp follows t's redirects and returns the final target's healthy instances, resolver rules
+// and subset.
 func (p *Proxy) lookUp(ctx context.Context, t catalog.Target) (res Result, rules *view.Rules, subset string, err error) {
 	for range maxRedirects {
 		res = Result{Datacenter: p.datacenter(t.Datacenter), Service: t.Service}

@@ -20,27 +20,27 @@ const (
 	// ejectionTime is how long an instance is avoided after a failure, unless PassiveHealthCheck
 	// says otherwise.
 	ejectionTime = 10 * time.Second
-	// unusedTime is how long a route remembers an instance that is not offered any more.
+	// unusedTime is how long a route remembers an instance that lookups no longer return.
 	unusedTime = time.Minute
-	// maxRoutes is the number of targets of one sidecar above which the idle ones are forgotten.
+	// maxRoutes is the number of routes per sidecar at which idle routes are discarded.
 	maxRoutes = 1024
 )
 
-// route balances the connections of one sidecar over the instances of one target.
+// route load-balances one sidecar's connections across a target's instances.
 type route struct {
 	open, pending atomic.Int64
 	lastQuery     atomic.Pointer[Result]
-	first         int // offset of the first instance, so that not all machines begin with the same one
+	first         int // random starting offset, so that machines do not all pick the same instance first
 
 	mu        sync.Mutex // guards the fields below, and the endpoints
-	state     *state     // that limits belong to
+	state     *state     // the state that limits was derived from
 	limits    limits
 	endpoints map[instance]*endpoint
 	pruned    time.Time
-	ejected   time.Time // end of the latest ejection
+	ejected   time.Time // when the most recent ejection ends
 }
 
-// limits are the settings of an upstream. Zero means none.
+// limits holds an upstream's connection limits and timeouts. A zero value means unset.
 type limits struct {
 	connections, pending int
 	timeout              time.Duration
@@ -57,19 +57,19 @@ type instance struct {
 	native                    bool
 }
 
-// endpoint has the failures, balancing credit and TLS session of an instance.
+// endpoint tracks an instance's failures, load-balancing credit and TLS session.
 type endpoint struct {
 	instance
 	offered  time.Time
-	credit   int // of the smooth weighted round robin
-	failures int // in a row
+	credit   int // current weight in the smooth weighted round-robin
+	failures int // consecutive failures
 	ejected  time.Time
 
-	state  *state // that config belongs to
+	state  *state // the state that config was built from
 	config *tls.Config
 }
 
-// route returns the route of a sidecar to a target, and its present limits.
+// route returns s's route to a target, creating it if needed, and the route's current limits.
 func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	s.mu.Lock()
 	r := s.routes[to]
@@ -86,7 +86,7 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	if r.state != st {
 		next := s.limitsOf(to, st.policy)
 		if next.perSecond == r.limits.perSecond {
-			next.rate = r.limits.rate // a new one would allow another burst
+			next.rate = r.limits.rate // keep the limiter: a new one would allow another burst
 		} else if next.perSecond > 0 {
 			next.rate = connlimit.NewRate(float64(next.perSecond), 0)
 		}
@@ -117,15 +117,16 @@ func (s *sidecar) limitsOf(to target, policy *Policy) limits {
 	}
 }
 
-// degraded reports whether an instance is ejected, so that failover targets may be better.
+// degraded reports whether any instance is ejected, in which case failover targets may be better.
 func (r *route) degraded() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return time.Now().Before(r.ejected)
 }
 
-// pick returns the next instance that has not failed, or nil, and whether there are more. It
-// takes turns by weight within the first result that has one. Ejected instances come last.
+// pick returns the next instance to try, or nil, and reports whether more candidates remain. It
+// uses weighted round-robin within the first Result that has a candidate. Failed instances are
+// skipped, and ejected instances are a last resort.
 func (r *route) pick(p *Proxy, found []Result, failed map[*endpoint]bool) (best *endpoint, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,8 +185,8 @@ func (p *Proxy) instanceOf(res Result, i *catalog.Instance) instance {
 	return out
 }
 
-// report records the result of an attempt. An instance that answers with a denial or a limit
-// works, and is not ejected.
+// report records the result of a connection attempt. An instance that responds with a denial or
+// a limit error is still healthy and is not ejected.
 func (r *route) report(e *endpoint, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -202,7 +203,7 @@ func (r *route) report(e *endpoint, err error) {
 	}
 }
 
-// clientConfig returns the TLS settings for an instance, which keep its last session.
+// clientConfig returns the TLS config for an instance. It is cached to allow session resumption.
 func (r *route) clientConfig(p *Proxy, e *endpoint, st *state) *tls.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -214,7 +215,7 @@ func (r *route) clientConfig(p *Proxy, e *endpoint, st *state) *tls.Config {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return st.Leaf, nil },
 		ClientSessionCache:   tls.NewLRUClientSessionCache(1),
 		MinVersion:           st.policy.minVersion(Outbound),
-		CurvePreferences:     []tls.CurveID{tls.CurveP256}, // every peer has it, and it is the fastest one in Go
+		CurvePreferences:     []tls.CurveID{tls.CurveP256}, // supported by every peer, and the fastest curve in Go
 
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, // the identity is a URI, which VerifyConnection checks

@@ -25,14 +25,14 @@ import (
 	"consul.internal/mesh/caller"
 )
 
-// sidecar is one version of a registered sidecar.
+// sidecar is one version of a sidecar's registration. Each call to Proxy.Set creates a new version.
 type sidecar struct {
 	definition.Sidecar
 	*usage           // shared with earlier versions
-	name      string // of the service that it is the proxy of
+	name      string // name of the proxied service
 	service   *catalog.Service
 	token     func() string
-	local     address // of the program
+	local     address // address of the local application
 	upstreams []target
 
 	listeners []*listener
@@ -41,10 +41,10 @@ type sidecar struct {
 	ruleErr   error
 
 	state   atomic.Pointer[state]
-	problem atomic.Pointer[error] // why there is no current state
+	problem atomic.Pointer[error] // error that prevents state from being brought up to date
 }
 
-// usage has the counts that limits apply to.
+// usage holds the connection counters against which a sidecar's limits are checked.
 type usage struct {
 	inbound atomic.Int64
 	removed atomic.Bool
@@ -53,26 +53,28 @@ type usage struct {
 	routes map[target]*route
 }
 
-// state has the settings of a sidecar for one Identity and Policy. TLS sessions do not outlive it.
+// state holds the sidecar settings derived from one Identity and Policy. TLS sessions cannot be
+// resumed once it is replaced.
 type state struct {
 	Identity
 	policy  *Policy
 	server  *tls.Config
-	exposed []definition.Exposed // of the registration, else of the defaults
+	exposed []definition.Exposed // from the registration, falling back to the defaults
 
 	handshakeTimeout, localTimeout time.Duration
 	maxInbound                     int
 	rate                           *connlimit.Rate
 }
 
-// callers has the sidecars whose programs are identified, each at the index of its rule.
+// callers lists the sidecars that identify their callers; rules[i] belongs to sidecars[i].
 type callers struct {
 	rules    []caller.Rule
 	sidecars []*sidecar
 }
 
-// Set adds or replaces a sidecar, and returns when it listens. Connections stay open while its
-// service is the same. token returns the ACL token for its certificate.
+// Set adds or replaces a sidecar and opens its listeners before returning. Existing connections
+// stay open if the proxied service is unchanged. The token function supplies the ACL token for
+// certificate requests.
 func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func() string) {
 	s := &sidecar{Sidecar: local, usage: &usage{routes: map[target]*route{}}, name: svc.Proxy.DestinationServiceName, service: svc, token: token}
 	s.local = hostPort(cmp.Or(svc.Proxy.LocalServiceAddress, definition.Loopback), svc.Proxy.LocalServicePort)
@@ -91,7 +93,7 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 	var previous []*listener
 	if old := p.sidecars[svc.ID]; old != nil && old.name == s.name {
 		if s.usage = old.usage; reflect.DeepEqual(old.service.Proxy, svc.Proxy) {
-			s.state.Store(old.state.Load()) // some programs register again every few seconds
+			s.state.Store(old.state.Load()) // keep the state: some applications re-register every few seconds
 			s.exposed = old.exposed
 		}
 		previous = old.listeners
@@ -114,8 +116,8 @@ func (p *Proxy) expose(s *sidecar, paths []definition.Exposed) {
 	}
 }
 
-// replaceListeners opens the listeners of a sidecar. It reuses the sockets of previous that have
-// the same address, and closes the others. setup must be held.
+// replaceListeners opens s's listeners, reusing sockets from previous where the address matches
+// and closing the rest. p.setup must be held.
 func (p *Proxy) replaceListeners(s *sidecar, previous []*listener) {
 	s.listeners = p.planListeners(s)
 	for _, l := range previous {
@@ -128,7 +130,8 @@ func (p *Proxy) replaceListeners(s *sidecar, previous []*listener) {
 	}
 }
 
-// Remove removes a sidecar, if it exists. Its connections have one or two Config.Sweep to finish.
+// Remove removes a sidecar, if it exists. Its open connections are closed after one to two
+// Config.Sweep intervals.
 func (p *Proxy) Remove(id string) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -144,7 +147,7 @@ func (p *Proxy) remove(id string) {
 	}
 }
 
-// closeListeners closes those listeners for which keep, which may be nil, returns false.
+// closeListeners closes the listeners for which keep returns false, or all of them if keep is nil.
 func (s *sidecar) closeListeners(keep func(*listener) bool) {
 	for _, l := range s.listeners {
 		if keep == nil || !keep(l) {
@@ -157,7 +160,7 @@ func (s *sidecar) identifies() bool { return s.Unit != "" || s.User != "" }
 
 func (s *sidecar) loadRule() { s.rule, s.ruleErr = caller.NewRule(s.name, s.Unit, s.User) }
 
-// publishCallers rebuilds the rules that identify callers. setup must be held.
+// publishCallers rebuilds the rules that identify callers. p.setup must be held.
 func (p *Proxy) publishCallers() {
 	next := new(callers)
 	for _, id := range slices.Sorted(maps.Keys(p.sidecars)) {
@@ -168,13 +171,13 @@ func (p *Proxy) publishCallers() {
 	p.callers.Store(next)
 }
 
-// planListeners returns the listeners that a sidecar needs, unopened.
+// planListeners returns the listeners that s needs, without opening them.
 func (p *Proxy) planListeners(s *sidecar) (all []*listener) {
 	svc := s.service
 	host, port := definition.ProxyAddress(svc.Address, svc.Port, &svc.Proxy)
 	public := func(role string, port int, serve func(*link)) {
 		l := &listener{address: hostPort(host, port), service: s.name, role: role, serve: serve}
-		if host == svc.Address { // it may be a name, or an address that a router translates
+		if host == svc.Address { // the service address may be a hostname or a NAT address
 			l.fallback = hostPort(p.cfg.Bind, port).at
 			if _, err := netip.ParseAddr(host); err != nil {
 				l.at = l.fallback
@@ -208,7 +211,7 @@ func hostPort(host string, port int) address {
 	return address{"tcp", net.JoinHostPort(host, strconv.Itoa(port))}
 }
 
-// current returns the state of a sidecar for the Source's present Identity and Policy.
+// current returns s's state, rebuilding it if the Source's Identity or Policy has changed.
 func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 	id, err := p.deps.Source.Identity(ctx, s.name, s.token())
 	if err != nil {
@@ -217,7 +220,8 @@ func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 	policy, err := p.deps.Source.Policy(ctx, s.name)
 	old := s.state.Load()
 	if err != nil && old != nil && p.draining.Load() {
-		// The policy ends with the service's last instance, whose program still needs its upstreams.
+		// The policy disappears with the service's last instance, but the draining application
+		// still needs its upstreams.
 		policy, err = old.policy, nil
 	}
 	if err != nil {

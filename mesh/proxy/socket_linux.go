@@ -6,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// The sockets never block, so that these calls bypass the scheduler. It would wake its monitor
-// thread for each of them, and hand the processor to another thread during a large write.
+// The sockets are non-blocking, so these calls can use RawSyscall and bypass the scheduler, which
+// would otherwise wake sysmon for each call and hand off the P during a large write.
 
 func readNow(fd uintptr, p []byte) (int, error) {
 	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)))

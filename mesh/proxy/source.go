@@ -12,13 +12,13 @@ import (
 	"consul.internal/view"
 )
 
-// Source provides certificates, policies and instances. Each connection calls it, so it must answer
-// from memory, and return the same pointers while nothing changes. After an error the Proxy
-// asks again while the connection waits. The datacenter "" is the agent's own.
+// Source provides certificates, policies and instances. It is called for every connection, so it
+// must answer from memory and return the same pointers until something changes. On error the Proxy
+// retries while the connection waits. An empty datacenter means the local one.
 type Source interface {
 	Identity(ctx context.Context, service, token string) (Identity, error)
 	Policy(ctx context.Context, service string) (*Policy, error)
-	// Endpoints returns the proxies and native instances of a service with its resolver, or nil.
+	// Endpoints returns a service's proxies, native instances and resolver rules, or nil.
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error)
 	// Query executes a prepared query.
 	Query(ctx context.Context, datacenter, name, token string) (Result, error)
@@ -27,20 +27,20 @@ type Source interface {
 // OwnerFunc returns the service that a virtual address belongs to.
 type OwnerFunc func(ctx context.Context, a netip.Addr) (datacenter, service string, err error)
 
-// Result has healthy instances of a service in one datacenter.
+// Result lists the healthy instances of a service in one datacenter.
 type Result struct {
 	Datacenter, Service string
 	Instances           []*catalog.Instance
 }
 
-// Identity is the certificate of a service, and the roots that its peers need.
+// Identity holds a service's certificate and the roots used to verify its peers.
 type Identity struct {
 	Leaf        *tls.Certificate
 	Roots       *x509.CertPool
 	TrustDomain string
 }
 
-// Policy has the config entries that the proxy of one service obeys. It is immutable.
+// Policy is an immutable set of the config entries that govern one service's proxy.
 type Policy struct {
 	service    string
 	entries    []*configentry.Entry
@@ -48,14 +48,15 @@ type Policy struct {
 	fallback   intention.Default
 }
 
-// NewPolicy returns the policy of a service. It ignores entries that do not apply to it.
+// NewPolicy builds the Policy for service, ignoring entries that do not apply to that service.
 func NewPolicy(service string, entries []*configentry.Entry, fallback intention.Default) *Policy {
 	p := &Policy{service: service, entries: entries, fallback: fallback}
 	p.intentions = intention.Of(p.entry(configentry.KindServiceIntentions, service), p.entry(configentry.KindServiceIntentions, intention.Wildcard))
 	return p
 }
 
-// entry returns a config entry, or nil. The entry of kind mesh has no name in JSON.
+// entry returns the named config entry, or nil. The name is ignored for the "mesh" entry, which
+// has none in JSON.
 func (p *Policy) entry(kind, name string) *configentry.Entry {
 	for _, e := range p.entries {
 		if e != nil && e.Kind == kind && (kind == configentry.KindMesh || catalog.EqualFold(e.Name, name)) {
@@ -65,12 +66,12 @@ func (p *Policy) entry(kind, name string) *configentry.Entry {
 	return nil
 }
 
-// Decide decides connections from source to the policy's service.
+// Decide determines whether source may connect to the policy's service.
 func (p *Policy) Decide(source string) intention.Decision {
 	return intention.Decide(p.intentions, source, p.service, p.fallback)
 }
 
-// minVersion returns the lowest TLS version that the entry of kind mesh allows.
+// minVersion returns the lowest TLS version that the "mesh" config entry allows for side.
 func (p *Policy) minVersion(side string) uint16 {
 	if e := p.entry(configentry.KindMesh, ""); e != nil && e.Body.Mesh.TLS != nil {
 		way := e.Body.Mesh.TLS.Outgoing

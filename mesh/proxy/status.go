@@ -13,22 +13,22 @@ import (
 	"consul.internal/catalog"
 )
 
-// Status describes a Proxy, for consul doctor and consul explain.
+// Status is the Proxy state reported by "consul doctor" and "consul explain".
 type Status struct {
-	// Names is "on" if connections to virtual addresses arrive, "missing" if they do not, and
-	// "off" without Config.Redirect.
+	// Names is "on" if connections to virtual addresses reach the proxy, "missing" if they do not,
+	// and "off" if Config.Redirect is not set.
 	Names    string
 	Sidecars []SidecarStatus
 	Traffic  []PairStatus
 }
 
-// SidecarStatus describes one sidecar.
+// SidecarStatus identifies a sidecar and lists its current errors.
 type SidecarStatus struct {
 	ID, Service, Unit, User string
 	Problems                []string
 }
 
-// PairStatus has the counts of a Pair since the start.
+// PairStatus holds a Pair's traffic counters since the proxy started.
 type PairStatus struct {
 	Pair
 	Open                                int64
@@ -36,7 +36,7 @@ type PairStatus struct {
 	LastError                           string
 }
 
-// Status returns the present status.
+// Status probes the virtual address redirect and returns a snapshot of sidecars and traffic.
 func (p *Proxy) Status(ctx context.Context) *Status {
 	return &Status{p.probe(ctx), p.sidecarStatus(), p.traffic.status()}
 }
@@ -73,11 +73,11 @@ func (t *traffic) status() (all []PairStatus) {
 	return all
 }
 
-// probeAddress is a virtual address that no service gets. The proxy answers there itself.
+// probeAddress returns a reserved virtual address at which the proxy itself responds.
 func probeAddress() netip.AddrPort { return netip.AddrPortFrom(catalog.VirtualAddress(0), 1) }
 
-// probe returns Status.Names. It connects from a loopback address, which the kernel never
-// routes to another machine.
+// probe tests the virtual address redirect and returns the value for Status.Names. It dials from
+// a loopback address, so the kernel never routes the probe to another machine.
 func (p *Proxy) probe(ctx context.Context) string {
 	if p.cfg.Redirect == "" {
 		return "off"

@@ -12,23 +12,23 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// Sides of a connection.
+// Values of Pair.Side.
 const (
 	Inbound  = "inbound"
 	Outbound = "outbound"
 )
 
-// unknown is the name of an end that has not been identified.
+// unknown is the placeholder for a source or destination that has not been identified.
 const unknown = "(unknown)"
 
-// Pair names the connections from one service to another, as one side sees them.
+// Pair identifies the traffic from one service to another, as seen by the inbound or outbound side.
 type Pair struct{ Side, Source, Destination string }
 
 func (p Pair) fields() []zap.Field {
 	return []zap.Field{zap.String("side", p.Side), zap.String("source", p.Source), zap.String("destination", p.Destination)}
 }
 
-// Reasons why connections fail, as metrics and log lines have them.
+// Connection failure reasons, as they appear in metrics and logs.
 const (
 	reasonDenied      = "denied"
 	reasonRevoked     = "revoked"
@@ -43,7 +43,7 @@ const (
 	reasonBroken      = "broken"
 )
 
-// refusal is an error with one of the reasons.
+// refusal is an error tagged with one of the reason constants.
 type refusal struct {
 	error
 	reason string
@@ -61,10 +61,10 @@ func reasonOf(err error) string {
 }
 
 const (
-	// maxPairs limits the pairs with metrics of their own. Each takes five or more of the 4,096
-	// series of an agent.
+	// maxPairs limits how many pairs get their own metrics. Each pair uses at least five of an
+	// agent's 4,096 series.
 	maxPairs = 400
-	// Each kind of failure of a pair is logged once in logInterval, and maxLogged kinds at most.
+	// Each distinct failure is logged once per logInterval, up to maxLogged failures per interval.
 	logInterval = time.Minute
 	maxLogged   = 256
 )
@@ -77,16 +77,16 @@ type traffic struct {
 	mu     sync.Mutex
 	pairs  map[Pair]*counts
 	logged map[failure]bool
-	since  time.Time // start of logged
+	since  time.Time // when logged was last reset
 }
 
-// failure is a kind of log line.
+// failure is the key used to deduplicate log lines.
 type failure struct {
 	Pair
 	reason, detail string
 }
 
-// counts has the statistics of one Pair. Sent and received are seen from this machine.
+// counts holds the statistics for one Pair. Sent and received are relative to this machine.
 type counts struct {
 	labels                        []metrics.Label
 	setup                         *metrics.Timer
@@ -151,7 +151,7 @@ func (t *traffic) first(kind failure) bool {
 	return true
 }
 
-// publish updates the metrics. Connections count with atomic operations only.
+// publish copies the counters to the metrics registry, so the data path needs only atomic adds.
 func (t *traffic) publish() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,26 +12,26 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// maxVerified limits the certificates that a verifier remembers.
+// maxVerified is the maximum number of certificates in a verifier's cache.
 const maxVerified = 4096
 
-// verifier verifies the certificates of peers. It remembers their signatures, which cost as much
-// as the rest of a resumed handshake.
+// verifier verifies peer certificates. It caches the results, because checking the signatures
+// costs as much as the rest of a resumed handshake.
 type verifier struct {
 	mu    sync.Mutex
 	known map[[sha256.Size]byte]verified
 }
 
-// verified is a certificate with a chain to roots, valid from one time to another.
+// verified records that a certificate chains to roots, and the period for which that holds.
 type verified struct {
 	id       ca.ID
 	roots    *x509.CertPool
 	from, to time.Time
-	// leaf keeps the certificate in the cache of crypto/tls, which would parse it for each session.
+	// leaf pins the certificate in crypto/tls's cache, so that it is not parsed for every session.
 	leaf *x509.Certificate
 }
 
-// verify returns the service of a peer's chain, if own trusts it now.
+// verify checks a peer's chain against the local roots and trust domain and returns the peer's ID.
 func (v *verifier) verify(own Identity, chain []*x509.Certificate) (ca.ID, error) {
 	if len(chain) == 0 {
 		return ca.ID{}, refuse(reasonCertificate, "the peer sent no certificate")

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// signPause follows a failed request for a certificate, because the next one calls a server.
+	// signPause is the delay after a failed certificate request, since each retry calls a server.
 	signPause = 500 * time.Millisecond
-	// maxPolicies limits the decoded policies. It is more than the services of a machine.
+	// maxPolicies limits the decoded policy cache. It exceeds the number of services on one machine.
 	maxPolicies = 4096
 )
 
-// AgentSource is the Source inside an agent. It reads the views that DNS reads, which the
-// servers update by push and which survive their loss and a restart.
+// AgentSource implements Source inside an agent. It reads the same views as DNS, which the
+// servers push updates to and which survive server outages and agent restarts.
 type AgentSource struct {
 	Names interface {
 		Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
@@ -35,7 +35,7 @@ type AgentSource struct {
 	Leaves      *leaf.Manager
 	Caller      rpc.Caller
 	Node        string
-	Default     func() intention.Default // the agent's own
+	Default     func() intention.Default // returns the agent's locally configured default
 	Datacenters func() []string
 
 	mu       sync.Mutex
@@ -62,7 +62,7 @@ func (s *AgentSource) Identity(ctx context.Context, service, token string) (Iden
 	return Identity{own.TLS, roots.Pool, roots.TrustDomain}, nil
 }
 
-// mesh returns the content of a derived name, or nil.
+// mesh looks up a derived name, such as catalog.Policy.Of(service), and returns its data or nil.
 func (s *AgentSource) mesh(ctx context.Context, datacenter, name string) (*catalog.Mesh, error) {
 	svc, _, err := s.Names.Service(ctx, datacenter, name)
 	return svc.Mesh(), err
@@ -115,7 +115,7 @@ func (s *AgentSource) Query(ctx context.Context, datacenter, name, token string)
 	return Result{out.Datacenter, out.Service, out.Instances}, nil
 }
 
-// Owner is an OwnerFunc.
+// Owner returns the service that owns a virtual address. It satisfies OwnerFunc.
 func (s *AgentSource) Owner(ctx context.Context, a netip.Addr) (datacenter, service string, err error) {
 	datacenter, there, ok := catalog.ParseVirtual(a, nil)
 	if !ok {

@@ -19,25 +19,25 @@ import (
 type Config struct {
 	Disabled            bool
 	Datacenter, Primary string
-	Domain              string // of DNS
-	AutoEncrypt         bool   // client agents get certificates
-	// File is the configuration of the agent's files; optional. With it the first leader creates
-	// the authority at once. Without it the first request does, so that the data of a cluster
-	// without a mesh stay readable for earlier releases.
+	Domain              string // DNS domain
+	AutoEncrypt         bool   // issue certificates to client agents
+	// File is the optional CA configuration from the agent's config files. If it is set, the first
+	// leader creates the CA immediately. Otherwise the CA is created on first use, so that earlier
+	// releases can still read the data of a cluster without a mesh.
 	File *ca.Config
 }
 
-// Store is the replicated state, and this server's place in its cluster.
+// Store provides access to the replicated CA state and to this server's raft status.
 type Store interface {
 	// CA returns the state, or nil before the authority is created.
 	CA() *ca.State
-	// WaitCA returns when CA differs from seen, or ctx has ended.
+	// WaitCA blocks until CA returns a state other than seen, or ctx is done.
 	WaitCA(ctx context.Context, seen *ca.State)
-	// CanWriteCA returns an error unless this server leads, and all servers know the authority.
+	// CanWriteCA returns an error unless this server is the leader and all servers support the CA.
 	CanWriteCA(ctx context.Context) error
-	// WriteCA replaces the state if it still has the index of next.
+	// WriteCA stores next, provided that the current state's index still equals next.Index.
 	WriteCA(ctx context.Context, next *ca.State) error
-	// CaughtUp reports whether this server has applied what was committed when it started.
+	// CaughtUp reports whether this server has applied all entries committed before it started.
 	CaughtUp() bool
 	IsLeader() bool
 	LeaderID() string
@@ -47,7 +47,7 @@ type Store interface {
 // Deps are the components that an Authority uses.
 type Deps struct {
 	Store            Store
-	Remote           rpc.Caller          // reaches the primary datacenter
+	Remote           rpc.Caller          // for calls to the primary datacenter
 	ReplicationToken func() string       // optional
 	Peers            func() []rpc.Caller // the other servers of this datacenter; optional
 	Log              *zap.Logger
@@ -67,7 +67,7 @@ type Authority struct {
 	failures map[string]outcome // by duty
 }
 
-// New returns an Authority. The leader must run Lead.
+// New returns an Authority for this server. The caller must run Lead while the server is leader.
 func New(cfg Config, deps Deps) *Authority {
 	if deps.Log == nil {
 		deps.Log = zap.NewNop()
@@ -77,8 +77,8 @@ func New(cfg Config, deps Deps) *Authority {
 
 func (a *Authority) isPrimary() bool { return a.cfg.Primary == "" || a.cfg.Primary == a.cfg.Datacenter }
 
-// change lets edit change a copy of the state, and stores the copy if it differs. Before the
-// authority exists, the copy has only the first configuration.
+// change calls edit on a copy of the state and stores the copy if it was modified. If the CA
+// does not exist yet, the copy contains only the initial configuration.
 func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error) error {
 	select {
 	case a.changing <- struct{}{}:
@@ -118,7 +118,8 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 	return nil
 }
 
-// publish derives the public fields of the roots, and clears the indexes of those that changed.
+// publish fills in the derived public fields of next's roots and clears the indexes of any root
+// that has changed.
 func publish(old, next *ca.State) error {
 	signer, err := ca.ParseCert(next.LeafSigner().Cert)
 	if err != nil {
@@ -144,13 +145,13 @@ func publish(old, next *ca.State) error {
 	return nil
 }
 
-// Ensure creates the authority unless it exists. Only the leader can create it.
+// Ensure creates the CA if it does not exist yet. Creation succeeds only on the leader.
 func (a *Authority) Ensure(ctx context.Context) error {
 	if a.deps.Store.CA() != nil {
 		return nil
 	}
 	if err := a.failure(dutyUpkeep); err != nil {
-		return notCreated(err) // the leader retries with backoff; requests must not add to that
+		return notCreated(err) // the leader is retrying with backoff; requests must not add attempts
 	}
 	return notCreated(a.create(ctx))
 }
@@ -164,7 +165,7 @@ func (a *Authority) create(ctx context.Context) error {
 	})
 }
 
-// notCreated explains an error of create, unless another attempt or server may succeed.
+// notCreated wraps an error from create, unless a retry or another server might succeed.
 func notCreated(err error) error {
 	if err == nil || errors.Is(err, fault.NotLeader) || errors.Is(err, fault.NoLeader) || errors.Is(err, fault.Unknown) || errors.Is(err, fault.Unavailable) {
 		return err
@@ -172,8 +173,8 @@ func notCreated(err error) error {
 	return fault.Newf(fault.Conflict, "the certificate authority could not be created: %v", err)
 }
 
-// Configure replaces the configuration, and rotates the root if the new one asks for another.
-// After an error the state is unchanged.
+// Configure replaces the CA configuration and rotates the root if c requires a different one.
+// On error the state is unchanged.
 func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 	return a.change(ctx, func(next *ca.State) error {
 		if c.ModifyIndex != 0 && c.ModifyIndex != next.Config.ModifyIndex {
@@ -191,19 +192,19 @@ func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 	})
 }
 
-// configure gives a state the root and the intermediate that a configuration asks for.
+// configure applies c to next, replacing the root and the intermediate as needed.
 func (a *Authority) configure(ctx context.Context, next *ca.State, c ca.Config) error {
 	settings, err := c.Settings()
 	if err != nil {
 		return err
 	}
-	before, _ := next.Config.Settings() // zero, and so different, if the first configuration is invalid
+	before, _ := next.Config.Settings() // an invalid initial configuration yields zero settings, which count as changed
 	old := next.Clone()
 	next.Config = c
 	if c.Provider != old.Config.Provider || intermediateSettings(settings) != intermediateSettings(before) {
 		next.Intermediate = ca.Signer{}
 	}
-	// Vault is asked each time, since its root can be replaced there.
+	// Always query Vault, since its root can be replaced out of band.
 	if a.isPrimary() && (c.Provider == ca.Vault || old.RootKey == "" || rootSettings(settings) != rootSettings(before)) {
 		if err := a.rotate(ctx, old, next, c.ForceWithoutCrossSigning); err != nil {
 			return err
@@ -219,12 +220,12 @@ func (a *Authority) configure(ctx context.Context, next *ca.State, c ca.Config) 
 	return a.trySigning(ctx, next)
 }
 
-// rootSettings returns the settings whose change makes provider consul use another root.
+// rootSettings returns the settings that, when changed, make the consul provider rotate its root.
 func rootSettings(s ca.Settings) ca.Settings {
 	return ca.Settings{PrivateKeyType: s.PrivateKeyType, PrivateKeyBits: s.PrivateKeyBits, PrivateKey: s.PrivateKey, RootCert: s.RootCert, RootGeneration: s.RootGeneration}
 }
 
-// intermediateSettings returns the settings whose change takes a new intermediate.
+// intermediateSettings returns the settings that, when changed, require a new intermediate.
 func intermediateSettings(s ca.Settings) ca.Settings {
 	return ca.Settings{
 		PrivateKeyType: s.PrivateKeyType, PrivateKeyBits: s.PrivateKeyBits, UseIntermediate: s.UseIntermediate,

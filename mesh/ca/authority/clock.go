@@ -9,12 +9,12 @@ import (
 	"consul.internal/mesh/ca/clocks"
 )
 
-// minRetireWait gives a leader that has just started the time to find the other servers, whose
-// clocks it compares with its own.
+// minRetireWait gives a newly started leader time to discover the other servers and compare
+// clocks with them before it removes a root.
 const minRetireWait = time.Minute
 
-// checkClock returns an error if other servers answer, and none has this server's time. With a
-// wrong clock a leader would remove roots early, and create certificates that no peer accepts.
+// checkClock returns an error if other servers respond but none agrees with the local clock. A
+// leader with a wrong clock would remove roots early and issue certificates that no peer accepts.
 func (a *Authority) checkClock(ctx context.Context) error {
 	if a.deps.Peers == nil {
 		return nil
@@ -25,8 +25,9 @@ func (a *Authority) checkClock(ctx context.Context) error {
 	return nil
 }
 
-// retireDeadlines returns when each retired root may be removed, by its ID. The deadlines are
-// on the monotonic clock, so that setting the time shortens no wait. known is the former result.
+// retireDeadlines maps each retired root's ID to the time when it may be removed. The deadlines
+// use the monotonic clock, so a wall clock jump cannot shorten them. Pass the previous result
+// as known.
 func retireDeadlines(roots []ca.Root, known map[string]time.Time, now time.Time) map[string]time.Time {
 	out := map[string]time.Time{}
 	for _, r := range roots {

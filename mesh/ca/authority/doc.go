@@ -1,4 +1,4 @@
-// Package authority runs the mesh's certificate authority on a server. Every server signs
-// leaves, without a log entry. Only the leader changes the authority: it creates it at its
-// first use, rotates and retires roots, and renews the intermediate.
+// Package authority runs the mesh's certificate authority (CA) on a server. Any server can sign
+// leaf certificates without writing to the raft log. Only the leader modifies the CA: it creates
+// the CA on first use, rotates and retires roots, and renews the intermediate.
 package authority

@@ -12,17 +12,17 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxSecondaries bounds the datacenters with an intermediate.
+// maxSecondaries limits how many secondary datacenters can hold an intermediate.
 const maxSecondaries = 1024
 
-// renewIntermediate gives a state a new intermediate, below the active root of the primary
-// datacenter.
+// renewIntermediate installs a new intermediate in next, signed by the primary datacenter's
+// active root.
 func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error {
 	p, settings, err := open(next.Config)
 	if err != nil {
 		return err
 	}
-	if !a.isPrimary() { // no key is created in Vault while the primary would not sign it
+	if !a.isPrimary() { // avoid creating a key in Vault that the primary would refuse to sign
 		if _, err := a.tellPrimary(ctx, next, ""); err != nil {
 			return err
 		}
@@ -63,8 +63,8 @@ func signIntermediate(ctx context.Context, s *ca.State, role, text string) (stri
 	return ca.Encode(cert), nil
 }
 
-// intermediateDue reports whether a state's intermediate has passed half of its life, and a
-// new one would end later. One that was signed while the clock was ahead is due at once.
+// intermediateDue reports whether the intermediate is past half its lifetime and a replacement
+// would expire later. An intermediate signed while the clock was ahead is due immediately.
 func intermediateDue(s *ca.State, now time.Time) bool {
 	c, err := ca.ParseCert(s.Intermediate.Cert)
 	if err != nil {
@@ -73,7 +73,8 @@ func intermediateDue(s *ca.State, now time.Time) bool {
 	return c.NotBefore.Sub(now) > ca.MaxSkew || now.After(ca.HalfLife(c)) && c.NotAfter.Add(2*backdate).Before(s.Roots.Active().NotAfter)
 }
 
-// Secondary records how a secondary datacenter signs, and signs its new intermediate.
+// Secondary records the root and leaf TTL that a secondary datacenter uses. If the request
+// includes a CSR, it also signs a new intermediate for that datacenter.
 func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
 	switch {
 	case !a.isPrimary():
@@ -113,8 +114,8 @@ func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (
 // errRestored is returned if a snapshot without an authority was restored during a request.
 var errRestored = fault.Newf(fault.Unavailable, "the certificate authority was removed by a restore; try again")
 
-// Forget ends the wait of earlier roots for a datacenter. It reports whether the datacenter had
-// an intermediate.
+// Forget removes a secondary datacenter so that it no longer delays the retirement of old roots.
+// It reports whether the datacenter had an intermediate.
 func (a *Authority) Forget(ctx context.Context, datacenter string) (known bool, err error) {
 	if a.deps.Store.CA() == nil {
 		return false, nil
@@ -127,8 +128,8 @@ func (a *Authority) Forget(ctx context.Context, datacenter string) (known bool, 
 	return known, err
 }
 
-// tellPrimary reports the root in use to the primary datacenter, and has it sign csr unless
-// that is empty.
+// tellPrimary tells the primary datacenter which root is in use and, if csr is not empty, asks
+// the primary to sign it.
 func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*rpc.CASecondaryReply, error) {
 	settings, err := s.Config.Settings()
 	if err != nil {
@@ -139,7 +140,7 @@ func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*
 		in.Token = a.deps.ReplicationToken()
 	}
 	out, err := rpc.Call(ctx, a.deps.Remote, rpc.CASecondary, in)
-	switch { // the kind of err is dropped, since it is not about this datacenter or its caller
+	switch { // drop err's fault kind, which does not apply to this datacenter or its caller
 	case errors.Is(err, fault.Denied):
 		return nil, fmt.Errorf("the primary datacenter %s refused the replication token (acl.tokens.replication), which needs operator:write for an intermediate certificate: %v", a.cfg.Primary, err)
 	case err != nil && ctx.Err() != nil:
@@ -152,8 +153,8 @@ func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*
 	return out, nil
 }
 
-// copyRoots gives a secondary datacenter the roots of the primary. The root above its own
-// intermediate stays active, and stays in the list.
+// copyRoots copies the primary's roots into a secondary datacenter's state. The root that signed
+// the local intermediate stays active and is kept even if the primary has removed it.
 func copyRoots(next *ca.State, primary *ca.Roots) {
 	list := slices.Clone(primary.Roots)
 	for i, r := range list {
@@ -168,17 +169,17 @@ func copyRoots(next *ca.State, primary *ca.Roots) {
 	next.Roots.Roots = list
 }
 
-// follower keeps a secondary datacenter below the primary's active root.
+// follower keeps a secondary datacenter's intermediate chained to the primary's active root.
 type follower struct {
 	*Authority
-	index    uint64 // of the primary's roots that were handled
-	reported uint64 // index of the own state that the primary knows
+	index    uint64 // index of the primary's roots as last processed
+	reported uint64 // index of the local state last reported to the primary
 }
 
-// step waits for a change of the primary's roots, or some minutes, and does what is due.
+// step waits up to rpc.MaxWait for the primary's roots to change, then updates the local CA.
 func (f *follower) step(ctx context.Context) error {
 	index := f.index
-	f.index = 0 // after an error the next step does not wait
+	f.index = 0 // if this step fails, the next query must not block
 	out, err := rpc.Call(ctx, f.deps.Remote, rpc.CARoots, &rpc.CARootsRequest{
 		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: f.cfg.Primary}, MinIndex: index, MaxWait: rpc.MaxWait},
 	})
@@ -187,7 +188,7 @@ func (f *follower) step(ctx context.Context) error {
 		return errUnused
 	case err != nil:
 		return fmt.Errorf("could not read the roots of the primary datacenter %s; this datacenter signs with its intermediate meanwhile: %w", f.cfg.Primary, err)
-	case out.Roots.Active() == nil: // no mesh yet, or a new cluster that waits for its restore
+	case out.Roots.Active() == nil: // no mesh yet, or a new cluster awaiting a restore
 		f.index = out.Index
 		return nil
 	}
@@ -204,8 +205,8 @@ func (f *follower) step(ctx context.Context) error {
 	return nil
 }
 
-// adopt stores the primary's roots first, so that they are trusted even if no intermediate can
-// be had.
+// adopt stores the primary's roots, then renews the intermediate if needed. The roots go first so
+// that they are trusted even if no intermediate can be obtained.
 func (f *follower) adopt(ctx context.Context, primary *ca.Roots) error {
 	err := f.change(ctx, func(next *ca.State) error {
 		if next.Roots.TrustDomain == primary.TrustDomain {

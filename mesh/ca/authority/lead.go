@@ -12,32 +12,33 @@ import (
 )
 
 const (
-	// upkeepInterval is how often the leader looks for what is due. The shortest intermediate
-	// has 90 minutes for its renewal.
+	// upkeepInterval is how often the leader checks for due renewals. The shortest-lived
+	// intermediate has a renewal window of 90 minutes.
 	upkeepInterval = 20 * time.Minute
-	// followPause is the least time between two requests for the primary's roots.
+	// followPause is the minimum interval between requests for the primary's roots.
 	followPause = 200 * time.Millisecond
-	// retryMin and retryMax bound the backoff of a duty that fails.
+	// retryMin and retryMax bound the backoff after a background task fails.
 	retryMin, retryMax = time.Second, 30 * time.Second
-	// warnInterval is the least time between two log lines about a duty that fails.
+	// warnInterval is the minimum interval between warnings about a failing task.
 	warnInterval = 10 * time.Minute
-	// failureMemory is shorter than the wait of the alert, which one failure must not raise.
+	// failureMemory is how long a failure is reported. It is shorter than the alert's pending
+	// period, so a single failure does not fire the alert.
 	failureMemory = 5 * time.Minute
-	// rootReserve is the rest of its life at which a generated root is rotated automatically.
+	// rootReserve is how long before expiry a generated root is rotated automatically.
 	rootReserve = 30 * 24 * time.Hour
 )
 
-// The duties whose last error is kept.
+// Names of the tasks whose last error is recorded in Authority.failures.
 const (
 	dutyUpkeep = "upkeep"
 	dutyFollow = "following the primary datacenter"
 	dutySign   = "signing"
 )
 
-// errUnused makes a duty retry without a warning, since nothing uses the mesh.
+// errUnused makes a task retry without logging a warning, since the mesh is not in use.
 var errUnused = errors.New("this datacenter has no certificate authority")
 
-// Lead does the duties of the leader until ctx ends.
+// Lead runs the leader's CA maintenance until ctx is done.
 func (a *Authority) Lead(ctx context.Context) {
 	if a.cfg.Disabled {
 		return
@@ -54,8 +55,8 @@ func (a *Authority) Lead(ctx context.Context) {
 	a.repeat(ctx, dutyUpkeep, a.upkeep)
 }
 
-// repeat runs a duty after each change of the state, and after the pause that it returns unless
-// that is 0.
+// repeat calls run in a loop. Between calls it waits for a state change or for the delay that
+// run returned; a zero delay means no timeout.
 func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Context) (time.Duration, error)) {
 	defer a.setFailure(duty, nil)
 	var warned time.Time
@@ -87,7 +88,7 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 	}
 }
 
-// upkeep renews what is due, and returns when to look again.
+// upkeep performs any due renewals and returns the delay until the next check.
 func (a *Authority) upkeep(ctx context.Context) (time.Duration, error) {
 	s := a.deps.Store.CA()
 	if s == nil {
@@ -115,8 +116,8 @@ func (a *Authority) upkeep(ctx context.Context) (time.Duration, error) {
 	return pause, errors.Join(err, a.change(ctx, func(next *ca.State) error { return a.renew(ctx, next) }))
 }
 
-// renew replaces the primary datacenter's intermediate at half of its life, and a root that the
-// authority has made itself shortly before its end.
+// renew replaces the primary datacenter's intermediate halfway through its lifetime, and rotates
+// a generated root shortly before it expires.
 func (a *Authority) renew(ctx context.Context, next *ca.State) error {
 	settings, err := next.Config.Settings()
 	root := next.Roots.Active()
@@ -139,7 +140,7 @@ func (a *Authority) renew(ctx context.Context, next *ca.State) error {
 	return nil
 }
 
-// warnOfFile logs that the files are not used, if they differ from the stored configuration.
+// warnOfFile warns that the config files' CA settings are ignored if they differ from the stored ones.
 func (a *Authority) warnOfFile() {
 	s := a.deps.Store.CA()
 	if s == nil || a.cfg.File == nil {
@@ -152,13 +153,13 @@ func (a *Authority) warnOfFile() {
 	}
 }
 
-// outcome is the last result of a duty.
+// outcome is the result of a task's most recent run.
 type outcome struct {
 	err error
 	at  time.Time
 }
 
-// setFailure records the result of a duty, and reports whether the duty has begun to fail.
+// setFailure records a task's result and reports whether the task has just started failing.
 func (a *Authority) setFailure(duty string, err error) (began bool) {
 	began = err != nil && a.failure(duty) == nil
 	a.mu.Lock()
@@ -167,8 +168,8 @@ func (a *Authority) setFailure(duty string, err error) (began bool) {
 	return began
 }
 
-// failure returns the error of a duty's last attempt, unless that is long ago: a server may not
-// be asked to sign for days.
+// failure returns the error from a task's last attempt. Errors expire after failureMemory,
+// because a server may go for days without a signing request to clear them.
 func (a *Authority) failure(duty string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,15 +13,15 @@ import (
 // limitWait is how long a signing request waits for its turn before it is refused.
 const limitWait = 500 * time.Millisecond
 
-// limiter applies CSRMaxPerSecond and CSRMaxConcurrent.
+// limiter enforces CSRMaxPerSecond and CSRMaxConcurrent.
 type limiter struct {
 	mu    sync.Mutex
 	rate  float64
-	due   time.Time // when all admitted requests would have passed at the rate
+	due   time.Time // when the backlog of admitted requests drains at the configured rate
 	slots chan struct{}
 }
 
-// enter waits for a request's turn. The caller calls done after it has signed.
+// enter blocks until a signing request may proceed. The caller must call done after signing.
 func (l *limiter) enter(ctx context.Context, s ca.Settings) (done func(), err error) {
 	wait, slots := l.reserve(s)
 	if wait > limitWait || wait > 0 && !sleep.For(ctx, wait) {
@@ -38,7 +38,8 @@ func (l *limiter) enter(ctx context.Context, s ca.Settings) (done func(), err er
 	}
 }
 
-// reserve returns how long a request must wait. The requests of one second pass at once.
+// reserve returns how long a request must wait, and the concurrency semaphore. It allows a burst
+// of one second's worth of requests.
 func (l *limiter) reserve(s ca.Settings) (time.Duration, chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

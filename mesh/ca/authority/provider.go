@@ -18,18 +18,19 @@ import (
 	"consul.internal/mesh/ca/vault"
 )
 
-// provider has the keys of the authority. The templates give names and lifetimes; names in a
-// signing request are never used. Certificates are returned in PEM form.
+// provider manages the CA's private keys and signs with them. Names and lifetimes come from the
+// template, never from the CSR. Certificates are returned in PEM form.
 type provider interface {
 	// Root returns the configured root, or creates one.
 	Root(ctx context.Context, template *x509.Certificate) (ca.Signer, error)
-	// NewIntermediate creates a key, and has sign make its certificate.
+	// NewIntermediate generates a key and calls sign to obtain a certificate for it.
 	NewIntermediate(ctx context.Context, template *x509.Certificate, sign func(csr string) (string, error)) (ca.Signer, error)
 	SignIntermediate(ctx context.Context, root ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error)
 	SignLeaf(ctx context.Context, by ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error)
-	// CrossSign signs another root, at least for the lifetime of the template.
+	// CrossSign cross-signs another root for at least the template's lifetime.
 	CrossSign(ctx context.Context, root ca.Signer, other, template *x509.Certificate) (string, error)
-	// KeepAccess renews the provider's credentials. It returns when to do so again; 0 means never.
+	// KeepAccess renews the provider's credentials and returns the delay until the next renewal,
+	// or 0 if none is needed.
 	KeepAccess(ctx context.Context) (time.Duration, error)
 }
 
@@ -41,11 +42,11 @@ func open(c ca.Config) (provider, ca.Settings, error) {
 	return builtin{s}, s, err
 }
 
-// backdate lets peers whose clock is a little late accept a new certificate.
+// backdate lets peers whose clocks are slightly behind accept a new certificate.
 const backdate = time.Minute
 
-// newTemplate returns a certificate that is valid from now on. It ends with its issuer, which
-// may be nil, at the latest.
+// newTemplate returns a certificate template that is valid immediately and lasts for ttl. If
+// issuer is not nil, the expiry is capped at the issuer's.
 func newTemplate(ttl time.Duration, issuer *x509.Certificate) *x509.Certificate {
 	t := &x509.Certificate{BasicConstraintsValid: true, NotBefore: time.Now().Add(-backdate)}
 	if t.NotAfter = t.NotBefore.Add(ttl); issuer != nil && t.NotAfter.After(issuer.NotAfter) {
@@ -63,7 +64,7 @@ func caTemplate(s *ca.State, role string, ttl time.Duration, issuer *x509.Certif
 	return t
 }
 
-// builtin is the provider consul. Its keys are in the replicated state.
+// builtin implements the "consul" provider, which keeps its keys in the replicated state.
 type builtin struct{ ca.Settings }
 
 func (b builtin) Root(_ context.Context, template *x509.Certificate) (root ca.Signer, err error) {

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// minCrossTTL is the lifetime of a cross-signed root in Consul.
+	// minCrossTTL is the minimum lifetime of a cross-signed root. It matches the lifetime in Consul.
 	minCrossTTL = 7 * 24 * time.Hour
-	// maxRoots bounds the list, and with it the chain of each leaf.
+	// maxRoots limits the number of roots, and therefore the length of a leaf's chain.
 	maxRoots = 32
 )
 
-// rotate makes the root of next's provider the active one. Unless force is set, old's provider
-// cross-signs it, so that peers that know only the former root accept the new leaves.
+// rotate obtains a root from the provider configured in next and activates it. Unless force is
+// set, the previous root cross-signs it, so peers that trust only that root accept the new leaves.
 func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool) error {
 	p, settings, err := open(next.Config)
 	if err != nil {
@@ -48,10 +48,10 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 	}
 	next.RootKey = signer.Key
 	if root.ID == next.Roots.ActiveRootID {
-		next.Roots.Active().RootCert = root.RootCert // its issuers may have changed
+		next.Roots.Active().RootCert = root.RootCert // the root's issuer chain may have changed
 		return nil
 	}
-	if i := next.Roots.Position(root.ID); i >= 0 { // an earlier root returns
+	if i := next.Roots.Position(root.ID); i >= 0 { // an earlier root is being reactivated
 		root.LeafTTL, root.CreateIndex = next.Roots.Roots[i].LeafTTL, next.Roots.Roots[i].CreateIndex
 		next.Roots.Roots = slices.Delete(next.Roots.Roots, i, i+1)
 	}
@@ -72,7 +72,7 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 	return nil
 }
 
-// checkDepth returns an error unless a root permits so many authorities between it and a leaf.
+// checkDepth returns an error unless root's path length constraint allows depth intermediates.
 func checkDepth(root ca.Root, depth int) error {
 	c, err := ca.ParseCert(root.RootCert)
 	if err == nil && c.MaxPathLen >= 0 && c.MaxPathLen < depth {
@@ -81,7 +81,7 @@ func checkDepth(root ca.Root, depth int) error {
 	return err
 }
 
-// crossSign returns the certificates that lead from a new root to those that are in use.
+// crossSign returns the certificates that chain a new root to the roots still in use.
 func crossSign(ctx context.Context, old *ca.State, root ca.Root, depth int) ([]string, error) {
 	former := old.Roots.Active()
 	p, _, errOpen := open(old.Config)
@@ -92,7 +92,7 @@ func crossSign(ctx context.Context, old *ca.State, root ca.Root, depth int) ([]s
 	}
 	template := newTemplate(max(minCrossTTL, 2*former.LeafTTL), issuer)
 	if len(old.Secondaries) > 0 {
-		template.NotAfter = issuer.NotAfter // a datacenter may be cut off for any time, and the former key is not kept
+		template.NotAfter = issuer.NotAfter // a datacenter may be partitioned indefinitely, and the old key is discarded
 	}
 	text, err := p.CrossSign(ctx, old.RootSigner(), other, template)
 	if err != nil {
@@ -111,7 +111,7 @@ func crossSign(ctx context.Context, old *ca.State, root ca.Root, depth int) ([]s
 	return []string{ca.Encode(cross)}, nil
 }
 
-// behind returns the secondary datacenters that do not sign below the active root.
+// behind returns the secondary datacenters that have not yet moved to the active root.
 func behind(s *ca.State) []string {
 	var names []string
 	for name, id := range s.Secondaries {
@@ -123,8 +123,8 @@ func behind(s *ca.State) []string {
 	return names
 }
 
-// retire removes a root two leaf lifetimes after all datacenters have moved to a later one: a
-// server that is cut off signs for one more lifetime, and its last leaf lives for another.
+// retire removes a root two leaf TTLs after all datacenters have moved to a newer root. A
+// partitioned server may keep signing for one TTL, and its last leaf is valid for a second TTL.
 func (a *Authority) retire(s *ca.State, now time.Time) {
 	oldestUsed := s.Roots.Position(s.Roots.ActiveRootID)
 	for _, id := range s.Secondaries {

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// issuer is a state, parsed for signing leaves.
+// issuer holds the parsed parts of a CA state that are needed to sign leaf certificates.
 type issuer struct {
 	state    *ca.State
 	settings ca.Settings
@@ -36,7 +36,7 @@ func newIssuer(s *ca.State) (*issuer, error) {
 	return &issuer{s, settings, p, cert, s.Roots.CertPool()}, err
 }
 
-// issuer returns the issuer of the present state.
+// issuer returns the issuer for the current CA state, caching it until the state changes.
 func (a *Authority) issuer() (*issuer, error) {
 	s := a.deps.Store.CA()
 	if s == nil {
@@ -52,10 +52,11 @@ func (a *Authority) issuer() (*issuer, error) {
 	return i, err
 }
 
-// Sign signs a leaf, if permit accepts the identity in the request.
+// Sign issues a leaf certificate if permit accepts the identity in the request.
 func (a *Authority) Sign(ctx context.Context, in *rpc.CASignRequest, permit func(ca.ID) error) (*rpc.CASignReply, error) {
 	out, err := a.sign(ctx, in, permit)
-	// The leader may have a newer token or root, a correct clock, or a way to Vault.
+	// On failure, defer to the leader: it may have a newer token or root, a correct clock, or
+	// access to Vault.
 	if follows := a.deps.Store.LeaderID() != "" && !a.deps.Store.IsLeader(); follows && !errors.Is(err, fault.RateLimited) {
 		if err != nil || out.Chain == "" || out.Roots.Index < in.RootsIndex {
 			return nil, fault.Newf(fault.NotLeader, "this server leaves the signing request to the leader")
@@ -113,7 +114,7 @@ func (a *Authority) sign(ctx context.Context, in *rpc.CASignRequest, permit func
 
 var errBehind = fault.Newf(fault.NoLeader, "this server signs no certificates: it has not caught up with a leader since its start; check that the cluster has one")
 
-// maySign returns why this server signs nothing at present.
+// maySign returns an error if this server cannot currently sign certificates.
 func (a *Authority) maySign(i *issuer) error {
 	switch now := time.Now(); {
 	case !a.deps.Store.CaughtUp():
@@ -127,7 +128,7 @@ func (a *Authority) maySign(i *issuer) error {
 	return nil
 }
 
-// leafTemplate checks the names of a request, and returns the certificate for it.
+// leafTemplate validates the names in a signing request and returns the certificate template.
 func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateRequest) (*x509.Certificate, error) {
 	domain := strings.ToLower(strings.Trim(a.cfg.Domain, "."))
 	for _, name := range csr.DNSNames {
@@ -154,7 +155,7 @@ func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateReque
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	if id.Agent != "" {
 		t.Subject.CommonName = fmt.Sprintf("%.43s.agnt.%.8s.consul", id.Agent, id.TrustDomain) // 64 characters at most (RFC 5280)
-	} else if i.settings.LeafDNSNames && catalog.ValidDNSLabel(id.Service) && id.Service == strings.ToLower(id.Service) { // "WEB" and "v1.web" must not get names of "web"
+	} else if i.settings.LeafDNSNames && catalog.ValidDNSLabel(id.Service) && id.Service == strings.ToLower(id.Service) { // "WEB" and "v1.web" must not get DNS names that belong to "web"
 		for _, kind := range serviceLabels() {
 			t.DNSNames = append(t.DNSNames, id.Service+kind+domain, id.Service+kind+id.Datacenter+"."+domain)
 		}
@@ -163,17 +164,18 @@ func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateReque
 	return t, nil
 }
 
-// serviceLabels returns what follows a service's name in its DNS names.
+// serviceLabels returns the labels that can follow the service name in a DNS name.
 func serviceLabels() []string { return []string{".service.", ".connect.", ".virtual."} }
 
-// namesService reports whether a DNS name belongs to a service. Agents may be called consul.
+// namesService reports whether a DNS name belongs to a service. Names starting with
+// "consul.service." are exempt, since agents may use them.
 func namesService(name, domain string) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	return strings.HasSuffix(name, "."+domain) && !strings.HasPrefix(name, "consul.service.") &&
 		slices.ContainsFunc(serviceLabels(), func(label string) bool { return strings.Contains(name, label) })
 }
 
-// sign returns a leaf, followed by the certificates that lead to the roots.
+// sign issues a leaf certificate and returns it in PEM form, followed by its chain.
 func (i *issuer) sign(ctx context.Context, csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
 	text, err := i.provider.SignLeaf(ctx, i.state.LeafSigner(), csr, template)
 	if err != nil {
@@ -196,8 +198,8 @@ func (i *issuer) sign(ctx context.Context, csr *x509.CertificateRequest, templat
 	return chain, nil
 }
 
-// trySigning returns an error unless a state makes leaves that its active root verifies. The
-// key of the trial is discarded.
+// trySigning issues a test leaf from s and verifies it against the active root. The test key is
+// discarded.
 func (a *Authority) trySigning(ctx context.Context, s *ca.State) error {
 	id := ca.ID{TrustDomain: s.Roots.TrustDomain, Datacenter: a.cfg.Datacenter, Service: "consul-ca-trial"}
 	text, _, errNew := ca.NewCSR(&x509.CertificateRequest{URIs: []*url.URL{id.URI()}}, "ec", 256)

@@ -7,7 +7,7 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// Status returns what this server knows without asking its provider.
+// Status returns this server's CA status without contacting the provider.
 func (a *Authority) Status() ca.ServerStatus {
 	var out ca.ServerStatus
 	if err := cmp.Or(a.failure(dutyUpkeep), a.failure(dutyFollow)); err != nil {
@@ -29,7 +29,7 @@ func (a *Authority) Status() ca.ServerStatus {
 	return out
 }
 
-// Probe signs a leaf on trial, and returns the status after that.
+// Probe signs a test certificate and returns the resulting status.
 func (a *Authority) Probe(ctx context.Context) ca.ServerStatus {
 	if i, err := a.issuer(); err == nil && !a.cfg.Disabled {
 		if err := a.trySigning(ctx, i.state); ctx.Err() == nil {

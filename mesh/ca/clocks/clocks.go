@@ -12,8 +12,8 @@ import (
 // peerTimeout bounds the request for one server's time.
 const peerTimeout = time.Second
 
-// Compare reports whether the clock of any peer agrees with this machine's, or no peer answers.
-// Otherwise it also returns the time of a peer.
+// Compare reports whether the local clock agrees with at least one peer's. It also reports true
+// if no peer responds. On disagreement, other is the time reported by one of the peers.
 func Compare(ctx context.Context, peers []rpc.Caller) (other time.Time, agrees bool) {
 	for _, peer := range peers {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)

@@ -17,28 +17,28 @@ import (
 )
 
 const (
-	// requestTimeout bounds a request. Creating a mount or an RSA key is slow.
+	// requestTimeout bounds a Vault request. It is long because creating a mount or RSA key is slow.
 	requestTimeout = 40 * time.Second
-	// maxAnswer bounds an answer; those with certificates have a few kilobytes.
+	// maxAnswer is the maximum response size. Responses with certificates are a few kilobytes.
 	maxAnswer = 1 << 20
-	// tokenWarning is how long before its end a token that cannot be renewed is reported.
+	// tokenWarning is how long before expiry a non-renewable token is reported.
 	tokenWarning = 72 * time.Hour
 
 	lookupPath = "auth/token/lookup-self"
 	newToken   = `give the authority a new one with "consul connect ca set-config"`
 )
 
-// Provider signs with keys in Vault. It keeps no connection, and reads its TLS files for each
-// request.
+// Provider signs certificates with keys stored in Vault. It opens a new connection and rereads
+// its TLS files for each request.
 type Provider struct{ s ca.Settings }
 
-// New returns a Provider.
+// New returns a Provider for the Vault server configured in s. It does not contact Vault.
 func New(s ca.Settings) *Provider { return &Provider{s} }
 
 // params is the body of a request.
 type params map[string]any
 
-// answer has the fields of Vault's answers that are used.
+// answer is the subset of a Vault response that this package uses.
 type answer struct {
 	Errors []string
 	Data   struct {
@@ -52,10 +52,10 @@ type answer struct {
 	Auth struct {
 		LeaseDuration int64 `json:"lease_duration"`
 	}
-	text string // of answers in PEM form
+	text string // raw body, for endpoints that return PEM
 }
 
-// refusal is an answer with an error status.
+// refusal is the error for a Vault response with an unsuccessful HTTP status.
 type refusal struct {
 	status int
 	text   string
@@ -70,8 +70,8 @@ func statusOf(err error) int {
 	return 0
 }
 
-// call sends a request: GET without a body, else POST. Vault answers 403 both for an invalid
-// token and for a missing right, so call asks which it is.
+// call sends a GET request, or a POST if body is not nil. Vault returns 403 for both an invalid
+// token and a missing capability, so call then looks up the token to tell the two apart.
 func (p *Provider) call(ctx context.Context, namespace, path string, body params) (*answer, error) {
 	out, err := p.send(ctx, namespace, path, body)
 	if statusOf(err) != http.StatusForbidden {
@@ -114,7 +114,7 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	if err != nil {
 		return nil, fmt.Errorf("could not read the TLS files for Vault: %w", err)
 	}
-	if deadline, ok := ctx.Deadline(); ok { // end before the caller does, so that it learns the cause
+	if deadline, ok := ctx.Deadline(); ok { // time out before the caller does, so that it learns the cause
 		client.Timeout = min(requestTimeout, time.Until(deadline)*3/4)
 	}
 	resp, err := client.Do(req)
@@ -146,7 +146,7 @@ func (p *Provider) client() (*http.Client, error) {
 	return &http.Client{
 		Timeout:   requestTimeout,
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true},
-		// A standby redirects once, to the active node. The token never leaves TLS.
+		// Allow the one redirect from a standby to the active node, but never from HTTPS to HTTP.
 		CheckRedirect: func(req *http.Request, via []*http.Request) error {
 			if len(via) > 1 || via[0].URL.Scheme == "https" && req.URL.Scheme != "https" {
 				return http.ErrUseLastResponse
@@ -156,7 +156,8 @@ func (p *Provider) client() (*http.Client, error) {
 	}, nil
 }
 
-// KeepAccess renews the token, and returns when to do so again; 0 if it does not expire.
+// KeepAccess renews the Vault token and returns the delay until the next renewal, or 0 if the
+// token does not expire.
 func (p *Provider) KeepAccess(ctx context.Context) (time.Duration, error) {
 	out, err := p.call(ctx, "", lookupPath, nil)
 	if err != nil {
@@ -170,7 +171,7 @@ func (p *Provider) KeepAccess(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 		ttl = renewed.Auth.LeaseDuration
-		ending = ttl < out.Data.CreationTTL/2 // its maximum lifetime cuts the renewal short
+		ending = ttl < out.Data.CreationTTL/2 // the token's max TTL cut the renewal short
 	}
 	left := time.Duration(ttl) * time.Second
 	if ending && left > 0 && left < tokenWarning {

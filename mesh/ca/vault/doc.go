@@ -1,3 +1,3 @@
-// Package vault keeps the keys of the mesh's authority in Vault's PKI secrets engine. One mount
-// has the root, and another one the intermediate that signs a datacenter's leaves.
+// Package vault keeps the mesh CA's keys in Vault's PKI secrets engine. It uses one mount for the
+// root and a second for the intermediate that signs a datacenter's leaf certificates.
 package vault

@@ -11,7 +11,7 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// role is the name of the role that signs leaves.
+// role is the Vault PKI role used to sign leaf certificates.
 const role = "leaf-cert"
 
 func (p *Provider) atRoot(ctx context.Context, path string, body params) (*answer, error) {
@@ -22,14 +22,14 @@ func (p *Provider) atIntermediate(ctx context.Context, path string, body params)
 	return p.call(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/"+path, body)
 }
 
-// mount enables the PKI engine at a path, unless it is there. A token without rights on
-// sys/mounts can use mounts that an operator has made.
+// mount enables the PKI engine at path if it is not mounted yet. If the token has no access to
+// sys/mounts, mount assumes that an operator has set up the engine.
 func (p *Provider) mount(ctx context.Context, namespace, path string, ttl time.Duration) error {
 	_, err := p.send(ctx, namespace, "sys/mounts/"+path, nil)
 	switch statusOf(err) {
 	case http.StatusBadRequest, http.StatusNotFound:
 		_, err = p.call(ctx, namespace, "sys/mounts/"+path, params{"type": "pki", "description": "certificate authority of the service mesh", "config": params{"max_lease_ttl": seconds(ttl)}})
-	case http.StatusForbidden, http.StatusMethodNotAllowed: // before Vault 1.10 single mounts cannot be read
+	case http.StatusForbidden, http.StatusMethodNotAllowed: // Vault before 1.10 cannot read an individual mount
 		return nil
 	}
 	return err
@@ -37,7 +37,7 @@ func (p *Provider) mount(ctx context.Context, namespace, path string, ttl time.D
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
 
-// names returns the parameters for the names and the lifetime of a certificate.
+// names converts a template's names and lifetime to Vault request parameters.
 func names(t *x509.Certificate) params {
 	var addresses []string
 	for _, ip := range t.IPAddresses {
@@ -46,13 +46,13 @@ func names(t *x509.Certificate) params {
 	return params{
 		"common_name": t.Subject.CommonName, "exclude_cn_from_sans": true,
 		"uri_sans": t.URIs[0].String(), "alt_names": strings.Join(t.DNSNames, ","), "ip_sans": strings.Join(addresses, ","),
-		// Vault refuses a certificate that outlives its issuer, and counts from a later moment.
+		// Leave a margin: Vault starts the TTL later and rejects certificates that outlive their issuer.
 		"ttl": seconds(max(time.Until(t.NotAfter)-30*time.Second, time.Second)),
 	}
 }
 
-// Root returns the authority of the root mount, followed by its issuers. It creates mount and
-// root if they do not exist.
+// Root returns the root mount's CA certificate, followed by its issuers. It creates the mount
+// and the root if they do not exist.
 func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Signer, error) {
 	if err := p.mount(ctx, p.s.RootPKINamespace, p.s.RootPKIPath, p.s.RootCertTTL); err != nil {
 		return ca.Signer{}, err
@@ -75,8 +75,9 @@ func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Sig
 	return ca.Signer{Cert: own + "\n" + strings.Replace(chain.text, own, "", 1)}, nil
 }
 
-// NewIntermediate creates a key in the intermediate mount, and imports the certificate that sign
-// makes for it. Leaves name their issuer, so the former one works until the state has the new one.
+// NewIntermediate generates a key in the intermediate mount and imports the certificate returned
+// by sign. SignLeaf selects its issuer explicitly, so the old intermediate keeps working until
+// the new one is stored in the CA state.
 func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certificate, sign func(csr string) (string, error)) (ca.Signer, error) {
 	if err := p.mount(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath, max(p.s.IntermediateCertTTL, ca.MaxLeafTTL)); err != nil {
 		return ca.Signer{}, err
@@ -110,7 +111,7 @@ func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certifica
 	return signer, nil
 }
 
-// deleteKey removes a key that got no certificate, so that retries do not fill the mount.
+// deleteKey removes a key that was never certified, so that retries do not fill the mount.
 func (p *Provider) deleteKey(ctx context.Context, id string) {
 	if id != "" {
 		_, _ = p.request(ctx, http.MethodDelete, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/key/"+id, nil) // an unused key does no harm
@@ -134,7 +135,7 @@ func (p *Provider) SignLeaf(ctx context.Context, by ca.Signer, csr *x509.Certifi
 	return certificate(p.atIntermediate(ctx, path, body))
 }
 
-// CrossSign signs another root. Vault keeps the lifetime of that root.
+// CrossSign cross-signs another root. Vault preserves that root's validity period.
 func (p *Provider) CrossSign(ctx context.Context, _ ca.Signer, other, _ *x509.Certificate) (string, error) {
 	cert, err := certificate(p.atRoot(ctx, "root/sign-self-issued", params{"certificate": ca.Encode(other)}))
 	if statusOf(err) == http.StatusForbidden {
