@@ -30,47 +30,47 @@ var (
 	ACLRoleList     = Method[ACLListRequest, ACLRolesReply]{Name: "ACL.RoleList", Idempotent: true}
 )
 
-// ACLWrite is part of every change of ACLs. All changes but those of local tokens are performed
-// by the primary datacenter.
+// ACLWrite is embedded in every request that modifies ACLs. The primary datacenter handles all
+// such writes, except for writes to local tokens.
 type ACLWrite struct {
 	Target
-	// Forwarded is set by a datacenter that considers the receiver the primary.
+	// Forwarded is set when a secondary datacenter forwards the request to its primary.
 	Forwarded bool
 }
 
 // ACLBootstrapRequest creates the first token.
 type ACLBootstrapRequest struct {
 	ACLWrite
-	Secret string // of that token; optional
+	Secret string // optional secret ID for the new token
 }
 
-// ACLResolveRequest asks for the rules of the target's token. The token itself is the
-// permission for it.
+// ACLResolveRequest asks for the policies of Target.Token. Knowing the secret is the only
+// authorization required.
 type ACLResolveRequest struct {
 	Target
-	// Abroad is set by another datacenter, where local tokens are not valid.
+	// Abroad is set if the request comes from a remote datacenter, where local tokens are not valid.
 	Abroad bool
 }
 
-// ACLResolveReply has the rules of a token.
+// ACLResolveReply carries a token's accessor ID, expiry and policies.
 type ACLResolveReply struct{ acl.Resolved }
 
-// ACLLacksRequest asks which permissions the target's token does not have.
+// ACLLacksRequest asks which of the given permissions Target.Token lacks.
 type ACLLacksRequest struct {
 	ReadOptions
 	Permissions []acl.Permission
 }
 
-// ACLLacksReply has the permissions that a token lacks.
+// ACLLacksReply lists the requested permissions that the token lacks.
 type ACLLacksReply struct {
 	ReadMeta
 	Permissions []acl.Permission
 }
 
-// ACLReplicationRequest asks for the status of the replication from the primary datacenter.
+// ACLReplicationRequest asks for the status of ACL replication from the primary datacenter.
 type ACLReplicationRequest struct{ Target }
 
-// ACLReplicationReply is the status of the replication on the leader.
+// ACLReplicationReply reports the leader's ACL replication status.
 type ACLReplicationReply struct {
 	Enabled, Running                                           bool
 	SourceDatacenter, ReplicationType                          string
@@ -79,7 +79,7 @@ type ACLReplicationReply struct {
 	LastErrorMessage                                           string
 }
 
-// ACLPermittedRequest asks whether the target's token has a permission.
+// ACLPermittedRequest asks whether Target.Token has the given permission.
 type ACLPermittedRequest struct {
 	Target
 	Resource acl.Resource
@@ -91,7 +91,7 @@ type ACLPermittedRequest struct {
 type ACLTokenSetRequest struct {
 	ACLWrite
 	Set    acl.Token
-	TTL    time.Duration // time until it expires; 0 means as in Set
+	TTL    time.Duration // time until the token expires; 0 uses Set.ExpirationTime
 	Update bool
 }
 
@@ -99,7 +99,7 @@ type ACLTokenSetRequest struct {
 type ACLTokenCloneRequest struct {
 	ACLWrite
 	Accessor    string
-	Description string // "" keeps that of the original
+	Description string // "" keeps the original's description
 }
 
 // ACLDeleteRequest deletes an object. ID is the accessor ID of a token, the name of an auth
@@ -109,26 +109,26 @@ type ACLDeleteRequest struct {
 	ID string
 }
 
-// ACLGetRequest asks for a policy or role, by ID or else by name.
+// ACLGetRequest asks for an ACL object, such as a policy or role, by ID or, if ID is empty, by name.
 type ACLGetRequest struct {
 	ReadOptions
 	ID, Name string
 }
 
-// ACLListRequest asks for all policies, or roles.
+// ACLListRequest asks for all policies, roles or auth methods.
 type ACLListRequest struct {
 	ReadOptions
-	Policy string // for roles only: those linked to this policy
+	Policy string // when listing roles, return only roles linked to this policy
 }
 
-// ACLTokenGetRequest asks for a token.
+// ACLTokenGetRequest looks up a token by accessor ID.
 type ACLTokenGetRequest struct {
 	ReadOptions
-	Accessor string // "" means the token of the request
+	Accessor string // "" means the request's own token
 	Expanded bool   // include its policies and roles
 }
 
-// ACLTokenReply has a token.
+// ACLTokenReply carries a token and, if requested, its expanded policies and roles.
 type ACLTokenReply struct {
 	ReadMeta
 	Token    *acl.Token
@@ -138,12 +138,12 @@ type ACLTokenReply struct {
 // ACLTokenListRequest asks for the tokens that match all fields that are set.
 type ACLTokenListRequest struct {
 	ReadOptions
-	Policy, Role            string // IDs
+	Policy, Role            string // ID of a linked policy or role
 	AuthMethod, ServiceName string
 	Global                  bool // only tokens that are valid in all datacenters
 }
 
-// Wants reports whether a token matches.
+// Wants reports whether t matches the request's filters.
 func (r *ACLTokenListRequest) Wants(t *acl.Token) bool {
 	named := func(id string, links []acl.Link) bool {
 		return id == "" || slices.ContainsFunc(links, func(l acl.Link) bool { return strings.EqualFold(l.ID, id) })
@@ -153,43 +153,43 @@ func (r *ACLTokenListRequest) Wants(t *acl.Token) bool {
 		(r.ServiceName == "" || slices.ContainsFunc(t.ServiceIdentities, func(s acl.ServiceIdentity) bool { return s.ServiceName == r.ServiceName }))
 }
 
-// ACLTokensReply has tokens, sorted by accessor ID.
+// ACLTokensReply lists tokens, sorted by accessor ID.
 type ACLTokensReply struct {
 	ReadMeta
 	Tokens []*acl.Token
 }
 
-// ACLPolicySetRequest creates a policy, or replaces the one with its ID.
+// ACLPolicySetRequest creates a policy or replaces the policy with the same ID.
 type ACLPolicySetRequest struct {
 	ACLWrite
 	Set acl.Policy
 }
 
-// ACLPolicyReply has a policy.
+// ACLPolicyReply carries the policy that was read or written.
 type ACLPolicyReply struct {
 	ReadMeta
 	Policy *acl.Policy
 }
 
-// ACLPoliciesReply has policies, sorted by ID.
+// ACLPoliciesReply lists policies, sorted by ID.
 type ACLPoliciesReply struct {
 	ReadMeta
 	Policies []*acl.Policy
 }
 
-// ACLRoleSetRequest creates a role, or replaces the one with its ID.
+// ACLRoleSetRequest creates a role or replaces the role with the same ID.
 type ACLRoleSetRequest struct {
 	ACLWrite
 	Set acl.Role
 }
 
-// ACLRoleReply has a role.
+// ACLRoleReply carries the role that was read or written.
 type ACLRoleReply struct {
 	ReadMeta
 	Role *acl.Role
 }
 
-// ACLRolesReply has roles, sorted by ID.
+// ACLRolesReply lists roles, sorted by ID.
 type ACLRolesReply struct {
 	ReadMeta
 	Roles []*acl.Role

@@ -6,7 +6,7 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// Operations of the mesh's certificate authority. They may wait for Vault, or for an RSA key.
+// Operations on the mesh's certificate authority. Some may block on Vault or RSA key generation.
 var (
 	CARoots     = Method[CARootsRequest, CARootsReply]{Name: "CA.Roots", Idempotent: true}
 	CASign      = Method[CASignRequest, CASignReply]{Name: "CA.Sign", Idempotent: true, Takes: 3 * time.Second}
@@ -17,14 +17,14 @@ var (
 	CAStatus    = Method[Target, ca.ServerStatus]{Name: "CA.Status", Idempotent: true}
 )
 
-// CARootsRequest asks for the roots.
+// CARootsRequest asks for the mesh's trusted root certificates.
 type CARootsRequest struct {
 	ReadOptions
-	// Create creates the authority if it does not exist. Without it, a missing one gives an empty reply.
+	// Create initializes the CA if it does not exist. Otherwise a missing CA yields an empty reply.
 	Create bool
 }
 
-// CARootsReply has the roots.
+// CARootsReply carries the trusted root certificates and the server's current time.
 type CARootsReply struct {
 	ReadMeta
 	Roots ca.Roots
@@ -35,25 +35,25 @@ type CARootsReply struct {
 type CASignRequest struct {
 	Target
 	CSR        string    // PEM
-	Proof      *ca.Proof // optional; lets a server without a leader sign
-	RootsIndex uint64    // of the agent's roots; a follower with older ones leaves the request to the leader
+	Proof      *ca.Proof // optional; allows renewal while the cluster has no leader
+	RootsIndex uint64    // index of the agent's roots; a follower with older roots defers to the leader
 	Now        time.Time // the agent's clock
 }
 
-// CASignReply has a leaf certificate.
+// CASignReply carries the signed leaf certificate and the current roots.
 type CASignReply struct {
-	Chain string // PEM; empty if the clocks of agent and server differ too much
+	Chain string // PEM; empty if the skew between the agent's and server's clocks is too large
 	Roots ca.Roots
 	Now   time.Time // the server's clock
 }
 
-// CAConfigRequest replaces the configuration.
+// CAConfigRequest replaces the CA configuration.
 type CAConfigRequest struct {
 	Target
 	Config ca.Config
 }
 
-// CAConfigReply has the configuration without its secrets.
+// CAConfigReply carries the CA configuration with secrets redacted.
 type CAConfigReply struct {
 	ReadMeta
 	Config ca.Config
@@ -62,13 +62,13 @@ type CAConfigReply struct {
 // CASecondaryRequest reports a secondary datacenter's signing root to the primary.
 type CASecondaryRequest struct {
 	Target
-	Name    string // of the secondary datacenter
+	Name    string // name of the secondary datacenter
 	RootID  string // root that signed its intermediate; "" if it has none
 	LeafTTL time.Duration
 	CSR     string // optional; asks for a new intermediate
 }
 
-// CASecondaryReply has the primary datacenter's roots, and the intermediate if one was asked for.
+// CASecondaryReply carries the primary datacenter's roots and, if requested, a new intermediate.
 type CASecondaryReply struct {
 	Cert  string
 	Roots ca.Roots

@@ -17,15 +17,15 @@ var (
 	CatalogInventory   = Method[NodeRequest, InventoryReply]{Name: "Catalog.Inventory", Idempotent: true}
 )
 
-// RegisterRequest creates or updates a node, and optionally a service and checks of it, in one
-// transaction.
+// RegisterRequest atomically creates or updates a node and, optionally, a service and checks on
+// that node.
 type RegisterRequest struct {
 	Target
 	catalog.Registration
 }
 
-// DeregisterRequest removes the service with ServiceID and its checks, else the check with
-// CheckID, else the whole node.
+// DeregisterRequest removes a service and its checks if ServiceID is set, a single check if only
+// CheckID is set, and otherwise the whole node.
 type DeregisterRequest struct {
 	Target
 	catalog.Deregistration
@@ -40,7 +40,7 @@ type DatacentersReply struct{ Datacenters []string }
 // OverviewRequest asks for the number of nodes, services and checks by status.
 type OverviewRequest struct{ ReadOptions }
 
-// OverviewReply has these numbers.
+// OverviewReply reports the number of nodes, services and checks by status.
 type OverviewReply struct {
 	ReadMeta
 	catalog.Overview
@@ -49,7 +49,7 @@ type OverviewReply struct {
 // NodesRequest asks for all nodes.
 type NodesRequest struct{ ReadOptions }
 
-// NodesReply lists nodes by name.
+// NodesReply lists nodes, sorted by name.
 type NodesReply struct {
 	ReadMeta
 	Nodes []*catalog.Node
@@ -58,7 +58,7 @@ type NodesReply struct {
 // ServicesRequest asks for the names of all services.
 type ServicesRequest struct{ ReadOptions }
 
-// ServicesReply has the tags of all instances by service name.
+// ServicesReply maps each service name to the union of its instances' tags.
 type ServicesReply struct {
 	ReadMeta
 	Services map[string][]string
@@ -68,8 +68,8 @@ type ServicesReply struct {
 type ServiceRequest struct {
 	ReadOptions
 	Service string
-	Tags    []string // an instance must have all of them
-	// Passing selects instances whose checks are all passing; for health requests.
+	Tags    []string // only instances that have all of these tags
+	// Passing restricts a health request to instances whose checks are all passing.
 	Passing bool
 	// Connect asks for the mesh-capable instances of the service instead.
 	Connect bool
@@ -79,8 +79,8 @@ type ServiceRequest struct {
 	Central bool
 }
 
-// InstancesReply lists instances, by node name and service ID unless sorted by
-// distance. Catalog reads leave Checks empty.
+// InstancesReply lists instances, sorted by distance if requested and otherwise by node name and
+// service ID. Catalog reads leave Checks empty.
 type InstancesReply struct {
 	ReadMeta
 	Instances []*catalog.Instance
@@ -94,14 +94,14 @@ type NodeRequest struct {
 	Central bool
 }
 
-// NodeReply has a node and its services by ID. Node is nil if it does not exist.
+// NodeReply carries a node and its services, sorted by ID. Node is nil if the node does not exist.
 type NodeReply struct {
 	ReadMeta
 	Node     *catalog.Node
 	Services []*catalog.Service
 }
 
-// InventoryReply has all nodes, or the requested one, with their services and checks.
+// InventoryReply lists all nodes, or only the requested node, with their services and checks.
 type InventoryReply struct {
 	ReadMeta
 	Nodes []*catalog.Inventory

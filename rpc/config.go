@@ -13,31 +13,31 @@ var (
 // datacenter.
 type ConfigApplyRequest struct {
 	Target
-	Put        *configentry.Entry // to write; nil deletes the entry with Kind and Name
+	Put        *configentry.Entry // entry to write; if nil, the entry named by Kind and Name is deleted
 	Kind, Name string
-	// CAS is optional: the index that the entry's ModifyIndex must have; 0 means that the entry
+	// CAS, if set, is the ModifyIndex that the entry must currently have. Zero means that the entry
 	// must not exist.
 	CAS *uint64
-	// Forwarded is set by a datacenter that considers the receiver the primary.
+	// Forwarded is set when a secondary datacenter forwards the request to its primary.
 	Forwarded bool
 }
 
-// ConfigApplyReply is the result. Done is false if the condition of a CAS was not met.
+// ConfigApplyReply reports whether the write was applied. Done is false if the CAS check failed.
 type ConfigApplyReply struct{ Done bool }
 
-// ConfigGetRequest asks for one entry.
+// ConfigGetRequest looks up a config entry by kind and name.
 type ConfigGetRequest struct {
 	ReadOptions
 	Kind, Name string
 }
 
-// ConfigListRequest asks for the entries of a kind, or with "" for all of them.
+// ConfigListRequest asks for the config entries of one kind, or of all kinds if Kind is empty.
 type ConfigListRequest struct {
 	ReadOptions
 	Kind string
 }
 
-// ConfigEntriesReply has entries, sorted by kind and name.
+// ConfigEntriesReply lists config entries, sorted by kind and name.
 type ConfigEntriesReply struct {
 	ReadMeta
 	Entries []*configentry.Entry

@@ -2,8 +2,8 @@ package rpc
 
 import "time"
 
-// Operation is a Method without its types. Receivers use it to decode a request, routers to
-// decide whether they may repeat one.
+// Operation is a type-erased Method. Receivers use it to decode requests, and routers use it to
+// decide whether a request may be retried.
 type Operation struct {
 	Name string
 	// Idempotent operations may be sent again after an unknown outcome.
@@ -13,7 +13,7 @@ type Operation struct {
 	NewIn, NewOut func() any
 }
 
-// Operation returns the method without its types.
+// Operation returns the type-erased form of m.
 func (m Method[Req, Resp]) Operation() Operation {
 	return Operation{
 		Name: m.Name, Idempotent: m.Idempotent, Takes: m.Takes,
@@ -22,13 +22,13 @@ func (m Method[Req, Resp]) Operation() Operation {
 	}
 }
 
-// Contract has operations by name.
+// Contract is a set of operations, keyed by name.
 type Contract map[string]Operation
 
-// Add adds an operation.
+// Add registers op under its name.
 func (c Contract) Add(op Operation) { c[op.Name] = op }
 
-// All returns every operation. One that is missing here cannot be called over the network.
+// All returns every operation. An operation not listed here cannot be called over the network.
 func All() Contract {
 	c := Contract{}
 	for _, op := range []Operation{
@@ -141,10 +141,10 @@ func All() Contract {
 	return c
 }
 
-// For returns the datacenter of a request, or "" for that of the receiver.
+// For returns the datacenter that the request is addressed to; "" means the receiver's own.
 func (t *Target) For() string { return t.Datacenter }
 
-// Read returns the options of a read.
+// Read returns o. It lets ReadOf find the options in any request that embeds ReadOptions.
 func (o *ReadOptions) Read() *ReadOptions { return o }
 
 // DatacenterOf returns the datacenter that a request names, or "".
@@ -155,7 +155,7 @@ func DatacenterOf(in any) string {
 	return ""
 }
 
-// ReadOf returns the options of a read, or nil for other requests.
+// ReadOf returns a request's ReadOptions, or nil if the request is not a read.
 func ReadOf(in any) *ReadOptions {
 	if r, ok := in.(interface{ Read() *ReadOptions }); ok {
 		return r.Read()

@@ -10,9 +10,8 @@ var (
 	CoordinateDatacenters = Method[CoordinateDatacentersRequest, CoordinateDatacentersReply]{Name: "Coordinate.Datacenters", Idempotent: true}
 )
 
-// CoordinateUpdateRequest reports the network coordinate of a node. The leader writes it within
-// a few seconds together with others, or drops it if there are too many, because agents report
-// repeatedly.
+// CoordinateUpdateRequest reports a node's network coordinate. The leader batches updates and
+// writes them within a few seconds. It drops excess updates, since agents report periodically.
 type CoordinateUpdateRequest struct {
 	Target
 	catalog.NodeCoordinate
@@ -27,7 +26,7 @@ type CoordinateNodeRequest struct {
 	Node string
 }
 
-// CoordinatesReply lists coordinates by node and segment.
+// CoordinatesReply lists coordinates, sorted by node and segment.
 type CoordinatesReply struct {
 	ReadMeta
 	Coordinates []*catalog.NodeCoordinate
@@ -40,13 +39,13 @@ type CoordinateDatacentersRequest struct{ Target }
 // CoordinateDatacentersReply lists servers by datacenter.
 type CoordinateDatacentersReply struct{ Datacenters []CoordinateDatacenter }
 
-// CoordinateDatacenter has the coordinates of a datacenter's servers. Only coordinates of the
-// same area are comparable.
+// CoordinateDatacenter lists the coordinates of a datacenter's servers. Coordinates are
+// comparable only within the same area.
 type CoordinateDatacenter struct {
 	Datacenter  string
 	AreaID      string
 	Coordinates []*catalog.NodeCoordinate
 }
 
-// AreaWAN is the area of the WAN pool.
+// AreaWAN is the AreaID of the WAN gossip pool.
 const AreaWAN = "wan"

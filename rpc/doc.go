@@ -1,7 +1,7 @@
-// Package rpc defines every operation between agents, named and typed, with one file for each
-// kind of object.
+// Package rpc defines the name, request type and reply type of every operation between agents,
+// with one file for each kind of object.
 //
 // A component holds a Caller and calls Call(ctx, caller, CatalogRegister, in). On a server the
-// Caller is the server itself, on a client agent the router. Values in replies may be shared
-// with the state and must not be changed.
+// Caller is the server itself; on a client agent it is the router. Replies may share memory with
+// the state store and must not be modified.
 package rpc

@@ -5,11 +5,11 @@ import "consul.internal/kv"
 // EventFire sends an event to the LAN pool.
 var EventFire = Method[EventFireRequest, EventFireReply]{Name: "Event.Fire"}
 
-// EventFireRequest has an event without an ID.
+// EventFireRequest carries the event to send. The server assigns its ID.
 type EventFireRequest struct {
 	Target
 	Event kv.Event
 }
 
-// EventFireReply has the event that was sent.
+// EventFireReply returns the event as it was sent, including its ID.
 type EventFireReply struct{ Event kv.Event }

@@ -1,26 +1,26 @@
 package rpc
 
-// FederationStatus describes the datacenters of Consul that the leader follows.
+// FederationStatus reports on the external Consul datacenters that the leader follows.
 var FederationStatus = Method[FederationStatusRequest, FederationStatusReply]{Name: "Operator.Federation", Idempotent: true}
 
-// FederationStatusRequest asks for the followed datacenters.
+// FederationStatusRequest asks for the status of all followed Consul datacenters.
 type FederationStatusRequest struct{ ReadOptions }
 
-// FederationStatusReply lists the followed datacenters by name.
+// FederationStatusReply lists the followed datacenters, sorted by name.
 type FederationStatusReply struct {
 	ReadMeta
 	Followed []FollowedDatacenter
 }
 
-// FollowedDatacenter is the state of a followed datacenter of Consul.
+// FollowedDatacenter is the status of an external Consul datacenter that the leader follows.
 type FollowedDatacenter struct {
 	Datacenter string
-	Address    string // of the agent in use; "" while none answers
+	Address    string // address of the Consul agent in use; "" if none is responding
 	Stale      bool
 	// Nodes, Services and Instances count the entries read from that datacenter.
 	Nodes, Services, Instances int
 	Publish                    bool
-	Published                  int  // instances that were written there
-	PublishedUnknown           bool // this leader has not read them there yet
+	Published                  int  // number of instances published to that datacenter
+	PublishedUnknown           bool // the current leader has not yet read back the published instances
 	Problems                   []string
 }

@@ -16,13 +16,13 @@ type ChecksRequest struct {
 	Service string
 }
 
-// StateRequest asks for all checks with a status, or with catalog.Any for all checks.
+// StateRequest asks for the checks with the given status. catalog.Any matches every check.
 type StateRequest struct {
 	ReadOptions
 	State catalog.Status
 }
 
-// ChecksReply lists checks by node and check ID.
+// ChecksReply lists checks, sorted by node and check ID.
 type ChecksReply struct {
 	ReadMeta
 	Checks []*catalog.Check

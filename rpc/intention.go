@@ -15,14 +15,14 @@ type IntentionApplyRequest struct {
 	Target
 	Op        intention.Op
 	Intention intention.Intention
-	// Forwarded is set by a datacenter that considers the receiver the primary.
+	// Forwarded is set when a secondary datacenter forwards the request to its primary.
 	Forwarded bool
 }
 
-// IntentionApplyReply has the ID of the intention, if it has one.
+// IntentionApplyReply carries the intention's legacy ID, if it has one.
 type IntentionApplyReply struct{ ID string }
 
-// IntentionGetRequest asks for one intention: by ID if that is set, else by its names.
+// IntentionGetRequest looks up an intention by ID or, if ID is empty, by source and destination.
 type IntentionGetRequest struct {
 	ReadOptions
 	ID                        string
@@ -36,7 +36,7 @@ type IntentionListRequest struct {
 	Sources, Destinations []string
 }
 
-// IntentionsReply has intentions, highest precedence first.
+// IntentionsReply lists intentions, highest precedence first.
 type IntentionsReply struct {
 	ReadMeta
 	Intentions []*intention.Intention
@@ -48,7 +48,7 @@ type IntentionCheckRequest struct {
 	Source, Destination string
 }
 
-// IntentionCheckReply has the decision under the servers' default.
+// IntentionCheckReply carries the decision, evaluated with the servers' default policy.
 type IntentionCheckReply struct {
 	ReadMeta
 	Decision intention.Decision

@@ -18,8 +18,8 @@ type KeyApplyRequest struct {
 	kv.KeyOp
 }
 
-// KeyApplyReply is the result. Done is false if a condition of the operation, such as its index
-// or lock, was not met.
+// KeyApplyReply reports whether the operation was applied. Done is false if a precondition, such
+// as a CAS index or a lock, was not met.
 type KeyApplyReply struct{ Done bool }
 
 // KeyGetRequest asks for one key.
@@ -32,34 +32,34 @@ type KeyGetRequest struct {
 type KeyListRequest struct {
 	ReadOptions
 	Prefix    string
-	Separator string // for names: each is cut after the first one that follows the prefix; optional
+	Separator string // optional; KeyNames cuts each name after the first Separator following Prefix
 }
 
-// EntriesReply has keys with their values.
+// EntriesReply lists keys with their values.
 type EntriesReply struct {
 	ReadMeta
 	Entries []*kv.Entry
 }
 
-// KeyNamesReply has keys without their values.
+// KeyNamesReply lists key names without their values.
 type KeyNamesReply struct {
 	ReadMeta
 	Names []string
 }
 
-// TxnRequest is a transaction with writes.
+// TxnRequest is a transaction that contains writes.
 type TxnRequest struct {
 	Target
 	Ops []kv.Op
 }
 
-// TxnReadRequest is a transaction without writes.
+// TxnReadRequest is a read-only transaction.
 type TxnReadRequest struct {
 	ReadOptions
 	Ops []kv.Op
 }
 
-// TxnReply has the results of a transaction. If operations failed it has their errors instead,
+// TxnReply carries the results of a transaction. If any operation failed, Errors is set instead
 // and nothing was changed.
 type TxnReply struct {
 	ReadMeta

@@ -24,38 +24,38 @@ type ACLMethodSetRequest struct {
 	Update bool
 }
 
-// ACLMethodReply has an auth method.
+// ACLMethodReply carries the auth method that was read or written.
 type ACLMethodReply struct {
 	ReadMeta
 	Method *acl.AuthMethod
 }
 
-// ACLMethodsReply has auth methods, sorted by name.
+// ACLMethodsReply lists auth methods, sorted by name.
 type ACLMethodsReply struct {
 	ReadMeta
 	Methods []*acl.AuthMethod
 }
 
-// ACLBindingSetRequest creates a binding rule, or replaces the one with its ID.
+// ACLBindingSetRequest creates a binding rule or replaces the rule with the same ID.
 type ACLBindingSetRequest struct {
 	ACLWrite
 	Set acl.BindingRule
 }
 
-// ACLBindingReply has a binding rule.
+// ACLBindingReply carries the binding rule that was read or written.
 type ACLBindingReply struct {
 	ReadMeta
 	Rule *acl.BindingRule
 }
 
-// ACLBindingListRequest asks for the binding rules of an auth method, or with "" for all of
-// them.
+// ACLBindingListRequest asks for an auth method's binding rules, or for all binding rules if
+// AuthMethod is empty.
 type ACLBindingListRequest struct {
 	ReadOptions
 	AuthMethod string
 }
 
-// ACLBindingsReply has binding rules, sorted by ID.
+// ACLBindingsReply lists binding rules, sorted by ID.
 type ACLBindingsReply struct {
 	ReadMeta
 	Rules []*acl.BindingRule
@@ -69,5 +69,5 @@ type ACLLoginRequest struct {
 	Meta        map[string]string // shown in the token's description
 }
 
-// ACLLogoutRequest deletes the target's token, which a login must have created.
+// ACLLogoutRequest deletes the request's own token, which must have been created by a login.
 type ACLLogoutRequest struct{ ACLWrite }

@@ -2,17 +2,17 @@ package rpc
 
 import "context"
 
-// Origin says where a request began. It is forwarded with calls, for logs only: agents can
-// claim any origin.
+// Origin describes where a request came from. It is forwarded with calls but used only for
+// logging, since an agent can claim any origin.
 type Origin struct {
-	Node    string // the first agent
-	Address string // its HTTP client; optional
+	Node    string // the agent that first received the request
+	Address string // address of the HTTP client; optional
 	Request string // method and path, without secrets; optional
 }
 
 type originKey struct{}
 
-// WithOrigin returns a context with the origin of its requests.
+// WithOrigin returns a copy of ctx that carries o. Overlong fields are truncated.
 func WithOrigin(ctx context.Context, o Origin) context.Context {
 	const maxField = 256
 	for _, field := range []*string{&o.Node, &o.Address, &o.Request} {
@@ -21,7 +21,7 @@ func WithOrigin(ctx context.Context, o Origin) context.Context {
 	return context.WithValue(ctx, originKey{}, o)
 }
 
-// OriginFrom returns the origin of a request, or the zero Origin.
+// OriginFrom returns the Origin stored in ctx, or the zero Origin.
 func OriginFrom(ctx context.Context) Origin {
 	o, _ := ctx.Value(originKey{}).(Origin)
 	return o

@@ -7,7 +7,7 @@ import (
 	"consul.internal/history"
 )
 
-// Operations for the web pages. Their replies are small however large the datacenter is.
+// Operations for the web UI. Their replies stay small regardless of the datacenter's size.
 var (
 	CatalogSummary = Method[SummaryRequest, SummaryReply]{Name: "Catalog.Summary", Idempotent: true}
 	HistoryList    = Method[HistoryRequest, HistoryReply]{Name: "History.List", Idempotent: true}
@@ -15,52 +15,53 @@ var (
 	StatusPrimary  = Method[PrimaryRequest, PrimaryReply]{Name: "Status.Primary", Idempotent: true}
 )
 
-// MaxListed limits the lists in the replies of HistoryList and KeyFind.
+// MaxListed is the maximum number of items in a HistoryList or KeyFind reply.
 const MaxListed = 2000
 
-// SummaryRequest asks for a part of a list. With an empty Query the reply has only its index.
+// SummaryRequest asks for one page of a catalog listing. If Query is empty, the reply contains
+// only the index.
 type SummaryRequest struct {
 	ReadOptions
 	Query summary.Query
 }
 
-// SummaryReply has the selected page of the list.
+// SummaryReply carries the requested page of the listing.
 type SummaryReply struct {
 	ReadMeta
 	Result summary.Result
 }
 
-// HistoryRequest asks for recent changes, and for the times of indexes. It does not block.
+// HistoryRequest asks for recent changes and for the timestamps of raft indexes. It does not block.
 type HistoryRequest struct {
 	ReadOptions
-	Last   time.Duration // age of the oldest wanted change; 0 asks for none
+	Last   time.Duration // how far back to look; 0 returns no changes
 	Kind   history.Kind  // optional, like the following fields
-	Search string        // part of a name
+	Search string        // substring to match in names
 	Node   string
-	// Service selects the changes of a service, and those of the nodes that it is on.
+	// Service selects changes to the named service and to the nodes it runs on.
 	Service string
 	Indexes []uint64
 }
 
-// HistoryReply has changes, newest first.
+// HistoryReply lists changes, newest first.
 type HistoryReply struct {
 	ReadMeta
 	Changes []*history.Change
 	Since   time.Time        // earlier changes may be missing
-	Now     time.Time        // by the server's clock
-	Moments []history.Moment // for each of the indexes
+	Now     time.Time        // the server's current time
+	Moments []history.Moment // one for each element of HistoryRequest.Indexes
 }
 
-// KeyFindRequest asks for the given keys, or else searches all keys with a prefix.
+// KeyFindRequest looks up the given Keys or, if there are none, searches the keys under Prefix.
 type KeyFindRequest struct {
 	ReadOptions
 	Keys   []string
 	Prefix string
-	Search string // part of the name after the prefix, in any case
+	Search string // case-insensitive substring of the name after Prefix
 	Locked bool   // only keys that a session holds
 }
 
-// KeyFindReply has the first keys that match.
+// KeyFindReply carries the first matching keys and the total number of matches.
 type KeyFindReply struct {
 	ReadMeta
 	Keys    []KeyPreview
@@ -78,7 +79,7 @@ type KeyPreview struct {
 // PrimaryRequest asks which datacenter stores ACLs and config entries.
 type PrimaryRequest struct{ ReadOptions }
 
-// PrimaryReply has the name of the primary datacenter.
+// PrimaryReply names the primary datacenter.
 type PrimaryReply struct {
 	ReadMeta
 	Datacenter string

@@ -10,7 +10,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Pipe returns the two ends of a stream within one process. It ends with ctx at the latest.
+// Pipe returns the two ends of an in-process stream, which is closed when ctx is done.
 func Pipe(ctx context.Context) (near, far *PipeEnd) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	a, b := make(chan any), make(chan any)
@@ -36,7 +36,7 @@ func (p *PipeEnd) Send(v any) error {
 	}
 }
 
-// Recv waits for the next value, which must have the type that into points to.
+// Recv waits for the next value and stores it in *into. The types must match.
 func (p *PipeEnd) Recv(into any) error {
 	select {
 	case v := <-p.in:
@@ -65,7 +65,7 @@ func (p *PipeEnd) Close() error {
 	return nil
 }
 
-// End ends the stream. The other end receives err, or io.EOF for nil.
+// End closes the stream. The other side receives err, or io.EOF if err is nil.
 func (p *PipeEnd) End(err error) {
 	if err == nil {
 		err = io.EOF

@@ -6,12 +6,12 @@ import (
 	"consul.internal/catalog"
 )
 
-// Operations on the gossip pools. A server performs them on its LAN pool, and on the WAN pool
-// where the request says so.
+// Operations on the gossip pools. A server applies them to its LAN pool and, depending on the
+// request, to the WAN pool.
 var (
-	// PoolKeyring waits for the answers of all members, for 5 to 16 s in each pool if one is dead.
+	// PoolKeyring waits for all members to respond, which takes 5-16s per pool if a member is dead.
 	PoolKeyring = Method[KeyringRequest, KeyringReply]{Name: "Pool.Keyring", Idempotent: true, Takes: 50 * time.Second}
-	// ForgetDatacenter removes a datacenter whose servers are gone from all agents.
+	// ForgetDatacenter makes all agents forget a datacenter whose servers are gone.
 	ForgetDatacenter = Method[ForgetDatacenterRequest, Empty]{Name: "Pool.ForgetDatacenter", Idempotent: true}
 
 	PoolForceLeave = Method[ForceLeaveRequest, Empty]{Name: "Pool.ForceLeave", Idempotent: true}
@@ -33,22 +33,22 @@ type KeyringRequest struct {
 	Target
 	Op  KeyringOp
 	Key string // base64; empty for KeyringList
-	// RelayFactor is the number of other members that relay each answer as well (0 to 5).
+	// RelayFactor is the number of other members (0 to 5) through which each response is relayed.
 	RelayFactor uint8
 	// LocalOnly leaves out the WAN pool; for KeyringList only.
 	LocalOnly bool
 }
 
-// KeyringReply has an answer for each pool.
+// KeyringReply contains one result per gossip pool.
 type KeyringReply struct{ Pools []KeyringPool }
 
-// KeyringPool has the answers of one pool's members.
+// KeyringPool aggregates the responses from one pool's members.
 type KeyringPool struct {
 	WAN         bool
 	Datacenter  string
-	Keys        map[string]int    // number of members that have the key
-	PrimaryKeys map[string]int    // number of members that encrypt with it
-	Messages    map[string]string // by member; errors and remarks
+	Keys        map[string]int    // per key, the number of members that have it installed
+	PrimaryKeys map[string]int    // per key, the number of members that encrypt with it
+	Messages    map[string]string // errors and other messages, keyed by member
 	NumNodes    int
 	Error       string // "" if all members succeeded
 }
@@ -61,8 +61,8 @@ type ForceLeaveRequest struct {
 	WAN   bool
 }
 
-// ForgetDatacenterRequest removes a datacenter that no longer exists. It is performed by a
-// server of the own datacenter.
+// ForgetDatacenterRequest removes a datacenter that no longer exists. It is handled by a server
+// in the local datacenter.
 type ForgetDatacenterRequest struct {
 	Target
 	Name string
@@ -78,13 +78,13 @@ type UsageRequest struct {
 	Global bool
 }
 
-// UsageReply has the numbers by datacenter.
+// UsageReply carries catalog object counts, keyed by datacenter.
 type UsageReply struct {
 	ReadMeta
 	Usage map[string]Usage
 }
 
-// Usage has the numbers of one datacenter's catalog.
+// Usage holds the object counts for one datacenter's catalog.
 type Usage struct {
 	Nodes                    int
 	Services                 int
@@ -98,11 +98,11 @@ func meshKinds() []string {
 	return []string{"api-gateway", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"}
 }
 
-// connectNative is the key for services that are mesh-native.
+// connectNative is the ConnectServiceInstances key for mesh-native services.
 const connectNative = "connect-native"
 
-// UsageOf converts counts to the form of the HTTP API. Billable instances, in Consul's terms,
-// are those that are neither the servers' own service nor part of the mesh.
+// UsageOf converts catalog counts to the HTTP API's format. As in Consul, billable instances
+// exclude the servers' own service and mesh proxies and gateways.
 func UsageOf(c catalog.Counts) Usage {
 	u := Usage{
 		Nodes: c.Nodes, Services: c.Services, ServiceInstances: c.Instances,

@@ -15,10 +15,10 @@ var (
 	QueryExecuteRemote = Method[QueryRemoteRequest, QueryExecuteReply]{Name: "Query.ExecuteRemote", Idempotent: true}
 )
 
-// QueryOp is a change of a prepared query.
+// QueryOp is a write operation on a prepared query.
 type QueryOp uint8
 
-// The changes of prepared queries.
+// Values of QueryApplyRequest.Op.
 const (
 	QueryCreate QueryOp = iota
 	QueryUpdate
@@ -33,7 +33,7 @@ type QueryApplyRequest struct {
 	Query *query.Query
 }
 
-// QueryApplyReply has the ID of the changed query.
+// QueryApplyReply carries the ID of the affected query.
 type QueryApplyReply struct{ ID string }
 
 // QueryGetRequest asks for the definition of one query.
@@ -42,59 +42,58 @@ type QueryGetRequest struct {
 	ID string
 }
 
-// QueryListRequest asks for all definitions.
+// QueryListRequest asks for all prepared query definitions.
 type QueryListRequest struct{ ReadOptions }
 
-// QueriesReply has definitions, sorted by ID.
+// QueriesReply lists prepared query definitions, sorted by ID.
 type QueriesReply struct {
 	ReadMeta
 	Queries []*query.Query
 }
 
-// QueryExecuteRequest executes a query, or asks for the definition that would be executed. Near
-// overrides that of the definition. With MinIndex the request is a blocking query.
+// QueryExecuteRequest executes or explains a prepared query. Its Near option overrides the
+// definition's. If MinIndex is set, the request is a blocking query.
 type QueryExecuteRequest struct {
 	ReadOptions
 	Query   string // ID or name
 	Limit   int    // maximum number of instances; 0 means all
 	Connect bool   // return mesh-capable instances, whatever the definition says
 	Origin  QueryOrigin
-	// Brief permits results without the outputs of checks. Results of other datacenters then
-	// come from the server's memory.
+	// Brief allows check output to be omitted, which lets the server answer for remote datacenters
+	// from memory.
 	Brief bool
 }
 
-// QueryOrigin describes the client of an execution.
+// QueryOrigin describes the client on whose behalf a prepared query is executed.
 type QueryOrigin struct {
-	Node    string // of the agent that received the request
-	Segment string // of that agent
-	IP      string // of the client
+	Node    string // node name of the agent that received the request
+	Segment string // that agent's network segment
+	IP      string // the client's IP address
 }
 
-// QueryExplainReply has the definition that would be executed.
+// QueryExplainReply carries the query definition that would be executed.
 type QueryExplainReply struct {
 	ReadMeta
 	Query *query.Query
 }
 
-// QueryExecuteReply is the result of an execution.
+// QueryExecuteReply is the result of executing a prepared query.
 type QueryExecuteReply struct {
 	ReadMeta
 	Service    string
 	Instances  []*catalog.Instance // in the order in which clients should use them
 	DNS        query.DNS
-	Datacenter string // of the instances
-	Failovers  int    // number of other datacenters that were asked
+	Datacenter string // datacenter that the instances are in
+	Failovers  int    // number of remote datacenters tried
 	// Sorted reports that the instances are sorted by distance, not shuffled.
 	Sorted bool
 	// Varies reports that the result depends on the client.
 	Varies bool
-	// Stale reports that the instances are the last known ones of a datacenter that is
-	// unreachable.
+	// Stale reports that the instances are the last known answer from an unreachable datacenter.
 	Stale bool
 }
 
-// QueryRemoteRequest executes a query definition of another datacenter, without further
+// QueryRemoteRequest executes a query definition sent by another datacenter, without further
 // failover.
 type QueryRemoteRequest struct {
 	ReadOptions

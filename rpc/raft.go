@@ -6,14 +6,14 @@ import (
 	"consul.internal/catalog"
 )
 
-// Operations among servers and on the raft cluster that they form.
+// Server-to-server operations and raft cluster management.
 var (
-	// RaftPledge asks a server to take part in the bootstrap of a cluster.
+	// RaftPledge asks a server to take part in bootstrapping a cluster.
 	RaftPledge = Method[PledgeRequest, PledgeReply]{Name: "Raft.Pledge", Idempotent: true}
-	// RaftStats asks a server for the position of its log.
+	// RaftStats asks a server for its raft log position.
 	RaftStats = Method[RaftStatsRequest, RaftStatsReply]{Name: "Raft.Stats", Idempotent: true}
-	// RaftDemote asks the leader to take the vote of the calling server, which has damaged data
-	// and will copy everything from the others.
+	// RaftDemote asks the leader to demote the calling server to a non-voter, because its data is
+	// corrupt and must be replicated again from scratch.
 	RaftDemote = Method[RaftDemoteRequest, RaftDemoteReply]{Name: "Raft.Demote", Idempotent: true}
 	// RaftLeave asks the leader to remove the calling server from the cluster.
 	RaftLeave = Method[RaftPeerRequest, Empty]{Name: "Raft.Leave", Idempotent: true}
@@ -39,7 +39,7 @@ type Ballot struct {
 	By    string // node ID
 }
 
-// Less reports whether b is below c.
+// Less reports whether b is ordered before c.
 func (b Ballot) Less(c Ballot) bool {
 	if b.Round != c.Round {
 		return b.Round < c.Round
@@ -54,38 +54,39 @@ type Founder struct{ ID, Address string }
 type Pledge struct {
 	Ballot    Ballot
 	ClusterID string
-	Set       []Founder // by ID
+	Set       []Founder // sorted by ID
 }
 
-// PledgeRequest asks for a promise, or with Pledge set for the pledge itself.
+// PledgeRequest is one phase of the Paxos-style bootstrap. If Pledge is nil, it asks the server
+// to promise Ballot; otherwise it asks the server to accept Pledge.
 type PledgeRequest struct {
 	Target
 	Ballot Ballot
 	Pledge *Pledge
-	// Archive is the SHA-256 of the archive that the cluster begins with; "" for an empty cluster.
+	// Archive is the SHA-256 of the snapshot archive that seeds the cluster, or "" to start empty.
 	Archive string
 }
 
-// PledgeReply reports whether the promise or pledge was made. It is then on disk.
+// PledgeReply reports whether the promise or pledge was granted. A grant is already on disk.
 type PledgeReply struct {
 	Granted bool
 	// Taken reports that the server already belongs to a cluster, or has voted in one.
 	Taken bool
-	// ClusterID is that of the server, if it has one.
+	// ClusterID is the responding server's cluster ID, if it has one.
 	ClusterID string
 	// Promised is the highest ballot that the server has promised.
 	Promised Ballot
 	// Pledge is the server's current pledge, or nil.
 	Pledge *Pledge
-	Reason string // for a refusal; shown to operators
+	Reason string // why the request was refused; shown to operators
 }
 
-// RaftStatsRequest asks for the position of a server's log.
+// RaftStatsRequest asks for a server's raft log position.
 type RaftStatsRequest struct{ Target }
 
-// RaftStatsReply has the position of a server's log.
+// RaftStatsReply reports a server's raft log position and last leader contact.
 type RaftStatsReply struct {
-	LastContact time.Duration // time since the last message of the leader; 0 on the leader, negative if there was none
+	LastContact time.Duration // time since the leader's last message; 0 on the leader, negative if never contacted
 	LastTerm    uint64
 	LastIndex   uint64
 	ClusterID   string
@@ -96,13 +97,13 @@ type RaftDemoteRequest struct {
 	Target
 	ID        string
 	Address   string
-	ClusterID string // if the server still knows it
+	ClusterID string // empty if the server no longer knows its cluster ID
 }
 
 // RaftDemoteReply reports whether the server may delete its data and join again.
 type RaftDemoteReply struct {
 	Granted bool
-	Reason  string // for a refusal; shown to operators
+	Reason  string // why the request was refused; shown to operators
 }
 
 // RaftSumRequest asks for the checksum of a server's state at a checkpoint.
@@ -111,18 +112,18 @@ type RaftSumRequest struct {
 	Index uint64
 }
 
-// RaftSumReply has the checksum of a server's state at a checkpoint.
+// RaftSumReply carries the checksum of a server's state at a checkpoint.
 type RaftSumReply struct {
 	Known   bool              // false if the server has not reached the checkpoint or has no checksum of it
-	Sum     string            // equal for equal states in one version of the program
-	Tables  map[string]string // by table, to find where states differ
-	Version string            // of the program
+	Sum     string            // comparable only between servers that run the same version
+	Tables  map[string]string // per-table checksums, for locating differences
+	Version string            // the server's software version
 }
 
-// RaftCompareRequest compares the states of all servers.
+// RaftCompareRequest asks the leader to compare the state checksums of all servers.
 type RaftCompareRequest struct{ Target }
 
-// RaftState is a server's state at a checkpoint.
+// RaftState identifies a server and gives its state checksum at a checkpoint.
 type RaftState struct {
 	ID, Node      string
 	Voter, Leader bool
@@ -131,17 +132,17 @@ type RaftState struct {
 
 // RaftCompareReply is the result of comparing all servers.
 type RaftCompareReply struct {
-	Index   uint64 // of the checkpoint
+	Index   uint64 // raft index of the checkpoint
 	Same    bool   // all servers have answered with the same checksum
-	Agreed  string // the checksum of more than half of the voters, or ""
-	Version string // of the program on those voters
+	Agreed  string // the checksum shared by a majority of voters, or ""
+	Version string // software version of the voters in that majority
 	Servers []RaftState
 }
 
 // RaftConfigurationRequest asks for the servers of the raft cluster.
 type RaftConfigurationRequest struct{ ReadOptions }
 
-// RaftServer is a server of the raft cluster, in the form of /v1/operator/raft/configuration.
+// RaftServer describes a raft peer in the format used by /v1/operator/raft/configuration.
 type RaftServer struct {
 	ID              string
 	Node            string
@@ -152,11 +153,11 @@ type RaftServer struct {
 	LastIndex       uint64
 }
 
-// RaftConfigurationReply has the servers of the raft cluster.
+// RaftConfigurationReply lists the servers in the raft configuration.
 type RaftConfigurationReply struct {
 	Servers []*RaftServer
-	Index   uint64 // of the log entry that last changed them
-	// Foreign has the names of the living servers in the gossip pool that belong to another cluster.
+	Index   uint64 // log index of the last configuration change
+	// Foreign names the live servers in the gossip pool that belong to a different cluster.
 	Foreign []string `json:",omitempty"`
 }
 
@@ -167,7 +168,7 @@ type RaftPeerRequest struct {
 	Address string
 }
 
-// RaftTransferReply is the result of a transfer of leadership.
+// RaftTransferReply reports whether a leadership transfer succeeded.
 type RaftTransferReply struct{ Success bool }
 
 // AutopilotRequest asks for the configuration, health or state of autopilot.
@@ -203,14 +204,14 @@ type AutopilotServer struct {
 	NodeType    string
 }
 
-// AutopilotHealthReply is the health of the servers.
+// AutopilotHealthReply reports the health of the cluster and of each server.
 type AutopilotHealthReply struct {
 	Healthy          bool
 	FailureTolerance int
 	Servers          []AutopilotServer // sorted: leader, voters, others; healthy ones first
 }
 
-// AutopilotStateReply is the whole state of autopilot.
+// AutopilotStateReply reports autopilot's complete view of the cluster.
 type AutopilotStateReply struct {
 	Healthy          bool
 	FailureTolerance int

@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// Method is an operation with the types of its request and reply.
+// Method describes an operation with request type Req and reply type Resp.
 type Method[Req, Resp any] struct {
 	Name string // "Noun.Verb", unique
-	// Idempotent operations may be sent again after an unknown outcome: reads, and changes for
-	// which it does not matter whether another change came in between.
+	// Idempotent operations may be retried after an unknown outcome. They are reads, and writes that
+	// are safe to repeat even if another write has intervened.
 	Idempotent bool
-	// Takes is how long a healthy server may need, in addition to the time limits of all calls.
+	// Takes is the extra time that a healthy server may need beyond the standard call timeouts.
 	Takes time.Duration
 }
 
-// Caller performs an operation, here or on another server. in is a *Req and out a *Resp of the
-// method.
+// Caller performs an operation, either locally or on another server. The in and out arguments
+// are the method's *Req and *Resp.
 type Caller interface {
 	Call(ctx context.Context, method string, in, out any) error
 }
 
-// Call performs an operation through a caller.
+// Call invokes m through c and returns the typed reply.
 func Call[Req, Resp any](ctx context.Context, c Caller, m Method[Req, Resp], in *Req) (*Resp, error) {
 	out := new(Resp)
 	if err := c.Call(ctx, m.Name, in, out); err != nil {
@@ -30,13 +30,13 @@ func Call[Req, Resp any](ctx context.Context, c Caller, m Method[Req, Resp], in 
 	return out, nil
 }
 
-// Consistency is how current a read must be.
+// Consistency specifies how up to date a read must be.
 type Consistency uint8
 
 const (
 	// Default reads are answered by the leader.
 	Default Consistency = iota
-	// Consistent reads are answered by the leader after a majority has confirmed it.
+	// Consistent reads are answered by the leader after a majority has confirmed its leadership.
 	Consistent
 	// Stale reads are answered by any server, with or without a leader.
 	Stale
@@ -54,52 +54,52 @@ func (c Consistency) String() string {
 	}
 }
 
-// Target is part of every request: its datacenter, where "" is that of the receiver, and the
-// secret of its token.
+// Target is embedded in every request. It specifies the destination datacenter ("" means the
+// receiver's own) and the secret of the ACL token.
 type Target struct {
 	Datacenter string
 	Token      string
 }
 
-// ReadOptions are part of every read.
+// ReadOptions is embedded in every read request.
 type ReadOptions struct {
 	Target
 	Consistency Consistency
-	// MaxStale bounds the time since the answering server's last contact to the leader; beyond
-	// it the leader answers. 0 means no bound.
+	// MaxStale limits the time since the answering server last heard from the leader. If it is
+	// exceeded, the leader answers instead. Zero means no limit.
 	MaxStale time.Duration
 	// Cached permits an answer from this agent's memory.
 	Cached bool
 	// MinIndex > 0 makes the read a blocking query: it returns when the index of its result is
 	// greater, or after MaxWait.
 	MinIndex uint64
-	// MaxWait bounds a blocking query; 0 means DefaultWait, and the constant MaxWait is the
-	// maximum.
+	// MaxWait is how long a blocking query may wait. Zero means DefaultWait, and the value is
+	// capped at the MaxWait constant.
 	MaxWait time.Duration
 	// Filter is a boolean expression that the items of the result must match.
 	Filter string
 	// Near sorts the result by round-trip time from this node. The HTTP API resolves "_agent".
 	Near string
-	// NodeMeta selects items of nodes with all these pairs of metadata.
+	// NodeMeta restricts the result to nodes that have all of these metadata pairs.
 	NodeMeta map[string]string
 }
 
-// Waits of blocking queries, as documented for the HTTP API.
+// The default and maximum wait times for blocking queries, as documented for the HTTP API.
 const (
 	DefaultWait = 5 * time.Minute
 	MaxWait     = 10 * time.Minute
 )
 
-// ReadMeta is part of every read's reply.
+// ReadMeta is embedded in the reply to every read.
 type ReadMeta struct {
-	// Index is the index of the result; at least 1.
+	// Index is the raft index that the result reflects. It is at least 1.
 	Index uint64
-	// LastContact is the time since the answering server's last contact to the leader; 0 on the
-	// leader.
+	// LastContact is the time since the answering server last heard from the leader. It is 0 on
+	// the leader.
 	LastContact time.Duration
 	// KnownLeader reports whether the answering server knows a leader.
 	KnownLeader bool
-	// Consistency is the one that was applied.
+	// Consistency is the mode that was actually used for the read.
 	Consistency Consistency
 	// NotModified is set if a blocking query reached its time limit.
 	NotModified bool

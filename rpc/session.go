@@ -11,16 +11,16 @@ var (
 	SessionList    = Method[SessionListRequest, SessionsReply]{Name: "Session.List", Idempotent: true}
 )
 
-// SessionCreateRequest creates a session. It gets its ID from the server.
+// SessionCreateRequest creates a session. The server assigns the session ID.
 type SessionCreateRequest struct {
 	Target
 	Session kv.Session
 }
 
-// SessionCreateReply has the ID of the session.
+// SessionCreateReply carries the new session's ID.
 type SessionCreateReply struct{ ID string }
 
-// SessionRequest ends a session or renews it.
+// SessionRequest identifies the session to destroy or renew.
 type SessionRequest struct {
 	Target
 	ID string
@@ -32,13 +32,13 @@ type SessionGetRequest struct {
 	ID string
 }
 
-// SessionListRequest asks for the sessions of a node, or with "" for all of them.
+// SessionListRequest asks for a node's sessions, or for all sessions if Node is empty.
 type SessionListRequest struct {
 	ReadOptions
 	Node string
 }
 
-// SessionsReply has sessions, sorted by ID.
+// SessionsReply lists sessions, sorted by ID.
 type SessionsReply struct {
 	ReadMeta
 	Sessions []*kv.Session

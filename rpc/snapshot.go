@@ -1,6 +1,6 @@
 package rpc
 
-// Streams with archives of the servers' whole state.
+// Streaming operations that save and restore snapshots of the servers' entire state.
 var (
 	// SnapshotSave receives one request and sends an archive in pieces.
 	SnapshotSave = StreamMethod[SnapshotRequest, SnapshotPiece]{Name: "Snapshot.Save"}
@@ -17,12 +17,12 @@ type SnapshotRequest struct {
 	SnapshotPiece
 }
 
-// SnapshotPiece is a part of an archive.
+// SnapshotPiece is one chunk of a snapshot archive.
 type SnapshotPiece struct {
-	ReadMeta        // for a save, in the first piece
+	ReadMeta        // set only in the first piece of a save
 	Data     []byte // at most SnapshotPieceSize
 	End      bool   // this is the last piece
 }
 
-// SnapshotPieceSize is the size of a piece, far below the limit of a message.
+// SnapshotPieceSize is the maximum size of SnapshotPiece.Data, well below the message size limit.
 const SnapshotPieceSize = 256 << 10

@@ -7,13 +7,13 @@ import (
 
 type sourceKey struct{}
 
-// WithSource returns a context with the address of a request's client.
+// WithSource returns a copy of ctx that carries the client's address.
 func WithSource(ctx context.Context, addr netip.Addr) context.Context {
 	return context.WithValue(ctx, sourceKey{}, addr)
 }
 
-// SourceFrom returns the address of a request's client. It is not valid for requests of the
-// agent itself.
+// SourceFrom returns the client address stored in ctx. It returns the zero Addr for requests
+// made by the agent itself.
 func SourceFrom(ctx context.Context) netip.Addr {
 	addr, _ := ctx.Value(sourceKey{}).(netip.Addr)
 	return addr

@@ -10,8 +10,8 @@ type StreamMethod[Req, Event any] struct {
 
 // Stream is one side of a running stream. One goroutine may send while another receives.
 type Stream interface {
-	// Send sends v, and blocks while the other side does not keep up. The memory that v points
-	// to belongs to the receiver afterwards and must not be reused.
+	// Send sends v, blocking if the other side is not keeping up. Ownership of v passes to the
+	// receiver, so the caller must not reuse it.
 	Send(v any) error
 	// Recv waits for the next value. It returns io.EOF if the stream ended without an error.
 	Recv(into any) error
@@ -19,29 +19,29 @@ type Stream interface {
 	Close() error
 }
 
-// Streamer opens streams to this or another server. A stream ends with ctx at the latest.
+// Streamer opens streams to the local or a remote server. A stream is closed when ctx is done.
 type Streamer interface {
 	Stream(ctx context.Context, name string) (Stream, error)
 }
 
 type datacenterKey struct{}
 
-// ToDatacenter returns a context for opening streams to a datacenter. Unlike calls, streams
-// have no request that names it.
+// ToDatacenter returns a context that directs new streams to datacenter. Unlike a call, a stream
+// has no request in which to specify its datacenter.
 func ToDatacenter(ctx context.Context, datacenter string) context.Context {
 	return context.WithValue(ctx, datacenterKey{}, datacenter)
 }
 
-// DatacenterFrom returns the datacenter of a stream, or "" for that of the receiver.
+// DatacenterFrom returns the datacenter set by ToDatacenter; "" means the receiver's own.
 func DatacenterFrom(ctx context.Context) string {
 	dc, _ := ctx.Value(datacenterKey{}).(string)
 	return dc
 }
 
-// TypedStream is a Stream with its types: it sends Out values and receives In values.
+// TypedStream is a type-safe Stream wrapper that sends Out values and receives In values.
 type TypedStream[Out, In any] struct{ c Stream }
 
-// OpenStream opens a stream through a streamer.
+// OpenStream opens a stream for m through s and returns the client's side.
 func OpenStream[Req, Event any](ctx context.Context, s Streamer, m StreamMethod[Req, Event]) (*TypedStream[Req, Event], error) {
 	c, err := s.Stream(ctx, m.Name)
 	if err != nil {
@@ -50,12 +50,12 @@ func OpenStream[Req, Event any](ctx context.Context, s Streamer, m StreamMethod[
 	return &TypedStream[Req, Event]{c}, nil
 }
 
-// AcceptStream returns the serving side of a stream with its types.
+// AcceptStream wraps c as the server's side of a typed stream.
 func AcceptStream[Req, Event any](_ StreamMethod[Req, Event], c Stream) *TypedStream[Event, Req] {
 	return &TypedStream[Event, Req]{c}
 }
 
-// Send is Stream.Send.
+// Send sends v, which the caller must not reuse. See Stream.Send.
 func (t *TypedStream[Out, In]) Send(v *Out) error { return t.c.Send(v) }
 
 // Recv waits for the next value. It returns io.EOF if the stream ended without an error.

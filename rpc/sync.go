@@ -6,16 +6,16 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// CatalogSync applies many changes to the catalog in one call. Servers of release 65ef9c3 do
-// not know it and answer fault.NotFound.
+// CatalogSync applies a batch of catalog changes in one call. Servers running release 65ef9c3 do
+// not support it and return fault.NotFound.
 var CatalogSync = Method[SyncRequest, SyncReply]{Name: "Catalog.Sync"}
 
 // MaxSyncChanges is the largest number of changes in one SyncRequest.
 const MaxSyncChanges = 512
 
-// SyncRequest has changes that do not depend on each other's success. Each one is authorized by
-// its own token. The server applies deregistrations first, then registrations of the node
-// itself, then services, then checks.
+// SyncRequest is a batch of changes that succeed or fail independently. Each is authorized by its
+// own token. The server applies deregistrations first, then registrations of the node itself,
+// then services, then checks.
 type SyncRequest struct {
 	Target  // the token is not used
 	Changes []SyncChange
@@ -27,7 +27,7 @@ type SyncChange struct {
 	Deregister *DeregisterRequest
 }
 
-// SyncReply has the result of each change, in the order of the request.
+// SyncReply contains one result per change, in request order.
 type SyncReply struct {
 	// Index is the highest log index of an applied change; 0 if none was applied.
 	Index   uint64
@@ -41,7 +41,7 @@ type SyncResult struct {
 	Text   string
 }
 
-// NewSyncResult returns the result for err.
+// NewSyncResult converts err, which may be nil, to a SyncResult.
 func NewSyncResult(err error) SyncResult {
 	if err == nil {
 		return SyncResult{}
@@ -49,7 +49,7 @@ func NewSyncResult(err error) SyncResult {
 	return SyncResult{Failed: true, Kind: string(fault.Of(err)), Text: err.Error()}
 }
 
-// Err returns the error of the result, or nil.
+// Err converts r back to an error. It returns nil if the change succeeded.
 func (r SyncResult) Err() error {
 	switch {
 	case !r.Failed:

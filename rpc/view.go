@@ -2,6 +2,6 @@ package rpc
 
 import "consul.internal/view"
 
-// ViewFollow is a session of subscriptions to names of a datacenter: the agent sends the names,
-// and the server answers with their current content and every change.
+// ViewFollow streams catalog updates from one datacenter. The agent sends the names it subscribes
+// to, and the server replies with their current data followed by every change.
 var ViewFollow = StreamMethod[view.Ask, view.Event]{Name: "View.Follow"}

@@ -1,16 +1,17 @@
 package rpc
 
-// CatalogAssignVirtual replaces the addresses that users have assigned to a service.
+// CatalogAssignVirtual replaces a service's manually assigned virtual addresses.
 var CatalogAssignVirtual = Method[AssignVirtualRequest, AssignVirtualReply]{Name: "Catalog.AssignVirtual"}
 
-// AssignVirtualRequest names a service of the mesh and its IPv4 addresses.
+// AssignVirtualRequest specifies a mesh service and the IPv4 addresses to assign to it.
 type AssignVirtualRequest struct {
 	Target
 	Service   string
 	Addresses []string
 }
 
-// AssignVirtualReply says whether the service is in the mesh, and which others lost an address.
+// AssignVirtualReply reports whether the service is in the mesh and lists the services from which
+// addresses were reassigned.
 type AssignVirtualReply struct {
 	Found bool
 	From  []string

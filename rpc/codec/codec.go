@@ -9,13 +9,13 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// MaxMessage is the maximum size of a message. The replies of large catalogs are
-// smaller, and a server can have several such messages in memory.
+// MaxMessage is the maximum message size in bytes. It is enough for replies from large catalogs,
+// yet small enough for a server to hold several such messages in memory.
 const MaxMessage = 8 << 20
 
 const (
-	// maxNesting is the maximum depth of a message. Most have about ten levels. The
-	// store limits free-form fields to less.
+	// maxNesting is the maximum nesting depth of a message. Most messages have about ten levels,
+	// and the store enforces a lower limit on free-form fields.
 	maxNesting = 96
 	// maxElements is the maximum length of an array or map, more than fit into
 	// MaxMessage.
@@ -29,7 +29,7 @@ type Codec struct {
 	shapes shapes
 }
 
-// New returns a Codec.
+// New returns a Codec that enforces this package's decoding limits.
 func New() (*Codec, error) {
 	enc, err := cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 	if err != nil {
@@ -41,7 +41,7 @@ func New() (*Codec, error) {
 		MaxMapPairs:      maxElements,
 		IndefLength:      cbor.IndefLengthForbidden,
 		TagsMd:           cbor.TagsForbidden,
-		// The output of a check may have any bytes; the store validates it.
+		// Check output may contain arbitrary bytes; the store validates it.
 		UTF8:              cbor.UTF8DecodeInvalid,
 		FieldNameMatching: cbor.FieldNameMatchingCaseSensitive,
 		DefaultMapType:    reflect.TypeFor[map[string]any](), // as in JSON
@@ -49,11 +49,11 @@ func New() (*Codec, error) {
 	return &Codec{enc: enc, dec: dec}, err
 }
 
-// Encode returns a message as bytes.
+// Encode returns the CBOR encoding of v.
 func (c *Codec) Encode(v any) ([]byte, error) { return c.enc.Marshal(v) }
 
-// Decode decodes a message into v, a pointer. It returns an error for a message that
-// would take far more memory than its length.
+// Decode decodes data into the value that v points to. It rejects a message whose decoded form
+// would need far more memory than its encoded size.
 func (c *Codec) Decode(data []byte, v any) error {
 	if raw, ok := v.(*cbor.RawMessage); ok { // forwarded without decoding; the receiver checks it
 		*raw = bytes.Clone(data)

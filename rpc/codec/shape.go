@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	// costPerByte and costFree limit the memory for a message: costFree plus
-	// costPerByte for each of its bytes. Real messages need a few bytes for each.
+	// A decoded message may use costFree bytes of memory plus costPerByte for each encoded byte.
+	// Real messages need only a few bytes per encoded byte.
 	costPerByte = 32
 	costFree    = 512 << 10
-	// interfaceSize is the memory of a value in an interface, besides the interface
+	// interfaceSize is the memory used by a value boxed in an interface, excluding the interface
 	// itself.
 	interfaceSize = 24
-	// mapBase is the memory of an empty map, mapGroup the number of pairs that it
-	// allocates at once.
+	// mapBase is the size of an empty map, and mapGroup is the number of entries that a map
+	// allocates at a time.
 	mapBase  = 64
 	mapGroup = 8
-	// mapSlack is the memory that a map has allocated while it grew, as a multiple of
-	// its pairs (measured).
+	// mapSlack is the total memory that a map allocates as it grows, as a multiple of the size of
+	// its entries. The value was measured.
 	mapSlack = 5
 )
 
@@ -36,14 +36,14 @@ var (
 // shape describes how a type is encoded and how much memory it takes.
 type shape struct {
 	kind    reflect.Kind // Struct, Map, Slice or Interface; Invalid for types without elements
-	size    uint64       // of the value itself
+	size    uint64       // size of the value itself
 	pointee uint64       // size of the value that a pointer points to
-	elem    *shape       // of a map, slice or interface
+	elem    *shape       // element shape of a map, slice or interface
 	key     uint64       // size of a map's key
 	fields  map[string]*shape
 }
 
-// shapes has the shapes of all types that were decoded.
+// shapes caches the shape of every type decoded so far.
 type shapes struct {
 	mu    sync.Mutex
 	known map[reflect.Type]*shape
@@ -93,7 +93,7 @@ func (s *shapes) build(t reflect.Type) *shape {
 	return sh
 }
 
-// members adds the fields of a struct, with the names that the codec uses.
+// members records the shapes of struct t's fields, keyed by their encoded names.
 func (s *shapes) members(t reflect.Type, into map[string]*shape) {
 	for f := range t.Fields() {
 		tag, ok := f.Tag.Lookup("cbor")
@@ -120,7 +120,7 @@ func (s *shapes) members(t reflect.Type, into map[string]*shape) {
 	}
 }
 
-// estimate adds up the memory that a message would take. It allocates nothing.
+// estimate scans a message and sums the memory needed to decode it, without allocating.
 type estimate struct {
 	data  []byte
 	pos   int
@@ -128,8 +128,8 @@ type estimate struct {
 	limit uint64
 }
 
-// check returns an error if a message does not match its type, or would take far more
-// memory than its length. It does not check everything that the decoder does.
+// check returns an error if data does not match type t or would decode to far more memory than
+// its encoded size. It does not perform all of the decoder's checks.
 func (s *shapes) check(data []byte, t reflect.Type) error {
 	v := estimate{data: data, limit: uint64(len(data))*costPerByte + costFree}
 	return v.item(s.of(t), maxNesting)
@@ -174,7 +174,7 @@ const (
 	simpleUndef = 23
 )
 
-// item processes an item that is decoded into sh, or skipped if sh is nil.
+// item consumes one CBOR item and charges for decoding it as sh. A nil sh skips the item.
 func (e *estimate) item(sh *shape, depth int) error {
 	if depth == 0 {
 		return errMalformed
@@ -217,7 +217,7 @@ func (e *estimate) item(sh *shape, depth int) error {
 	return nil
 }
 
-// key processes a key, and returns the shape of its value.
+// key consumes a map key and returns the shape of the corresponding value.
 func (e *estimate) key(sh *shape, depth int) (*shape, error) {
 	if sh == nil || sh.kind != reflect.Struct {
 		if sh != nil {
@@ -239,7 +239,7 @@ func (e *estimate) key(sh *shape, depth int) (*shape, error) {
 	return sh.fields[string(name)], nil
 }
 
-// charge adds the memory of an item, besides the value itself.
+// charge adds an item's allocations to e.cost, excluding the size of the value itself.
 func (e *estimate) charge(sh *shape, major byte, arg uint64) error {
 	e.cost += sh.pointee
 	switch sh.kind {

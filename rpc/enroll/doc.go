@@ -1,4 +1,4 @@
-// Package enroll lets a client agent ask for its certificate before it has one (auto_encrypt).
-// A connection carries one request, for the roots or for an agent's certificate, and its reply.
-// Each has its length in four bytes, then CBOR.
+// Package enroll lets a client agent without a certificate request one (auto_encrypt).
+// Each connection carries a single request, for either the roots or an agent certificate, and its
+// reply. Each message is a four-byte length followed by CBOR.
 package enroll

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// maxRequest has room for the longest signing request and the longest chain.
+	// maxRequest is the request size limit, enough for the largest CSR plus the longest chain.
 	maxRequest = 96 << 10
-	// maxReply has room for the longest list of roots.
+	// maxReply is the reply size limit, enough for the longest list of roots.
 	maxReply = 2 << 20
-	// serveTimeout ends a request before the default handshake timeout of the server port does,
-	// so that the agent gets the reason.
+	// serveTimeout is shorter than the server port's default handshake timeout, so that the agent
+	// receives an error message before the connection is closed.
 	serveTimeout = 4 * time.Second
 	// askTimeout bounds the exchange with one server.
 	askTimeout = 10 * time.Second
 )
 
-// request asks for a certificate or, without Sign, for the roots.
+// request asks for a certificate or, if Sign is nil, for the roots.
 type request struct {
 	Sign        *rpc.CASignRequest
 	Consistency rpc.Consistency
@@ -40,7 +40,7 @@ type reply struct {
 	Error string
 }
 
-// Serve answers the request on a connection. The caller sets its deadline and closes it.
+// Serve answers a single request on c. The caller must set c's deadline and close c.
 func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 	var in request
 	if err := receive(c, maxRequest, &in); err != nil {
@@ -73,14 +73,14 @@ func checkAgent(in *rpc.CASignRequest) error {
 	return fault.Newf(fault.Denied, "a connection without a client certificate gets only the certificate of an agent of this datacenter")
 }
 
-// Client is an rpc.Caller for rpc.CARoots, which never blocks here, and rpc.CASign.
+// Client is an rpc.Caller that supports only rpc.CASign and non-blocking rpc.CARoots calls.
 type Client struct {
 	// Servers returns the addresses to try, in order.
 	Servers func() []string
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Call asks one server after the other. It implements rpc.Caller.
+// Call implements rpc.Caller by trying each server in turn.
 func (c Client) Call(ctx context.Context, _ string, in, out any) error {
 	var req request
 	var got reply
@@ -140,7 +140,7 @@ func receive(r io.Reader, limit uint32, message any) error {
 	if size > limit {
 		return fmt.Errorf("the certificate request or its reply has %d bytes; the maximum is %d", size, limit)
 	}
-	data, err := io.ReadAll(io.LimitReader(r, int64(size))) // takes memory only for what arrives
+	data, err := io.ReadAll(io.LimitReader(r, int64(size))) // allocate only for bytes that actually arrive
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"consul.internal/view"
 )
 
-// ErrUnsupported is the error of Open if the server closed the connection without an answer:
-// its version does not know this protocol, or it is shutting down.
+// ErrUnsupported is returned by Open if the server closes the connection without responding,
+// either because it predates this protocol or because it is shutting down.
 var ErrUnsupported = fault.Newf(fault.Unavailable, "the server did not accept a connection for catalog updates: it runs an older version, or is shutting down")
 
 // Session is the agent's side of a session. It implements rpc.Stream for view.Ask and
@@ -25,20 +25,20 @@ type Session struct {
 	conn  net.Conn
 	in    *bufio.Reader
 	codec *codec.Codec
-	stop  func() bool // stops waiting for the end of ctx
+	stop  func() bool // cancels the context.AfterFunc that closes conn
 	once  sync.Once
-	wg    sync.WaitGroup // of flush
+	wg    sync.WaitGroup // tracks the flush goroutine
 
 	mu       sync.Mutex // guards the fields below
-	out      []byte     // frames that are not sent yet
+	out      []byte     // frames waiting to be sent
 	flushing bool
-	err      error // of the last write
+	err      error // error from the last write
 }
 
-// Client opens sessions.
+// Client opens catalog update sessions with servers.
 type Client struct{ codec *codec.Codec }
 
-// NewClient returns a Client.
+// NewClient returns a Client whose sessions share one codec.
 func NewClient() (*Client, error) {
 	c, err := codec.New()
 	if err != nil {
@@ -47,15 +47,15 @@ func NewClient() (*Client, error) {
 	return &Client{c}, nil
 }
 
-// Open opens a session over a connection. It closes the connection after an error, with
-// the session, and with ctx. The error of a server that is full or busy is a
-// *view.LaterError of the kind fault.RateLimited.
+// Open starts a session on c and takes ownership of c, closing it on error, when the session is
+// closed, or when ctx is done. If the server is full or busy, the error is a *view.LaterError of
+// kind fault.RateLimited.
 func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat time.Duration) (*Session, error) {
-	const buffer = 4 << 10 // a heartbeat has 60 bytes, most events a few hundred
+	const buffer = 4 << 10 // a heartbeat is 60 bytes, and most events are a few hundred
 	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
 	s.stop = context.AfterFunc(ctx, func() { _ = c.Close() }) // unblocks reads and writes
 	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node}); err != nil {
-		_ = s.Close() // err is more useful
+		_ = s.Close() // the handshake error is the one to report
 		if ctx.Err() != nil {
 			err = fault.With(fault.Unavailable, context.Cause(ctx))
 		}
@@ -94,8 +94,8 @@ func (s *Session) send(v any) error {
 	return s.write(b)
 }
 
-// write queues a frame. Frames that are queued while another one is sent are sent
-// together: an agent that connects sends an Ask for each of its names.
+// write queues a frame. Frames queued while a write is in progress are batched, because a newly
+// connected agent sends an Ask for every name it subscribes to.
 func (s *Session) write(b []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,13 +124,13 @@ func (s *Session) flush() {
 	s.flushing = false
 }
 
-// Send sends an Ask.
+// Send queues v, a view.Ask, to be sent to the server.
 func (s *Session) Send(v any) error { return s.send(v) }
 
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 
-// Recv waits for the next event; into is a *view.Event.
+// Recv waits for the next event and stores it in its argument, which must be a *view.Event.
 func (s *Session) Recv(into any) error {
 	out, ok := into.(*view.Event)
 	if !ok {

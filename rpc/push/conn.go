@@ -18,10 +18,10 @@ type conn struct {
 	server     *Server
 	node       string // name of the agent, "" if unknown
 	subscriber view.Subscriber
-	interval   time.Duration // interval of heartbeats
+	interval   time.Duration // time between heartbeats
 	beat       atomic.Bool   // the next event should be a heartbeat
-	timer      *time.Timer   // starts the next heartbeat
-	retry      *time.Timer   // wakes the connection when the subscriber has asked for it
+	timer      *time.Timer   // triggers the next heartbeat
+	retry      *time.Timer   // wakes the connection at the time requested by subscriber.Next
 	turn       turn          // guarded by writers.mu
 	queuedAt   time.Time     // guarded by writers.mu
 }
@@ -32,7 +32,7 @@ func (c *conn) run() error {
 	defer cancel()
 	if err := c.handshake(ctx); err != nil {
 		if c.subscriber != nil {
-			_ = c.subscriber.Close() // always nil
+			_ = c.subscriber.Close() // never fails
 		}
 		return err
 	}
@@ -41,7 +41,7 @@ func (c *conn) run() error {
 	defer func() {
 		c.timer.Stop()
 		c.retry.Stop()
-		_ = c.subscriber.Close() // always nil
+		_ = c.subscriber.Close() // never fails
 	}()
 	c.beat.Store(true)
 	c.server.writers.done(c, true)
@@ -72,17 +72,17 @@ func (c *conn) wakeBeat() {
 	c.wake()
 }
 
-// untilBeat returns the time until the next heartbeat, at most interval. Heartbeats of all
-// agents fall on 20 moments of the interval, because waking up for one costs a server more than
-// sending it.
+// untilBeat returns the time until the next heartbeat, at most interval. Heartbeats for all agents
+// are aligned to 20 slots per interval, because waking up costs the server more than sending a
+// heartbeat.
 func untilBeat(now time.Time, interval time.Duration) time.Duration {
 	return interval - time.Duration(now.UnixNano())%(interval/20)
 }
 
-// flush sends all events of the subscriber. It uses buf, and returns it for the next
-// call.
+// flush sends the subscriber's pending events. It uses buf as scratch space and returns it for
+// reuse.
 func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
-	const full = 32 << 10 // some events for each system call
+	const full = 32 << 10 // batch several events per system call
 	buf = buf[:0]
 	for {
 		e, ok, again, err := c.subscriber.Next(c.beat.Swap(false))

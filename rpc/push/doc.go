@@ -1,10 +1,9 @@
-// Package push carries the sessions of package view between agents, each over a
-// connection of its own. A server with ten thousand subscribers has one sleeping
-// goroutine for each of them, and a few that write.
+// Package push carries package view's sessions between agents, each on a dedicated connection.
+// A server with ten thousand subscribers runs one mostly idle reader goroutine per subscriber and
+// a small pool of writers.
 //
-// The agent sends a hello, and the server an answer. Then the agent sends Asks, and the
-// server Events. Each message is a frame: its length in 4 bytes, then its content. An
-// empty frame asks for a heartbeat. An Event begins with the fields that differ between
-// subscribers (see head). The rest is encoded once for all subscribers that get the
-// same.
+// The agent sends a hello and the server replies with an answer. After that, the agent sends Asks
+// and the server sends Events. Each message is a frame: a 4-byte length followed by the payload.
+// An empty frame requests a heartbeat. An Event starts with the per-subscriber fields (see head);
+// the rest is encoded once and shared by all subscribers that receive the same update.
 package push

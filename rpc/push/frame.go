@@ -15,26 +15,26 @@ import (
 const (
 	// maxAsk is the maximum size of a frame from an agent: a name and a token.
 	maxAsk = 64 << 10
-	// lengthSize is the size of a frame's length.
+	// lengthSize is the size of a frame's length prefix in bytes.
 	lengthSize = 4
-	// version is the version of the protocol. A server accepts a hello of any version.
+	// version is the protocol version sent in hello. Servers accept any version.
 	version = 1
 )
 
 // hello is the agent's first frame.
 type hello struct {
 	Version    int
-	Datacenter string        // of the names
-	Hop        int           // servers that the session passes, including the receiver
-	Heartbeat  time.Duration // requested interval
+	Datacenter string        // datacenter whose catalog the agent subscribes to
+	Hop        int           // number of servers on the session's path, including the receiver
+	Heartbeat  time.Duration // requested heartbeat interval
 	Node       string        `cbor:",omitempty"` // the agent's name
 }
 
 // answer is the server's first frame.
 type answer struct {
-	Kind  string        `cbor:",omitempty"` // of the error
-	Error string        `cbor:",omitempty"` // why the server refuses the session; empty if it accepts it
-	Later time.Duration `cbor:",omitempty"` // as view.LaterError.After
+	Kind  string        `cbor:",omitempty"` // fault kind of Error
+	Error string        `cbor:",omitempty"` // why the session was refused; empty if it was accepted
+	Later time.Duration `cbor:",omitempty"` // retry delay; see view.LaterError.After
 }
 
 // content is the part of an Event that is the same for all subscribers in the same
@@ -70,7 +70,7 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	return b, err
 }
 
-// appendFrame appends a frame whose content fill appends.
+// appendFrame appends a length-prefixed frame to b, calling fill to append the payload.
 func appendFrame(b []byte, fill func([]byte) ([]byte, error)) ([]byte, error) {
 	start := len(b)
 	out, err := fill(append(b, make([]byte, lengthSize)...))
@@ -93,10 +93,9 @@ func appendMessage(b []byte, c *codec.Codec, v any) ([]byte, error) {
 	})
 }
 
-// head is the first part of an Event's frame, which differs between subscribers. It
-// consists of the number of the Ask, the age of the leader's last message in
-// microseconds, index and epoch (all as varints), and the cluster's ID with its length.
-// Length 0 means no token.
+// head is the per-subscriber header of an Event frame. It consists of four varints (the Ask's
+// sequence number, microseconds since the last leader contact, the index and the epoch), followed
+// by the length-prefixed cluster ID. An empty cluster ID means that there is no token.
 type head struct {
 	seq   uint64
 	age   time.Duration
@@ -130,7 +129,7 @@ func cutHead(b []byte) (h head, rest []byte, err error) {
 	return h, b[n[4]:], nil
 }
 
-// maxAge is the maximum age in a head. It prevents an overflow.
+// maxAge caps head.age to prevent overflow.
 const maxAge = 100 * 365 * 24 * time.Hour
 
 // appendEvent appends an Event as a frame. A heartbeat has no content.

@@ -19,19 +19,18 @@ import (
 )
 
 const (
-	// helloTimeout is the timeout for an agent's hello.
+	// helloTimeout is how long the server waits for an agent's hello frame.
 	helloTimeout = 5 * time.Second
 	// minHeartbeat and maxHeartbeat limit the interval that an agent can request.
 	minHeartbeat = 100 * time.Millisecond
 	maxHeartbeat = 10 * time.Second
-	// blockedAfter is the duration of a write after which another writer is started.
+	// blockedAfter is how long a write may block before a replacement writer is started.
 	blockedAfter = 10 * time.Millisecond
-	// writeTimeout is how long an agent may read nothing before its connection is
-	// closed.
+	// writeTimeout is how long a write to an agent may block before the connection is closed.
 	writeTimeout = 30 * time.Second
-	// busyAgents and busyWait define a server that accepts no new sessions: so many agents wait
-	// for a writer, the first of them so long. Agents leave a server that is 600 ms late, and
-	// coming back costs more than staying.
+	// The server rejects new sessions while at least busyAgents connections are queued for a writer
+	// and the oldest has waited for busyWait. Agents abandon a server that is 600 ms late, and
+	// reconnecting them costs more than keeping them.
 	busyAgents = 100
 	busyWait   = 250 * time.Millisecond
 )
@@ -39,8 +38,8 @@ const (
 // Request describes the session that an agent wants.
 type Request struct {
 	Datacenter string // "" means the server's own
-	Hop        int    // servers that the session passes, including the receiver
-	Node       string // name of the agent, "" if its version does not send it
+	Hop        int    // number of servers on the session's path, including the receiver
+	Node       string // the agent's name; older agents leave it empty
 }
 
 // Subscribe opens the server's side of a session; wake is as for view.Feed.Subscribe.
@@ -49,10 +48,10 @@ type Subscribe func(ctx context.Context, r Request, wake func()) (view.Subscribe
 // Deps are the dependencies of a Server.
 type Deps struct {
 	Subscribe Subscribe
-	// LeaderAge returns the time since this server has heard from a leader.
+	// LeaderAge returns the time since this server last heard from a leader.
 	LeaderAge func() time.Duration
-	// Lost is called when the connection of an agent has ended, with the agent's name:
-	// the agent may have died. It must not block. Optional.
+	// Lost, if set, is called with an agent's name when its connection ends, which may mean that
+	// the agent has died. It must not block.
 	Lost   func(node string)
 	Logger *zap.Logger
 }
@@ -67,8 +66,8 @@ type Server struct {
 	mu          sync.Mutex
 	l           net.Listener
 	conns       map[*conn]struct{}
-	hadLeader   bool        // the result of the last check
-	leaderTimer *time.Timer // of the next check; nil without connections
+	hadLeader   bool        // result of the last checkLeader
+	leaderTimer *time.Timer // schedules checkLeader; nil while there are no connections
 	closed      bool
 }
 
@@ -79,13 +78,12 @@ func NewServer(deps Deps) (*Server, error) {
 		return nil, fmt.Errorf("could not create the codec for catalog updates: %w", err)
 	}
 	out := &Server{deps: deps, codec: c, conns: map[*conn]struct{}{}}
-	// One writer for two CPUs leaves the others to DNS while a change is sent to all
-	// agents.
+	// Use only half the CPUs, leaving the rest for DNS while a change fans out to all agents.
 	out.writers.open(max(1, runtime.GOMAXPROCS(0)/2))
 	return out, nil
 }
 
-// Open accepts connections from l, which Close closes.
+// Open starts accepting connections from l in the background. Closing the Server closes l.
 func (s *Server) Open(_ context.Context, l net.Listener) error {
 	s.mu.Lock()
 	s.l = l
@@ -131,7 +129,7 @@ func (s *Server) Sessions() int {
 
 func (s *Server) serve(raw net.Conn) {
 	const buffer = 1 << 10 // small, because there are many connections
-	// It is busy, so that no writer uses it before it has a subscriber.
+	// Start in the busy state, so that no writer picks up c before it has a subscriber.
 	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, buffer), server: s, turn: busy}
 	s.mu.Lock()
 	if s.closed {
@@ -160,13 +158,13 @@ func (s *Server) serve(raw net.Conn) {
 }
 
 const (
-	// leaderInterval is the interval of checkLeader.
+	// leaderInterval is how often checkLeader runs.
 	leaderInterval = 100 * time.Millisecond
 )
 
 func (s *Server) hasLeader() bool { return s.deps.LeaderAge() < view.LeaderSilence }
 
-// checkLeader sends a heartbeat to all agents when the leader was lost or found.
+// checkLeader sends a heartbeat to all agents when this server loses or regains its leader.
 func (s *Server) checkLeader() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,7 +181,7 @@ func (s *Server) checkLeader() {
 	s.leaderTimer.Reset(leaderInterval)
 }
 
-// admit opens a session, unless the server is behind with those that it has.
+// admit opens a session unless the server is falling behind on its existing sessions.
 func (s *Server) admit(ctx context.Context, r Request, wake func()) (view.Subscriber, error) {
 	if n, waited := s.writers.backlog(); n >= busyAgents && waited >= busyWait {
 		err := fault.Newf(fault.RateLimited, "this server is %v behind with the catalog updates of %d agents; the agent tries another server, or again later", waited.Round(time.Millisecond), n)

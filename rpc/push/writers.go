@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// turn is the state of a connection in the queue of the writers.
+// turn is a connection's scheduling state in the writer pool.
 type turn uint8
 
 const (
 	idle   turn = iota
-	queued      // waits for a writer
-	busy        // a writer sends its events
-	dirty       // a writer sends its events, and there are new ones
+	queued      // waiting for a writer
+	busy        // being flushed by a writer
+	dirty       // being flushed, and more events have arrived since
 )
 
-// writers send the events of all connections. There are only a few of them. While one
-// is blocked by a slow agent, another one replaces it.
+// writers is a small pool of goroutines that send events on all connections. A writer that
+// blocks on a slow agent is replaced by a new one.
 type writers struct {
 	wg sync.WaitGroup
 
@@ -69,8 +69,7 @@ func (w *writers) backlog() (int, time.Duration) {
 	return len(w.queue), time.Since(w.queue[0].queuedAt)
 }
 
-// done ends the work of a writer on a connection. It queues the connection again if
-// there are new events, or if more is true.
+// done releases c after a flush. It requeues c if new events have arrived or if more is true.
 func (w *writers) done(c *conn, more bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,8 +80,8 @@ func (w *writers) done(c *conn, more bool) {
 	c.turn = idle
 }
 
-// next waits for the next connection. It returns nil if the writer must end: after
-// close, or if the writer was replaced and the queue is empty.
+// next dequeues a connection, blocking if necessary. It returns nil when the writer should exit:
+// the queue is empty and either the pool is closed or the writer has been replaced.
 func (w *writers) next(replaced bool) *conn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -102,7 +101,7 @@ func (w *writers) next(replaced bool) *conn {
 }
 
 func (w *writers) run() {
-	const keep = 256 << 10 // larger buffers were needed for one large name only
+	const keep = 256 << 10 // largest buffer to retain; only an unusually large update needs more
 	var (
 		buf      []byte
 		mu       sync.Mutex // guards writing and replaced
@@ -147,7 +146,7 @@ func (w *writers) run() {
 		})
 		if err != nil {
 			_ = c.Close() // unblocks its reader, which ends the session
-			continue      // its turn stays busy, so no writer uses it again
+			continue      // c stays busy, so no writer picks it up again
 		}
 		if cap(buf) > keep {
 			buf = nil

@@ -1,6 +1,6 @@
-// Package ratelimit limits how many operations a server performs, in total and for each client
-// address, and how many an agent sends.
+// Package ratelimit limits the rate of operations that a server handles, both overall and per
+// client address, and the rate of requests that an agent sends.
 //
-// It counts operations of both HTTP and RPC. Package internal/connlimit limits connections. DNS
-// answers from memory are not limited here.
+// It covers both HTTP and RPC. Connections are limited by package internal/connlimit, and DNS
+// queries answered from memory are not limited here.
 package ratelimit

@@ -15,17 +15,17 @@ import (
 	"go.uber.org/zap"
 )
 
-// Mode is what happens to requests above a rate.
+// Mode determines how requests that exceed a rate limit are handled.
 type Mode string
 
 const (
 	Disabled   Mode = "disabled"   // nothing is counted
-	Permissive Mode = "permissive" // they are counted and logged
-	Enforcing  Mode = "enforcing"  // they are refused
+	Permissive Mode = "permissive" // excess requests are counted and logged, but allowed
+	Enforcing  Mode = "enforcing"  // excess requests are rejected
 )
 
-// Config has the limits of a server in requests per second. A negative rate disables a limit.
-// Bursts may have the requests of a whole second.
+// Config holds a server's rate limits in requests per second. A negative rate disables a limit.
+// The burst size is one second's worth of requests.
 type Config struct {
 	Mode            Mode
 	ReadRate        float64 // for all clients together
@@ -43,42 +43,42 @@ type Deps struct {
 }
 
 const (
-	// exceeded and exceededOnLeader are errors that clients match: another server may answer,
-	// or only this one could.
+	// Clients match on these error texts. The first means that another server may be able to
+	// answer; the second means that only this server, the leader, can.
 	exceeded         = "rate limit exceeded, try again later or against a different server"
 	exceededOnLeader = "rate limit exceeded for operation that can only be performed by the leader, try again later"
 	// logsPerSecond bounds the log lines about refused requests.
 	logsPerSecond = 10
 )
 
-// Limiter limits the requests of a server.
+// Limiter rate-limits a server's incoming requests.
 type Limiter struct {
 	deps    Deps
 	logRate *connlimit.Rate
 	limits  atomic.Pointer[rates]
 }
 
-// rates are the limits of one configuration.
+// rates holds the rate limiters built from one Config.
 type rates struct {
 	cfg         Config
 	read, write class
 }
 
-// class has the limits of reads or writes.
+// class holds the limiters for one class of requests: reads or writes.
 type class struct {
 	name    string
 	total   *connlimit.Rate
 	sources *connlimit.Sources
 }
 
-// New returns a Limiter.
+// New returns a Limiter that applies the rates in cfg.
 func New(cfg Config, deps Deps) *Limiter {
 	q := &Limiter{deps: deps, logRate: connlimit.NewRate(logsPerSecond, 0)}
 	q.Reload(cfg)
 	return q
 }
 
-// Reload replaces the limits. With unchanged limits it keeps the counts.
+// Reload replaces the limits. If cfg is unchanged, the limiters keep their state.
 func (q *Limiter) Reload(cfg Config) {
 	if old := q.limits.Load(); old != nil && old.cfg == cfg {
 		return
@@ -90,8 +90,8 @@ func (q *Limiter) Reload(cfg Config) {
 	})
 }
 
-// exempt reports whether an operation is never limited, because the cluster needs it to work or
-// an operator to repair it.
+// exempt reports whether an operation bypasses rate limiting because it is needed to run or
+// repair the cluster.
 func exempt(method string) bool {
 	noun, _, _ := strings.Cut(method, ".")
 	switch noun {
@@ -110,7 +110,7 @@ func reads(method string, in any) bool {
 	return rpc.ReadOf(in) != nil
 }
 
-// Allow counts a request, and returns an error if there were too many.
+// Allow counts a request and returns an error if it exceeds an enforced limit.
 func (q *Limiter) Allow(ctx context.Context, method string, in any) error {
 	r := q.limits.Load()
 	if r.cfg.Mode != Permissive && r.cfg.Mode != Enforcing || exempt(method) {
@@ -122,7 +122,7 @@ func (q *Limiter) Allow(ctx context.Context, method string, in any) error {
 	}
 	now, from := time.Now(), rpc.SourceFrom(ctx)
 	var kind string
-	switch { // the client's own rate first, so that one client cannot use up the total
+	switch { // check the per-client limit first, so that one client cannot exhaust the global limit
 	case !c.sources.Allow(from, now):
 		kind = "source/" + c.name
 	case !c.total.Allow(now):
@@ -142,7 +142,7 @@ func (q *Limiter) Allow(ctx context.Context, method string, in any) error {
 	return fault.Newf(fault.RateLimited, exceeded)
 }
 
-// report counts a request above a rate, and logs it unless there are too many lines.
+// report records a request that exceeded a limit and logs it, subject to logsPerSecond.
 func (q *Limiter) report(method string, from netip.Addr, kind string, mode Mode, now time.Time) {
 	q.deps.Metrics.Counter(metrics.RPCLimitExceeded, metrics.Label{Name: "limit_type", Value: kind},
 		metrics.Label{Name: "op", Value: method}, metrics.Label{Name: "mode", Value: string(mode)}).Inc()
@@ -154,7 +154,7 @@ func (q *Limiter) report(method string, from netip.Addr, kind string, mode Mode,
 		zap.String("limit_type", kind), zap.Bool("limit_enforced", mode == Enforcing))
 }
 
-// Caller returns next with these limits.
+// Caller wraps next so that its calls are subject to q's limits.
 func (q *Limiter) Caller(next rpc.Caller) rpc.Caller { return caller{q, next} }
 
 type caller struct {
@@ -169,8 +169,8 @@ func (c caller) Call(ctx context.Context, method string, in, out any) error {
 	return c.next.Call(ctx, method, in, out)
 }
 
-// Handler returns next with these limits on its calls. Streams are not limited: they are few
-// and long, and have their own limits.
+// Handler wraps next so that its calls are subject to q's limits. Streams are exempt: they are
+// few and long-lived, and have their own limits.
 func (q *Limiter) Handler(next remote.Handler) remote.Handler { return handler{next, q} }
 
 type handler struct {

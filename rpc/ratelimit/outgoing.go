@@ -23,15 +23,15 @@ type outgoingRate struct {
 	rate      *connlimit.Rate
 }
 
-// NewOutgoing returns a limit on requests per second and the size of a burst. A negative rate
-// disables it.
+// NewOutgoing returns a limiter with the given rate and burst size. A negative rate disables
+// limiting.
 func NewOutgoing(perSecond float64, burst int, m *metrics.Registry) *Outgoing {
 	o := &Outgoing{metrics: m}
 	o.Reload(perSecond, burst)
 	return o
 }
 
-// Reload replaces the limit. With an unchanged limit it keeps the count.
+// Reload replaces the rate and burst size. If both are unchanged, the limiter keeps its state.
 func (o *Outgoing) Reload(perSecond float64, burst int) {
 	if old := o.limit.Load(); old != nil && old.perSecond == perSecond && old.burst == burst {
 		return
@@ -39,7 +39,7 @@ func (o *Outgoing) Reload(perSecond float64, burst int) {
 	o.limit.Store(&outgoingRate{perSecond, burst, connlimit.NewRate(perSecond, burst)})
 }
 
-// Caller returns next with this limit.
+// Caller wraps next so that its calls are subject to o's limit.
 func (o *Outgoing) Caller(next rpc.Caller) rpc.Caller { return outgoing{o, next} }
 
 type outgoing struct {

@@ -43,12 +43,12 @@ func (s *clientStream) Recv(into any) error {
 	if !errors.Is(err, io.EOF) {
 		err = s.explain(err, rep)
 	}
-	_ = s.Close() // always nil
+	_ = s.Close() // never fails
 	return err
 }
 
-// explain adds a kind to an error. The failure of a stream is always Unavailable and
-// never Unknown, because no message of a stream performs a change.
+// explain attaches a fault kind to err. A broken stream is always Unavailable, never Unknown,
+// because stream messages do not modify state.
 func (s *clientStream) explain(err error, rep *reply) error {
 	err = s.conn.explain(s.ctx, err, &request{sent: true}, rep)
 	if l, ok := errors.AsType[*LostError](err); ok {

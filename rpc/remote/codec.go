@@ -25,8 +25,8 @@ type request struct {
 	err  error
 }
 
-// reply is an incoming message. It keeps the error of decoding, which gRPC would replace by
-// its own text.
+// reply is an incoming message. It records any decoding error, which gRPC would otherwise replace
+// with its own.
 type reply struct {
 	out any
 	err error

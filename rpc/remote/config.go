@@ -10,33 +10,31 @@ import (
 )
 
 const (
-	// maxText is the maximum length of an error's text, longer than any that is
-	// readable.
+	// maxText is the maximum length of an error message, far more than any readable message needs.
 	maxText = 16 << 10
-	// maxHeader is the maximum size of a request's headers. They have about 200 bytes.
+	// maxHeader is the maximum size of a request's headers, which are typically about 200 bytes.
 	maxHeader = 16 << 10
-	// maxTrailer is the maximum size of a reply's headers: an error's text with each
-	// byte escaped.
+	// maxTrailer is the maximum size of a reply's headers. It fits an error message of maxText bytes
+	// in which every byte is escaped.
 	maxTrailer = 3*maxText + maxHeader
-	// maxStreams is the maximum number of calls at the same time on one connection.
-	// Each blocking query of an agent's clients is one.
+	// maxStreams is the maximum number of concurrent calls on one connection. Each blocking query
+	// that an agent forwards counts as one call.
 	maxStreams = 4096
-	// connectTimeout is the timeout of an attempt to connect, backoffMax the maximum
-	// pause between attempts. With them a server is found within a second after it is
-	// back.
+	// connectTimeout bounds each connection attempt, and backoffMax caps the delay between
+	// attempts, so that agents reconnect within a second of a server's return.
 	connectTimeout = time.Second
 	backoffMax     = time.Second
 	backoffBase    = 100 * time.Millisecond
-	// Over a WAN, an attempt is repeated before it has failed, and the pauses are
-	// shorter. A connection is then back soon after an outage, although the kernel
-	// repeats a lost SYN only after a second. Few agents connect over a WAN.
+	// Over a WAN, dial attempts overlap and the backoff is shorter. Connections therefore recover
+	// quickly after an outage, even though the kernel waits a second before retransmitting a lost
+	// SYN. This is affordable because few agents connect over a WAN.
 	redialInterval = 300 * time.Millisecond
 	backoffWAN     = 300 * time.Millisecond
-	// handshakeTimeout is the server's timeout for the start of a connection.
+	// handshakeTimeout is how long the server waits for a new connection's handshake.
 	handshakeTimeout = 5 * time.Second
-	// idleTimeout is when an unused connection is closed; the next call opens it again.
-	// Most client agents call a server every few minutes, and an open connection takes
-	// memory at both ends.
+	// idleTimeout is how long an unused connection stays open; the next call reconnects. Most
+	// client agents call a server only every few minutes, and an open connection costs memory at
+	// both ends.
 	idleTimeout = 30 * time.Second
 	// streamWindow and connWindow are HTTP/2's flow control windows, large enough for
 	// 100 Mbit/s with a round trip of 100 ms. If they were not fixed, gRPC would send
@@ -45,22 +43,21 @@ const (
 	connWindow   = 4 << 20
 	// ioBuffer is the size of the buffers of a connection. Most messages are smaller.
 	ioBuffer = 8 << 10
-	// keepaliveTime is how long a client may be idle before the server checks whether
-	// it is alive, keepaliveTimeout the timeout of that check. It frees the connections
-	// of dead clients.
+	// The server pings a client that has been idle for keepaliveTime and waits keepaliveTimeout for
+	// the response. This frees the connections of dead clients.
 	keepaliveTime    = time.Minute
 	keepaliveTimeout = 20 * time.Second
-	// keepaliveMin is the minimum interval of HTTP/2 pings from a client. Conn sends
-	// none.
+	// keepaliveMin is the minimum interval allowed between a client's HTTP/2 pings. Conn itself
+	// sends none.
 	keepaliveMin = 10 * time.Second
-	// pingInterval is how often a connection with open calls must receive data,
-	// pingMisses the number of intervals without data after which it is closed.
+	// A connection with calls in flight is expected to receive data every pingInterval. It is
+	// closed after pingMisses silent intervals.
 	pingInterval = 500 * time.Millisecond
 	pingMisses   = 3
 )
 
-// Handler performs calls of other agents. Hop returns how many servers a call has
-// passed.
+// Handler serves calls from other agents. Implementations can use Hop to learn how many servers
+// a call has passed through.
 type Handler interface {
 	rpc.Caller
 	// ServeStream serves a stream, which ends when ServeStream returns.
@@ -70,16 +67,16 @@ type Handler interface {
 // ServerDeps are the dependencies of a Server.
 type ServerDeps struct {
 	Handler Handler
-	// Contract has the permitted operations; nil means rpc.All().
+	// Contract lists the permitted operations; nil means rpc.All().
 	Contract rpc.Contract
 	Logger   *zap.Logger
 }
 
-// ConnConfig has the address and the dialer of a Conn.
+// ConnConfig specifies which server a Conn connects to, and how.
 type ConnConfig struct {
 	Addr string // host:port
 	// Dial opens a connection, with TLS if necessary.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// WAN tells that the server is in another datacenter, so that outages are likely.
+	// WAN indicates that the server is in a remote datacenter, where outages are more likely.
 	WAN bool
 }

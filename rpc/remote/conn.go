@@ -19,19 +19,19 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Conn is a client of one server. The first call opens the connection, and so does a
+// Conn is a client for a single server. It connects on the first call and reconnects on the next
 // call after a failure. It implements rpc.Caller and rpc.Streamer.
 type Conn struct {
 	cfg  ConnConfig
 	cc   *grpc.ClientConn
 	stop context.CancelFunc
-	life context.Context // ends with the Conn; context of pings
-	wg   sync.WaitGroup  // of liveness checks
+	life context.Context // context for pings; canceled when the Conn is closed
+	wg   sync.WaitGroup  // tracks running liveness checks
 
 	mu      sync.Mutex
 	current *monitoredConn // nil before the first connection
 	calls   int            // number of open calls and streams
-	timer   *time.Timer    // of the next liveness check; nil if there is none
+	timer   *time.Timer    // schedules the next liveness check; nil if none is pending
 	missed  int            // number of intervals without received data
 	retired bool
 	closed  bool
@@ -42,7 +42,7 @@ var _ interface {
 	rpc.Streamer
 } = (*Conn)(nil)
 
-// NewConn returns a Conn. It does not connect yet.
+// NewConn returns a Conn for cfg.Addr without connecting.
 func NewConn(cfg ConnConfig) (*Conn, error) {
 	if cfg.Addr == "" || cfg.Dial == nil {
 		return nil, errors.New("bug: rpc/remote: a Conn needs an address and a dialer")
@@ -99,8 +99,7 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return l, nil
 }
 
-// Call performs an operation at the server. It never repeats it. It implements
-// rpc.Caller.
+// Call implements rpc.Caller. It sends the request to the server once and never retries.
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	c.begin()
 	defer c.end()
@@ -112,7 +111,7 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	return c.explain(ctx, err, req, rep)
 }
 
-// explain adds a kind to the error of a call.
+// explain converts the error from a call into one with the appropriate fault kind.
 func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply) error {
 	switch {
 	case req.err != nil:

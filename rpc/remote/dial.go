@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// dialParallel calls Dial, and again in each interval while no attempt has finished. It
-// returns the result of the first attempt that finishes, even if that is an error.
+// dialParallel calls Dial and starts another attempt every redialInterval until one finishes. It
+// returns the first result, even if that is an error.
 func (c *Conn) dialParallel(ctx context.Context, addr string) (net.Conn, error) {
 	type answer struct {
 		conn net.Conn
@@ -18,7 +18,7 @@ func (c *Conn) dialParallel(ctx context.Context, addr string) (net.Conn, error) 
 	answers := make(chan answer)
 	var tries sync.WaitGroup
 	defer tries.Wait()
-	defer cancel() // before tries.Wait
+	defer cancel() // must run before tries.Wait
 	tick := time.NewTicker(redialInterval)
 	defer tick.Stop()
 	for {

@@ -1,8 +1,7 @@
-// Package remote sends the operations of package rpc to other agents: calls and streams
-// over gRPC (HTTP/2), with messages in CBOR (RFC 8949).
+// Package remote carries package rpc's calls and streams between agents over gRPC (HTTP/2), with
+// messages encoded in CBOR (RFC 8949).
 //
-// A Server passes incoming calls to a Handler. A Conn is a client of one server. Errors
-// keep their kind (internal/fault) and their text. The package neither chooses a server
-// nor repeats a call; package federation does. TLS is added by the listener and the
-// dialer.
+// A Server passes incoming calls to a Handler. A Conn is a client for a single server. Errors keep
+// their kind (see internal/fault) and text. Server selection and retries are left to package
+// federation, and TLS is left to the listener and the dialer.
 package remote

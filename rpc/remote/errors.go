@@ -10,13 +10,13 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// codeBase is the status code of a handler's error without a kind. The codes for kinds
-// follow it. They are above gRPC's own codes, so that an error of a handler is never
-// taken for an error of the connection.
+// codeBase is the gRPC status code for a handler error that has no fault kind; the codes for the
+// kinds follow it. They lie above gRPC's own codes, so a handler error is never mistaken for a
+// transport error.
 const codeBase = 1000
 
-// kinds returns the kinds by status code. The codes are part of the protocol: only
-// append.
+// kinds returns the fault kinds, indexed by status code minus codeBase. The order is part of the
+// protocol, so new kinds must be appended.
 func kinds() []fault.Kind {
 	return []fault.Kind{
 		"", fault.Invalid, fault.Denied, fault.NotFound, fault.Conflict, fault.NotLeader, fault.NoLeader,
@@ -40,8 +40,7 @@ func toWire(err error) error {
 	return status.Error(code, text)
 }
 
-// fromWire returns the handler's error in a gRPC status, or nil if err is another
-// error.
+// fromWire is the inverse of toWire. It returns nil if err did not come from a handler.
 func fromWire(err error) error {
 	st := status.Convert(err)
 	i := int(st.Code()) - codeBase
@@ -52,14 +51,14 @@ func fromWire(err error) error {
 		return errors.New(st.Message())
 	case i < len(known):
 		return fault.With(known[i], errors.New(st.Message()))
-	default: // a kind of a later version
+	default: // a kind added by a newer version
 		return fault.With(fault.Unknown, errors.New(st.Message()))
 	}
 }
 
-// LostError is the error of a call without an answer: the server could not be reached,
-// the connection failed, or the time was over. Its kind is Unavailable if the call was
-// certainly not performed, and Unknown if it may have been.
+// LostError reports that a call got no response: the server was unreachable, the connection
+// broke, or the deadline passed. Its kind is Unavailable if the call was definitely not executed,
+// and Unknown if it may have been.
 type LostError struct {
 	Addr string
 	Sent bool // the request was sent
@@ -81,7 +80,7 @@ func Lost(err error) bool {
 	return ok
 }
 
-// newLostError returns the error of a call without an answer.
+// newLostError wraps err in a LostError whose fault kind depends on whether the request was sent.
 func newLostError(ctx context.Context, addr string, sent bool, err error) error {
 	kind := fault.Unavailable
 	if sent {

@@ -10,18 +10,18 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// hopHeader has the number of servers that a call has passed, including the receiver.
+// hopHeader carries the number of servers that a call has visited, including the receiver.
 const hopHeader = "consul-hop"
 
-// datacenterHeader has the datacenter of a stream.
+// datacenterHeader carries a stream's target datacenter.
 const datacenterHeader = "consul-datacenter"
 
-// originHeader has the three fields of rpc.Origin. The suffix permits any bytes.
+// originHeader carries the three fields of rpc.Origin. The "-bin" suffix allows arbitrary bytes.
 const originHeader = "consul-origin-bin"
 
-// MaxHop is the number of the last hop: its server must not forward the call. The
-// longest path is a server of the client's datacenter, a relay, a server of the remote
-// datacenter, and the leader there.
+// MaxHop is the hop count at which a server must not forward a call any further. The longest path
+// has four hops: a server in the client's datacenter, a relay, a server in the remote datacenter,
+// and that datacenter's leader.
 const MaxHop = 4
 
 type hopKey struct{}
@@ -31,14 +31,13 @@ func WithHop(ctx context.Context, n int) context.Context {
 	return context.WithValue(ctx, hopKey{}, n)
 }
 
-// Hop returns the number of servers that a call has passed: 0 in the process that
-// started it.
+// Hop returns the number of servers that a call has visited. It is 0 in the originating process.
 func Hop(ctx context.Context) int {
 	n, _ := ctx.Value(hopKey{}).(int)
 	return n
 }
 
-// outgoing adds the headers of a call.
+// outgoing copies the hop count, datacenter and origin from ctx into the outgoing gRPC metadata.
 func outgoing(ctx context.Context) context.Context {
 	ctx = metadata.AppendToOutgoingContext(ctx, hopHeader, strconv.Itoa(max(Hop(ctx), 1)))
 	if dc := rpc.DatacenterFrom(ctx); dc != "" {
@@ -50,9 +49,8 @@ func outgoing(ctx context.Context) context.Context {
 	return ctx
 }
 
-// incoming returns a context with the values of a call's headers and the client's
-// address. An invalid hop counts as the last one, so that the call cannot be forwarded
-// in a loop.
+// incoming returns a context carrying a call's header values and client address. An invalid hop
+// count is treated as MaxHop, to prevent forwarding loops.
 func incoming(ctx context.Context) context.Context {
 	if p, ok := peer.FromContext(ctx); ok {
 		if at, ok := p.Addr.(*net.TCPAddr); ok {

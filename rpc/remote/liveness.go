@@ -21,7 +21,7 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// begin and end count the open calls.
+// begin registers an in-flight call and starts the liveness checks. It must be paired with end.
 func (c *Conn) begin() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,7 +45,7 @@ func (c *Conn) end() {
 	}
 }
 
-// scheduleCheck schedules the next liveness check.
+// scheduleCheck arranges for checkLiveness to run after d. c.mu must be held.
 func (c *Conn) scheduleCheck(d time.Duration) {
 	c.wg.Add(1)
 	c.timer = time.AfterFunc(d, c.checkLiveness)

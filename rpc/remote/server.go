@@ -18,10 +18,10 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// pathPrefix is the HTTP/2 path of an operation without its name.
+// pathPrefix precedes the operation name in the HTTP/2 request path.
 const pathPrefix = "/consul/"
 
-// pingMethod is an operation that the Server performs without its Handler.
+// pingMethod is answered by the Server itself, without calling the Handler.
 const pingMethod = "Status.Ping"
 
 // Server passes calls and streams from a listener to a Handler.
@@ -64,7 +64,7 @@ func NewServer(deps ServerDeps) (*Server, error) {
 	return s, nil
 }
 
-// Open accepts connections from l, which Close closes.
+// Open starts serving connections from l in the background. Closing the Server closes l.
 func (s *Server) Open(_ context.Context, l net.Listener) error {
 	s.wg.Go(func() {
 		if err := s.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
@@ -81,7 +81,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// handle handles one call or stream.
+// handle dispatches one incoming call or stream and recovers from handler panics.
 func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 	path, _ := grpc.MethodFromServerStream(ss)
 	name, ours := strings.CutPrefix(path, pathPrefix)
@@ -106,7 +106,7 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 		return ping(ss)
 	}
 	stream := &serverStream{ServerStream: ss, wg: &s.wg, requests: make(chan any), received: make(chan error), closed: make(chan struct{})}
-	defer func() { _ = stream.Close() }() // always nil
+	defer func() { _ = stream.Close() }() // never fails
 	return s.deps.Handler.ServeStream(ctx, name, stream)
 }
 
@@ -128,8 +128,7 @@ func ping(ss grpc.ServerStream) error {
 	return send(ss, &rpc.Empty{})
 }
 
-// receive receives the next message. The error for an invalid message is of kind
-// Invalid.
+// receive reads and decodes the next message. A malformed message yields a fault.Invalid error.
 func receive(ss grpc.ServerStream, into *reply) error {
 	err := ss.RecvMsg(into)
 	switch {
@@ -146,8 +145,7 @@ func receive(ss grpc.ServerStream, into *reply) error {
 	}
 }
 
-// send sends a message. The other side gets an error if the message cannot be encoded
-// or is too large.
+// send encodes and writes v. If v cannot be encoded or is too large, the peer receives an error.
 func send(ss grpc.ServerStream, v any) error {
 	msg := &request{in: v}
 	err := ss.SendMsg(msg)

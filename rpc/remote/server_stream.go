@@ -7,20 +7,19 @@ import (
 	"google.golang.org/grpc"
 )
 
-// serverStream is the server's side of a stream. A receive of gRPC returns only when
-// the handler has returned. It therefore runs in a goroutine of its own, so that Close
-// can unblock Recv.
+// serverStream is the server's side of a stream. A blocked gRPC receive can be interrupted only
+// by returning from the handler, so receives run in a separate goroutine to let Close unblock Recv.
 type serverStream struct {
 	grpc.ServerStream
-	wg       *sync.WaitGroup // of the Server
-	requests chan any        // where to decode the next message to
+	wg       *sync.WaitGroup // the Server's WaitGroup
+	requests chan any        // carries the destination for the next decoded message
 	received chan error
 	start    sync.Once
 	end      sync.Once
 	closed   chan struct{}
 }
 
-// Send sends a message.
+// Send sends v to the client. It returns io.EOF after Close.
 func (s *serverStream) Send(v any) error {
 	select {
 	case <-s.closed:

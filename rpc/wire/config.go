@@ -13,43 +13,41 @@ import (
 
 // Config configures a Mux.
 type Config struct {
-	// Addr is the address to listen on ("host:port"); "" only permits dialing, for client
-	// agents.
+	// Addr is the "host:port" to listen on. If it is empty, as on client agents, the Mux only dials.
 	Addr string
 	// ConnsPerAddress bounds the connections from one address; 0 disables the limit.
 	ConnsPerAddress int
-	// Conns bounds all connections; 0 disables the limit.
+	// Conns limits the total number of incoming connections; 0 disables the limit.
 	Conns int
-	// HandshakeTimeout bounds the time until a connection's type and peer are known, in both
-	// directions.
+	// HandshakeTimeout limits the time allowed for establishing a connection's protocol and peer.
+	// It applies to both incoming and outgoing connections.
 	HandshakeTimeout time.Duration
 }
 
 const (
-	// connsPerAddress is Consul's default. One agent needs far fewer, and other agents are not
-	// affected by so many.
+	// connsPerAddress matches Consul's default. It is far more than one agent needs, yet too few to
+	// crowd out other agents.
 	connsPerAddress = 100
-	// conns bounds all connections: one or two of each agent of a large datacenter.
+	// conns is the default total limit: one or two connections per agent in a large datacenter.
 	conns = 1 << 16
 	// handshakeTimeout is Consul's default. It allows for many round trips on any network.
 	handshakeTimeout = 5 * time.Second
-	// tlsSlots is the number of concurrent TLS handshakes, in addition to ConnsPerAddress. Each
-	// may use 100 KiB of memory before its peer is verified. Further ones wait.
+	// tlsSlots plus ConnsPerAddress is the limit on concurrent TLS handshakes; further handshakes
+	// wait. Each may use 100 KiB of memory before its peer is verified.
 	tlsSlots = 256
-	// maxPendingBytes bounds the memory of all connections whose type is not known yet. It
-	// suffices for some thousand TLS handshakes with certificates.
+	// maxPendingBytes limits the total memory used by connections that are not yet identified. It
+	// is enough for a few thousand TLS handshakes with certificates.
 	maxPendingBytes = 16 << 20
-	// acceptPause is the pause after the listener has failed, for example because there are too
-	// many open files.
+	// acceptPause is the delay after a failed Accept, such as when there are too many open files.
 	acceptPause = 100 * time.Millisecond
-	// keepIdle, keepInterval and keepCount detect a peer that has disappeared within half a
-	// minute, so that its connection does not count for long.
+	// These TCP keepalive settings detect a dead peer within 30 seconds, so that its connection
+	// soon stops counting against the limits.
 	keepIdle     = 15 * time.Second
 	keepInterval = 5 * time.Second
 	keepCount    = 3
 )
 
-// DefaultConfig returns the defaults.
+// DefaultConfig returns a Config with the default limits and timeout, and no listen address.
 func DefaultConfig() Config {
 	return Config{ConnsPerAddress: connsPerAddress, Conns: conns, HandshakeTimeout: handshakeTimeout}
 }
@@ -65,7 +63,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Network listens and dials. Addresses are "host:port".
+// Network abstracts listening and dialing. Addresses have the form "host:port".
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
@@ -79,11 +77,12 @@ type Deps struct {
 	// ClusterID returns the ID of this server's raft cluster, or "" if it is unknown.
 	ClusterID func() string
 	NodeID    string
-	// Enroll serves a connection of tlsx.EnrollProtocol; required if TLS accepts those.
+	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers
+	// that protocol.
 	Enroll func(context.Context, net.Conn) error
 }
 
-// tcp is the TCP network of this machine.
+// tcp implements Network with real TCP sockets.
 type tcp struct{}
 
 func keepAlive() net.KeepAliveConfig {

@@ -11,17 +11,17 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// DialCalls opens a connection for calls to a server of the own datacenter.
+// DialCalls opens an RPC connection to a server in the local datacenter.
 func (m *Mux) DialCalls(ctx context.Context, addr string) (net.Conn, error) {
 	return m.DialCallsIn(ctx, "", addr)
 }
 
-// DialCallsIn opens a connection for calls to a server of a datacenter; "" means the own one.
+// DialCallsIn opens an RPC connection to a server in the given datacenter; "" means the local one.
 func (m *Mux) DialCallsIn(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	return m.dialFor(ctx, datacenter, addr, firstCalls)
 }
 
-// DialNamesIn opens a connection for subscriptions to names, at a server of a datacenter.
+// DialNamesIn opens a catalog subscription connection to a server in the given datacenter.
 func (m *Mux) DialNamesIn(ctx context.Context, datacenter, addr string) (net.Conn, error) {
 	return m.dialFor(ctx, datacenter, addr, firstNames)
 }
@@ -54,14 +54,14 @@ func (m *Mux) dial(ctx context.Context, datacenter, addr string, greet func(net.
 	c := m.deps.TLS.Track(raw)
 	out, err := m.secure(ctx, c, datacenter, greet)
 	if err != nil {
-		_ = c.Close() // err is more useful
+		_ = c.Close() // the handshake error is the one to report
 		return nil, err
 	}
 	return out, nil
 }
 
 func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet func(net.Conn) error) (net.Conn, error) {
-	// Interrupt blocked reads and writes when ctx ends.
+	// Interrupt blocked reads and writes when ctx is done.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	out, peer := net.Conn(c), tlsx.Peer{Dialed: m.deps.TLS.ServerName(datacenter)}

@@ -1,12 +1,11 @@
-// Package wire carries everything between agents and a server over one TCP port: calls, and
-// raft between servers, with or without TLS. The first byte of a connection says which.
+// Package wire multiplexes RPC calls, catalog subscriptions and raft over a server's single TCP
+// port, with or without TLS. The first byte of a connection selects the protocol.
 //
-// A connection is checked before any of its content is decoded: the number of connections from
-// its address, the time until its first byte, and whether it uses TLS with a valid certificate
-// where that is required. A raft stream must also come from a server of this datacenter. It
-// begins with a hello that names the cluster and the wanted node, so that no server joins
-// another cluster by accident after the addresses of all servers have changed.
+// Before decoding any content, the server checks the number of connections from the peer's
+// address, the time to the first byte and, where required, the TLS certificate. A raft stream must
+// also come from a server in the local datacenter. It begins with a hello that names the cluster
+// and the intended node, so that no server joins the wrong cluster after addresses are reassigned.
 //
-// The package does not retry and does not pool connections. Its callers own the connections
-// that they receive, and close them.
+// The package neither retries nor pools connections. Callers own the connections they receive and
+// must close them.
 package wire

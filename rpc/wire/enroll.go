@@ -10,11 +10,11 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// errEnrolled ends a connection whose request for a certificate was answered.
+// errEnrolled signals that a connection's certificate request was served and it should be closed.
 var errEnrolled = errors.New("the connection was closed as planned, after its request for a certificate was answered")
 
-// enroll serves a connection without a client certificate. It always returns an error: the
-// connection stays under the limits of a handshake, and is never delivered.
+// enroll serves a connection that has no client certificate. It always returns an error, so that
+// the connection stays subject to the handshake limits and never reaches a listener.
 func (m *Mux) enroll(ctx context.Context, c net.Conn) error {
 	if err := m.deps.Enroll(ctx, c); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (m *Mux) DialEnroll(ctx context.Context, addr string) (net.Conn, error) {
 		err = errors.New("the server gives agents no certificates: set auto_encrypt.allow_tls on all servers, and upgrade those of earlier releases")
 	}
 	if err != nil {
-		_ = raw.Close() // err is more useful
+		_ = raw.Close() // the handshake error is the one to report
 		return nil, err
 	}
 	return c, nil

@@ -8,31 +8,31 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// The first byte of a connection, and of the content of TLS. No other protocol begins with those
-// for raft, calls and names: text, HTTP/2 and TLS begin with a byte below 0x80.
+// The first byte of a connection, or of the stream inside TLS, selects the protocol. Our values
+// cannot be confused with plain text, HTTP/2 or TLS, which all start with a byte below 0x80.
 const (
-	firstTLS   byte = 0x16 // a TLS record with a handshake (RFC 8446, 5.1)
+	firstTLS   byte = 0x16 // TLS handshake record (RFC 8446, 5.1)
 	firstRaft  byte = 0xc1
 	firstCalls byte = 0xc2
-	firstNames byte = 0xc3 // a session of package push; older versions close the connection
+	firstNames byte = 0xc3 // package push session; older servers close the connection
 )
 
 const (
-	// helloVersion is the version of the hello and of its answer.
+	// helloVersion is the version of the raft handshake: the hello and its answer.
 	helloVersion = 1
 	// maxID bounds each ID in a hello. IDs are UUIDs of 36 bytes.
 	maxID = 64
-	// maxHello bounds a hello of any version, so that an unknown one can be read completely and
-	// answered.
+	// maxHello is the maximum size of a hello in any version, so that a server can fully read and
+	// answer a hello whose version it does not know.
 	maxHello = 512
 )
 
-// hello opens a raft stream. On the wire it has the version, the length of the rest (2 bytes),
-// and three IDs, each with its length (1 byte).
+// hello is the first message on a raft stream. It is encoded as a version byte, a 2-byte length,
+// and three IDs that each have a 1-byte length prefix.
 type hello struct {
 	Cluster string // ID of the dialer's cluster, or ""
 	From    string // node ID of the dialer
-	To      string // node ID of the wanted server
+	To      string // node ID of the server that the dialer expects to reach
 }
 
 func (h hello) append(b []byte) ([]byte, error) {
@@ -51,7 +51,7 @@ func (h hello) append(b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// readHello reads a hello completely, and returns the reason if it must be refused.
+// readHello reads an entire hello. The Reason is Accepted unless the hello must be rejected.
 func readHello(r io.Reader) (hello, Reason, error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -86,11 +86,11 @@ func readHello(r io.Reader) (hello, Reason, error) {
 	return h, Accepted, nil
 }
 
-// answer is the reply to a hello. On the wire it has the reason, the length of the ID (1 byte),
-// and the ID.
+// answer is the reply to a hello. It is encoded as a reason byte and an ID with a 1-byte length
+// prefix.
 type answer struct {
 	reason Reason
-	id     string // the cluster or node ID of the refusing server, where it differs
+	id     string // on a mismatch, the refusing server's cluster or node ID
 }
 
 func (a answer) append(b []byte) []byte {
@@ -115,7 +115,7 @@ func readAnswer(r io.Reader) (answer, error) {
 	return answer{reason: Reason(head[0]), id: string(id)}, nil
 }
 
-// Reason is why a server has refused a raft stream.
+// Reason indicates why a server refused a raft stream.
 type Reason uint8
 
 const (

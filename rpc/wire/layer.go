@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// listener accepts the connections of one type, which a Mux has identified.
+// listener is a net.Listener for the connections that a Mux has matched to one protocol.
 type listener struct {
 	mux    *Mux
 	conns  chan net.Conn
@@ -34,13 +34,13 @@ func (b *listener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close ends Accept. The port stays open for the other listener.
+// Close unblocks Accept. The shared port stays open for the Mux's other listeners.
 func (b *listener) Close() error {
 	b.once.Do(func() { close(b.closed) })
 	return nil
 }
 
-// Addr returns the address of the port, or an empty one before Open.
+// Addr returns the shared port's address, or an empty address if the Mux is not open.
 func (b *listener) Addr() net.Addr {
 	if a := b.mux.Addr(); a != nil {
 		return a
@@ -59,7 +59,7 @@ func (b *listener) isClosed() bool {
 	}
 }
 
-// deliver passes a connection to Accept. It returns false if ctx ends before.
+// deliver hands c to Accept. It returns false if ctx is done or the listener is closed first.
 func (b *listener) deliver(ctx context.Context, c net.Conn) bool {
 	select {
 	case b.conns <- c:
@@ -73,8 +73,8 @@ func (b *listener) deliver(ctx context.Context, c net.Conn) bool {
 // Layer is the raft side of a Mux. It accepts and dials raft streams.
 type Layer struct{ *listener }
 
-// Dial opens a raft stream to the server with node ID target at addr. If the server refuses,
-// the error is a *RefusedError.
+// Dial opens a raft stream to the server at addr, whose node ID must equal target. If the server
+// refuses, the error is a *RefusedError.
 func (l *Layer) Dial(ctx context.Context, addr, target string) (net.Conn, error) {
 	m := l.mux
 	h := hello{Cluster: m.deps.ClusterID(), From: m.deps.NodeID, To: target}

@@ -20,11 +20,12 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// Mux shares one port between raft, calls and pushed names, and dials such ports of other servers.
+// Mux multiplexes raft, RPC calls and catalog subscriptions on one port, and dials that port on
+// other servers.
 type Mux struct {
 	cfg     Config
 	deps    Deps
-	log     *zap.Logger // for errors that remote peers cause; drops repeated lines
+	log     *zap.Logger // sampled logger for errors caused by remote peers
 	slots   chan struct{}
 	limiter *connlimit.Limiter
 	raft    *Layer
@@ -32,11 +33,11 @@ type Mux struct {
 	names   *listener
 	stats   counts
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 	once   sync.Once
-	err    error // of Close
+	err    error // result of Close
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -44,20 +45,19 @@ type Mux struct {
 	closed   bool
 }
 
-// errClosed is the error of connections that Close interrupts.
+// errClosed is returned for connections that are interrupted by Close.
 var errClosed = fmt.Errorf("the server port was closed, because this server shuts down: %w", net.ErrClosed)
 
-// errSilent is the error of a connection that was closed before its first byte.
+// errSilent means that the client closed the connection without sending anything.
 var errSilent = errors.New("the client closed its connection to the server port before the first byte")
 
 const (
-	// logPeriod and logLimit bound the log: at most logLimit equal lines about remote peers in
-	// logPeriod.
+	// Each message about remote peers is logged at most logLimit times per logPeriod.
 	logPeriod = 10 * time.Second
 	logLimit  = 20
 )
 
-// New returns a Mux that is not open yet.
+// New validates cfg and returns a Mux. Call Open to start listening.
 func New(cfg Config, deps Deps) (*Mux, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 		return zapcore.NewSamplerWithOptions(c, logPeriod, logLimit, 0)
 	}))
 	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, a netip.Addr) {
-		_ = c.Close() // refused; its error does not matter
+		_ = c.Close() // best effort: the connection is being refused
 		m.stats.limited.Add(1)
 		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total (LimitNOFILE; see docs/scale.md)", zap.Stringer("from", a))
 	})
@@ -86,7 +86,7 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	return m, nil
 }
 
-// Open starts to listen. Without an address it does nothing.
+// Open starts listening. It does nothing if Config.Addr is empty.
 func (m *Mux) Open(ctx context.Context) error {
 	if m.cfg.Addr == "" {
 		return nil
@@ -106,8 +106,8 @@ func (m *Mux) Open(ctx context.Context) error {
 	return nil
 }
 
-// limits returns the limits on connections. If there are too many, those that have not been
-// identified yet are closed first. Until then a connection may only send a TLS handshake.
+// limits returns the connection limits. At a limit, unidentified connections are closed first.
+// Until it is identified, a connection may send only a TLS handshake.
 func (m *Mux) limits(perAddress int) connlimit.Limits {
 	return connlimit.Limits{Total: m.cfg.Conns, PerAddress: perAddress, Replace: true, WaitingBytes: maxPendingBytes}
 }
@@ -115,8 +115,8 @@ func (m *Mux) limits(perAddress int) connlimit.Limits {
 // SetLimit changes the limit on new connections from one address; 0 disables it.
 func (m *Mux) SetLimit(perAddress int) { m.limiter.SetLimits(m.limits(perAddress)) }
 
-// Close closes the port and all connections that were not delivered yet. Delivered ones belong
-// to their receivers.
+// Close closes the port and all connections not yet handed to a listener. Connections that were
+// returned by Accept remain the caller's responsibility.
 func (m *Mux) Close() error {
 	m.once.Do(func() {
 		m.cancel(errClosed)
@@ -126,7 +126,7 @@ func (m *Mux) Close() error {
 			m.err = m.listener.Close()
 		}
 		for c := range m.pending {
-			_ = c.Close() // ends its handshake
+			_ = c.Close() // aborts the handshake
 		}
 		m.mu.Unlock()
 		m.wg.Wait()
@@ -144,14 +144,14 @@ func (m *Mux) Addr() net.Addr {
 	return m.listener.Addr()
 }
 
-// Raft returns the raft side of the port.
+// Raft returns the Layer that accepts and dials raft streams.
 func (m *Mux) Raft() *Layer { return m.raft }
 
-// Calls returns the listener for connections with calls. Those with TLS are *tls.Conn after the
-// handshake.
+// Calls returns the listener for RPC connections. It yields TLS connections as a *tls.Conn whose
+// handshake is complete.
 func (m *Mux) Calls() net.Listener { return m.calls }
 
-// Names returns the listener for subscriptions to names; its connections are like those of Calls.
+// Names is like Calls, but returns the listener for catalog subscription connections.
 func (m *Mux) Names() net.Listener { return m.names }
 
 func (m *Mux) accept(l net.Listener) {
@@ -163,7 +163,7 @@ func (m *Mux) accept(l net.Listener) {
 			}
 			return
 		}
-		if err != nil { // for example too many open files; retry when some were closed
+		if err != nil { // for example, too many open files; pause and retry
 			m.log.Error("Cannot accept connections on the server port; retrying", zap.Error(err))
 			select {
 			case <-time.After(acceptPause):
@@ -176,7 +176,7 @@ func (m *Mux) accept(l net.Listener) {
 	}
 }
 
-// serve identifies a connection and delivers it, or closes it.
+// serve identifies a connection and hands it to the matching listener, or closes it on failure.
 func (m *Mux) serve(raw net.Conn) {
 	c := m.deps.TLS.Track(raw)
 	if !m.track(c) {
@@ -215,7 +215,7 @@ func (m *Mux) serve(raw net.Conn) {
 		return
 	}
 	m.stats.refused.Add(1)
-	_ = c.Close() // errors of the TLS shutdown do not matter
+	_ = c.Close() // ignore TLS shutdown errors
 	switch {
 	case m.ctx.Err() != nil:
 	case errors.Is(err, errSilent): // a port scan or a TCP check
@@ -289,9 +289,9 @@ func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 	return t, nil
 }
 
-// acceptRaft checks a raft stream and answers the dialer. It reads the hello even if the stream
-// is refused for another reason, because with unread bytes the close would reset the connection
-// and the dialer would lose the answer.
+// acceptRaft validates a raft stream and answers the dialer. It reads the hello even if the stream
+// will be refused anyway: closing with unread data would reset the connection, and the dialer
+// would lose the answer.
 func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) error {
 	h, reason, err := readHello(c)
 	if err != nil {
@@ -349,7 +349,7 @@ func readByte(c net.Conn) (byte, error) {
 	return b[0], err
 }
 
-// prefixConn returns the bytes that were already read before those of the connection.
+// prefixConn is a net.Conn that replays already consumed bytes before reading any further.
 type prefixConn struct {
 	net.Conn
 	prefix []byte
@@ -369,12 +369,12 @@ func (r *prefixConn) Read(p []byte) (int, error) {
 
 type counts struct{ accepted, limited, refused, handed, raft atomic.Uint64 }
 
-// Stats counts incoming connections since the start.
+// Stats holds cumulative counts of incoming connections.
 type Stats struct {
-	Accepted uint64 // within the limits
+	Accepted uint64 // admitted by the connection limits
 	Limited  uint64 // closed because of a limit
-	Refused  uint64 // accepted, then closed because of their content or silence
-	Handed   uint64 // delivered to raft or calls
+	Refused  uint64 // accepted, then closed after a failed or timed-out handshake
+	Handed   uint64 // delivered to any listener
 	Raft     uint64 // delivered to raft
 }
 
