@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Catalog is a catalog of this server.
+// Catalog gives a Bridge read and write access to one of this server's catalogs.
 type Catalog interface {
 	// Nodes returns all nodes with their services and checks.
 	Nodes() []*catalog.Inventory
@@ -22,15 +22,15 @@ type Catalog interface {
 
 // Deps are the dependencies of a Bridge.
 type Deps struct {
-	Own       Catalog // of this datacenter
+	Own       Catalog // the local datacenter's catalog
 	Into      Catalog // receives the source's entries
 	Transport *http.Transport
-	// Loaded is called after each write that leaves Into with all of the source. Optional.
+	// Loaded, if not nil, is called after each import that leaves Into with a complete copy of the source.
 	Loaded func()
 	Log    *zap.Logger
 }
 
-// Bridge follows one source and publishes to it.
+// Bridge imports the catalog of one Consul datacenter, the source, and publishes local services to it.
 type Bridge struct {
 	cfg      Config
 	deps     Deps
@@ -40,11 +40,11 @@ type Bridge struct {
 	toImport, toPublish signal
 
 	mu        sync.Mutex
-	published int  // instances in the source
-	counted   bool // published was read from the source
+	published int  // number of local instances published in the source
+	counted   bool // whether published has been determined yet
 }
 
-// New returns a Bridge that begins with the copies that deps.Into has.
+// New returns a Bridge whose initial state is the set of entries already imported into deps.Into.
 func New(cfg Config, deps Deps) *Bridge {
 	deps.Log = deps.Log.With(zap.String("datacenter", cfg.Datacenter))
 	b := &Bridge{cfg: cfg, deps: deps, problems: newProblems(deps.Log), toImport: newSignal(), toPublish: newSignal()}
@@ -56,7 +56,7 @@ func New(cfg Config, deps Deps) *Bridge {
 	return b
 }
 
-// Follow keeps Deps.Into up to date until ctx ends. It may be called once.
+// Follow keeps Deps.Into up to date until ctx is done. It must be called at most once.
 func (b *Bridge) Follow(ctx context.Context) {
 	b.deps.Log.Info("following a datacenter of Consul", zap.Strings("addresses", b.cfg.Addresses), zap.Bool("publish", b.cfg.Publish))
 	defer b.deps.Transport.CloseIdleConnections()
@@ -66,14 +66,14 @@ func (b *Bridge) Follow(ctx context.Context) {
 	repeat(ctx, b.toImport, b.importPass)
 }
 
-// Publish keeps this datacenter's services in the source up to date until ctx ends, or removes
-// them if Source.Publish is false. Only the leader calls it, while Follow runs.
+// Publish keeps the local services registered in the source until ctx is done, or deregisters them
+// if Source.Publish is false. Only the leader calls Publish, and only while Follow is running.
 func (b *Bridge) Publish(ctx context.Context) {
 	p := &publisher{Bridge: b, refused: map[string]time.Time{}}
 	repeat(ctx, b.toPublish, p.pass)
 }
 
-// Changed reports a change of Deps.Own. It does not block.
+// Changed notifies the bridge that Deps.Own has changed. It does not block.
 func (b *Bridge) Changed() {
 	if b.cfg.Merged() {
 		b.toImport.send()
@@ -81,8 +81,8 @@ func (b *Bridge) Changed() {
 	b.toPublish.send()
 }
 
-// Silence returns for how long the source's list of services has not been confirmed, or 0 while
-// it counts as current.
+// Silence returns the time since the source last confirmed its service list, or 0 if the list
+// is not stale.
 func (b *Bridge) Silence() time.Duration { return b.follower.silence() }
 
 // Status describes the bridge for operators.

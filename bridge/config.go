@@ -6,7 +6,7 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
-// Source is a datacenter of Consul, as the configuration describes it.
+// Source configures the connection to a followed Consul datacenter.
 type Source struct {
 	Addresses      []string `hcl:"consul" doc:"HTTP APIs of its agents, such as https://10.0.0.9:8501; the next one is used when one fails"`
 	Token          string   `hcl:"token" doc:"ACL token of that cluster: reads all nodes and services, and writes them for publish"`
@@ -17,16 +17,16 @@ type Source struct {
 // Config configures a Bridge.
 type Config struct {
 	Source
-	Datacenter string // of the source
+	Datacenter string // the source's datacenter
 	Own        string // this server's datacenter
-	// Sharing is the number of sources with a common address, which divide its limits.
+	// Sharing is the number of sources that use the same address and so split its request limits.
 	Sharing int
 }
 
 // Merged reports whether the source's entries become part of this datacenter.
 func (c *Config) Merged() bool { return c.Datacenter == c.Own }
 
-// share returns this source's part of a limit.
+// share returns this source's share of a per-address limit, at least 1.
 func (c *Config) share(limit int) int { return max(1, limit/max(1, c.Sharing)) }
 
 const (
@@ -37,22 +37,22 @@ const (
 	maxWrites   = 8
 	// pollRate bounds the requests per second for services without a blocking query.
 	pollRate = 200
-	// pingInterval is the interval of the requests that tell whether the source lives, and the
-	// shortest one of polls.
+	// pingInterval is how often the source is probed for liveness. It is also the minimum
+	// polling interval.
 	pingInterval = time.Second
-	// staleAfter is how long entries count as current without an answer.
+	// staleAfter is how long the source may stay silent before its entries are marked stale.
 	staleAfter = 2 * time.Second
-	// requestTimeout bounds a request, in addition to the wait of a blocking query.
+	// requestTimeout is the timeout for one request. Blocking queries add blockingWait to it.
 	requestTimeout = 10 * time.Second
-	// blockingWait is the wait of a blocking query. It bounds the harm of one that misses a change.
+	// blockingWait is a blocking query's wait time. It bounds the delay if a query misses a change.
 	blockingWait = 30 * time.Second
-	// minPause separates two passes, or two reads of a service that changes all the time.
+	// minPause is the minimum delay between passes, and between reads of a rapidly changing service.
 	minPause = 50 * time.Millisecond
 	// maxBackoff is the longest pause before a failed request is repeated.
 	maxBackoff = 8 * time.Second
 
-	// maxServices, maxBytes and maxEntry bound the memory for one source: the number of service
-	// names, the JSON of all answers, and the JSON of one node or instance.
+	// maxServices, maxBytes and maxEntry bound the memory used per source. They limit the number of
+	// service names, the total size of all JSON responses, and the JSON size of one node or instance.
 	maxServices = 20_000
 	maxBytes    = 512 << 20
 	maxEntry    = 256 << 10

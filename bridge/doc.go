@@ -1,10 +1,10 @@
-// Package bridge connects a datacenter with a cluster of Consul, through that cluster's HTTP API.
+// Package bridge connects a datacenter to a Consul cluster, the source, through its HTTP API.
 //
 // A follower keeps the source's services and nodes in memory. An importer writes them into a
-// Catalog: the replicated one if the source has the name of this datacenter, otherwise one in the
-// memory of each server. DNS and HTTP read them there like all other entries. A publisher writes
-// this datacenter's services into the source.
+// Catalog: the replicated catalog if the source has the same name as the local datacenter, otherwise
+// an in-memory catalog on each server. DNS and HTTP serve them like any other entries. A publisher
+// registers the local datacenter's services in the source.
 //
-// Copies have a mark in their metadata. Importer and publisher compare the marked entries with the
-// wanted ones, so that neither keeps a state that a new leader would lack.
+// Copied entries are marked in their metadata. The importer and the publisher compare the marked
+// entries with the desired ones, so neither keeps state that a new leader would lack.
 package bridge

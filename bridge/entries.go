@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// agentHealth replaces the check serfHealth in copies. Leaders on both sides deregister a node
-	// that has serfHealth and is not in their gossip pool.
+	// agentHealth is the ID that the serfHealth check gets on a copied node. Leaders on both sides
+	// would deregister a node that has serfHealth but is not in their gossip pool.
 	agentHealth = "agentHealth"
-	// metaOriginal has the source's name of a node that was imported under another one.
+	// metaOriginal is the metadata key for the original name of a node that was renamed on import.
 	metaOriginal = "consul-followed-node"
 	// maxName is the longest name that agents can subscribe to.
 	maxName = 1024
-	// maxOutput is how much of a check's output is copied, as agents keep by default.
+	// maxOutput is the maximum number of bytes of check output copied. It matches the agents' default.
 	maxOutput = 4096
 )
 
@@ -31,7 +31,8 @@ func decodeEntry(raw json.RawMessage, into any) error {
 	return json.Unmarshal(raw, into)
 }
 
-// decodeInstances returns the instances of an answer that can be imported, and why one cannot.
+// decodeInstances returns the importable instances in list. It skips invalid entries, and warning
+// describes the last one skipped.
 func decodeInstances(list []json.RawMessage, name string) (out []*catalog.Instance, warning error) {
 	for _, raw := range list {
 		i := new(catalog.Instance)
@@ -77,17 +78,18 @@ func checkNames(names ...string) error {
 	return nil
 }
 
-// isCopy reports whether a bridge has written a node of the source. Reading it would make a loop.
+// isCopy reports whether n, a node in the source, was written by a bridge. Importing such a node
+// would create a loop.
 func isCopy(n *catalog.Node) bool {
 	return n.Meta[catalog.MetaPublished] != "" || n.Meta[catalog.MetaFollowed] != ""
 }
 
-// crosses reports whether a service is of use in the other cluster. Proxies and gateways are not:
-// the two meshes have different certificate authorities.
+// crosses reports whether s should be copied to the other cluster. Imported services are excluded,
+// as are proxies and gateways, because the two meshes have different certificate authorities.
 func crosses(s *catalog.Service) bool { return s.Kind == "" && !s.Followed() }
 
-// copyNode returns a node for another catalog. It has no ID, because a machine keeps its ID when it
-// moves, and a catalog takes two nodes with one ID for a renamed one.
+// copyNode returns a copy of n for the other cluster's catalog. It omits the node ID: a machine keeps
+// its ID when it changes clusters, and a catalog treats a known ID with a new name as a rename.
 func copyNode(n *catalog.Node, name, datacenter string) *catalog.Node {
 	return &catalog.Node{Name: name, Address: n.Address, Datacenter: datacenter, TaggedAddresses: n.TaggedAddresses, Meta: userMeta(n.Meta)}
 }
@@ -124,7 +126,8 @@ func userMeta(meta map[string]string) map[string]string {
 	return out
 }
 
-// withSuffix extends the name of a node. Its last label stays short enough for DNS.
+// withSuffix appends suffix to a node name. If the last label would be too long for DNS, it is
+// truncated and ends in a hash of the full name.
 func withSuffix(name, suffix string) string {
 	const maxLabel, sumBytes = 63, 4
 	start := strings.LastIndexByte(name, '.') + 1

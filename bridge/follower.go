@@ -18,14 +18,14 @@ import (
 	"consul.internal/rpc"
 )
 
-// Objects of problems that concern the whole source.
+// Keys under which problems that affect the whole source are recorded.
 const (
 	objectSource   = "connection"
 	objectServices = "list of services"
 )
 
-// manyStale is the number of stale services above which the whole source counts as stale. That
-// takes a write for each node instead of one for each instance.
+// manyStale is the number of stale services above which the whole source is marked stale, which
+// costs one write per node instead of one per instance.
 const manyStale = 256
 
 var errFiltered = errors.New("ACLs of the followed datacenter hide entries from the federation block's token: give it read on all nodes and services there")
@@ -36,35 +36,35 @@ type follower struct {
 	transport *http.Transport
 	agents    []*consulhttp.Client
 	problems  *problems
-	changed   func()        // reports that snapshot has another result; does not block
-	reads     chan struct{} // bounds the requests that do not block
+	changed   func()        // called when the result of snapshot changes; must not block
+	reads     chan struct{} // semaphore for non-blocking service reads
 	life      context.Context
 	wg        sync.WaitGroup
-	// sawServers is true if the last list had the service "consul". Only decodeNames uses it.
+	// sawServers records whether the last service list included "consul". Only decodeNames uses it.
 	sawServers bool
 
 	mu        sync.Mutex
 	session   *session      // nil while no agent answers
 	connected chan struct{} // closed when a session begins
-	alive     deadline      // staleAfter after the last answer to a ping
+	alive     deadline      // expires staleAfter after the last successful ping
 	names     watch
 	machines  watch
 	nodes     []*catalog.Node
 	services  map[string]*service // by folded name
 	answers   uint64
-	total     int // bytes of all answers
+	total     int // combined size of the stored responses, in bytes
 
-	blocking    int       // queries for services in progress
-	reduced     int       // their limit after a status 429
-	pausedUntil time.Time // after a status 429
+	blocking    int       // number of blocking service queries in flight
+	reduced     int       // lowered limit on blocking queries after an HTTP 429
+	pausedUntil time.Time // end of the pause that follows an HTTP 429
 	rewound     time.Time // when an index last went backwards
 }
 
-// service is a service of the source.
+// service tracks the instances of one service in the source.
 type service struct {
 	watch
 	instances []*catalog.Instance // immutable
-	unlisted  bool                // missing from a list that ACLs have cut
+	unlisted  bool                // missing from an ACL-filtered service list
 	stop      context.CancelFunc
 }
 
@@ -81,8 +81,8 @@ func newFollower(cfg *Config, t *http.Transport, p *problems, changed func()) *f
 	return f
 }
 
-// seed takes the copies of a catalog as the last known state, so that they stay until the source
-// contradicts them. Their age is not known; an election takes half of staleAfter.
+// seed initializes the follower from previously imported entries, which are kept until the source
+// contradicts them. Their age is unknown and assumed to be staleAfter/2, the length of an election.
 func (f *follower) seed(have nodes) {
 	now := time.Now()
 	due := now.Add(staleAfter / 2)
@@ -124,7 +124,7 @@ func (f *follower) run(ctx context.Context) {
 	f.wg.Wait()
 }
 
-// watches iterates over all watches. mu is held.
+// watches iterates over all watches. f.mu must be held.
 func (f *follower) watches() iter.Seq[*watch] {
 	return func(yield func(*watch) bool) {
 		if !yield(&f.names) || !yield(&f.machines) {
@@ -138,7 +138,7 @@ func (f *follower) watches() iter.Seq[*watch] {
 	}
 }
 
-// service returns a service, and adds it if it is new. mu is held.
+// service returns the named service, creating it if necessary. f.mu must be held.
 func (f *follower) service(name string) *service {
 	key := catalog.Fold(name)
 	if s := f.services[key]; s != nil {
@@ -151,7 +151,7 @@ func (f *follower) service(name string) *service {
 			return nil, nil, err
 		}
 		if filtered && len(list) == 0 {
-			return nil, nil, errFiltered // an expired or weakened token must not empty the answers
+			return nil, nil, errFiltered // a token that expired or lost permissions must not erase known instances
 		}
 		instances, warning := decodeInstances(list, name)
 		if filtered {
@@ -167,7 +167,7 @@ func (f *follower) service(name string) *service {
 	return s
 }
 
-// start begins to read a service, unless that has been done. mu is held.
+// start starts the goroutine that watches s, unless it is already running. f.mu must be held.
 func (f *follower) start(s *service) {
 	if s.stop == nil {
 		ctx, stop := context.WithCancel(f.life)
@@ -176,7 +176,7 @@ func (f *follower) start(s *service) {
 	}
 }
 
-// drop forgets a service. mu is held.
+// drop stops watching a service and discards its state. f.mu must be held.
 func (f *follower) drop(key string) {
 	s := f.services[key]
 	s.stop()
@@ -194,7 +194,8 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 	if len(tags) > maxServices {
 		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
 	}
-	// The service "consul" always exists. Older versions, and the anonymous token, get no header.
+	// The "consul" service always exists, so an empty list means that ACLs filtered it. Consul omits
+	// the header that says so in older versions and for the anonymous token.
 	if len(tags) == 0 && !filtered && f.sawServers {
 		return nil, nil, errFiltered
 	}
@@ -244,11 +245,11 @@ func (f *follower) decodeNodes(body []byte, filtered bool) (store func(), warnin
 // snapshot is the known state of the source.
 type snapshot struct {
 	session    *session // nil while no agent answers
-	loaded     bool     // everything has been requested once
+	loaded     bool     // the initial requests for both lists and all services have finished
 	stale      bool
 	nodes      []*catalog.Node
 	nodesStale bool
-	services   []serviceState // the latest answer first
+	services   []serviceState // most recently read first
 }
 
 type serviceState struct {

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// oldSuffix is added to the name of a node that this datacenter has too.
+	// oldSuffix is appended to an imported node's name if a local node has the same name.
 	oldSuffix = "-old"
-	// batchOps is the number of operations after which a transaction is sent. It delays other
-	// writes by some milliseconds.
+	// batchOps is the number of operations at which a transaction is considered full. A transaction
+	// of this size delays other writes by a few milliseconds.
 	batchOps = 128
 )
 
-// importPass makes the copies in the catalog equal to the source. It returns when the next pass is
-// due without a change.
+// importPass brings the imported entries in line with the source. It returns how long to wait
+// before the next pass if nothing changes.
 func (b *Bridge) importPass(ctx context.Context) time.Duration {
 	const object = "import"
 	source, have := b.follower.snapshot(), index(b.deps.Into.Nodes())
@@ -40,7 +40,7 @@ func (b *Bridge) importPass(ctx context.Context) time.Duration {
 	return time.Minute
 }
 
-// Remove deletes all copies from a catalog. It reports whether there were any.
+// Remove deletes all imported entries from c and reports whether there were any.
 func Remove(ctx context.Context, c Catalog) (found bool, err error) {
 	for err == nil {
 		all := c.Nodes()
@@ -66,8 +66,8 @@ func mark(meta map[string]string, stale bool) {
 	}
 }
 
-// wanted returns the copies that the catalog should have. The answers for several services have the
-// same node; the latest one counts.
+// wanted returns the imported entries that the catalog should contain. If a node appears in the
+// responses for several services, the most recent response wins.
 func (b *Bridge) wanted(source snapshot, have nodes) nodes {
 	want, own := nodes{}, nodes{}
 	for key, n := range have {
@@ -84,7 +84,7 @@ func (b *Bridge) wanted(source snapshot, have nodes) nodes {
 			name := i.Node.Name
 			if ours := own[catalog.Fold(name)]; ours != nil {
 				if ours.hasTwin(i) || agentFailed(i) {
-					continue // the machine has moved
+					continue // the machine has moved to this cluster
 				}
 				for own[catalog.Fold(name)] != nil || inSource[catalog.Fold(name)] {
 					name = withSuffix(name, oldSuffix)
@@ -124,8 +124,8 @@ func agentFailed(i *catalog.Instance) bool {
 	return slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool { return c.CheckID == catalog.SerfHealth && c.Status == catalog.Critical })
 }
 
-// reconcile writes the difference. It adds before it removes, so that a service that changes its
-// node always has an instance. complete is false if another pass is needed.
+// reconcile updates c to match the desired entries. It adds before it removes, so a service that
+// moves between nodes always has an instance. complete is false if another pass is needed.
 func reconcile(ctx context.Context, c Catalog, have, want nodes) (complete bool, err error) {
 	complete = true
 	var groups [][]kv.Op
@@ -162,7 +162,7 @@ func reconcile(ctx context.Context, c Catalog, have, want nodes) (complete bool,
 	return applied, errors.Join(err, failed)
 }
 
-// removals returns the operations that delete the copies which are not wanted.
+// removals returns the operations that delete the imported entries that are no longer wanted.
 func removals(have, want nodes) (groups [][]kv.Op) {
 	none := newNode(nil)
 	for key, n := range have {
@@ -172,7 +172,7 @@ func removals(have, want nodes) (groups [][]kv.Op) {
 			continue
 		}
 		if !imported {
-			kept = none // its agent has moved here
+			kept = none // the node's agent has moved to this cluster
 		}
 		services, checks := n.surplus(kept)
 		for _, s := range services {
@@ -189,8 +189,8 @@ func removals(have, want nodes) (groups [][]kv.Op) {
 	return groups
 }
 
-// transact applies groups of operations, several in one transaction. A refused group does not stop
-// the others. applied is false if the catalog has changed under one of them.
+// transact applies groups of operations, batching several groups per transaction. A rejected group
+// does not stop the rest. applied is false if any group conflicted with a concurrent catalog change.
 func transact(ctx context.Context, c Catalog, groups [][]kv.Op) (applied bool, failed error) {
 	applied = true
 	for single := 0; len(groups) > 0; {

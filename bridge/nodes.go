@@ -8,7 +8,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// nodes is a catalog, or a part of one. All keys are folded names or IDs.
+// nodes indexes all or part of a catalog. Keys at every level are case-folded names or IDs.
 type nodes map[string]*node
 
 type node struct {
@@ -34,7 +34,7 @@ func index(list []*catalog.Inventory) nodes {
 	return out
 }
 
-// put adds a service, unless it is nil, and checks.
+// put adds s and the given checks to n. s may be nil.
 func (n *node) put(s *catalog.Service, checks ...*catalog.Check) {
 	if s != nil {
 		n.services[catalog.Fold(s.ID)] = s
@@ -59,15 +59,15 @@ func (n *node) imported() bool {
 	return true
 }
 
-// hasTwin reports whether the node is an external one with the same instance, as after "consul
-// migrate". Neither side needs a copy of it.
+// hasTwin reports whether n is an external (agentless) node that already has an instance matching
+// i, as happens after "consul migrate". Such an instance is neither imported nor published.
 func (n *node) hasTwin(i *catalog.Instance) bool {
 	s := n.services[catalog.Fold(i.Service.ID)]
 	return s != nil && !s.Followed() && !n.hasAgent() && n.Address == i.Node.Address &&
 		s.Name == i.Service.Name && s.Address == i.Service.Address && s.Port == i.Service.Port
 }
 
-// checksByService returns the checks by folded service ID; those of the node have "".
+// checksByService groups n's checks by case-folded service ID. Node-level checks are under "".
 func (n *node) checksByService() map[string][]*catalog.Check {
 	out := map[string][]*catalog.Check{}
 	for _, c := range n.checks {
@@ -88,8 +88,9 @@ func (n *node) instances() iter.Seq[*catalog.Instance] {
 	}
 }
 
-// additions returns the registrations that give have, which may be nil, all that n has. The node's
-// checks are first and each service comes with its own, so that no failed instance appears healthy.
+// additions returns registrations for the parts of n that are missing or different in the existing
+// node, which may be nil. Node-level checks come first, and each service is registered together with
+// its checks, so a failing instance never appears healthy.
 func (n *node) additions(have *node) []catalog.Registration {
 	if have == nil {
 		have = newNode(&catalog.Node{})
@@ -111,7 +112,8 @@ func (n *node) additions(have *node) []catalog.Registration {
 	return out
 }
 
-// surplus returns what n has and want lacks, without the checks that go with their service.
+// surplus returns the services and checks of n that are absent from want. It omits the checks of
+// surplus services, because removing a service also removes its checks.
 func (n *node) surplus(want *node) (services []*catalog.Service, checks []*catalog.Check) {
 	for id, s := range n.services {
 		if want.services[id] == nil {

@@ -15,10 +15,11 @@ import (
 )
 
 const (
-	// maxProblems bounds the list. A fault of the whole source is one problem, not one for each name.
+	// maxProblems limits the number of recorded problems. A failure of the whole source counts once,
+	// not once per service.
 	maxProblems = 100
-	// problemLife is how long a problem stays that is not reported again. It is longer than the
-	// interval of every request and pass.
+	// problemLife is how long a problem is kept after it was last reported. It exceeds every retry
+	// and pass interval.
 	problemLife = 2 * time.Minute
 	// logPause is the minimum time between two warnings about one object.
 	logPause = time.Minute
@@ -32,14 +33,14 @@ type problems struct {
 }
 
 type problem struct {
-	text         string // "" when it is solved
+	text         string // empty once resolved
 	seen, logged time.Time
-	announced    bool // the log has it as unsolved
+	announced    bool // a warning was logged, and no resolution since
 }
 
 func newProblems(log *zap.Logger) *problems { return &problems{log: log, all: map[string]*problem{}} }
 
-// set records the result of an attempt; nil solves the object's problem.
+// set records the result of the latest attempt for object. A nil err resolves the problem.
 func (p *problems) set(object string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +93,7 @@ func (p *problems) list() []string {
 	return out
 }
 
-// Explain returns the error of a request to a source with its remedy.
+// Explain formats an error from a request to a source, adding a suggested fix if one is known.
 func Explain(err error) string {
 	var remedy string
 	switch status := consulhttp.Status(err); {

@@ -17,30 +17,32 @@ import (
 )
 
 const (
-	// auditInterval is how often the published entries are read from the source, to repair what
-	// others have changed.
+	// auditInterval is how often the published entries are read back from the source, to undo
+	// changes made by other clients.
 	auditInterval = time.Minute
-	// secondAudit is when a new leader reads them again: by then the requests of the former one
-	// have ended.
+	// secondAudit is the delay between a new leader's first and second audits. By then the previous
+	// leader's requests have finished or timed out.
 	secondAudit = requestTimeout
 )
 
-// publisher writes this datacenter's services into the source, for one term of a leader.
+// publisher registers the local services in the source for the duration of one leadership term.
 //
-// Published nodes have names of their own. The source's leader deregisters a node again and again
-// while a member of that name has left, and a running agent there removes unknown services.
+// Nodes are published under a suffixed name. With the original name, the source's leader would keep
+// deregistering a node that left its gossip pool, and an agent of that name still running there
+// would remove the services it does not know.
 type publisher struct {
 	*Bridge
 	in        *session
 	nextAudit time.Time
-	taken     map[string]bool // names of the source's other nodes
+	taken     map[string]bool // names of source nodes that this datacenter did not publish
 
 	state   sync.Mutex           // guards the fields below during concurrent requests
-	have    nodes                // published entries; nil if they must be read
-	refused map[string]time.Time // by object: when the source has refused it
+	have    nodes                // published entries; nil forces an audit
+	refused map[string]time.Time // when the source last rejected each object
 }
 
-// pass writes the difference, and returns when the next pass is due without a change.
+// pass brings the published entries up to date. It returns how long to wait before the next pass
+// if nothing changes.
 func (p *publisher) pass(ctx context.Context) time.Duration {
 	const object = "publishing"
 	if !p.cfg.Publish && p.have != nil && len(p.have) == 0 && time.Now().Before(p.nextAudit) {
@@ -60,7 +62,7 @@ func (p *publisher) pass(ctx context.Context) time.Duration {
 	}
 	if err != nil {
 		needed := p.cfg.Publish || len(p.have) > 0
-		p.have = nil // a write may have happened
+		p.have = nil // a failed write may still have been applied
 		if ctx.Err() == nil && needed {
 			p.problems.set(object, fmt.Errorf("could not update the services published in the followed datacenter; retrying: %w", err))
 		}
@@ -94,7 +96,7 @@ func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (c
 	return p.in.agent.Do(ctx, method, path, in, out)
 }
 
-// audit reads the published entries from the source, if that is due.
+// audit reloads the published entries from the source if an audit is due.
 func (p *publisher) audit(ctx context.Context, s *session) error {
 	if s == p.in && p.have != nil && time.Now().Before(p.nextAudit) {
 		return nil
@@ -117,7 +119,7 @@ func (p *publisher) audit(ctx context.Context, s *session) error {
 		}
 		g.Go(func() error {
 			found, _, err := consulhttp.ReadNode(ctx, p, n.Name)
-			if refuses(err) { // its content is written again
+			if refuses(err) { // treat the node as empty, so that it is republished
 				found, err = &catalog.Inventory{Node: &n}, nil
 			}
 			if found != nil {
@@ -181,7 +183,8 @@ func publishedObject(node, id string) string {
 	return fmt.Sprintf("publishing %.100q on node %.100q", id, node)
 }
 
-// write adds before it removes, so that a service that changes its node always has an instance.
+// write updates the source to match want. It adds before it removes, so a service that moves
+// between nodes always has an instance.
 func (p *publisher) write(ctx context.Context, want nodes) error {
 	maps.DeleteFunc(p.refused, func(_ string, at time.Time) bool { return time.Since(at) >= maxBackoff })
 	for key := range want {
@@ -203,7 +206,7 @@ func (p *publisher) write(ctx context.Context, want nodes) error {
 	return nil
 }
 
-// add registers the missing services and checks of one node, and updates have.
+// add registers one node's missing or changed services and checks, and records them in have.
 func (p *publisher) add(ctx context.Context, have, want *node) error {
 	if want == nil {
 		return nil
@@ -225,7 +228,8 @@ func (p *publisher) add(ctx context.Context, have, want *node) error {
 	return nil
 }
 
-// remove deregisters the surplus services and checks of one node, and updates have. A removed node has no name.
+// remove deregisters one node's surplus services and checks, and deletes them from have. If want is
+// nil, it deregisters the whole node and clears have.Name.
 func (p *publisher) remove(ctx context.Context, have, want *node) error {
 	deregister := func(field, id string, then func()) error {
 		body := map[string]string{"Datacenter": p.cfg.Datacenter, "Node": have.Name}
@@ -258,7 +262,8 @@ func (p *publisher) remove(ctx context.Context, have, want *node) error {
 	return nil
 }
 
-// send writes one object. A refusal of this object is a problem, not an error: the others go on.
+// send writes one object to the source. If the source rejects only this object, send records a
+// problem and returns false with a nil error, so that the remaining objects are still written.
 func (p *publisher) send(ctx context.Context, object, path string, body any) (done bool, err error) {
 	p.state.Lock()
 	_, wait := p.refused[object]
@@ -278,16 +283,16 @@ func (p *publisher) send(ctx context.Context, object, path string, body any) (do
 	return err == nil, nil
 }
 
-// refuses reports whether an error may concern one object only. Consul reports invalid entries with
-// status 500.
+// refuses reports whether err may be the rejection of a single object rather than a general failure.
+// That includes HTTP 500, which Consul returns for invalid entries.
 func refuses(err error) bool {
 	status := consulhttp.Status(err)
 	return status.Code != 0 && status.Code <= http.StatusInternalServerError && status.Code != http.StatusTooManyRequests &&
 		!strings.Contains(status.Text, "ACL not found") && !strings.Contains(status.Text, "No cluster leader")
 }
 
-// registration returns the body of a registration. Newer fields are left out while they are empty,
-// because Consul refuses fields that it does not know.
+// registration returns the request body for /v1/catalog/register. Newer fields are omitted when
+// empty, because Consul rejects unknown fields.
 func registration(datacenter string, r catalog.Registration) map[string]any {
 	checks := []any{}
 	for _, c := range r.Checks {

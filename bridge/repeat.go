@@ -7,7 +7,7 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// signal wakes one goroutine. Signals that it has not taken yet count as one.
+// signal wakes one goroutine. Pending signals are coalesced.
 type signal chan struct{}
 
 func newSignal() signal { return make(signal, 1) }
@@ -19,8 +19,8 @@ func (s signal) send() {
 	}
 }
 
-// repeat calls pass until ctx ends: after each signal, and after the time that pass returns. A
-// pass reads a whole catalog, so the pause after it grows with its duration.
+// repeat calls pass until ctx is done, each time a signal arrives or the delay returned by pass
+// elapses. Each pass reads a whole catalog, so slower passes are followed by longer pauses.
 func repeat(ctx context.Context, due signal, pass func(context.Context) time.Duration) {
 	const maxPause = 500 * time.Millisecond
 	for ctx.Err() == nil {

@@ -11,8 +11,8 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// session is a time in which one agent of the source answers without interruption. Indexes and
-// connections are not trusted beyond it.
+// session is a period of uninterrupted contact with one of the source's agents. Query indexes and
+// connections are not reused across sessions.
 type session struct {
 	agent *consulhttp.Client
 	ctx   context.Context
@@ -29,14 +29,14 @@ func Ping(ctx context.Context, agent *consulhttp.Client) error {
 	return err
 }
 
-// ping begins and ends sessions until ctx ends. It changes the agent when one fails, and doubles
-// its time limit when all have.
+// ping probes the source until ctx is done, starting and ending sessions accordingly. It moves to
+// the next agent after a failure, and doubles the timeout once every agent has failed.
 func (f *follower) ping(ctx context.Context) {
-	own := f.transport.Clone() // a ping must not wait for a handshake while reads have all connections
+	own := f.transport.Clone() // separate pool: a ping must not wait for a handshake because reads occupy every connection
 	defer own.CloseIdleConnections()
 	least := staleAfter
 	if len(f.agents) > 1 {
-		least = 750 * time.Millisecond // the next agent answers before names are stale
+		least = 750 * time.Millisecond // fail over to the next agent before entries become stale
 	}
 	for at, failures, limit := 0, 0, least; ; {
 		began, agent := time.Now(), f.agents[at]
@@ -98,7 +98,8 @@ func (f *follower) failed(agent *consulhttp.Client, err error) {
 	f.endSession()
 }
 
-// endSession cancels all requests. Each result must be confirmed in the next session. mu is held.
+// endSession cancels all requests. Their results become stale unless the next session confirms
+// them. f.mu must be held.
 func (f *follower) endSession() {
 	if f.session == nil {
 		return
@@ -110,7 +111,7 @@ func (f *follower) endSession() {
 	}
 }
 
-// awaitSession returns the present or the next session, or nil when ctx ends.
+// awaitSession returns the current session, waiting for one if necessary, or nil once ctx is done.
 func (f *follower) awaitSession(ctx context.Context) *session {
 	for ctx.Err() == nil {
 		f.mu.Lock()
@@ -127,7 +128,7 @@ func (f *follower) awaitSession(ctx context.Context) *session {
 	return nil
 }
 
-// deadline is the time at which something turns stale. The zero value never does.
+// deadline is the time at which a result becomes stale. The zero value never expires.
 type deadline struct {
 	at    time.Time
 	timer *time.Timer

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// recentChange is how long a change gives a service precedence for blocking queries.
+	// recentChange is how long after a change a service has priority for a blocking query.
 	recentChange = 10 * time.Minute
 	// throttleLife is how long the number of blocking queries stays reduced after a status 429.
 	throttleLife = 5 * time.Minute
@@ -23,32 +23,33 @@ const (
 
 // watch keeps the result of one path up to date. follower.mu guards the fields below decode.
 type watch struct {
-	object string // for messages
+	object string // name used in logs and problem reports
 	path   string
-	list   bool // always uses a blocking query
-	// decode checks a changed answer. store is called with follower.mu held.
+	list   bool // true for the node and service lists, which always get a blocking query
+	// decode parses and validates a response that differs from the previous one. The returned store
+	// function is called with follower.mu held.
 	decode func(body []byte, filtered bool) (store func(), warning, err error)
 
-	due      deadline // set while the result is not confirmed
-	tried    bool     // a request has ended, with any result
-	read     uint64   // order of the last answer among all
+	due      deadline // when the result becomes stale; set only while it is unconfirmed
+	tried    bool     // at least one request has finished, successfully or not
+	read     uint64   // sequence number of the last response, from follower.answers
 	size     int
 	modified time.Time // when an answer last differed from the one before
 	dropped  bool      // the service no longer exists
 }
 
-// reader is the state of the goroutine of a watch.
+// reader holds the state private to the goroutine that runs a watch.
 type reader struct {
 	*follower
 	*watch
 	in       *session
-	index    uint64 // of the last answer in this session; 0 for a read that does not block
+	index    uint64 // last X-Consul-Index seen in this session; 0 forces a non-blocking read
 	sum      [sha256.Size]byte
 	filtered bool
-	warning  error // about the last answer
+	warning  error // non-fatal problem found in the last response
 }
 
-// keep reads a path again and again until ctx ends.
+// keep keeps w up to date until ctx is done, retrying failed requests with backoff.
 func (f *follower) keep(ctx context.Context, w *watch) {
 	r := &reader{follower: f, watch: w}
 	for backoff := minPause; ; {
@@ -75,7 +76,8 @@ func (f *follower) keep(ctx context.Context, w *watch) {
 	}
 }
 
-// next gets one answer: at once, by a blocking query, or after the interval of polls.
+// next fetches one response. With no known index it reads immediately. Otherwise it uses a blocking
+// query if the limit allows, and falls back to polling.
 func (r *reader) next(ctx context.Context) error {
 	if r.index > 0 {
 		if r.beginBlocking() {
@@ -129,7 +131,7 @@ func (r *reader) request(ctx context.Context, path string, limit time.Duration) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := ctx.Err(); err != nil || r.dropped {
-		return err // an answer of an ended session confirms nothing
+		return err // discard a response that arrives after its session or watch has ended
 	}
 	if store != nil {
 		if r.total-r.size+len(body) > maxBytes {
@@ -153,8 +155,8 @@ func (r *reader) request(ctx context.Context, path string, limit time.Duration) 
 	return nil
 }
 
-// advance takes the index of an answer. If it is lower than before, other blocking queries may wait
-// for indexes that are far away, so all begin again. mu is held.
+// advance records a response's index. If the index went backwards, other blocking queries may be
+// waiting for indexes far in the future, so it restarts all watches. r.mu must be held.
 func (r *reader) advance(index uint64) {
 	if index < r.index && time.Since(r.rewound) > blockingWait {
 		r.rewound = time.Now()
@@ -168,7 +170,7 @@ func (r *reader) advance(index uint64) {
 func (r *reader) fail(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Broken connections and an invalid token concern all services; the list reports them.
+	// A broken connection or an invalid token affects every service, so only the list watches report it.
 	if r.list || !r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0) {
 		r.problems.set(r.object, fmt.Errorf("could not read from the followed datacenter; retrying, and known names are answered as stale: %w", err))
 	}
@@ -180,7 +182,8 @@ func (r *reader) fail(err error) {
 	}
 }
 
-// throttle pauses all reads and halves the blocking queries after a status 429. mu is held.
+// throttle pauses all reads and halves the blocking query limit if err is an HTTP 429.
+// f.mu must be held.
 func (f *follower) throttle(err error) {
 	status, now := consulhttp.Status(err), time.Now()
 	if status.Code == http.StatusTooManyRequests && now.After(f.pausedUntil) {
@@ -188,23 +191,23 @@ func (f *follower) throttle(err error) {
 	}
 }
 
-// pause returns how long the source wants no requests.
+// pause returns the time remaining in the pause that follows an HTTP 429, or 0.
 func (f *follower) pause() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return max(0, time.Until(f.pausedUntil))
 }
 
-// blockingLimit returns the permitted number of blocking queries for services. mu is held.
+// blockingLimit returns the current limit on blocking service queries. f.mu must be held.
 func (f *follower) blockingLimit() int {
 	if time.Since(f.pausedUntil) < throttleLife {
 		return f.reduced
 	}
-	return f.cfg.share(maxBlocking) - 2 // the lists have one each
+	return f.cfg.share(maxBlocking) - 2 // reserve one each for the node and service lists
 }
 
-// beginBlocking reports whether the watch may send a blocking query. The last tenth is for services
-// that have changed recently, which thereby replace quiet ones.
+// beginBlocking tries to reserve a blocking query slot and reports whether it succeeded. If slots are
+// scarce, the last tenth is kept for recently changed services, which gradually displace idle ones.
 func (r *reader) beginBlocking() bool {
 	if r.list {
 		return true
