@@ -1,7 +1,7 @@
-// Command consul-discover prints the addresses that a cloud provider has for a string such as
-// "provider=aws tag_key=role tag_value=consul". Agents run it for such items of retry_join.
+// Command consul-discover prints the addresses of the cloud instances that match a query such as
+// "provider=aws tag_key=role tag_value=consul". Agents run it to resolve such retry_join entries.
 //
-// It is a module of its own, because the providers' libraries are larger than the agent.
+// It is a separate module because the providers' libraries are larger than the agent itself.
 package main
 
 import (
@@ -24,7 +24,7 @@ provider's log, which may contain them too.
 
 `
 
-// maxInput bounds the string. The longest ones contain a certificate.
+// maxInput is the maximum query size in bytes. It leaves room for an embedded certificate.
 const maxInput = 1 << 20
 
 func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }

@@ -25,7 +25,7 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// signalQueue is how many signals are kept while another one is handled.
+// signalQueue is the number of signals that can be buffered while one is being handled.
 const signalQueue = 4
 
 func agentCommand(a *command.App) *command.Command {
@@ -55,7 +55,7 @@ func runAgent(a *command.App, args []string) int {
 	return code
 }
 
-// errUsage is returned when the flag package has already printed the mistake.
+// errUsage indicates a flag error that the flag package has already printed.
 var errUsage = errors.New("the command line has an invalid flag: \"consul agent -h\" lists the valid ones")
 
 // load reads the flags in args and the configuration files that they name.
@@ -124,7 +124,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 		leaveOnInterrupt: !settings.Leaving.SkipOnInterrupt, leaveOnTerminate: settings.Leaving.OnTerminate,
 	}
 	defer func() {
-		if wrotePID { // if this agent did not start, the file is another agent's
+		if wrotePID { // otherwise the PID file may belong to another agent
 			removePID(settings.Paths.PIDFile, log.Logger)
 		}
 	}()
@@ -141,19 +141,19 @@ func agent(a *command.App, args []string) (code int, err error) {
 }
 
 // gcPercent makes the garbage collector run more often than Go's default of 100. A server
-// with 30,000 instances uses a tenth less memory, at no measurable cost: the fast path of
-// DNS does not allocate.
+// with 30,000 instances then uses 10% less memory, at no measurable cost because the DNS fast
+// path does not allocate.
 const gcPercent = 75
 
-// tuneMemory sets gcPercent, unless the environment sets GOGC.
+// tuneMemory applies gcPercent unless GOGC is set in the environment.
 func tuneMemory() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 }
 
-// openMetrics returns the metrics registry. It also registers it as the process-wide
-// default of go-metrics, the only one that raft and memberlist report to.
+// openMetrics creates the metrics registry and installs it as the global go-metrics sink,
+// because raft and memberlist report only to the global sink.
 func openMetrics(s *configs.Settings, log *logx.Logger) (*metrics.Registry, error) {
 	r := metrics.New(daemon.MetricsConfig(s))
 	dropped := r.Counter(metrics.LogDropped)
@@ -170,7 +170,7 @@ type reloader struct {
 	mu    sync.Mutex
 }
 
-// reload reads the configuration and applies it. If it has a mistake, nothing changes.
+// reload reads the configuration and applies it. An invalid configuration changes nothing.
 func (r *reloader) reload(context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,7 +194,7 @@ func writePID(path string) error {
 	if path == "" {
 		return nil
 	}
-	if err := os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o644); err != nil { // readable for all, to send signals
+	if err := os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o644); err != nil { // world-readable, for tools that signal the agent
 		return fmt.Errorf("Could not write pid file %s: %w", path, err)
 	}
 	return nil

@@ -21,7 +21,7 @@ func reloadCommand(a *command.App) *command.Command {
 	return c.DoWithClient(func(client *api.Client) int {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
-		// A bare io.EOF is the empty answer of an older agent; a wrapped one is a lost connection.
+		// A bare io.EOF means an empty response from an older agent; a wrapped one, a lost connection.
 		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
 			c.Fail("Error reloading the agent's configuration: %s", err)
 			return 1

@@ -46,7 +46,7 @@ func commands() command.Set {
 	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), move.Commands(), operate.Commands(), sidecar.Commands())
 }
 
-// manualCommand writes the manual pages. The packages are built with it.
+// manualCommand returns the command that writes the manual pages for distribution packages.
 func manualCommand(a *command.App) *command.Command {
 	return a.ManualCommand(commands, version.Version)
 }

@@ -17,8 +17,8 @@ const (
 // are ignored: the agent runs without the service manager.
 func systemdNotify(state string) { _, _ = daemon.SdNotify(false, state) }
 
-// stateReloading returns the state of a reload. It contains the monotonic time, by which
-// systemd matches the READY=1 that follows.
+// stateReloading returns the sd_notify message that announces a reload. It includes a monotonic
+// timestamp, which systemd uses to match the subsequent READY=1 to its reload request.
 func stateReloading() string {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {

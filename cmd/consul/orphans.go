@@ -8,11 +8,11 @@ import (
 	"syscall"
 )
 
-// processOne is true if this is process 1, as in a container.
+// processOne is true if the program runs as PID 1, as in a container.
 var processOne = keepMainThread()
 
-// keepMainThread locks the main goroutine of process 1 to the main thread. That is only
-// possible during the initialization of packages.
+// keepMainThread reports whether this is PID 1 and, if so, locks the main goroutine to the main
+// thread. It must be called during package initialization.
 func keepMainThread() bool {
 	if os.Getpid() != 1 {
 		return false
@@ -21,11 +21,10 @@ func keepMainThread() bool {
 	return true
 }
 
-// reapOrphans runs f. In process 1 it also collects the exit statuses of orphaned
-// processes, such as those that a check's script has started; otherwise they stay as
-// zombies. The kernel gives orphans to the main thread of process 1, and only the main
-// thread's children are collected. f runs on other threads, so that os/exec gets the exit
-// statuses of the processes that f starts.
+// reapOrphans runs f and returns its result. As PID 1, it also reaps orphaned processes, such as
+// those left by check scripts, which would otherwise remain zombies. The kernel reparents orphans to
+// PID 1's main thread, so only that thread's children are reaped. f runs on other threads, which
+// lets os/exec still collect the exit statuses of the processes that f starts.
 func reapOrphans(f func() int) (code int) {
 	if !processOne {
 		return f()

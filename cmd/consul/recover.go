@@ -10,7 +10,8 @@ import (
 	"consul.internal/store"
 )
 
-// raftRecoverCommand is not in package operate, because it works on a server's files.
+// raftRecoverCommand returns the "operator raft recover" command. It is not in package operate,
+// because it works directly on a server's files.
 func raftRecoverCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft recover [options]", "Recovers a cluster that has lost most of its servers",
 		`Makes the remaining servers the only voters, after a majority is lost for good. Writes
@@ -41,7 +42,7 @@ the present and the new list of servers, and asks.
 		if err != nil {
 			return fail(err)
 		}
-		defer func() { _ = r.Close() }() // only read from
+		defer func() { _ = r.Close() }() // opened only for reading
 		printPeers(c, "Present servers:", r.Servers)
 		next, err := remainingPeers(r, keep)
 		if err != nil {
@@ -68,7 +69,7 @@ the present and the new list of servers, and asks.
 	return c
 }
 
-// remainingPeers returns the servers that keep names, as voters and in their present order.
+// remainingPeers returns the servers selected by -keep, in their current order and all as voters.
 func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
 	if !slices.ContainsFunc(r.Servers, func(p store.Peer) bool { return p.ID == r.Self }) {
 		return nil, fmt.Errorf("this server, %s, has left the cluster: recover one of the present servers, or follow raft/peers.info", r.Self)

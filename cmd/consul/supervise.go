@@ -20,28 +20,27 @@ type process struct {
 	done            <-chan struct{} // closed when the agent must stop: after a leave or a fatal error
 	err             func() error    // returns the fatal error once done is closed; nil after a leave
 	notify          func(state string)
-	// changed receives a value when a configuration file changes; nil disables reloads by
-	// file changes.
+	// changed signals that a configuration file has changed. A nil channel disables automatic reloads.
 	changed <-chan struct{}
 	log     *zap.Logger
 
 	leaveOnInterrupt, leaveOnTerminate bool
 }
 
-// restartSignal ends an agent that is started again at once. It never leaves the cluster.
+// restartSignal stops the agent for an immediate restart, without leaving the cluster.
 const restartSignal = syscall.SIGUSR2
 
 // errForced is returned when a second signal interrupts the shutdown.
 var errForced = errors.New("the agent was ended by a second signal before it had shut down")
 
-// supervise opens the agent, handles signals until it ends, and returns the exit code.
-// The error is one that kept the agent from starting.
+// supervise starts the agent, handles signals until it stops, and returns the exit code. The error
+// is non-nil if the agent failed to start or a second signal forced it to exit.
 func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var wg sync.WaitGroup
 	code, err := p.follow(ctx, cancel, &wg, signals)
-	if !errors.Is(err, errForced) { // after a second signal nothing is waited for
+	if !errors.Is(err, errForced) { // a forced exit does not wait for goroutines
 		cancel()
 		wg.Wait()
 	}
@@ -111,23 +110,23 @@ func (p *process) reloadEnded(err error) {
 	}
 }
 
-// end stops the agent after sig. An interrupted agent that does not leave the cluster
-// exits with 1, which scripts rely on; a terminated one exits with 0, so that the service
-// manager records no failure.
+// end stops the agent in response to sig. After SIGINT, an agent that does not leave the cluster
+// exits with 1, which scripts rely on. After SIGTERM it exits with 0, so that the service manager
+// records no failure.
 func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Signal, signals <-chan os.Signal, opened, reloaded <-chan error) (int, error) {
 	p.notify(stateStopping)
 	graceful := sig == os.Interrupt && p.leaveOnInterrupt || sig == syscall.SIGTERM && p.leaveOnTerminate
 	ended := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if reloaded != nil { // a reload that was requested before sig is completed
+		if reloaded != nil { // let a reload in progress finish first
 			p.reloadEnded(<-reloaded)
 		}
 		var err error
 		switch {
-		case opened != nil: // not ready: it has not joined a cluster
+		case opened != nil: // still starting, so there is no cluster to leave
 			cancel()
-			<-opened // the error is the cancellation
+			<-opened // ignore the cancellation error
 		case sig == restartSignal:
 			p.log.Info("Stopping for a restart; services stay registered") // the package's after-install.sh looks for this text
 			p.announceRestart(ctx)
@@ -151,13 +150,13 @@ func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Sig
 				continue
 			}
 			p.log.Warn("Caught a second signal, exiting at once", zap.Stringer("signal", second))
-			return 1, errForced // goroutines that still run end with the process
+			return 1, errForced // remaining goroutines die with the process
 		}
 	}
 }
 
-// shut closes an agent that ends without a signal. A signal during the close ends it at
-// once.
+// shut closes an agent that is stopping for a reason other than a signal. If a signal other than
+// SIGHUP arrives meanwhile, it returns errForced immediately.
 func (p *process) shut(signals <-chan os.Signal) error {
 	closed := make(chan error, 1)
 	var wg sync.WaitGroup
@@ -172,7 +171,7 @@ func (p *process) shut(signals <-chan os.Signal) error {
 				continue
 			}
 			p.log.Warn("Caught a signal while closing, exiting at once", zap.Stringer("signal", sig))
-			return errForced // goroutines that still run end with the process
+			return errForced // remaining goroutines die with the process
 		}
 	}
 }

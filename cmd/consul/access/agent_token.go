@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// fileServices is the kind of token for the services and checks of files.
+	// fileServices is the token kind that registers services and checks from configuration files.
 	fileServices = "config_file_service_registration"
 	// replicationWait bounds the wait for a token to reach the agent's servers.
 	replicationWait = 10 * time.Second
@@ -74,10 +74,10 @@ func reviewAgent(client *api.Client) (*acl.Review, error) {
 	return review, err
 }
 
-// equip creates or updates the agent's policy and token, and sets the token at the agent.
+// equip creates or updates the agent's policy and token, and installs the token on the agent.
 func equip(client *api.Client, agent *acl.Review) (*api.ACLToken, error) {
 	needs := writesOf(agent)
-	primary := &api.QueryOptions{Datacenter: agent.PrimaryDatacenter} // copies may be behind
+	primary := &api.QueryOptions{Datacenter: agent.PrimaryDatacenter} // other datacenters may lag behind the primary
 	policy, err := ensurePolicy(client.ACL(), agentPolicy(agent, needs), primary)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,8 @@ func equip(client *api.Client, agent *acl.Review) (*api.ACLToken, error) {
 	return token, nil
 }
 
-// writesOf returns the permissions for the agent's node and the definitions of its files.
+// writesOf returns the permissions that the agent needs to register its node and the services in
+// its configuration files.
 func writesOf(agent *acl.Review) (needs []acl.Permission) {
 	needs = []acl.Permission{{Resource: acl.Node, Name: agent.Node, Access: acl.Write}}
 	for _, duty := range agent.Duties {
@@ -110,14 +111,14 @@ func writesOf(agent *acl.Review) (needs []acl.Permission) {
 	return needs
 }
 
-// agentPolicy returns the policy of an agent. Identities would not do: they reject names with
-// dots or capitals.
+// agentPolicy returns a policy that grants an agent the given write permissions. Node and service
+// identities cannot be used instead, because they reject names with dots or uppercase letters.
 func agentPolicy(agent *acl.Review, needs []acl.Permission) *api.ACLPolicy {
 	var rules strings.Builder
 	for _, p := range needs {
 		fmt.Fprintf(&rules, "%s %q { policy = \"write\" }\n", p.Resource, p.Name)
 	}
-	// The sum tells apart datacenters, and nodes whose names were shortened or changed here.
+	// The hash keeps the policy name unique across datacenters and truncated or sanitized node names.
 	sum := sha256.Sum256([]byte(agent.Datacenter + "/" + agent.Node))
 	return &api.ACLPolicy{
 		Name:        fmt.Sprintf("agent-%.64s-%x", regexp.MustCompile(`[^\w-]`).ReplaceAllString(agent.Node, "_"), sum[:6]),
@@ -139,8 +140,8 @@ func ensurePolicy(acls *api.ACL, want *api.ACLPolicy, primary *api.QueryOptions)
 	return policy, err
 }
 
-// ensureToken returns the token with the policy and its description, and creates it if there is
-// none. It is global, because DNS reads remote datacenters with it.
+// ensureToken finds or creates the token that links to policy and shares its description. The token
+// is global, because DNS uses it to query remote datacenters.
 func ensureToken(acls *api.ACL, policy *api.ACLPolicy, primary *api.QueryOptions) (*api.ACLToken, error) {
 	linked, _, err := acls.TokenListFiltered(api.ACLTokenFilterOptions{Policy: policy.ID}, primary)
 	if err != nil {
@@ -162,8 +163,8 @@ func ensureToken(acls *api.ACL, policy *api.ACLPolicy, primary *api.QueryOptions
 	return token, err
 }
 
-// awaitRights waits until a server of the agent knows the token and its rules. DNS would fail
-// with a token that is set earlier.
+// awaitRights waits until the token and its rules have reached a server in the agent's datacenter.
+// Installing the token any earlier would make DNS queries fail.
 func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission) error {
 	needs = append([]acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName}}, needs...)
 	question := acl.Question{Permissions: needs[:min(len(needs), acl.MaxQuestion)], Stale: true}

@@ -1,4 +1,4 @@
-// Package access has the commands for access control: tokens, policies, roles, auth
+// Package access implements the access control commands: tokens, policies, roles, auth
 // methods and logins.
 package access
 

@@ -25,8 +25,8 @@ func grantFlags(c *command.Command, roles bool) *grants {
 	return g
 }
 
-// appendFlags adds the -append-... flags, which add to what a token has. The flags of g
-// replace it.
+// appendFlags registers the -append-... flags. They add to a token's existing grants, whereas the
+// flags in g replace them.
 func appendFlags(c *command.Command, g *grants, roles bool) *grants {
 	more := &grants{variables: g.variables}
 	more.flags(c, roles, "append-", " to add")
@@ -53,12 +53,12 @@ func (g *grants) empty() bool {
 		g.templateFile == ""
 }
 
-// templated reports whether a flag names templated policies.
+// templated reports whether any templated policy was given, by name or in a file.
 func (g *grants) templated() bool { return len(g.templates) > 0 || g.templateFile != "" }
 
 const idLength = 36 // length of a complete ID
 
-// completeIDs replaces beginnings of IDs by the complete IDs.
+// completeIDs expands policy and role ID prefixes to full IDs.
 func (g *grants) completeIDs(client *api.Client, c *command.Command) error {
 	for i, id := range g.policyIDs {
 		if len(id) >= idLength {
@@ -85,7 +85,7 @@ func (g *grants) completeIDs(client *api.Client, c *command.Command) error {
 	return nil
 }
 
-// token returns a token with the policies, roles and identities that the flags name.
+// token returns a token with the policies, roles and identities given by the flags.
 func (g *grants) token(client *api.Client, c *command.Command) (*api.ACLToken, error) {
 	if err := g.completeIDs(client, c); err != nil {
 		return nil, err
@@ -118,8 +118,8 @@ func (g *grants) token(client *api.Client, c *command.Command) (*api.ACLToken, e
 	return t, err
 }
 
-// templatedPolicy returns the policy of -templated-policy with its variables, or nil if
-// the flag is not set.
+// templatedPolicy returns the policy given by -templated-policy and -var, or nil if
+// -templated-policy is not set.
 func (g *grants) templatedPolicy() (*api.ACLTemplatedPolicy, error) {
 	switch len(g.templates) {
 	case 0:

@@ -45,7 +45,7 @@ func printMethod(c *command.Command, m *api.ACLAuthMethod, meta bool) func() {
 type methodFlags struct {
 	name, display, description, locality, config *string
 	ttl                                          *time.Duration
-	kubernetes                                   map[string]*string // by key of the configuration
+	kubernetes                                   map[string]*string // -kubernetes-* flags, by auth method Config key
 }
 
 func newMethodFlags(c *command.Command) *methodFlags {
@@ -147,7 +147,7 @@ func methodCreate(a *command.App) *command.Command {
 	})
 }
 
-// findMethod returns the auth method with a name.
+// findMethod returns the named auth method, or an error if it does not exist.
 func findMethod(client *api.Client, c *command.Command, name string) (*api.ACLAuthMethod, error) {
 	m, _, err := client.ACL().AuthMethodRead(name, c.Query())
 	switch {
@@ -356,7 +356,7 @@ func findRule(client *api.Client, c *command.Command, id string) (*api.ACLBindin
 	return r, err
 }
 
-// ruleCommand returns a command that calls do with the binding rule of -id.
+// ruleCommand returns a command that passes the binding rule selected by -id to the do callback.
 func ruleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLBindingRule) int) *command.Command {
 	c := a.New("consul acl binding-rule "+verb+" -id ID [options]", what, what+".\nThe beginning of the ID is enough.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the binding rule, or its beginning.")

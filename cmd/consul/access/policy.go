@@ -44,7 +44,7 @@ func policyCreate(a *command.App) *command.Command {
 	})
 }
 
-// policyID returns the ID of the policy that begins with id or has the name.
+// policyID returns a policy's full ID, looking it up by ID prefix or, if id is empty, by name.
 func policyID(client *api.Client, c *command.Command, id, name string) (string, error) {
 	if id == "" && name == "" {
 		return "", fmt.Errorf("Must specify either the -id or -name parameters to select the policy")
@@ -64,8 +64,8 @@ func policyID(client *api.Client, c *command.Command, id, name string) (string, 
 	return "", fmt.Errorf("No such policy with name: %s", name)
 }
 
-// policyCommand returns a command that calls do with the ID of the policy of -id or
-// -name.
+// policyCommand returns a command that resolves -id or -name to a policy ID and passes it to the
+// do callback.
 func policyCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
 	c := a.New("consul acl policy "+verb+" [options]", what, what+".\nSelect it by -id, of which the beginning is enough, or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the policy, or its beginning.")

@@ -47,7 +47,7 @@ func roleCreate(a *command.App) *command.Command {
 	})
 }
 
-// findRole returns the role whose ID begins with id, or that has the name.
+// findRole looks up a role by ID prefix or, if id is empty, by name.
 func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACLRole, error) {
 	switch {
 	case id == "" && name == "":
@@ -73,13 +73,13 @@ func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACL
 	return r, err
 }
 
-// roleCommand returns a command that calls do with the role of -id or -name. With both,
-// -name becomes the role's new name.
+// roleCommand returns a command that passes the role selected by -id or -name to the do callback.
+// If both flags are given, -name is the role's new name.
 func roleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLRole) int) *command.Command {
 	c := a.New("consul acl role "+verb+" [options]", what, what+".\nSelect it by -id, of which the beginning is enough, or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the role, or its beginning.")
 	name := c.Flags.String("name", "", "Name of the role.")
-	if verb != "update" { // where -name is the new name
+	if verb != "update" { // "update" takes both flags to rename a role
 		c.Exclusive("id", "name")
 	}
 	if flags != nil {

@@ -83,7 +83,8 @@ func templatePreview(a *command.App) *command.Command {
 	})
 }
 
-// previewPolicy returns the templated policy of -name and -var, or the only one in file.
+// previewPolicy returns the templated policy given by -name and -var or, if file is set, the single
+// policy in that file.
 func (g *grants) previewPolicy(name, file string) (*api.ACLTemplatedPolicy, error) {
 	if file == "" {
 		g.templates = command.List{name}

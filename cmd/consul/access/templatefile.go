@@ -9,8 +9,8 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// templateFile is the content of a file with templated policies, in HCL or JSON. It has
-// a block for each, with the fields of the HTTP API:
+// templateFile is the schema of an HCL or JSON file of templated policies. Each policy is one
+// block, with the same fields as in the HTTP API:
 //
 //	TemplatedPolicies {
 //	  TemplateName = "builtin/service"

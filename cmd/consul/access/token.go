@@ -85,8 +85,8 @@ func tokenCreate(a *command.App) *command.Command {
 	})
 }
 
-// tokenCommand returns a command that calls do with the accessor ID of the token of
-// -accessor-id, or with "" for -self.
+// tokenCommand returns a command that resolves -accessor-id to a full accessor ID and passes it to
+// the do callback. With -self, it passes "".
 func tokenCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
 	about := what + ".\nThe beginning of the accessor ID is enough; \"anonymous\" selects the token of\nrequests without one."
 	if verb == "update" {

@@ -11,8 +11,8 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// mergeFlags are the older flags that add to a token's policies, roles and identities
-// instead of replacing them. The -append-... flags replaced them.
+// mergeFlags are the legacy -merge-... flags, which add to a token's policies, roles and
+// identities instead of replacing them. The -append-... flags supersede them.
 type mergeFlags struct{ policies, roles, services, nodes *bool }
 
 func newMergeFlags(c *command.Command) mergeFlags {
@@ -31,8 +31,8 @@ type tokenChanges struct {
 	merges        mergeFlags
 }
 
-// apply changes t: for each kind that has flags, the flags replace what t has, and the
-// -append-... flags add to it.
+// apply updates t from the flags. A plain flag such as -policy-name replaces t's grants of that
+// kind; an -append-... flag adds to them.
 func (f *tokenChanges) apply(t *api.ACLToken, client *api.Client, c *command.Command) error {
 	if f.replace.templated() && f.more.templated() {
 		return errors.New("-templated-policy and -append-templated-policy, or their files, cannot be given together")
@@ -65,7 +65,7 @@ func (f *tokenChanges) apply(t *api.ACLToken, client *api.Client, c *command.Com
 	return nil
 }
 
-// join adds the elements of more that was does not contain.
+// join appends the elements of the second slice to the first, skipping duplicates.
 func join[T any](was, more []*T, same func(a, b *T) bool) []*T {
 	for _, m := range more {
 		if !slices.ContainsFunc(was, func(w *T) bool { return same(w, m) }) {
@@ -82,8 +82,8 @@ func sameLink(a, b *api.ACLLink) bool {
 	return a.ID != "" && a.ID == b.ID || (a.ID == "" || b.ID == "") && a.Name != "" && a.Name == b.Name
 }
 
-// replaceGrants copies the policies, roles and identities of by to t, except for kinds of
-// which by has none.
+// replaceGrants overwrites t's policies, roles and identities with those of the second token.
+// An empty list in the second token leaves t's list unchanged.
 func replaceGrants(t, by *api.ACLToken) {
 	if len(by.Policies) > 0 {
 		t.Policies = by.Policies

@@ -9,14 +9,14 @@ import (
 	"consul.internal/internal/logx"
 )
 
-// Open returns the agent's logger, which writes to stdout and to the configured file and
-// syslog. The returned function writes the remaining lines and closes the outputs.
+// Open returns the agent's logger, which writes to stdout and, if configured, to a file and
+// syslog. The returned function flushes the log and closes the outputs.
 func Open(stdout io.Writer, c configs.Log) (*logx.Logger, func() error, error) {
 	failed := func(err error) (*logx.Logger, func() error, error) {
 		return nil, nil, fmt.Errorf("Failed to setup logging: %w", err)
 	}
 	out := everyWriter{stdout}
-	var closers []io.Closer // in the order of closing, after the logger
+	var closers []io.Closer // closed in order, after the logger
 	file, err := openLogFile(c)
 	if err != nil {
 		return failed(err)
@@ -36,7 +36,7 @@ func Open(stdout io.Writer, c configs.Log) (*logx.Logger, func() error, error) {
 		return failed(errors.Join(err, closeAll(closers)))
 	}
 	return log, func() error {
-		_ = log.Close() // a blocked terminal loses the remaining lines
+		_ = log.Close() // if the terminal is blocked, the remaining lines are lost
 		return closeAll(closers)
 	}, nil
 }

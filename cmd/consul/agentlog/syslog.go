@@ -45,8 +45,8 @@ type severities interface {
 	Err(string) error
 }
 
-// syslogLines writes each line with the severity of its level. It removes the time of
-// text lines, because syslog adds its own.
+// syslogLines sends each log line to syslog with the severity that matches its level. It strips
+// the timestamp from plain-text lines, because syslog adds its own.
 type syslogLines struct{ w severities }
 
 func (s syslogLines) Write(p []byte) (int, error) {
@@ -73,8 +73,8 @@ func (s syslogLines) say(level, text string) error {
 	return s.w.Info(text)
 }
 
-// everyWriter writes to all of its writers, even if one fails: lines reach the file after
-// the terminal is closed.
+// everyWriter is like io.MultiWriter but continues after an error, so that lines still reach the
+// log file after the terminal is closed.
 type everyWriter []io.Writer
 
 func (e everyWriter) Write(p []byte) (int, error) {

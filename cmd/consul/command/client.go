@@ -16,8 +16,8 @@ type clientFlags struct {
 	names                                map[string]bool
 }
 
-// WithClient adds the flags for calls to an agent. With read it also adds -datacenter and
-// -stale.
+// WithClient registers the flags for connecting to an agent and returns c. If read is true, it
+// also registers -datacenter and -stale.
 func (c *Command) WithClient(read bool) *Command {
 	f := &clientFlags{names: map[string]bool{}}
 	c.client = f
@@ -49,7 +49,8 @@ func (c *Command) WithClient(read bool) *Command {
 // prints the error and returns false.
 func (c *Command) Open() (*api.Client, bool) { return c.OpenWith(api.DefaultConfig()) }
 
-// OpenWith is Open for commands that need the address, token and transport, which it sets in cfg.
+// OpenWith is like Open but applies the flags to cfg, so that the caller can inspect the resulting
+// address, token and transport.
 func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 	for _, o := range []struct {
 		to   *string
@@ -84,8 +85,8 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 	return client, true
 }
 
-// unsetEnv removes a variable from the environment. restore sets it again, for programs
-// that the command starts.
+// unsetEnv removes an environment variable and returns a function that restores it, so that child
+// processes still inherit the variable.
 func unsetEnv(name string) (restore func()) {
 	value, ok := os.LookupEnv(name)
 	if !ok {
@@ -95,12 +96,12 @@ func unsetEnv(name string) (restore func()) {
 	return func() { _ = os.Setenv(name, value) }
 }
 
-// Query returns the options for a read that the flags set.
+// Query returns read options based on the -datacenter and -stale flags.
 func (c *Command) Query() *api.QueryOptions {
 	return &api.QueryOptions{Datacenter: c.client.datacenter, AllowStale: c.client.stale}
 }
 
-// Write returns the options for a write that the flags set.
+// Write returns write options based on the -datacenter flag.
 func (c *Command) Write() *api.WriteOptions {
 	return &api.WriteOptions{Datacenter: c.client.datacenter}
 }

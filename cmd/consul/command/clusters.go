@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// Clusters returns, for each raft cluster that has living servers among the members of a
-// datacenter, their names as "{a, b}". More than one is a fault.
+// Clusters groups the live servers among a datacenter's members by raft cluster, and formats each
+// group as "{a, b}". A healthy datacenter has only one group.
 func Clusters(members []*api.AgentMember) []string {
 	const alive = 1
 	byID := map[string][]string{}
@@ -26,8 +26,8 @@ func Clusters(members []*api.AgentMember) []string {
 	return out
 }
 
-// WarnOfClusters prints a warning if the agent's gossip pool has servers of several raft
-// clusters. It prints nothing if the members cannot be read.
+// WarnOfClusters prints a warning if the servers in the agent's gossip pool belong to more than one
+// raft cluster. It prints nothing if the members cannot be read.
 func (c *Command) WarnOfClusters(client *api.Client) {
 	members, _ := client.Agent().Members(false)
 	if all := Clusters(members); len(all) > 1 {

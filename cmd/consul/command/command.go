@@ -12,13 +12,13 @@ import (
 	"github.com/posener/complete"
 )
 
-// App has the standard streams of the process.
+// App holds the standard input, output and error streams that commands use.
 type App struct {
 	In       io.Reader
 	Out, Err io.Writer
 }
 
-// Command is one command of the command line. Do receives the arguments after the flags
+// Command is a subcommand of the consul CLI. Its Do function receives the positional arguments
 // and returns the exit code.
 type Command struct {
 	*App
@@ -28,11 +28,11 @@ type Command struct {
 	// unparsed.
 	Raw func(args []string) int
 
-	synopsis string       // for the list of commands
+	synopsis string       // one-line summary for the command list
 	usage    string       // the part after "Usage: "
 	about    string       // a paragraph or more for -h
 	client   *clientFlags // nil if the command does not call an agent
-	// idle are the transports of the clients that Open returned.
+	// idle lists the transports created by Open. Run closes their idle connections on return.
 	idle []*http.Transport
 	// listFlags is true if -h lists the flags. Parent commands have none.
 	listFlags bool
@@ -41,7 +41,7 @@ type Command struct {
 	rules []func(given map[string]bool) string
 }
 
-// New returns a command. Its flag set prints errors to a.Err.
+// New returns a command with the given help text and an empty flag set that prints errors to a.Err.
 func (a *App) New(usage, synopsis, about string) *Command {
 	name := strings.TrimPrefix(usage, "consul ")
 	if i := strings.IndexAny(name, "[<"); i >= 0 {
@@ -61,7 +61,7 @@ func (a *App) Parent(usage, synopsis, about string) *Command {
 	return c
 }
 
-// Synopsis returns the description for the list of commands.
+// Synopsis returns the one-line summary shown in the command list.
 func (c *Command) Synopsis() string { return c.synopsis }
 
 // Run parses the flags and runs the command.
@@ -88,7 +88,8 @@ func (c *Command) Run(args []string) int {
 	return c.Do(c.Flags.Args())
 }
 
-// AutocompleteArgs completes arguments: file names for commands that take files.
+// AutocompleteArgs returns the shell completer for positional arguments. It suggests file names
+// if the command takes files.
 func (c *Command) AutocompleteArgs() complete.Predictor {
 	if strings.Contains(c.usage, "FILE") {
 		return complete.PredictFiles("*")
@@ -96,7 +97,7 @@ func (c *Command) AutocompleteArgs() complete.Predictor {
 	return complete.PredictNothing
 }
 
-// AutocompleteFlags completes flags and their values.
+// AutocompleteFlags returns the shell completers for the command's flags.
 func (c *Command) AutocompleteFlags() complete.Flags {
 	flags := complete.Flags{}
 	c.Flags.VisitAll(func(f *flag.Flag) {

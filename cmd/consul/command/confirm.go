@@ -16,7 +16,7 @@ func (a *App) Interactive() bool {
 
 // Confirm asks a question on standard error and reports whether the answer is yes.
 func (a *App) Confirm(question string) bool {
-	_, _ = fmt.Fprintf(a.Err, "%s [yes/no] ", question) // as in Say
+	_, _ = fmt.Fprintf(a.Err, "%s [yes/no] ", question) // write errors are ignored; see Say
 	line, _ := bufio.NewReader(a.In).ReadString('\n')   // no answer means no
 	answer := strings.ToLower(strings.TrimSpace(line))
 	if answer == "yes" || answer == "y" {

@@ -1,3 +1,3 @@
-// Package command has what all commands share: flags, help, the API client and output.
-// The commands are in the packages beside this one.
+// Package command provides the code shared by all CLI commands: flags, help, the API client and
+// output. The commands themselves are in sibling packages.
 package command

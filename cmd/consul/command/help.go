@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Help returns the text of -h.
+// Help returns the help text that -h prints.
 func (c *Command) Help() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Usage: %s\n\n%s", c.usage, indentText(strings.TrimSpace(c.about), "  "))
@@ -17,8 +17,7 @@ func (c *Command) Help() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// flagGroups returns the command's own flags, and the flags of all commands that call an
-// agent.
+// flagGroups splits the flags into command-specific flags and the common HTTP API flags.
 func (c *Command) flagGroups() (own, common []*flag.Flag) {
 	c.Flags.VisitAll(func(f *flag.Flag) {
 		if c.client != nil && c.client.names[f.Name] {

@@ -14,8 +14,8 @@ import (
 // list of commands omits it.
 const Manual = "manual"
 
-// ManualCommand returns the command that writes the manual pages of a set and the
-// completion scripts for shells.
+// ManualCommand returns the command that generates shell completion scripts and a manual page for
+// each command in the set.
 func (a *App) ManualCommand(set func() Set, version string) *Command {
 	c := a.New("consul "+Manual+" DIRECTORY", "Writes manual pages and completions",
 		"Writes a manual page (section 1) for each command, generated from its help, and\ncompletion scripts for bash, zsh and fish into a directory.")
@@ -31,7 +31,7 @@ func (a *App) ManualCommand(set func() Set, version string) *Command {
 		files[filepath.Join("man1", "consul.1")] = set().overview(a, version)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
 			path := filepath.Join(args[0], name)
-			err := os.MkdirAll(filepath.Dir(path), 0o755) // readable for all users
+			err := os.MkdirAll(filepath.Dir(path), 0o755) // world-readable
 			if err == nil {
 				err = os.WriteFile(path, []byte(files[name]), 0o644)
 			}
@@ -104,8 +104,8 @@ func roff(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// completions returns the completion scripts by file name. They call the program itself
-// to complete its command line.
+// completions returns the shell completion scripts, keyed by file name. The scripts run the consul
+// binary to get suggestions.
 func completions() map[string]string {
 	return map[string]string{
 		filepath.Join("bash-completion", "completions", "consul"): "complete -C consul consul\n",

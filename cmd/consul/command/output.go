@@ -12,12 +12,12 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// Say prints a line to standard output, and Fail to standard error. Write errors are
-// ignored: there is no other stream to report them on.
+// Say prints a line to standard output; Fail prints one to standard error. Write errors are
+// ignored, because there is no other stream to report them on.
 //
-// On a terminal, control characters in the arguments are escaped. Names and values come
-// from other users and must neither control the terminal nor add a line. Files and pipes
-// get the arguments byte for byte. Arguments with several lines have the type Lines.
+// On a terminal, control characters in the arguments are escaped, so that names and values written
+// by other users cannot control the terminal or inject lines. Files and pipes get the arguments
+// unchanged. Pass multi-line arguments as Lines.
 func (a *App) Say(format string, args ...any)  { say(a.Out, format, args) }
 func (a *App) Fail(format string, args ...any) { say(a.Err, format, args) }
 
@@ -28,11 +28,10 @@ func say(w io.Writer, format string, args []any) {
 	_, _ = fmt.Fprintf(w, format+"\n", args...)
 }
 
-// Table prints rows in columns. The first row is the heading. Cells are escaped as the
-// arguments of Say are.
+// Table prints rows in aligned columns. The first row is the header. Cells are escaped as in Say.
 func (a *App) Table(rows [][]string) {
 	terminal := isTerminal(a.Out)
-	// Columns are separated by two spaces, because cells may contain one.
+	// Separate columns by two spaces, because cells may contain single spaces.
 	w := tabwriter.NewWriter(a.Out, 0, 8, 2, ' ', tabwriter.StripEscape)
 	for _, row := range rows {
 		cells := make([]string, len(row))
@@ -47,12 +46,12 @@ func (a *App) Table(rows [][]string) {
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	_ = w.Flush() // as in Say
+	_ = w.Flush() // write errors are ignored; see Say
 }
 
-// Records returns a writer to w for content that goes to standard output. If standard
-// output is a terminal, the writer escapes control characters except tabs and line ends.
-// Each write must contain whole characters.
+// Records wraps w, whose content is destined for standard output. If standard output is a terminal,
+// the wrapper escapes control characters other than tabs and newlines. A write must not split a
+// UTF-8 sequence.
 func (a *App) Records(w io.Writer) io.Writer {
 	if isTerminal(a.Out) {
 		return escaper{w}
@@ -74,8 +73,8 @@ func isTerminal(w io.Writer) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// Lines is an argument of Say and Fail that keeps its line ends and tabs on a terminal,
-// such as JSON or the rules of a policy.
+// Lines marks an argument to Say or Fail as multi-line text, such as JSON or policy rules. Its
+// newlines and tabs are not escaped on a terminal.
 type Lines string
 
 // escaped formats an argument as fmt does and escapes the result.
@@ -84,7 +83,7 @@ type escaped struct{ arg any }
 func escapeAll(args []any) []any {
 	out := make([]any, len(args))
 	for i, arg := range args {
-		if _, number := arg.(int); number { // it may be the width of another argument
+		if _, number := arg.(int); number { // a width for %*s must remain an int
 			out[i] = arg
 		} else {
 			out[i] = escaped{arg}
@@ -99,8 +98,8 @@ func (e escaped) Format(f fmt.State, verb rune) {
 	case Lines:
 		text = escape(text, true)
 	case error:
-		// Errors in configuration files have a line for each mistake. The indentation
-		// distinguishes them from the command's own lines.
+		// Configuration errors span several lines, one per problem. Indent them to set them
+		// apart from the command's own output.
 		text = strings.ReplaceAll(escape(text, true), "\n", "\n  ")
 	default:
 		text = escape(text, false)
@@ -108,8 +107,8 @@ func (e escaped) Format(f fmt.State, verb rune) {
 	_, _ = io.WriteString(f, text)
 }
 
-// escape replaces control characters and characters that change the direction of text by
-// escape sequences, as Go and JSON write them. If lines is true, tabs and line ends stay.
+// escape replaces control characters, including Unicode bidirectional controls, with Go-style
+// escape sequences. If lines is true, tabs and newlines are preserved.
 func escape(text string, lines bool) string {
 	var b strings.Builder
 	for i := 0; i < len(text); {

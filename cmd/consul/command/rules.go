@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Exclusive rejects command lines with more than one of the flags.
+// Exclusive marks the named flags as mutually exclusive.
 func (c *Command) Exclusive(names ...string) {
 	c.rules = append(c.rules, func(given map[string]bool) string {
 		var found []string
@@ -23,9 +23,8 @@ func (c *Command) Exclusive(names ...string) {
 	})
 }
 
-// Requires rejects command lines with the flag name but none of the flags in with,
-// because name has no effect then. Flags in with that the command does not have are
-// ignored.
+// Requires makes it an error to set the named flag without at least one of the other listed flags,
+// because it would have no effect. Listed flags that the command does not define are ignored.
 func (c *Command) Requires(name string, with ...string) {
 	c.rules = append(c.rules, func(given map[string]bool) string {
 		for _, other := range with {
@@ -45,7 +44,7 @@ func (c *Command) Requires(name string, with ...string) {
 func (c *Command) flagError() string {
 	given := map[string]bool{}
 	c.Flags.Visit(func(f *flag.Flag) {
-		// Scripts write -cas=false and -session="" to omit the flag.
+		// Treat -cas=false and -session="" as unset; scripts use them to mean "no flag".
 		off := f.DefValue == "" || f.DefValue == "0" || f.DefValue == "false"
 		given[f.Name] = !off || f.Value.String() != f.DefValue
 	})

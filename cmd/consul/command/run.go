@@ -14,7 +14,7 @@ import (
 // Set maps names to commands. The name of a subcommand contains a space.
 type Set map[string]func(*App) *Command
 
-// Join merges sets.
+// Join returns a new Set with the commands from all the given sets.
 func Join(sets ...Set) Set {
 	all := Set{}
 	for _, s := range sets {
@@ -50,8 +50,8 @@ func (s Set) Run(a *App, version string, args []string) int {
 	return code
 }
 
-// unknownCommand returns the name of the command that was called, if it does not exist,
-// else "".
+// unknownCommand returns the full name of the invoked command if no such command exists, and ""
+// otherwise.
 func (s Set) unknownCommand(name string, args []string) string {
 	parent := func() bool {
 		for known := range s {
@@ -64,7 +64,7 @@ func (s Set) unknownCommand(name string, args []string) string {
 	switch {
 	case name == "":
 		return ""
-	case s[name] != nil && s[name](&App{}).listFlags: // it has subcommands and arguments of its own
+	case s[name] != nil && s[name](&App{}).listFlags: // a runnable command, so args need not name a subcommand
 		return ""
 	case parent() && len(args) > 0 && !strings.HasPrefix(args[0], "-"):
 		return name + " " + args[0]
@@ -74,7 +74,7 @@ func (s Set) unknownCommand(name string, args []string) string {
 	return name
 }
 
-// hint returns why a command does not exist, or the nearest name.
+// hint explains why the named command is unavailable, or suggests a similarly spelled one.
 func (s Set) hint(name string) string {
 	switch name {
 	case "connect envoy", "connect expose", "connect redirect-traffic", "peering", "troubleshoot", "resource":

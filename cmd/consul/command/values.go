@@ -19,7 +19,7 @@ type Map map[string]string
 
 func (m *Map) String() string { return "" }
 
-// Set adds one pair.
+// Set parses a key=value pair and adds it to m.
 func (m *Map) Set(s string) error {
 	k, v, ok := strings.Cut(s, "=")
 	if !ok || k == "" {
@@ -35,8 +35,8 @@ func (m *Map) Set(s string) error {
 	return nil
 }
 
-// FileHint returns a hint for errors about an argument that contains text. If arg looks
-// like a file name, the user probably meant the content of the file.
+// FileHint returns an error message suffix that suggests the @FILE syntax if arg, which is meant to
+// be literal text, looks like a file name. Otherwise it returns "".
 func FileHint(arg string) string {
 	if info, err := os.Stat(arg); err == nil && info.Mode().IsRegular() {
 		return fmt.Sprintf(" (%s is a file: write @%s for its content)", arg, arg)
@@ -58,7 +58,7 @@ func (c *Command) JSON(v any, indent string) int {
 	return 0
 }
 
-// ByteSize formats a number of bytes for people, in powers of 1024.
+// ByteSize formats n bytes in human-readable form, using powers of 1024.
 func ByteSize(n int) string {
 	if n < 1<<10 {
 		return strconv.Itoa(n) + "B"

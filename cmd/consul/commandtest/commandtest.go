@@ -11,7 +11,7 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// Run runs one command line.
+// Run runs a command line with empty standard input and returns its exit code and output.
 func Run(t *testing.T, set command.Set, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	return RunWith(t, set, "", args...)
@@ -25,8 +25,8 @@ func RunWith(t *testing.T, set command.Set, stdin string, args ...string) (code 
 	return code, out.String(), errs.String()
 }
 
-// Answering starts a fake agent that answers fixed paths, and sets CONSUL_HTTP_ADDR. It
-// returns the requests.
+// Answering starts a fake agent that serves canned responses by path, and points CONSUL_HTTP_ADDR
+// at it. The returned slice records the requests that the agent receives.
 func Answering(t *testing.T, answers map[string]string) *[]string {
 	t.Helper()
 	var seen []string
@@ -50,12 +50,12 @@ type Case struct {
 	Stdin      string
 	Code       int
 	Out, Errs  string
-	Asked      string // part of "METHOD URI TOKEN"; "" matches all
+	Asked      string // expected substring of "METHOD URI TOKEN"; "" matches anything
 	NotAsked   bool   // the command must not send a request
-	ErrsPrefix bool   // Errs is only the beginning
+	ErrsPrefix bool   // match Errs as a prefix of stderr
 }
 
-// Check runs the case. seen is the result of Answering.
+// Check runs the case as a subtest. seen is the request log returned by Answering.
 func (c *Case) Check(t *testing.T, set command.Set, seen *[]string) {
 	t.Helper()
 	t.Run(strings.Join(c.Args, " "), func(t *testing.T) {

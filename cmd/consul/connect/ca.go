@@ -68,7 +68,8 @@ Another provider, key, root certificate or RootGeneration rotates the root.
 			c.Fail("Error parsing config file: %s", err)
 			return 1
 		}
-		// Only the flag counts: get-config shows that of the last change, which must not force the next.
+		// Ignore the file's value: get-config prints the one used for the last change, and that must
+		// not force the next rotation.
 		config.ForceWithoutCrossSigning = *force
 		if _, err := client.Connect().CASetConfig(&config, c.Write()); err != nil {
 			c.Fail("Error setting CA configuration: %s", err)

@@ -1,2 +1,2 @@
-// Package connect has the commands below "consul connect".
+// Package connect implements the "consul connect" subcommands.
 package connect

@@ -11,7 +11,7 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// shortID is the number of characters of a node ID in the short list.
+// shortID is the number of node ID characters shown without -detailed.
 const shortID = 8
 
 func catalogCommand(a *command.App) *command.Command {
@@ -146,7 +146,7 @@ func catalogServicesCommand(a *command.App) *command.Command {
 	})
 }
 
-// listServices returns all tags by service name.
+// listServices returns each service's tags, keyed by service name.
 func listServices(client *api.Client, node string, q *api.QueryOptions) (map[string][]string, error) {
 	if node == "" {
 		services, _, err := client.Catalog().Services(q)
@@ -156,7 +156,7 @@ func listServices(client *api.Client, node string, q *api.QueryOptions) (map[str
 	if err != nil || of == nil {
 		return nil, err
 	}
-	for k, v := range q.NodeMeta { // servers apply it to lists of all nodes only
+	for k, v := range q.NodeMeta { // servers ignore the metadata filter when reading a single node
 		if of.Node.Meta[k] != v {
 			return nil, nil
 		}

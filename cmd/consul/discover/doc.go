@@ -1,5 +1,5 @@
-// Package discover has the commands for service discovery: the catalog, the agent's own
-// services and their maintenance, prepared queries, members, and round-trip times.
+// Package discover implements the service discovery commands: the catalog, local services
+// and their maintenance, prepared queries, members, and round-trip times.
 package discover
 
 import "consul.internal/cmd/consul/command"

@@ -29,7 +29,8 @@ NAME.query.consul.
     $ consul query execute web`)
 }
 
-// queryAction sets Do for a subcommand with n arguments. doing names it in errors.
+// queryAction sets c.Do for a subcommand that takes n arguments. The doing parameter describes the
+// action in error messages, such as "creating the query".
 func queryAction(c *command.Command, n int, doing string, do func(*api.Client, []string) error) *command.Command {
 	c.WithClient(true).Do = func(args []string) int {
 		if len(args) != n {
@@ -59,7 +60,7 @@ or, for "-", from standard input.
 		if err != nil {
 			return err
 		}
-		def.ID = "" // the output of "query read" has one
+		def.ID = "" // the input may come from "query read", which prints an ID
 		id, _, err := client.PreparedQuery().Create(def, c.Write())
 		if err == nil {
 			c.Say("%s", id)
@@ -163,7 +164,7 @@ func queryExecuteCommand(a *command.App) *command.Command {
 	})
 }
 
-// jsonFormat adds the flag -format. The result is true for json.
+// jsonFormat registers the -format flag. The returned bool is set to true by -format=json.
 func jsonFormat(c *command.Command) *bool {
 	asJSON := new(bool)
 	c.Flags.Func("format", "Output format: pretty (the default) or json.", func(s string) error {
@@ -175,13 +176,13 @@ func jsonFormat(c *command.Command) *bool {
 	return asJSON
 }
 
-// findQuery returns the query with exactly this name or ID. A template does not match longer
-// names here, so that a mistyped name deletes nothing.
+// findQuery returns the query with exactly this name or ID. Templates are not matched by prefix, so
+// a mistyped name cannot delete the wrong query.
 func findQuery(c *command.Command, client *api.Client, name string) (*query.Query, error) {
 	if name == "" {
 		return nil, errors.New("the name of the prepared query is empty: select a query without a name by its ID")
 	}
-	// Only management tokens list queries without a name, but every token reads them by ID.
+	// Only management tokens can list unnamed queries, but any token can read one by ID.
 	for _, path := range []string{"/v1/query", "/v1/query/" + name} {
 		var list []*query.Query
 		_, err := client.Raw().Query(path, &list, c.Query())
@@ -216,7 +217,7 @@ func loadQuery(c *command.Command, file string) (*api.PreparedQueryDefinition, e
 	}
 	var q struct {
 		query.Query `hcl:",inline"`
-		_           struct{} `hcl:"CreateIndex"` // in the output of "query read"
+		_           struct{} `hcl:"CreateIndex"` // ignored; present in the output of "query read"
 		_           struct{} `hcl:"ModifyIndex"`
 	}
 	if _, err := hclconf.Decode(root, &q, hclconf.Options{Loose: true}); err != nil {

@@ -58,7 +58,7 @@ coordinates. The second node is the agent's own by default.`).WithClient(false)
 	return c
 }
 
-// agentNodeName returns the name of the agent's node as the coordinates have it.
+// agentNodeName returns the agent's node name, suffixed with its datacenter if wan is true.
 func agentNodeName(c *command.Command, client *api.Client, wan bool) (string, bool) {
 	self, err := client.Agent().Self()
 	if err != nil {

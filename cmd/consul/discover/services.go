@@ -99,7 +99,7 @@ func (f *serviceFlags) registrations(files []string) ([]*api.AgentServiceRegistr
 }
 
 // taggedAddresses parses addresses such as 192.0.2.1:80, [2001:db8::1]:80 and 192.0.2.1.
-// Without a port it is 0, which means the service's port.
+// A missing port becomes 0, which means the service's port.
 func taggedAddresses(in command.Map) (map[string]api.ServiceAddress, error) {
 	if len(in) == 0 {
 		return nil, nil
@@ -119,8 +119,8 @@ func taggedAddresses(in command.Map) (map[string]api.ServiceAddress, error) {
 	return out, nil
 }
 
-// fileRegistrations reads definition files and validates them as the agent does. Dev and
-// CheckOnly disable the checks of settings that only an agent needs.
+// fileRegistrations reads service definition files and validates them as the agent does. It sets
+// Dev and CheckOnly to skip validating settings that only a running agent needs.
 func fileRegistrations(files []string) ([]*api.AgentServiceRegistration, error) {
 	settings, _, err := configs.Resolve(&configs.Input{Files: files, Dev: true, CheckOnly: true}, configs.SystemHost())
 	if err != nil {
@@ -182,7 +182,7 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 	return c
 }
 
-// registration converts a definition from a file for the API client.
+// registration converts a service definition from a file to the API client's type.
 func registration(d *definition.Service) (*api.AgentServiceRegistration, error) {
 	reg := &api.AgentServiceRegistration{
 		Kind: api.ServiceKind(d.Kind), ID: d.ID, Name: d.Name, Tags: d.Tags, Port: d.Port, Address: d.Address,

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// maxClockDifference is the accepted difference between the clocks of two servers.
-	// The Date header that is compared has a resolution of one second.
+	// maxClockDifference is the tolerated clock skew between servers. Skew is measured with the
+	// HTTP Date header, which has a resolution of one second.
 	maxClockDifference = 2 * time.Second
 	// maxRoundTrip is the round-trip time between servers that raft's timers allow with
 	// raft_multiplier 1.
 	maxRoundTrip = 200 * time.Millisecond
-	// maxMultiplier is the largest raft_multiplier.
+	// maxMultiplier is the highest valid value of raft_multiplier.
 	maxMultiplier = 10
 	// httpTimeout bounds a request to another server.
 	httpTimeout = 2 * time.Second
@@ -40,7 +40,7 @@ const (
 	memberFailed = 4
 )
 
-// servers returns the other living servers of this datacenter.
+// servers returns the live servers in the local datacenter, excluding this node.
 func (p *examination) servers() (out []*api.AgentMember) {
 	for _, m := range p.members {
 		if m.Tags["role"] == "consul" && m.Name != p.Node.Name && m.Status == memberAlive {
@@ -50,8 +50,8 @@ func (p *examination) servers() (out []*api.AgentMember) {
 	return out
 }
 
-// remoteClocks compares this machine's clock with those of the other servers, by the Date
-// header of their HTTP API.
+// remoteClocks compares the local clock with the other servers' clocks, using the Date header of
+// their HTTP responses.
 func (p *examination) remoteClocks(ctx context.Context) {
 	if p.self == nil || p.Ports.HTTP <= 0 || len(p.servers()) == 0 {
 		return
@@ -77,8 +77,8 @@ func (p *examination) remoteClocks(ctx context.Context) {
 	}
 }
 
-// clockDifference returns how far the clock of the server at url is ahead of this
-// machine's.
+// clockDifference returns the clock offset of the server at url. It is positive if that server is
+// ahead of the local clock.
 func (p *examination) clockDifference(ctx context.Context, client *http.Client, url string) (time.Duration, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -100,8 +100,8 @@ func (p *examination) clockDifference(ctx context.Context, client *http.Client, 
 	return there.Add(time.Second / 2).Sub(here), nil
 }
 
-// roundTrips compares the round-trip times between the servers, which gossip has
-// measured, with raft's timers.
+// roundTrips checks that the round-trip times between servers, as measured by gossip, are short
+// enough for raft's timeouts.
 func (p *examination) roundTrips(ctx context.Context) {
 	if !p.hasLeader || len(p.servers()) == 0 {
 		return
@@ -141,8 +141,8 @@ func (p *examination) roundTrips(ctx context.Context) {
 	}
 }
 
-// datacenters connects to the servers of other datacenters, and checks for each
-// datacenter whether its servers reach this one.
+// datacenters checks connectivity in both directions between this server and each remote
+// datacenter.
 func (p *examination) datacenters(ctx context.Context) {
 	remote := map[string][]*api.AgentMember{}
 	for _, m := range p.wan {
@@ -150,7 +150,7 @@ func (p *examination) datacenters(ctx context.Context) {
 			remote[dc] = append(remote[dc], m)
 		}
 	}
-	// A server probes one member in each interval, and a new one within two rounds.
+	// A server probes one member per interval, so it reaches a new member within two rounds.
 	rounds := 2 * time.Duration(len(p.wan)) * cmp.Or(p.Gossip.WAN.ProbeInterval, wanProbeInterval)
 	deadline := p.now().Add(min(max(rounds, minProbeWait), maxProbeWait))
 	for _, dc := range slices.Sorted(maps.Keys(remote)) {
@@ -204,7 +204,7 @@ func (p *examination) checkReturnPath(ctx context.Context, dc string, deadline t
 		"the servers of %s do not reach this server: they have no round-trip time for it", dc)
 }
 
-// protections reports ACLs and gossip encryption if they are off.
+// protections checks whether ACLs and gossip encryption are enabled.
 func (p *examination) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
@@ -222,8 +222,8 @@ func (p *examination) protections(context.Context) {
 	p.advise("gossip", "encrypt = \"...\" with a key of: consul keygen, the same on all agents; docs/cluster.md describes how to do it without an interruption", "is not encrypted: everybody who can connect to its port can join")
 }
 
-// gossipVerification reports settings that permit plain gossip in spite of a key, in the files
-// or in the running agent.
+// gossipVerification reports settings that allow unencrypted gossip even though a key is set. It
+// checks both the configuration files and the running agent.
 func (p *examination) gossipVerification() {
 	before := len(p.found)
 	for _, s := range []struct {

@@ -22,14 +22,14 @@ const (
 	packageData   = "/var/lib/consul"
 	// agentTimeout bounds the first request. An agent may wait 10 s for its servers to check the token.
 	agentTimeout = 20 * time.Second
-	// examinationTimeout bounds the whole examination.
+	// examinationTimeout is the time limit for all checks together.
 	examinationTimeout = 2 * time.Minute
 )
 
 // Level is the severity of a finding.
 type Level string
 
-// Levels by severity.
+// Levels, in order of increasing severity.
 const (
 	OK     Level = "ok"
 	Advice Level = "advice" // works, but could be safer or faster
@@ -40,7 +40,7 @@ const (
 type Finding struct {
 	Check  string // what was checked
 	Level  Level
-	Text   string // result
+	Text   string // what the check found
 	Remedy string `json:",omitempty"` // what to do; empty for OK
 }
 
@@ -94,18 +94,18 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	return c
 }
 
-// examination has the data that the checks use, and their findings.
+// examination holds the state of one doctor run: the inputs to the checks and their findings.
 type examination struct {
 	*configs.Settings
 	machine
 	client  *api.Client
-	self    map[string]map[string]any // nil unless the configuration's agent describes itself
+	self    map[string]map[string]any // /v1/agent/self response; nil if unavailable or from the wrong agent
 	members []*api.AgentMember
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
 
-	answers   bool // an agent answers, if only with a refusal
-	noServer  bool // it reaches no server
+	answers   bool // an agent responded, even if only to deny access
+	noServer  bool // the agent cannot reach any server
 	hasLeader bool
 }
 
@@ -148,7 +148,7 @@ func examine(ctx context.Context, c *command.Command, m machine, in *configs.Inp
 	return p.found, true
 }
 
-// checkedHere is the suffix of warnings about addresses that another machine may have.
+// checkedHere is the suffix of address warnings that may not apply on a different machine.
 const checkedHere = " (checked on this machine)"
 
 func (p *examination) configuration(warnings []string) {
@@ -181,7 +181,7 @@ func (p *examination) connect(c *command.Command) bool {
 	return ok
 }
 
-// agent reads the agent's configuration and members. It is no fault if no agent runs,
+// agent reads the running agent's configuration and members. A stopped agent is not a fault,
 // because doctor can be used before the first start.
 func (p *examination) agent(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
@@ -226,7 +226,7 @@ func (p *examination) agent(ctx context.Context) {
 	}
 }
 
-// ownsData reports whether the examined data directory has the node ID of the agent that answers.
+// ownsData reports whether the node ID in the data directory matches the responding agent's.
 func (p *examination) ownsData(self map[string]map[string]any) bool {
 	id, err := os.ReadFile(filepath.Join(p.Paths.DataDir, "node-id"))
 	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))

@@ -15,11 +15,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// tokenNotice is how long before its expiry the token of a followed datacenter is reported.
+// tokenNotice is how far in advance to warn that a followed datacenter's token will expire.
 const tokenNotice = 7 * 24 * time.Hour
 
-// followed checks the datacenters of Consul in the federation block, from this machine and as the
-// leader sees them.
+// followed checks each Consul datacenter in the federation block, first by contacting it directly
+// and then by asking the leader for its status.
 func (p *examination) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
 		transport, err := cfg.Transport(nil)
@@ -81,8 +81,7 @@ func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Clien
 	}
 }
 
-// providerHosts returns the hosts of an item of retry_join that names a cloud provider, separated
-// by spaces.
+// providerHosts resolves a cloud auto-join entry in retry_join to a space-separated list of hosts.
 func (p *examination) providerHosts(ctx context.Context, key, item string) string {
 	hosts, err := cloudjoin.Addrs(ctx, item)
 	if err != nil {

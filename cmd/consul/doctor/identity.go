@@ -13,10 +13,10 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// rootWarning is how long before its end a root is reported, so that a rotation can be planned.
+// rootWarning is how far in advance to warn that a root will expire. It leaves time to plan a rotation.
 const rootWarning = 90 * 24 * time.Hour
 
-// identity checks the certificates of the mesh. It reports nothing where the mesh is not used.
+// identity checks the service mesh certificates. It reports nothing if the mesh is not in use.
 func (p *examination) identity(ctx context.Context) {
 	if p.self == nil {
 		return
@@ -26,7 +26,7 @@ func (p *examination) identity(ctx context.Context) {
 	switch refusal, _ := errors.AsType[api.StatusError](err); {
 	case err == nil:
 		p.judgeIdentity(status, time.Now())
-	case refusal.Code != http.StatusNotFound && !p.noServer: // 404: an earlier release
+	case refusal.Code != http.StatusNotFound && !p.noServer: // 404 means that the agent predates this endpoint
 		p.advise("mesh", "give a token with operator:read", "certificates were not checked: %v", err)
 	}
 }

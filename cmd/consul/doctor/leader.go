@@ -15,7 +15,7 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// electionTime is how long a cluster may be without a leader before that is a fault.
+// electionTime is how long to wait for a leader before reporting a fault.
 const electionTime = 3 * time.Second
 
 // await calls done once a second until it returns true or the deadline has passed.
@@ -29,8 +29,8 @@ func (p *examination) await(ctx context.Context, deadline time.Time, done func()
 	return true
 }
 
-// leader checks whether there is a leader, which needs no token. A fault becomes the first
-// finding, because it explains most others.
+// leader checks that the cluster has a leader; the request needs no token. A missing leader is
+// listed first, because it explains most other findings.
 func (p *examination) leader(ctx context.Context) {
 	if !p.answers {
 		return
@@ -70,7 +70,7 @@ func (p *examination) leader(ctx context.Context) {
 	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
 }
 
-// membership reports failed members, and servers of several raft clusters.
+// membership reports failed members, and servers that are split across several raft clusters.
 func (p *examination) membership(context.Context) {
 	for _, m := range slices.Concat(p.members, p.wan) {
 		if m.Status != memberFailed {
@@ -88,9 +88,9 @@ func (p *examination) membership(context.Context) {
 	}
 }
 
-// alone reports whether the agent runs and has no other living member. It uses the agent's
-// counts, because ACLs may filter the list of members. An agent without servers cannot check
-// tokens, and may refuse both.
+// alone reports whether the agent is running and sees no other live member. It uses the agent's
+// member counts, because ACLs may filter the member list. An agent that reaches no server cannot
+// verify tokens and may withhold the counts too; it is then considered alone.
 func (p *examination) alone() bool {
 	stats, ok := p.self["Stats"]["serf_lan"].(map[string]any)
 	if !ok {
@@ -103,8 +103,8 @@ func (p *examination) alone() bool {
 	return count("members")-count("failed")-count("left") == 1
 }
 
-// isolation explains why an agent has joined none of the addresses of retry_join. It reports
-// whether it found a fault.
+// isolation diagnoses an agent that has not joined any retry_join address. It reports whether it
+// found a fault.
 func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) bool {
 	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool {
 		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
@@ -127,8 +127,8 @@ func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) b
 	return true
 }
 
-// reachableOf returns the addresses that accept connections. It tries all at once, since dead
-// machines take dialTimeout each.
+// reachableOf returns the addresses that accept connections. It dials them concurrently, because
+// each unreachable host takes dialTimeout to fail.
 func (p *examination) reachableOf(ctx context.Context, addrs []netip.AddrPort) []netip.AddrPort {
 	open := make([]netip.AddrPort, len(addrs))
 	var wg sync.WaitGroup

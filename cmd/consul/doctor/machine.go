@@ -21,21 +21,21 @@ import (
 // dialTimeout bounds one attempt to reach a port.
 const dialTimeout = 3 * time.Second
 
-// machine has the calls to the operating system. Tests replace them to simulate faults.
+// machine abstracts the operating system, so that tests can simulate faults.
 type machine struct {
 	host   configs.Host
 	listen func(network, addr string) error
 	dial   func(ctx context.Context, addr string) error
 	lookup func(ctx context.Context, name string) ([]netip.Addr, error)
 	synced func() (bool, error)            // whether the clock is synchronised
-	files  func(pid int) (uint64, error)   // limit of open files of a process; 0 is this process
+	files  func(pid int) (uint64, error)   // a process's open file limit; pid 0 means this process
 	room   func(path string) (room, error) // free space at path
 	root   string                          // directory that contains /etc and /run
 	now    func() time.Time
 	sleep  func(time.Duration)
 }
 
-// room is the free space of a file system: bytes and files.
+// room is a file system's free space, in bytes and inodes.
 type room struct{ bytes, files uint64 }
 
 func systemMachine() machine {
@@ -48,7 +48,7 @@ func systemMachine() machine {
 	}
 }
 
-// listen opens a listener and closes it again.
+// listen tests whether addr can be bound, by opening and closing a listener.
 func listen(network, addr string) error {
 	if network == "udp" {
 		c, err := net.ListenPacket(network, addr)
@@ -117,11 +117,11 @@ func roomAt(path string) (room, error) {
 	return r, nil
 }
 
-// etc returns path below root.
+// etc resolves path relative to m.root.
 func (m machine) etc(path string) string { return filepath.Join(m.root, path) }
 
-// reachable returns an address at which this machine reaches a listener at a: loopback if
-// a is unspecified.
+// reachable converts a listen address to one that can be dialed locally, by replacing an
+// unspecified IP with loopback.
 func reachable(a netip.AddrPort) netip.AddrPort {
 	switch {
 	case !a.Addr().IsUnspecified():

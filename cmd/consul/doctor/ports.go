@@ -15,7 +15,7 @@ import (
 
 // endpoint is an address at which the agent listens.
 type endpoint struct {
-	name, key string // purpose, and the configuration key of the port
+	name, key string // description, and the configuration key that sets the port
 	network   string
 	at        netip.AddrPort
 }
@@ -67,7 +67,7 @@ func (p *examination) ports(context.Context) {
 		case errors.Is(err, syscall.EACCES):
 			p.fault("ports", "run the agent with the packaged unit, which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), or choose a higher one with "+d.key,
 				"this user has no permission to listen at %s (%s)", where, d.name)
-		case errors.Is(err, syscall.EADDRNOTAVAIL): // reported by the check "addresses"
+		case errors.Is(err, syscall.EADDRNOTAVAIL): // already reported by p.addresses
 		default:
 			p.fault("ports", "choose another address or port with "+d.key, "cannot listen at %s (%s): %v", where, d.name, err)
 		}
@@ -125,7 +125,7 @@ func loopback(hostPort string) bool {
 	return err == nil && a.IsLoopback() || hostOf(hostPort) == "localhost"
 }
 
-// hostOf removes the port from an address to join.
+// hostOf returns the host part of a join address.
 func hostOf(s string) string {
 	if host, _, err := net.SplitHostPort(s); err == nil {
 		return host
@@ -133,7 +133,7 @@ func hostOf(s string) string {
 	return strings.Trim(s, "[]")
 }
 
-// portOf returns the port of an address to join, or usual if it has none.
+// portOf returns the port of a join address, or the given default if it has none.
 func portOf(s string, usual int) uint16 {
 	_, text, _ := net.SplitHostPort(s) // "" without a port
 	if port, err := strconv.ParseUint(text, 10, 16); err == nil {
@@ -158,8 +158,8 @@ func (p *examination) joining(ctx context.Context) {
 	p.advise("joining", "set retry_join to two or more servers, or run: consul join ADDRESS", "retry_join is empty: this agent is alone until another one joins it")
 }
 
-// joinAddresses resolves each address in list. It reports names that do not resolve, and
-// lists with fewer than two other machines, which fail when that machine does.
+// joinAddresses resolves each address in list. It reports names that do not resolve, and lists
+// with fewer than two other hosts, since one host is a single point of failure.
 func (p *examination) joinAddresses(ctx context.Context, key string, list []string, self netip.Addr) {
 	if len(list) == 0 {
 		return
@@ -207,8 +207,8 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 	}
 }
 
-// onePerPort reports whether list has an address with a port that this agent does not
-// use, which is another agent on the same machine.
+// onePerPort reports whether list names a port other than this agent's gossip ports, which
+// indicates another agent on the same machine.
 func (p *examination) onePerPort(list []string) bool {
 	for _, s := range list {
 		if _, port, err := net.SplitHostPort(s); err == nil && port != strconv.Itoa(p.Ports.SerfLAN) && port != strconv.Itoa(p.Ports.SerfWAN) {

@@ -8,7 +8,7 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// builtinProxy checks the sidecars and the redirect of virtual addresses, if the proxy is on.
+// builtinProxy checks the sidecars and virtual address redirection, if the proxy is enabled.
 func (p *examination) builtinProxy(ctx context.Context) {
 	if p.self == nil || p.Connect.Proxy == nil {
 		return

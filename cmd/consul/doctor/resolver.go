@@ -13,17 +13,17 @@ import (
 	"strings"
 )
 
-// dnsPort is the port of the name servers in resolv.conf, which cannot name another one.
+// dnsPort is the standard DNS port, the only one that resolv.conf supports.
 const dnsPort = 53
 
 // resolver is a local DNS resolver that can forward a domain to the agent.
 type resolver struct {
 	name   string
-	files  []string       // patterns of its configuration files
+	files  []string       // glob patterns for the resolver's configuration files
 	line   *regexp.Regexp // matches the address that the domain is forwarded to
-	write  string         // file to write
-	text   string         // its content
-	reload string         // command that applies it
+	write  string         // path of the suggested configuration file
+	text   string         // suggested file contents
+	reload string         // command that applies the new configuration
 }
 
 // localResolver checks whether programs on this machine can resolve the agent's names
@@ -94,8 +94,8 @@ func (p *examination) resolver(servers []netip.Addr, at netip.AddrPort, domain s
 	return nil
 }
 
-// forwardsTo reports whether the resolver forwards the domain to the agent at at. If it
-// forwards it to another address, wrong is that address.
+// forwardsTo reports whether r is configured to forward domain to the agent's address. If r
+// forwards it elsewhere, the second result is that other address.
 func (p *examination) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok bool, wrong string) {
 	for _, pattern := range r.files {
 		files, err := filepath.Glob(p.etc(pattern))

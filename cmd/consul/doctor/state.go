@@ -16,19 +16,20 @@ import (
 )
 
 const (
-	// minFiles is the least limit of open files for an agent. One client address may
-	// already use 200 connections.
+	// minFiles is the lowest acceptable open file limit for an agent. A single client address may
+	// use up to 200 connections.
 	minFiles = 1024
-	// enoughFiles is enough for thousands of connections. The packaged unit sets 65,536.
+	// enoughFiles is the recommended open file limit, sufficient for thousands of connections. The
+	// packaged systemd unit sets 65,536.
 	enoughFiles = 16384
-	// minSpace is enough for two segments of the log (64 MiB each) and a snapshot.
+	// minSpace is the minimum free disk space: two log segments (64 MiB each) and a snapshot.
 	minSpace = 256 << 20
-	// enoughSpace leaves about a day to react.
+	// enoughSpace is the free disk space below which doctor warns. It leaves about a day to react.
 	enoughSpace = 1 << 30
-	// minInodes is the least number of free inodes. Every service, check, snapshot and
-	// segment is a file.
+	// minInodes is the minimum number of free inodes. Each service, check, snapshot and log
+	// segment is stored in its own file.
 	minInodes = 1000
-	// expiryNotice is how long before its end a certificate is reported.
+	// expiryNotice is how far in advance to warn that a certificate will expire.
 	expiryNotice = 30 * 24 * time.Hour
 )
 
@@ -68,8 +69,8 @@ func (p *examination) limits(context.Context) {
 	}
 }
 
-// pid returns the process ID of the running agent, from the lock file of its log or from
-// pid_file. It returns 0 if it is unknown.
+// pid returns the running agent's process ID, read from the raft lock file or from pid_file, or 0
+// if it is unknown.
 func (p *examination) pid() int {
 	if p.self == nil {
 		return 0
@@ -147,7 +148,7 @@ func (p *examination) checkOwner(dir string, info fs.FileInfo) {
 		return nil
 	})
 	switch {
-	case err != nil && !errors.Is(err, fs.ErrNotExist): // the running agent removes files
+	case err != nil && !errors.Is(err, fs.ErrNotExist): // a running agent may delete files during the walk
 		p.fault("data", "run the doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
 	case len(strange) > 0:
 		p.fault("data", "chown -R --reference="+dir+" "+dir, "%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?", len(strange), dir, strange[0])
@@ -177,8 +178,8 @@ func (p *examination) checkSpace(dir string) {
 	}
 }
 
-// checkDamage reports empty files that are never empty in a working agent. A crash or a
-// full disk leaves them.
+// checkDamage reports files that are unexpectedly empty, as can happen after a crash or when the
+// disk fills up.
 func (p *examination) checkDamage(dir string) {
 	var leftover int
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

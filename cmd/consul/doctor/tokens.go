@@ -10,7 +10,7 @@ import (
 	"consul.internal/acl"
 )
 
-// tokens checks whether the agent's own tokens can do their work.
+// tokens checks that the agent's own tokens have the permissions they need.
 func (p *examination) tokens(ctx context.Context) {
 	if p.self == nil || !p.ACL.Enabled || p.noServer {
 		return

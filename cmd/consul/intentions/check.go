@@ -38,7 +38,7 @@ func checkCommand(a *command.App) *command.Command {
 		if !ok {
 			return 2
 		}
-		// The public endpoint ignores default_intention_policy. It serves for agents of Consul.
+		// The public endpoint ignores default_intention_policy, so it is only a fallback for Consul agents.
 		d, err := decide(c, client, names)
 		if status, ok := errors.AsType[api.StatusError](err); ok && status.Code == http.StatusNotFound {
 			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())

@@ -13,7 +13,7 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// explainInstances prints the instances that connections to a service can go to.
+// explainInstances prints the instances of service that accept mesh connections.
 func explainInstances(c *command.Command, client *api.Client, service string) {
 	all, _, err := client.Health().Connect(service, "", false, c.Query())
 	switch {
@@ -39,7 +39,8 @@ func explainInstances(c *command.Command, client *api.Client, service string) {
 	c.Table(rows)
 }
 
-// explainProxy prints what the agent's built-in proxy knows about a pair, if the token may see it.
+// explainProxy prints the built-in proxy's status for connections from source to destination, if
+// the token may read it.
 func explainProxy(c *command.Command, client *api.Client, source, destination string) {
 	var status *proxy.Status
 	if _, err := client.Raw().Query("/v1/internal/connect/proxy", &status, nil); err != nil || status == nil {

@@ -78,7 +78,7 @@ func create(c *command.Command, client *api.Connect, i *api.Intention, replace b
 	return err
 }
 
-// serviceNames returns the services of the arguments SRC and DST.
+// serviceNames parses the SRC and DST arguments as service names.
 func serviceNames(args []string) (names [2]string, err error) {
 	if len(args) != len(names) {
 		return names, errors.New("Must specify two arguments: source and destination")

@@ -1,4 +1,4 @@
-// Package intentions has the commands that manage and explain intentions.
+// Package intentions implements the commands that manage and explain intentions.
 package intentions
 
 import (
@@ -33,7 +33,7 @@ func parentCommand(a *command.App) *command.Command {
     $ consul intention check web db`)
 }
 
-// openForOne returns a client for a command whose arguments name one intention.
+// openForOne checks that args is either an ID or a source and destination, then opens a client.
 func openForOne(c *command.Command, args []string) (*api.Client, bool) {
 	if len(args) != 1 && len(args) != 2 {
 		c.Fail("Error: command requires exactly 1 or 2 arguments: an ID, or source and destination")
@@ -88,7 +88,7 @@ func show(c *command.Command, i *api.Intention) int {
 	return c.JSON(i.Permissions, "  ")
 }
 
-// sourceOf returns the source in the form that the commands take.
+// sourceOf formats i's source as it is written on the command line.
 func sourceOf(i *api.Intention) string {
 	if i.SourcePeer != "" {
 		return "peer:" + i.SourcePeer + "/" + i.SourceString()

@@ -1,4 +1,4 @@
-// Package keys has the commands for the key-value store, locks, events, watches and
+// Package keys implements the commands for the key-value store, locks, events, watches and
 // remote execution.
 package keys
 

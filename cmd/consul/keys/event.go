@@ -8,7 +8,7 @@ import (
 	"consul.internal/cmd/consul/command"
 )
 
-// nodeFilter has the flags that select nodes by regular expressions.
+// nodeFilter holds the -node, -service and -tag flags, which select nodes by regular expression.
 type nodeFilter struct {
 	node, service, tag string
 }

@@ -28,7 +28,7 @@ const (
 	defaultExecReplicate = 200 * time.Millisecond
 	// execFailed is the exit code if the program failed on at least one node.
 	execFailed = 2
-	// cleanUp bounds the removal of the job's keys.
+	// cleanUp is the timeout for deleting the job's keys.
 	cleanUp = 5 * time.Second
 )
 
@@ -159,7 +159,7 @@ func (x *execution) open(ctx context.Context) error {
 		x.session, _, err = x.client.Session().Create(s, w)
 		return err
 	}
-	// A session needs a node of its own datacenter.
+	// The session must be bound to a node in the target datacenter, so pick one of its servers.
 	servers, _, err := x.client.Health().Service("consul", "", true, x.Query().WithContext(ctx))
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (x *execution) open(ctx context.Context) error {
 	return err
 }
 
-// publish writes the job to the key-value store and notifies the agents by an event.
+// publish writes the job to the key-value store and fires an event to notify the agents.
 func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 	text, err := json.Marshal(job)
 	if err != nil {
@@ -202,7 +202,8 @@ func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 	return nil
 }
 
-// follow prints the output of the nodes until there is none for the time of -wait.
+// follow prints the nodes' output until they have been silent for the -wait duration, or twice
+// that while any program is still running.
 func (x *execution) follow(ctx context.Context) error {
 	var index uint64
 	for ctx.Err() == nil {
@@ -219,8 +220,8 @@ func (x *execution) follow(ctx context.Context) error {
 	return nil
 }
 
-// poll waits for new output and prints it. It returns false if there is none within
-// quiet.
+// poll waits for new output and prints it. It reports whether any arrived within the quiet
+// period, and returns the index for the next call.
 func (x *execution) poll(ctx context.Context, index uint64, quiet time.Duration) (bool, uint64, error) {
 	until, cancel := context.WithTimeout(ctx, quiet)
 	defer cancel()
@@ -241,8 +242,8 @@ func (x *execution) poll(ctx context.Context, index uint64, quiet time.Duration)
 	}
 }
 
-// print prints output that has not been printed yet. Exit codes come last: their keys
-// sort before those of the output, which was written earlier.
+// print prints any results not printed yet. Exit codes are held back until the end, because their
+// keys sort before the output keys even though they are written later.
 func (x *execution) print(pairs api.KVPairs) (printed bool) {
 	var ends []remoteexec.News
 	for _, p := range pairs {
@@ -270,7 +271,7 @@ func (x *execution) print(pairs api.KVPairs) (printed bool) {
 	return printed
 }
 
-// remove deletes the keys below the session, which has already been destroyed.
+// remove deletes the job's remaining keys. It is called after the session has been destroyed.
 func (x *execution) remove() error {
 	ctx, cancel := context.WithTimeout(context.Background(), cleanUp)
 	defer cancel()

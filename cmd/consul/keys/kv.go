@@ -23,8 +23,8 @@ func kvCommand(a *command.App) *command.Command {
     $ consul kv delete redis/config/connections`)
 }
 
-// keyArgument returns the argument KEY without a leading slash, which keys do not have.
-// With prefix it is optional, and "" selects all keys.
+// keyArgument returns the KEY argument with any leading slash removed. If prefix is true, the
+// argument is optional, and "" selects all keys.
 func keyArgument(c *command.Command, args []string, prefix bool) (string, bool) {
 	switch {
 	case len(args) > 1:
@@ -213,7 +213,7 @@ func (p *putter) run(args []string) int {
 		return 1
 	}
 	if p.index != 0 && !p.cas {
-		p.Fail("Warning: -modify-index has no effect without -cas") // only a warning, because scripts do so
+		p.Fail("Warning: -modify-index has no effect without -cas") // not an error, because existing scripts pass it
 	}
 	client, ok := p.Open()
 	if !ok {
@@ -233,7 +233,7 @@ func (p *putter) run(args []string) int {
 	return 0
 }
 
-// pair returns the pair to write.
+// pair validates the arguments and flags and builds the key-value pair to write.
 func (p *putter) pair(args []string) (*api.KVPair, error) {
 	switch {
 	case len(args) == 0 || args[0] == "" || args[0] == "/":
@@ -266,8 +266,8 @@ func (p *putter) pair(args []string) (*api.KVPair, error) {
 	return &api.KVPair{Key: strings.TrimPrefix(args[0], "/"), Value: value, Flags: p.flags, ModifyIndex: p.index, Session: p.session}, nil
 }
 
-// writer returns the call that writes pair as the flags require, and the messages for
-// success and for a write that the servers refused.
+// writer returns the write operation that the flags select, along with the messages to print
+// when it succeeds and when the servers refuse it.
 func (p *putter) writer(kv *api.KV, pair *api.KVPair) (write func() (bool, error), done, refused string) {
 	conditional := func(do func(*api.KVPair, *api.WriteOptions) (bool, *api.WriteMeta, error)) func() (bool, error) {
 		return func() (bool, error) {

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// childGrace is the time between SIGTERM and SIGKILL for the program, as in Consul.
+	// childGrace is the delay between sending the child SIGTERM and SIGKILL, as in Consul.
 	childGrace = 5 * time.Second
 	// lockRetries is the default of -monitor-retry, as in Consul. Retries are a second
 	// apart.
 	lockRetries   = 3
 	lockRetryTime = time.Second
-	// childFailed is the exit code for a program that failed, with -child-exit-code.
+	// childFailed is the exit code if the child cannot start, or fails while -child-exit-code is set.
 	childFailed = 2
-	// lockHeld is added to the environment of the program.
+	// lockHeld is added to the child's environment.
 	lockHeld = "CONSUL_LOCK_HELD=true"
 )
 

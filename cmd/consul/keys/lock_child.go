@@ -28,8 +28,8 @@ func (l *locker) alive(client *api.Client, session string) bool {
 	return false
 }
 
-// runProgram runs the program until it ends, the lock is lost or ctx ends, and returns
-// the exit code. After a suspension it calls held to check whether the lock still exists.
+// runProgram runs the child until it exits, the lock is lost or ctx is done, and returns the
+// command's exit code. On resuming from SIGTSTP, it calls held to confirm that it still has the lock.
 func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []string, held func() bool) int {
 	suspend := make(chan os.Signal, 1)
 	signal.Notify(suspend, syscall.SIGTSTP)
@@ -42,8 +42,8 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), lockHeld)
 	cmd.Stdout, cmd.Stderr = l.Out, l.Err
-	// Its own process group, so that the children of a shell end with it. But only the
-	// foreground group can read from a terminal.
+	// Give the child its own process group, so that signals also reach a shell's children. Skip this
+	// with -pass-stdin, because only the foreground group can read from a terminal.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !l.stdin, Pdeathsig: syscall.SIGKILL}
 	if l.stdin {
 		cmd.Stdin = l.In
@@ -72,7 +72,7 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 			}
 			return 0
 		case <-suspend:
-			_ = syscall.Kill(program, syscall.SIGSTOP) // fails if it has just ended
+			_ = syscall.Kill(program, syscall.SIGSTOP) // fails if the child has just exited
 			stopSelf()
 			if held() {
 				_ = syscall.Kill(program, syscall.SIGCONT)
@@ -90,14 +90,14 @@ func (l *locker) runProgram(ctx context.Context, lost <-chan struct{}, args []st
 	}
 }
 
-// stopSelf suspends this process and returns when it is continued. It signals its own
-// thread, which must be locked: another thread could handle the signal later, while this
-// one continues.
+// stopSelf suspends this process and returns once it is resumed. It signals the calling thread,
+// because a signal to the process might be handled later by another thread while the caller keeps
+// running. The caller must be locked to its OS thread.
 func stopSelf() { _ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGSTOP) }
 
-// end stops the program with SIGTERM, and with SIGKILL if it does not end.
+// end sends the child SIGTERM, then SIGKILL if it has not exited within childGrace.
 func (l *locker) end(target int, ended <-chan error) {
-	_ = syscall.Kill(target, syscall.SIGTERM) // fails if it has just ended
+	_ = syscall.Kill(target, syscall.SIGTERM) // fails if the child has just exited
 	_ = syscall.Kill(target, syscall.SIGCONT) // a suspended process does not handle SIGTERM
 	t := time.NewTimer(childGrace)
 	defer t.Stop()
@@ -110,12 +110,12 @@ func (l *locker) end(target int, ended <-chan error) {
 	}
 }
 
-// guardScript reads a process or group ID from its first line, and kills it when its
-// input ends.
+// guardScript reads a process or process group ID from stdin, and kills that target when stdin
+// is closed.
 const guardScript = `trap '' HUP INT QUIT TERM TSTP; read -r target || exit; read -r end; kill -s KILL -- "$target"`
 
-// guard starts a process that kills the program and its children if this command is
-// killed. watch sets the process ID of the program or its group, and stop ends the guard.
+// guard starts a watchdog process that kills the child and its descendants if this command is
+// killed. watch tells the watchdog which process or group to kill; stop terminates the watchdog.
 func (l *locker) guard() (watch func(program int), stop func()) {
 	fail := func(err error) {
 		l.Fail("Warning: if this command is killed, the program will continue to run without the lock: %s", err)
@@ -140,8 +140,8 @@ func (l *locker) guard() (watch func(program int), stop func()) {
 	}
 	return watch, func() {
 		if cmd.Process != nil {
-			_ = cmd.Process.Kill() // before its input ends
-			_ = cmd.Wait()         // the error is that it was killed
+			_ = cmd.Process.Kill() // kill the guard first: closing the pipe would trigger it
+			_ = cmd.Wait()         // only reports the kill
 		}
 		_ = alive.Close()
 	}

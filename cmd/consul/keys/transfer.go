@@ -41,7 +41,7 @@ func kvExportCommand(a *command.App) *command.Command {
 		for i, p := range pairs {
 			list[i] = entry{p.Key, p.Flags, p.Value}
 			if p.Value == nil {
-				list[i].Value = []byte{} // "" and not null, which other tools reject
+				list[i].Value = []byte{} // encode as "", because other tools reject null
 			}
 		}
 		return c.JSON(list, "\t")
@@ -94,8 +94,8 @@ transaction: keys that were written before an error stay.
 	return c
 }
 
-// put writes a key byte for byte. The client's Put refuses keys that begin with a slash,
-// so these are written by a transaction.
+// put writes pair without altering its key. The client's Put rejects keys that begin with a slash,
+// so those are written in a transaction.
 func put(client *api.Client, opts *api.WriteOptions, pair *api.KVPair) error {
 	if !strings.HasPrefix(pair.Key, "/") {
 		_, err := client.KV().Put(pair, opts)

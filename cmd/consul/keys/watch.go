@@ -95,9 +95,8 @@ func showOnce(ctx context.Context, c *command.Command, client *api.Client, q wat
 	return code
 }
 
-// handle runs the program at every change until it is interrupted. It ends if the program
-// fails, or if the agent cannot be reached at the start, because the address is probably
-// wrong.
+// handle runs the handler program on every change until ctx is done. It gives up if the program
+// fails, or if the first request cannot reach the agent, which suggests a wrong address.
 func handle(ctx context.Context, c *command.Command, client *api.Client, q watch.Query, args []string) int {
 	program := &watch.Program{Args: args, Out: c.Out, Err: c.Err}
 	began := false
@@ -133,7 +132,7 @@ func handle(ctx context.Context, c *command.Command, client *api.Client, q watch
 	return 0
 }
 
-// handlerError is an error of the program, as opposed to one of the agent.
+// handlerError distinguishes a failure of the handler program from an agent error.
 type handlerError struct{ error }
 
 func (e *handlerError) Unwrap() error { return e.error }

@@ -1,4 +1,4 @@
-// Package move has the commands that move data and machines from a cluster of Consul to this one.
+// Package move implements "consul migrate", which moves data and agents over from a Consul cluster.
 package move
 
 import "consul.internal/cmd/consul/command"

@@ -19,7 +19,8 @@ import (
 	"consul.internal/migrate"
 )
 
-// sourceTokenEnv has the source's token. No flag does: other users see the arguments of a process.
+// sourceTokenEnv names the environment variable for the source's token. There is no equivalent
+// flag, because other users can see a process's arguments.
 const sourceTokenEnv = "CONSUL_SOURCE_TOKEN"
 
 // migration is one run of consul migrate.
@@ -32,8 +33,8 @@ type migration struct {
 
 	kinds    []migrate.Kind
 	from, to *migrate.Cluster
-	stderr   sync.Mutex // held by the callbacks of concurrent requests
-	waited   time.Time  // when a repeated request was last reported
+	stderr   sync.Mutex // serializes output from concurrent request callbacks
+	waited   time.Time  // when a retry was last reported
 }
 
 func migrateCommand(a *command.App) *command.Command {
@@ -198,7 +199,8 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	return differences == 0, nil
 }
 
-// compare returns the plans of all kinds, and why some could not be read or only in part.
+// compare returns a plan for each selected kind. failures describes the kinds that could not be
+// read completely.
 func (m *migration) compare(ctx context.Context) (plans []*migrate.Plan, failures []string, err error) {
 	for _, k := range m.kinds {
 		p, err := migrate.Compare(ctx, k, m.from, m.to)

@@ -15,7 +15,7 @@ import (
 	"consul.internal/migrate"
 )
 
-// shown is how many entries of one kind and action are named without -verbose.
+// shown is the maximum number of entries listed per kind and action without -verbose.
 const shown = 10
 
 func row(name string, numbers ...int) []string {
@@ -37,8 +37,8 @@ func (m *migration) printPlan(plans []*migrate.Plan) {
 	m.Table(rows)
 }
 
-// printChanges prints what differs. It returns the number of failures, and of changes with the
-// counted actions.
+// printChanges prints the differences and failures. It returns the number of failures plus the
+// number of changes whose action is listed in counted.
 func (m *migration) printChanges(plans []*migrate.Plan, failures []string, counted ...migrate.Action) int {
 	total := len(failures)
 	for _, p := range plans {
@@ -60,7 +60,8 @@ func (m *migration) printChanges(plans []*migrate.Plan, failures []string, count
 	return total
 }
 
-// word returns the name of an action in a plan, or of its cause in the final comparison.
+// word returns the label to print for action: the planned step in a dry run ("create"), or the
+// remaining difference after a copy ("missing").
 func (m *migration) word(action migrate.Action) string {
 	switch {
 	case action == migrate.Extra && m.dryRun && m.prune:
@@ -88,7 +89,8 @@ func (m *migration) printResult(plans []*migrate.Plan, differences int) {
 	}
 }
 
-// bar shows progress: in place on a terminal, else as a line every few seconds.
+// bar is a progress bar. It redraws in place on a terminal, and otherwise prints a line every few
+// seconds.
 type bar struct {
 	w           io.Writer
 	mu          *sync.Mutex
@@ -116,5 +118,5 @@ func (b *bar) draw(end string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.drawn = time.Now()
-	_, _ = fmt.Fprintf(b.w, "%-14s [%-*s] %d/%d%s", b.name, width, strings.Repeat("#", width*b.done/b.total), b.done, b.total, end) // as in App.Fail
+	_, _ = fmt.Fprintf(b.w, "%-14s [%-*s] %d/%d%s", b.name, width, strings.Repeat("#", width*b.done/b.total), b.done, b.total, end) // write errors are ignored, as in App.Fail
 }

@@ -10,11 +10,10 @@ import (
 	"path/filepath"
 )
 
-// archiveExt is the extension of an archive.
 const archiveExt = ".tar.gz"
 
-// archiveDirectory writes dir to the archive dir.tar.gz and removes dir. If it fails,
-// there is no partial archive.
+// archiveDirectory packs dir into dir.tar.gz and removes dir. It leaves no partial archive behind
+// on failure.
 func archiveDirectory(dir string) error {
 	tmp, err := os.CreateTemp(filepath.Dir(dir), ".consul-debug-*") // mode 0600
 	if err != nil {
@@ -32,7 +31,7 @@ func archiveDirectory(dir string) error {
 	return os.RemoveAll(dir)
 }
 
-// addTree adds a directory under its base name.
+// addTree adds dir and its contents to w, under dir's base name.
 func addTree(w *tar.Writer, dir string) error {
 	base := filepath.Base(dir)
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

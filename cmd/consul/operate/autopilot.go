@@ -122,7 +122,7 @@ func autopilotStateCommand(a *command.App) *command.Command {
 
 func printAutopilot(c *command.Command, s *api.AutopilotState) {
 	line := func(indent int, key string, value any) {
-		width := 29 // of the longest key
+		width := 29 // length of the longest key
 		if indent > 0 {
 			width = 16
 		}

@@ -33,14 +33,14 @@ const (
 	targetMembers = "members"
 	targetCluster = "cluster" // older name of members
 
-	// minDuration and minInterval are the least values of -duration and -interval.
+	// minDuration and minInterval are the lower limits for -duration and -interval.
 	// Shorter recordings are of little use.
 	minDuration = 10 * time.Second
 	minInterval = 5 * time.Second
 	// debugLevel is the level of the recorded log.
 	debugLevel = "DEBUG"
-	// debugTime is the time format of file names. It sorts by time, and all file systems
-	// accept it.
+	// debugTime is the timestamp layout for file names. It sorts chronologically and is valid on
+	// all file systems.
 	debugTime = "2006-01-02T15-04-05Z"
 )
 
@@ -51,7 +51,7 @@ type bundle struct {
 	capture            command.List
 	output             string
 	archive            bool
-	limits             [2]time.Duration // least duration and interval
+	limits             [2]time.Duration // minimum duration and interval
 
 	client  *api.Client
 	version string
@@ -71,7 +71,8 @@ type index struct {
 
 func debugCommand(a *command.App) *command.Command { return Debug(a, minDuration, minInterval) }
 
-// Debug returns the command with other limits for -duration and -interval, for tests.
+// Debug returns the debug command with the given minimums for -duration and -interval, so that
+// tests can lower them.
 func Debug(a *command.App, duration, interval time.Duration) *command.Command {
 	c := a.New("consul debug [options]", "Records data for debugging an agent",
 		`Records data about an agent and its machine for some time, and saves it as an
@@ -243,8 +244,7 @@ func (b *bundle) captureStatic() {
 	}
 }
 
-// captureDynamic records logs, metrics and profiles for the duration of -duration, or
-// until ctx ends.
+// captureDynamic records logs, metrics and profiles until -duration elapses or ctx is done.
 func (b *bundle) captureDynamic(ctx context.Context) {
 	if !b.wants(targetMetrics) && !b.wants(targetLogs) && !b.wants(targetPprof) {
 		return
@@ -262,7 +262,7 @@ func (b *bundle) captureDynamic(ctx context.Context) {
 		})
 	}
 	if b.wants(targetPprof) {
-		// Both end a second before the recording does.
+		// Shorten the CPU profile and the trace by a second, so that they finish before the deadline.
 		wg.Go(func() {
 			b.recordError("profile.prof", b.profile(ctx, "profile.prof", "profile", b.duration-time.Second))
 		})
@@ -307,13 +307,13 @@ func (b *bundle) snapshots(dir string) error {
 	return errors.Join(os.WriteFile(filepath.Join(dir, "heap.prof"), heap, 0o600), os.WriteFile(filepath.Join(dir, "goroutine.prof"), goroutines, 0o600))
 }
 
-// profile saves a profile that the agent records for the time over.
+// profile has the agent record the named pprof profile for the given duration, and saves it to file.
 func (b *bundle) profile(ctx context.Context, file, name string, over time.Duration) error {
 	seconds := max(int(over/time.Second), 1)
 	return b.stream(ctx, file, func() (io.ReadCloser, error) { return b.client.Debug().PProf(ctx, name, seconds) })
 }
 
-// stream saves the content of the reader that open returns, until it ends or ctx does.
+// stream copies the reader returned by open to file, until EOF or until ctx is done.
 func (b *bundle) stream(ctx context.Context, file string, open func() (io.ReadCloser, error)) error {
 	body, err := open()
 	if err != nil {
@@ -328,13 +328,13 @@ func (b *bundle) stream(ctx context.Context, file string, open func() (io.ReadCl
 	return errors.Join(unlessDone(ctx, err), f.Close())
 }
 
-// firstMetricsTimeout is how much longer than the recording the first metrics may take.
-// The agent may be overloaded, which is when they are needed.
+// firstMetricsTimeout is how long past the end of the recording to wait for the first metrics
+// sample. An overloaded agent responds slowly, and that is when metrics matter most.
 const firstMetricsTimeout = 10 * time.Second
 
-// metrics returns the current metrics, followed by those of each interval until ctx ends.
-// The current ones are included even if the agent needs longer for them than the
-// recording takes, up to firstMetricsTimeout.
+// metrics returns a stream of the current metrics followed by one sample per interval until ctx is
+// done. It waits for the first sample even past the end of the recording, for up to
+// firstMetricsTimeout.
 func (b *bundle) metrics(whole, ctx context.Context) (io.ReadCloser, error) {
 	whole, cancel := context.WithTimeout(whole, b.duration+firstMetricsTimeout)
 	defer cancel()
@@ -359,7 +359,7 @@ func (b *bundle) metrics(whole, ctx context.Context) (io.ReadCloser, error) {
 	}{io.MultiReader(bytes.NewReader(append(first, '\n')), rest), rest}, nil
 }
 
-// unlessDone returns err, or nil if ctx has ended and so caused the error.
+// unlessDone returns err, or nil if ctx is done, since cancellation presumably caused the error.
 func unlessDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil

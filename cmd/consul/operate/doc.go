@@ -1,4 +1,4 @@
-// Package operate has the commands that operators of a cluster use: members, raft,
+// Package operate implements the commands for cluster operators: membership, raft,
 // autopilot, gossip keys, config entries, snapshots, certificates, and debugging.
 package operate
 

@@ -36,7 +36,7 @@ FILE may also be the state.bin of an unpacked snapshot, with meta.json beside it
 			c.Fail("Error opening snapshot file: %s", err)
 			return 1
 		}
-		defer func() { _ = f.Close() }() // only read from
+		defer func() { _ = f.Close() }() // opened read-only
 		var keys *snapfile.Keys
 		if *details {
 			keys = &snapfile.Keys{Depth: *depth, Prefix: *prefix}
@@ -69,7 +69,7 @@ every record with its type. The output contains secrets.`)
 			c.Fail("Error opening snapshot file: %s", err)
 			return 1
 		}
-		defer func() { _ = f.Close() }() // only read from
+		defer func() { _ = f.Close() }() // opened read-only
 		out := bufio.NewWriter(c.Out)
 		enc := json.NewEncoder(c.Records(out))
 		err = snapfile.Decode(f, func(kind string, data any) error {

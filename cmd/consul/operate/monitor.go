@@ -43,7 +43,7 @@ level may be lower than the agent's own.`).WithClient(false)
 	})
 }
 
-// followLog returns the agent's log lines until ctx ends. An empty line means that the
+// followLog streams the agent's log lines until ctx is done. An empty line means that the
 // agent has closed the stream.
 func followLog(ctx context.Context, client *api.Client, level string, json bool) (<-chan string, error) {
 	q := (&api.QueryOptions{}).WithContext(ctx)

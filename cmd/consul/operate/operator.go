@@ -56,7 +56,7 @@ func raftListPeersCommand(a *command.App) *command.Command {
 				state = staleState(s, statuses[s.ID], hasLeader)
 			}
 			if !hasLeader && s.LastIndex == 0 {
-				index = "-" // only a leader knows the logs of others
+				index = "-" // only a leader knows the other servers' log indexes
 			}
 			switch {
 			case s.Leader:

@@ -21,8 +21,8 @@ func memberStatus(m *api.AgentMember) string {
 	return cmp.Or(map[int]string{1: "alive", 2: "leaving", 3: "left", 4: "failed"}[m.Status], "unknown")
 }
 
-// poolStatuses returns the status of the agent's gossip members by node ID. It returns nil if
-// they cannot be read, because the list of peers is useful without them.
+// poolStatuses returns each gossip member's status, keyed by node ID. It returns nil on error,
+// because the peer list is still useful without statuses.
 func poolStatuses(client *api.Client) map[string]string {
 	members, err := client.Agent().Members(false)
 	if err != nil {
@@ -35,8 +35,8 @@ func poolStatuses(client *api.Client) map[string]string {
 	return statuses
 }
 
-// staleState returns the State column of list-peers -stale for a server that does not lead.
-// status is that in the gossip pool, or "".
+// staleState returns the State column of "list-peers -stale" for a non-leader. status is the
+// server's gossip status, or "" if unknown.
 func staleState(s *api.RaftServer, status string, hasLeader bool) string {
 	if hasLeader && (status == "alive" || status == "" && s.Node != "(unknown)") {
 		return "follower"

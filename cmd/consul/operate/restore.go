@@ -16,7 +16,7 @@ import (
 	"consul.internal/internal/snapfile"
 )
 
-// restorer has the flags of snapshot restore. Scripts expect one line on standard output, so
+// restorer is one run of "snapshot restore". Scripts expect a single line on standard output, so
 // everything else goes to standard error.
 type restorer struct {
 	*command.Command
@@ -52,7 +52,7 @@ command warns and restores.`).WithClient(true)
 			c.Fail("Error opening snapshot file: %s", err)
 			return 1
 		}
-		defer func() { _ = f.Close() }() // only read from
+		defer func() { _ = f.Close() }() // opened read-only
 		if err := r.restore(f, c.Interactive()); err != nil {
 			if !errors.Is(err, errDeclined) {
 				c.Fail("Error restoring snapshot: %s", err)
@@ -68,7 +68,7 @@ command warns and restores.`).WithClient(true)
 var errDeclined = errors.New("the restore was not confirmed; nothing was changed")
 
 func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
-	if _, err := f.Seek(0, io.SeekStart); err != nil { // a pipe, but the archive is read twice
+	if _, err := f.Seek(0, io.SeekStart); err != nil { // not seekable; buffer the archive, because it is read twice
 		content, err := io.ReadAll(f)
 		if err != nil {
 			return err
@@ -87,7 +87,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 		printComparison(r.App, archive, present)
 		r.Say("Dry run: nothing was changed")
 		return nil
-	case presentErr != nil: // a restore may be the cure for that
+	case presentErr != nil: // continue: the restore may be what fixes the cluster
 		r.Fail("Warning: could not read the cluster's present state to compare it with the archive: %s", presentErr)
 	default:
 		printComparison(&command.App{Out: r.Err}, archive, present)
@@ -97,7 +97,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 	}
 	if !r.noBackup {
 		if err = presentErr; err == nil {
-			err = r.savePresent() // after the question, which may have been open for long
+			err = r.savePresent() // save only now, since the state may have changed during the prompt
 		}
 		if err != nil && (interactive || r.backup != "") {
 			return fmt.Errorf("could not save the present state: %w. Nothing was changed; see -backup and -no-backup", err)
@@ -119,7 +119,7 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 
 // summarizePresent counts the records in the leader's state.
 func (r *restorer) summarizePresent() (snapfile.Summary, error) {
-	content, _, err := r.agent.Snapshot().Save(nil) // the client has -datacenter
+	content, _, err := r.agent.Snapshot().Save(nil) // the client already applies -datacenter
 	if err != nil {
 		return snapfile.Summary{}, err
 	}

@@ -20,8 +20,8 @@ const (
 	authorityDays = 1825
 	// certificateDays is the default lifetime of a certificate, as in Consul.
 	certificateDays = 365
-	// certificateMode is the mode of certificate files, which are public. Key files have
-	// the mode that package durable sets.
+	// certificateMode makes certificate files world-readable. Key files keep the private mode
+	// that package durable sets.
 	certificateMode fs.FileMode = 0o644
 	// backdate makes certificates valid for machines whose clocks are slightly behind.
 	backdate = time.Minute
@@ -210,7 +210,7 @@ func exists(file string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// freeNames returns file names with the first number that neither file uses.
+// freeNames returns the lowest-numbered certificate and key file names that are both unused.
 func freeNames(base string) (certFile, keyFile string) {
 	for i := 0; ; i++ {
 		certFile, keyFile = fmt.Sprintf("%s-%d.pem", base, i), fmt.Sprintf("%s-%d-key.pem", base, i)
@@ -240,7 +240,7 @@ func savePair(c *command.Command, certFile, keyFile string, p tlsx.Pair) int {
 	return 0
 }
 
-// serverWarning goes to standard output with this text, as the recorded cases demand.
+// serverWarning is printed to standard output verbatim, because the conformance cases match it.
 const serverWarning = `==> WARNING: Server Certificates grants authority to become a
     server and access all state in the cluster including root keys
     and all ACL tokens. Do not distribute them to production hosts

@@ -21,8 +21,8 @@ import (
 const (
 	// waitInterval is the pause between two observations of the cluster.
 	waitInterval = 200 * time.Millisecond
-	// waitSteady is how long a result must last. Autopilot asks the servers once a second
-	// and waits half a second for them, so a younger result may predate a restart.
+	// waitSteady is how long an observation must stay unchanged to be trusted. Autopilot polls the
+	// servers every second with a half-second timeout, so its report may briefly predate a restart.
 	waitSteady = 2 * time.Second
 	// observeTimeout bounds one observation. An agent waits 7 s for a leader.
 	observeTimeout = 10 * time.Second
@@ -53,17 +53,17 @@ and service:read.`).WithClient(false)
 
 // observation is the health of the cluster at one moment.
 type observation struct {
-	missing []string // empty if the cluster is whole
-	summary string   // names the leader, so that an election restarts waitSteady
+	missing []string // unmet conditions; empty if the cluster is healthy
+	summary string   // includes the leader's name, so that a leader change restarts the wait
 	denied  bool     // the token was refused
 }
 
-// waitHealthy observes the cluster until it has been whole for waitSteady, and returns the
-// exit code. A cluster that is whole at the timeout still gets that time.
+// waitHealthy polls until the cluster has been healthy for waitSteady, and returns the exit code.
+// If the cluster is healthy when the timeout expires, it is allowed to complete that period.
 func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Context) observation) int {
 	deadline := time.Now().Add(timeout)
 	var last observation
-	var since time.Time // of last
+	var since time.Time // when the observation last changed
 	for {
 		began, limit := time.Now(), observeTimeout
 		if timeout > 0 {
@@ -84,7 +84,7 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 		case steady && missing == "":
 			a.Say("Cluster is healthy: %s", now.summary)
 			return 0
-		case steady && now.denied: // not at once: a new leader may still be creating the token
+		case steady && now.denied: // fail only on a steady denial: a new leader may still be creating the token
 			a.Fail("Error: the token was refused, so the cluster's health cannot be read. Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
 			return 1
 		case timeout > 0 && time.Now().After(deadline) && (missing != "" || since.After(deadline.Add(waitSteady))):
@@ -99,13 +99,13 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 // observer asks one agent for the health of its cluster.
 type observer struct {
 	client   *api.Client
-	voters   int // 0 uses bootstrap_expect
+	voters   int // required voters; 0 means bootstrap_expect
 	services bool
 }
 
 func (o observer) observe(ctx context.Context) observation {
 	q := new(api.QueryOptions).WithContext(ctx)
-	// The leader comes first: it needs no token, and servers without data refuse every token.
+	// Check for a leader first. That needs no token, and servers without data reject every token.
 	switch leader, err := o.client.Status().LeaderWithQueryOptions(q); {
 	case err != nil:
 		return failedObservation("the agent reaches no leader", err)
@@ -146,8 +146,8 @@ func failedObservation(what string, err error) observation {
 	return observation{missing: []string{what + ": " + err.Error()}}
 }
 
-// missingServers compares autopilot's state with the gossip pool. Autopilot alone calls a
-// cluster healthy from which a server has left, or in which one has no vote yet.
+// missingServers lists server problems found by comparing autopilot's state with the gossip pool.
+// Autopilot alone reports a healthy cluster even if a server has left or is not yet a voter.
 func missingServers(state *api.AutopilotState, members []*api.AgentMember, voters int) []string {
 	if len(state.Servers) == 0 {
 		return []string{"the new leader has not checked the servers yet"}
@@ -182,7 +182,7 @@ func missingServers(state *api.AutopilotState, members []*api.AgentMember, voter
 	return missing
 }
 
-// missingServices returns what keeps services of the agent out of DNS answers.
+// missingServices lists the problems that keep the agent's services out of DNS answers.
 func (o observer) missingServices(q *api.QueryOptions) ([]string, error) {
 	var self struct{ Config struct{ NodeName string } }
 	if _, err := o.client.Raw().Query("/v1/agent/self", &self, q); err != nil {

@@ -66,7 +66,7 @@ func (o *options) addUpstream(text string) error {
 	return err
 }
 
-// registeredID returns the ID of the registered proxy, or "" if flags configure it.
+// registeredID returns the proxy's service ID on the agent, or "" if it is configured by flags.
 func (o *options) registeredID(client *api.Client) (string, error) {
 	if o.service+o.proxyID+o.sidecarFor == "" {
 		o.proxyID, o.sidecarFor = os.Getenv("CONNECT_PROXY_ID"), os.Getenv("CONNECT_SIDECAR_FOR")

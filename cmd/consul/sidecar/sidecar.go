@@ -1,4 +1,4 @@
-// Package sidecar has consul connect proxy, which runs the built-in proxy for one service.
+// Package sidecar implements "consul connect proxy", which runs the built-in proxy for one service.
 package sidecar
 
 import (
@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	// drainTime is how long connections may take after a signal, as by default in an agent.
+	// drainTime is how long open connections get to finish at shutdown. It matches the agent's default.
 	drainTime = 5 * time.Second
-	// heartbeat is the interval at which -register reports, a third of its check's TTL.
+	// heartbeat is how often -register refreshes the proxy's TTL check. The TTL is three heartbeats.
 	heartbeat = 10 * time.Second
 )
 
@@ -73,7 +73,7 @@ type process struct {
 	client     *api.Client
 	svc        *catalog.Service
 	local      definition.Sidecar
-	hash       string // of the registration; "" if flags configure the proxy
+	hash       string // the registration's content hash; "" if configured by flags
 	datacenter string
 	log        *logx.Logger
 }
@@ -89,14 +89,15 @@ func (p *process) configure(ctx context.Context) error {
 	if p.svc, err = p.fromFlags(); err != nil {
 		return err
 	}
-	all, err := p.client.Catalog().Datacenters() // the agent's own is the first
+	all, err := p.client.Catalog().Datacenters() // the local datacenter is listed first
 	if len(all) > 0 {
 		p.datacenter = all[0]
 	}
 	return err
 }
 
-// read reads the registration, when it differs from the last one.
+// read fetches the proxy's registration. After the first call, it waits for a change using a
+// blocking query.
 func (p *process) read(ctx context.Context, id string) error {
 	var got struct {
 		catalog.Service
@@ -136,7 +137,7 @@ func (p *process) describe(c *command.Command) {
 	}
 }
 
-// run runs the proxy until ctx ends, and drains it.
+// run runs the proxy until ctx is done, then drains its connections.
 func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 	c.Say("\n==> Log data will now stream in as it occurs:\n")
 	if p.log, err = logx.New(logx.Config{Level: p.logLevel, JSON: p.logJSON, Name: "proxy"}, c.Out); err != nil {
@@ -189,7 +190,7 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 	return err
 }
 
-// followRegistration calls set after each change of the registration, until ctx ends.
+// followRegistration watches the proxy's registration and calls set on each update until ctx is done.
 func (p *process) followRegistration(ctx context.Context, set func()) {
 	for failed := false; ctx.Err() == nil; {
 		err := p.read(ctx, p.svc.ID)
@@ -202,7 +203,7 @@ func (p *process) followRegistration(ctx context.Context, set func()) {
 	}
 }
 
-// stayRegistered keeps the proxy registered and healthy until ctx ends.
+// stayRegistered keeps the proxy registered and healthy until ctx is done, then deregisters it.
 func (p *process) stayRegistered(ctx context.Context) error {
 	agent, svc := p.client.Agent(), p.svc
 	reg := &api.AgentServiceRegistration{

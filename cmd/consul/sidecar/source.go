@@ -22,18 +22,18 @@ import (
 	"consul.internal/view"
 )
 
-// Pauses between two blocking queries for one path: after an answer, and after an error.
+// Delays before a blocking query is repeated, after a response and after an error.
 const (
 	answerPause = 10 * time.Millisecond
 	errorPause  = time.Second
 )
 
-// source is the proxy.Source of a process of its own. It follows the agent's HTTP API with
-// blocking queries, and keeps the last answers while the agent is away.
+// source implements proxy.Source for a standalone proxy process. It watches the agent's HTTP API
+// with blocking queries, and serves the last responses while the agent is unreachable.
 type source struct {
 	client  *api.Client
 	life    context.Context
-	changed func() // called after each new answer
+	changed func() // called after each query completes
 	wg      sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below, and the watches
@@ -42,15 +42,15 @@ type source struct {
 	madeOf  [4]*entries
 }
 
-// watch has the last answer for one key.
+// watch caches the latest result of one blocking query.
 type watch struct {
 	first chan struct{} // closed after the first attempt
 	value any
 	err   error
 }
 
-// follow returns the last result of fetch, which it repeats as a blocking query from the first
-// call on.
+// follow returns the latest cached result for key. The first call for a key starts a goroutine that
+// keeps the result current by calling fetch as a blocking query.
 func follow[T any](ctx context.Context, s *source, key string, fetch func(*api.QueryOptions) (*T, *api.QueryMeta, error)) (*T, error) {
 	s.mu.Lock()
 	w := s.watches[key]
@@ -126,13 +126,14 @@ func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identit
 	return proxy.Identity{Leaf: leaf, Roots: trust.Roots, TrustDomain: trust.TrustDomain}, nil
 }
 
-// entries are the config entries of a kind.
+// entries holds all config entries of one kind.
 type entries struct {
 	list     []*configentry.Entry
 	fallback intention.Default // for service-intentions
 }
 
-// entries follows a whole kind, because a query for a missing entry does not block.
+// entries returns all config entries of a kind. It watches the whole list, because a query for a
+// single missing entry does not block.
 func (s *source) entries(ctx context.Context, kind, service string) (*entries, error) {
 	return follow(ctx, s, kind+"/"+service, func(q *api.QueryOptions) (*entries, *api.QueryMeta, error) {
 		out := new(entries)
@@ -140,7 +141,8 @@ func (s *source) entries(ctx context.Context, kind, service string) (*entries, e
 		if err != nil || kind != configentry.KindServiceIntentions {
 			return out, meta, err
 		}
-		// The list leaves out what the token may not read, whereas a match is refused.
+		// The list silently omits entries that the token may not read. A match request fails instead,
+		// so use one to detect missing permissions.
 		now := (&api.QueryOptions{AllowStale: true}).WithContext(s.life)
 		_, _, err = s.client.Connect().IntentionMatch(&api.IntentionMatch{By: api.IntentionMatchDestination, Names: []string{service}}, now)
 		var d intention.Decision
