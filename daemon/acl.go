@@ -23,12 +23,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// bootstrapReset is the file in the data directory into which an operator writes the
-// index that allows another bootstrap of ACLs.
+// bootstrapReset is the file in the data directory where an operator writes the reset index to
+// allow ACLs to be bootstrapped again.
 const bootstrapReset = "acl-bootstrap-reset"
 
-// takeReset reads the file bootstrapReset and removes it, so that it is used once. It
-// returns 0 if there is none.
+// takeReset returns the index in the bootstrapReset file and deletes the file, so that it works
+// only once. It returns 0 if the file is missing or unusable.
 func (d *Daemon) takeReset() uint64 {
 	if d.settings.Paths.DataDir == "" {
 		return 0
@@ -53,11 +53,10 @@ func (d *Daemon) takeReset() uint64 {
 	return index
 }
 
-// agentTokens returns the agent's own tokens from the configuration. enabled says
-// whether ACLs were on at the start.
+// agentTokens returns the agent's configured tokens. enabled is whether ACLs were on at startup.
 func agentTokens(enabled bool, s *configs.Settings) map[tokens.Kind]string {
 	if !enabled {
-		return nil // a token without a meaning here is never shown
+		return nil // without ACLs the tokens have no use, so never expose them
 	}
 	t := &s.ACL.Tokens
 	return map[tokens.Kind]string{
@@ -70,21 +69,19 @@ func resolverConfig(s *configs.Settings) acl.ResolverConfig {
 	return acl.ResolverConfig{
 		Options:    acl.Options{DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy},
 		Datacenter: s.Node.Datacenter,
-		// The reply has token, policies and roles together, so the shortest of their
-		// times holds.
+		// A token is cached together with its policies and roles, so the shortest TTL applies.
 		TTL:        min(s.ACL.TokenTTL, s.ACL.PolicyTTL, s.ACL.RoleTTL),
 		DownPolicy: s.ACL.DownPolicy,
 	}
 }
 
-// replicatedSoon is how long an answer of the primary is used for a token that this
-// datacenter lacks, where tokens are replicated. After that time the token has been
-// replicated, or was deleted and must not stay valid. Together with the round trip of
-// the next request it is less than a second.
+// replicatedSoon is how long to cache a token resolved by the primary datacenter when token
+// replication is on. By then the token has either been replicated, or been deleted and must stop
+// working. Including the next request's round trip, the total stays under a second.
 const replicatedSoon = 500 * time.Millisecond
 
-// primaryTokens returns a resolver that asks the primary datacenter for tokens that
-// this one lacks; nil on servers of the primary.
+// primaryTokens returns a resolver that looks up locally unknown tokens in the primary datacenter.
+// It returns nil in the primary itself, or if ACLs are disabled.
 func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	s := d.settings
 	if !s.ACL.Enabled || s.Node.PrimaryDatacenter == s.Node.Datacenter {
@@ -102,11 +99,10 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	return r, nil
 }
 
-// guard resolves tokens for the HTTP API: a server from its own state, a client by
-// asking the servers.
+// guard resolves tokens for the HTTP API. Servers use their local state; client agents ask a server.
 type guard struct {
 	tokens   *tokens.Store
-	recovery *acl.Principal // of the recovery token, which servers need not know
+	recovery *acl.Principal // principal for the recovery token, which is resolved without servers
 	dryRun   *dryRun
 	others   interface {
 		edge.Guard
@@ -125,8 +121,8 @@ func (g *guard) Principal(ctx context.Context, secret string) (*acl.Principal, e
 	return who.DryRun(func(p acl.Permission) { g.dryRun.report(ctx, who.Accessor, p) }), nil
 }
 
-// setDefaultPolicy applies acl.default_policy. A configuration without ACLs changes nothing:
-// they stay on until the restart, and a lost file must not open the cluster.
+// setDefaultPolicy applies acl.default_policy on reload. It does nothing if s disables ACLs: they
+// stay enabled until restart, and a missing configuration file must not open up the cluster.
 func (d *Daemon) setDefaultPolicy(s *configs.Settings) {
 	if g, ok := d.guard.(*guard); ok && s.ACL.Enabled {
 		allow := s.ACL.DefaultPolicy == "allow"
@@ -169,16 +165,16 @@ func (d *Daemon) openGuard() error {
 	return nil
 }
 
-// dnsTokenChanged restarts all subscriptions of names with the new DNS token. It is also called
-// for other tokens and for each reload, which must keep the last known answers.
+// dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every
+// reload and when other tokens change; in those cases it must keep the last known answers.
 func (d *Daemon) dnsTokenChanged() {
-	d.views.turn.Lock() // of two changes the later one must win
+	d.views.turn.Lock() // serialize changes, so that the latest token wins
 	defer d.views.turn.Unlock()
 	secret := d.tokens.DNS()
 	other := secret != d.views.secret
 	d.views.secret = secret
 	if d.views.saved != nil && other {
-		d.views.saved.SetOwner(nobody) // for records that arrive while the names are dropped one by one
+		d.views.saved.SetOwner(nobody) // disown records that arrive while the old names are still being dropped
 		defer d.views.saved.SetOwner(d.tokenOwner(secret))
 	}
 	if d.views.names != nil {
@@ -190,13 +186,13 @@ func (d *Daemon) dnsTokenChanged() {
 		d.applyDNSRights(ctx)
 	}
 	d.views.all.SetSecret(secret)
-	d.views.all.Reauthorize(context.Background()) // subscriptions to the index of names outlive SetSecret
+	d.views.all.Reauthorize(context.Background()) // SetSecret does not restart name index subscriptions
 	if other {
 		d.views.queries.Forget(d.tokenOwner(secret))
 	}
 }
 
-// viewsDir returns the directory that keeps names across restarts, or "" for none.
+// viewsDir returns the directory where views are persisted, or "" if there is no data directory.
 func (d *Daemon) viewsDir() string {
 	if d.settings.Paths.DataDir == "" {
 		return ""
@@ -205,13 +201,13 @@ func (d *Daemon) viewsDir() string {
 }
 
 const (
-	// nobody and anonymous are never equal to a sum of a token.
+	// nobody and anonymous are owner markers that cannot collide with a token hash.
 	nobody    = "nobody"
 	anonymous = "anonymous"
 )
 
-// tokenOwner returns a sum that marks saved names with the token that they were read
-// with, so that they are not used with another one. It is "" without access control.
+// tokenOwner returns a hash of secret. Saved names are tagged with it, so that data read with one
+// token is never served under another. It returns "" if ACLs are disabled.
 func (d *Daemon) tokenOwner(secret string) string {
 	switch {
 	case !d.settings.ACL.Enabled:

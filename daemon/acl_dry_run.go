@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// dryRunPeriod is how often one caller is logged for one kind of permission, and how often
-	// the agent's own tokens are reviewed.
+	// dryRunPeriod is the window in which each caller is logged at most once per kind of permission.
+	// It is also the interval between reviews of the agent's own tokens.
 	dryRunPeriod = time.Minute
-	// dryRunLines bounds the lines of one period, and with them the memory.
+	// dryRunLines is the maximum number of callers logged per period, which also bounds memory use.
 	dryRunLines = 50
 )
 
-// dryRun counts and logs what succeeds only because the default policy is allow.
+// dryRun counts and logs requests that succeed only because the default ACL policy is "allow".
 type dryRun struct {
 	log     *zap.Logger
 	metrics *metrics.Registry
@@ -33,16 +33,17 @@ type dryRun struct {
 	logged map[dryRunKey]bool
 }
 
-// dryRunKey has no names or paths, so that one busy caller cannot use up all lines.
+// dryRunKey deduplicates log lines. It omits resource names and paths, so that one busy caller
+// cannot exhaust dryRunLines.
 type dryRunKey struct{ accessor, permission, node, address string }
 
-// report records a permission that the request of ctx would lack under deny.
+// report records that the current request would lack permission p under a default policy of "deny".
 func (r *dryRun) report(ctx context.Context, accessor string, p acl.Permission) {
 	kind := p.Kind()
 	r.metrics.Counter(metrics.ACLWouldDeny, metrics.Label{Name: "permission", Value: kind}).Add(1)
 	from := rpc.OriginFrom(ctx)
 	if source := rpc.SourceFrom(ctx); from.Node == "" && source.IsValid() {
-		from.Address = source.String() // an agent of an earlier release, or one without ACLs
+		from.Address = source.String() // the caller is an older agent, or has ACLs disabled
 	}
 	line := r.admit(dryRunKey{accessor, kind, from.Node, from.Address})
 	if line == 0 {
@@ -63,7 +64,8 @@ func (r *dryRun) report(ctx context.Context, accessor string, p acl.Permission) 
 	}
 }
 
-// admit returns the number of a key's line in this period, or 0 if it must not be logged.
+// admit decides whether to log key. It returns the number of lines logged in this period including
+// this one, or 0 if key is a duplicate or the limit has been reached.
 func (r *dryRun) admit(key dryRunKey) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,8 +79,8 @@ func (r *dryRun) admit(key dryRunKey) int {
 	return len(r.logged)
 }
 
-// reportDuties adds the agent's own work to the dry run, until ctx ends. DNS queries and
-// services that do not change cause no request that could be observed.
+// reportDuties periodically reports the permissions that the agent's own tokens lack, until ctx is
+// done. The dry run would otherwise miss them, since DNS queries and unchanged services send no RPCs.
 func (d *Daemon) reportDuties(ctx context.Context) {
 	for sleep.For(ctx, dryRunPeriod); ctx.Err() == nil; sleep.For(ctx, dryRunPeriod) {
 		if !d.dryRun.on.Load() {
@@ -86,11 +88,11 @@ func (d *Daemon) reportDuties(ctx context.Context) {
 		}
 		review, err := d.reviewTokens(ctx)
 		if err != nil {
-			continue // other parts log that the servers do not answer
+			continue // unreachable servers are logged elsewhere
 		}
 		for _, duty := range review.Duties {
 			if duty.Refused {
-				continue // it fails already, and is logged where it does
+				continue // already denied today, and logged at the point of failure
 			}
 			for _, p := range duty.Lacks {
 				d.dryRun.report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: duty.What}), duty.Accessor, p)

@@ -20,7 +20,7 @@ func (d *Daemon) duties() []acl.Duty {
 	if len(s.DNS.Addrs) > 0 {
 		all = append(all, acl.Duty{
 			What: "DNS", Kind: string(tokens.DNS), Secret: d.tokens.DNS(),
-			// A token for only some names may be intended: it has Lacks, but is not Refused.
+			// Limiting the token to some names may be deliberate, so that sets Lacks but not Refused.
 			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName}, {Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
 	}
@@ -37,14 +37,14 @@ func (d *Daemon) duties() []acl.Duty {
 	return append(all, d.local.Duties()...)
 }
 
-// reviewTokens asks the servers whether this agent's tokens can do their work.
+// reviewTokens checks with the servers that this agent's tokens have the permissions they need.
 func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 	s := d.settings
 	out := &acl.Review{
 		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter, Server: s.Server.Enabled,
 		DefaultAllow: d.dryRun.on.Load(), Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Duties: d.duties(),
 	}
-	resolved := map[string]*acl.Resolved{} // by secret; nil for an invalid one
+	resolved := map[string]*acl.Resolved{} // keyed by secret; nil for an invalid token
 	for i := range out.Duties {
 		duty := &out.Duties[i]
 		token, asked := resolved[duty.Secret]

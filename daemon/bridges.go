@@ -17,15 +17,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// bridges runs a server's bridges to clusters of Consul. The leader follows the one with this
-// datacenter's name and publishes to all; every server follows those with other names.
+// bridges manages a server's bridges to Consul datacenters. A source with the same name as the local
+// datacenter is followed only by the leader, other sources by every server. Only the leader publishes.
 type bridges struct {
 	d    *Daemon
 	life context.Context
 	all  atomic.Pointer[map[string]*source] // by datacenter; the map is immutable
 
 	mu     sync.Mutex      // serializes reloads and changes of leadership
-	term   context.Context // nil unless this server leads
+	term   context.Context // nil unless this server is the leader
 	sweep  task
 	closed bool
 }
@@ -45,7 +45,7 @@ type task struct {
 	wg     sync.WaitGroup
 }
 
-// start does nothing if the task was started and not stopped since.
+// start calls run in a new goroutine. It does nothing if the task is already started.
 func (t *task) start(ctx context.Context, run func(context.Context)) {
 	if t.cancel == nil {
 		ctx, t.cancel = context.WithCancel(ctx)
@@ -61,7 +61,7 @@ func (t *task) stop() {
 	}
 }
 
-// newSources reads the certificates of the configured sources. network is optional.
+// newSources creates the configured sources and loads their TLS certificates. network may be nil.
 func newSources(s *configs.Settings, network Network) (map[string]*source, error) {
 	var dial consulhttp.Dial
 	if network != nil {
@@ -96,11 +96,11 @@ func (b *bridges) open(life context.Context, d *Daemon) error {
 	return nil
 }
 
-// reload applies new sources on a server.
+// reload replaces the sources after a configuration reload. It does nothing on a client agent.
 func (b *bridges) reload(next map[string]*source) {
 	if b.d != nil {
 		for _, s := range next {
-			s.cfg.Own = b.d.settings.Node.Datacenter // changes only by a restart
+			s.cfg.Own = b.d.settings.Node.Datacenter // the local datacenter cannot change on reload
 		}
 		b.set(next)
 		b.d.views.all.SetDatacenters(b.d.pools.Datacenters())
@@ -116,7 +116,7 @@ func (b *bridges) set(next map[string]*source) {
 	}
 	for dc, old := range b.sources() {
 		s := next[dc]
-		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) { // files may have new content
+		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) { // TLS sources always restart: their files may have changed
 			next[dc] = old
 			continue
 		}
@@ -127,7 +127,7 @@ func (b *bridges) set(next map[string]*source) {
 			continue
 		}
 		if old.memory != nil {
-			_ = old.memory.feed.Close() // always nil
+			_ = old.memory.feed.Close() // never fails
 		}
 		if old.cfg.Publish && !b.closed {
 			b.d.log.Warn("a datacenter is no longer followed, but keeps the services that were published there: follow it with publish = false to remove them", zap.String("datacenter", dc))
@@ -142,7 +142,7 @@ func (b *bridges) set(next map[string]*source) {
 	b.adjust()
 }
 
-// lead runs the leader's bridge tasks until ctx ends.
+// lead runs the leader's bridge tasks until ctx is done.
 func (b *bridges) lead(ctx context.Context) {
 	b.setTerm(ctx)
 	<-ctx.Done()
@@ -157,7 +157,7 @@ func (b *bridges) setTerm(term context.Context) {
 	b.adjust()
 }
 
-// adjust starts and stops the tasks that the sources and this server's role call for. mu is held.
+// adjust starts and stops tasks to match the current sources and leadership. b.mu must be held.
 func (b *bridges) adjust() {
 	own, log := replicatedCatalog{b.d.store}, b.d.log.Named("federation")
 	b.sweep.stop()
@@ -200,7 +200,7 @@ func (b *bridges) sources() map[string]*source {
 	return nil
 }
 
-// catalog returns the copy of a followed datacenter of another name, or nil.
+// catalog returns the in-memory catalog of a followed remote datacenter, or nil if there is none.
 func (b *bridges) catalog(datacenter string) *followedCatalog {
 	if s := b.sources()[datacenter]; s != nil {
 		return s.memory
@@ -208,7 +208,7 @@ func (b *bridges) catalog(datacenter string) *followedCatalog {
 	return nil
 }
 
-// caller returns the Caller for a followed datacenter of another name, or nil.
+// caller returns the Caller that serves a followed remote datacenter, or nil if there is none.
 func (b *bridges) caller(datacenter string) rpc.Caller {
 	if c := b.catalog(datacenter); c != nil {
 		return c.caller
@@ -216,7 +216,8 @@ func (b *bridges) caller(datacenter string) rpc.Caller {
 	return nil
 }
 
-// addNames adds the followed datacenters to a list. They have no coordinates, so they are last.
+// addNames appends the followed datacenters to names. They go last because they have no
+// coordinates to sort by.
 func (b *bridges) addNames(names []string) []string {
 	for _, dc := range slices.Sorted(maps.Keys(b.sources())) {
 		if !slices.Contains(names, dc) {
@@ -226,7 +227,7 @@ func (b *bridges) addNames(names []string) []string {
 	return names
 }
 
-// changed reports a change of this datacenter's catalog. It does not block.
+// changed notifies all bridges that the local catalog has changed. It does not block.
 func (b *bridges) changed() {
 	for _, s := range b.sources() {
 		if running := s.bridge.Load(); running != nil {

@@ -13,16 +13,15 @@ import (
 	"consul.internal/view"
 )
 
-// cachedHealth answers reads with ?cached on a client from the agent's own view: the
-// health of a service, from the data that DNS uses. It forwards all other requests, and
-// those for services that the view does not have.
+// cachedHealth is a client agent's Caller that answers ?cached service health reads from the same
+// view that DNS uses. It forwards all other requests, and any read that the view cannot answer.
 type cachedHealth struct {
 	rpc.Caller
 	names    *view.Mirror
 	own      string // the agent's datacenter
 	wait     time.Duration
 	waitMost time.Duration
-	// tokenFits reports whether a token may read what the view was read with.
+	// tokenFits reports whether token may read everything in the view.
 	tokenFits func(token string) bool
 }
 
@@ -35,12 +34,12 @@ func (r cachedHealth) Call(ctx context.Context, method string, in, out any) erro
 	}
 	err := r.health(ctx, req, reply)
 	if fault.Of(err) == fault.Unavailable && ctx.Err() == nil {
-		return r.Caller.Call(ctx, method, in, out) // the view has not learned it in time; the servers may answer
+		return r.Caller.Call(ctx, method, in, out) // the view has no data yet; fall back to the servers
 	}
 	return err
 }
 
-// canAnswer reports whether the view has all that a request needs.
+// canAnswer reports whether the request can be served from the view.
 func (r cachedHealth) canAnswer(in *rpc.ServiceRequest) bool {
 	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.own) && in.Service != "" && !catalog.IsDerived(in.Service) &&
 		!in.Connect && !in.Ingress && !in.Central && in.Near == "" && r.tokenFits(in.Token)
@@ -55,8 +54,7 @@ func (r cachedHealth) health(ctx context.Context, in *rpc.ServiceRequest, out *r
 		}
 		wait = min(wait, r.waitMost)
 		var cancel context.CancelFunc
-		// Jitter, as on the servers: requests that began together do not return
-		// together.
+		// Add jitter, as the servers do, so that simultaneous requests do not all time out together.
 		waiting, cancel = context.WithTimeout(ctx, wait+rand.N(wait/16+1))
 		defer cancel()
 	}

@@ -12,16 +12,16 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// callLimits limits the requests to this agent and those that it sends to servers.
+// callLimits rate-limits this agent's incoming requests and its outgoing RPCs to servers.
 type callLimits struct {
 	requests *ratelimit.Limiter
 	outgoing *ratelimit.Outgoing
 	audit    *audit.Log // optional; nil disables the audit log
 }
 
-// rpcParts is the part of the process's file limit that connections of other agents may use:
-// half of it, since each client agent holds one. Together with those of HTTP and DNS it leaves
-// room for logs, snapshots and outgoing connections.
+// rpcParts limits connections from other agents to 1/rpcParts of the open file limit. The share is
+// large because every client agent holds a connection. Together with the HTTP and DNS shares, it
+// still leaves room for logs, snapshots and outgoing connections.
 const rpcParts = 2
 
 func (d *Daemon) newCallLimits() callLimits {
@@ -43,7 +43,7 @@ func requestLimits(l *configs.Limits) ratelimit.Config {
 	}
 }
 
-// openAudit opens the audit log if the configuration has one.
+// openAudit opens the audit log if it is enabled.
 func (d *Daemon) openAudit() error {
 	a := &d.settings.Audit
 	if !a.Enabled {
@@ -83,8 +83,8 @@ func (o *callLimits) reload(l *configs.Limits) {
 	o.outgoing.Reload(l.RPCRate, l.RPCMaxBurst)
 }
 
-// wrap limits the requests of this agent's own DNS and HTTP servers. On a server they
-// count as requests to it, whether it performs or forwards them.
+// wrap rate-limits the RPCs made by this agent's DNS and HTTP servers. On a server they also count
+// against the incoming request limit, whether they are handled locally or forwarded.
 func (o *callLimits) wrap(next rpc.Caller, server bool) rpc.Caller {
 	next = o.outgoing.Caller(next)
 	if server {
@@ -93,5 +93,5 @@ func (o *callLimits) wrap(next rpc.Caller, server bool) rpc.Caller {
 	return next
 }
 
-// others limits the requests of other agents to this server.
+// others rate-limits the requests that other agents send to this server.
 func (o *callLimits) others(next remote.Handler) remote.Handler { return o.requests.Handler(next) }

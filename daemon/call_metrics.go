@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// maxServiceLabels limits the services with a counter of their own: more than most
-	// catalogs have, in about 100 KB.
+	// maxServiceLabels caps the number of per-service counters. It covers most catalogs and costs
+	// about 100 KB.
 	maxServiceLabels = 512
-	// maxDatacenterLabels limits the datacenters in the same way.
+	// maxDatacenterLabels caps the number of per-datacenter counters.
 	maxDatacenterLabels = 64
 )
 
@@ -29,7 +29,7 @@ type clientMetrics struct {
 	server      bool
 	datacenter  string
 	remoteCalls *metrics.CounterSet
-	blocking    atomic.Int64 // blocking queries of this agent's own clients
+	blocking    atomic.Int64 // blocking queries in flight from this agent
 }
 
 func newClientMetrics(next rpc.Caller, r *metrics.Registry, server bool, datacenter string) *clientMetrics {
@@ -44,7 +44,7 @@ func (c *clientMetrics) Call(ctx context.Context, method string, in, out any) er
 	}
 	err := c.Caller.Call(ctx, method, in, out)
 	if c.server {
-		// Clients can invent names of datacenters; only existing ones get a counter.
+		// Clients can send arbitrary datacenter names, so count only those that exist.
 		if dc := rpc.DatacenterOf(in); dc != "" && dc != c.datacenter && !errors.Is(err, fault.NoRoute) {
 			c.remoteCalls.With(dc).Inc()
 		}
@@ -87,7 +87,7 @@ func (p *serverMetrics) Call(ctx context.Context, method string, in, out any) er
 	}
 	err := p.Local.Call(ctx, method, in, out)
 	if errors.Is(err, fault.NotLeader) || errors.Is(err, fault.NoLeader) {
-		return err // the router sends it to another server
+		return err // not counted: the router retries on another server
 	}
 	took := time.Since(start)
 	if reply, ok := out.(*rpc.SyncReply); ok && err == nil {
@@ -98,7 +98,7 @@ func (p *serverMetrics) Call(ctx context.Context, method string, in, out any) er
 	return err
 }
 
-// countSynced counts each change of a synchronisation as an operation.
+// countSynced counts each change in an anti-entropy sync as a separate operation.
 func (p *serverMetrics) countSynced(in *rpc.SyncRequest, out *rpc.SyncReply, took time.Duration) {
 	for i, c := range in.Changes {
 		if c.Register != nil {
@@ -134,7 +134,7 @@ func (p *serverMetrics) count(method string, in, out any, took time.Duration, er
 	}
 }
 
-// timed maps operations to the known names of their timers.
+// timed maps RPC methods to their Consul-compatible timer names.
 var timed = sync.OnceValue(func() map[string]string {
 	return map[string]string{
 		rpc.CatalogRegister.Name: metrics.CatalogRegister, rpc.CatalogDeregister.Name: metrics.CatalogDeregister,
@@ -151,8 +151,8 @@ var timed = sync.OnceValue(func() map[string]string {
 	}
 })
 
-// read counts a read of a service. Only existing services get a label, since clients
-// can invent names.
+// read counts a service lookup. Only existing services get a label, since clients can send
+// arbitrary names.
 func (p *serverMetrics) read(set *metrics.CounterSet, notFound string, in, out any) {
 	req, ok := in.(*rpc.ServiceRequest)
 	reply, okReply := out.(*rpc.InstancesReply)

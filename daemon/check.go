@@ -9,10 +9,10 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// Check returns all errors that the parts of an agent report about the settings. It
-// reads the data directory at most. New calls it before it writes anything.
+// Check validates s against each of the agent's components and returns all errors found. It may read
+// the data directory but never modifies it. New calls Check before writing anything.
 func Check(s *configs.Settings) error {
-	const id = "00000000-0000-4000-8000-000000000000" // the real one may not exist yet
+	const id = "00000000-0000-4000-8000-000000000000" // placeholder: the node ID may not exist yet
 	agent := agentConfig(s, id)
 	errs := []error{checkPools(s, id), agent.Validate(), checkDNSCertificate(s)}
 	if s.Server.Enabled {
@@ -43,8 +43,8 @@ func httpsWarnings(s *configs.Settings) []string {
 	return nil
 }
 
-// CheckFiles does for consul validate what New does for the agent. Files may be meant
-// for another machine, so what only this machine lacks is a warning.
+// CheckFiles runs New's configuration checks for "consul validate". The configuration may be meant
+// for another machine, so missing or unreadable certificate files are only warnings.
 func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 	c := *s
 	a, local := &c.Addresses, netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -58,7 +58,7 @@ func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 			*at = netip.AddrPortFrom(local, uint16(port))
 		}
 	}
-	c.Definitions = configs.Definitions{} // package configs has checked them
+	c.Definitions = configs.Definitions{} // already validated by package configs
 	if err := Check(&c); err != nil {
 		return nil, err
 	}

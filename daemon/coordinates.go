@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// coordinateInterval is how often an agent of a small cluster sends its coordinate.
+	// coordinateInterval is how often an agent in a small cluster sends its coordinate.
 	coordinateInterval = 15 * time.Second
-	// coordinateRate is how many agents of a large cluster do so each second; servers
-	// can write twice as many.
+	// coordinateRate is the target number of coordinate updates per second across a large cluster.
+	// Servers can write twice as many.
 	coordinateRate = 64
-	// coordinateJitter is the part of the interval that is added at random, so that
-	// agents that started together spread out.
+	// coordinateJitter adds a random delay of up to 1/coordinateJitter of the interval, so that
+	// agents started together drift apart.
 	coordinateJitter = 8
 )
 
@@ -29,7 +29,7 @@ func coordinatePause(members int) time.Duration {
 // coordinates sends this agent's network coordinate to the servers.
 type coordinates struct{ d *Daemon }
 
-// send sends the coordinate periodically until ctx ends.
+// send sends the coordinate periodically until ctx is done.
 func (p coordinates) send(ctx context.Context) {
 	d := p.d
 	pause := rand.N(coordinatePause(d.pools.Others() + 1))
@@ -66,7 +66,7 @@ func (p coordinates) sendOnce(ctx context.Context) error {
 	return err
 }
 
-// now returns this agent's coordinate, or nil if it is unknown or not shared.
+// now returns this agent's current coordinate, or nil if it is unknown or coordinates are disabled.
 func (p coordinates) now() *catalog.Coordinate {
 	pool := p.d.pools.LAN()
 	if p.d.settings.Gossip.NoCoordinates || pool == nil {

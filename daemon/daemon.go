@@ -29,7 +29,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Options are the dependencies of a Daemon on its process.
+// Options holds the dependencies that the host process supplies to a Daemon.
 type Options struct {
 	Logger *zap.Logger
 	// Reload handles reload requests over HTTP: it reads the configuration and calls
@@ -39,13 +39,13 @@ type Options struct {
 	Metrics *metrics.Registry
 	// Monitor lets the API stream the log; optional.
 	Monitor httpapi.Monitor
-	// Network carries gossip, raft and calls; nil uses that of the machine.
+	// Network carries gossip, raft and RPC traffic; nil means the host's network.
 	Network Network
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// Info describes an agent before it is open.
+// Info holds the facts about an agent that are available before Open.
 type Info struct{ NodeID string }
 
 // Daemon is one agent: a server or a client.
@@ -54,7 +54,7 @@ type Daemon struct {
 	log    *zap.Logger
 	nodeID string
 
-	settings *configs.Settings                // from the start; they define the agent's identity
+	settings *configs.Settings                // as of startup; they define the agent's identity
 	mu       sync.Mutex                       // serializes reloads
 	latest   atomic.Pointer[configs.Settings] // from the last reload
 
@@ -68,22 +68,22 @@ type Daemon struct {
 	srv    *server.Server // nil on a client
 	caller rpc.Caller     // counts requests and forwards them to the router
 	local  *agent.Local
-	dns    *dnsserver.Server // nil if its port is off
-	// transfers serves the zone to secondaries; nil on a client, which does not have
-	// all of it.
+	dns    *dnsserver.Server // nil if DNS is disabled
+	// transfers serves zone transfers to DNS secondaries. It is nil on client agents, which have
+	// only part of the zone.
 	transfers *transfer.Server
-	http      *httpapi.Server // nil if its port is off
+	http      *httpapi.Server // nil if the HTTP API is disabled
 	watch     watches
 
 	builtinProxy
 	shutdown
 }
 
-// access has what decides which requests are allowed.
+// access groups the TLS, ACL and rate-limiting state that decides which requests are allowed.
 type access struct {
 	tls     *tlsx.Settings
-	tokens  *tokens.Store   // the agent's own
-	watcher *tokens.Watcher // of the agent's own tokens
+	tokens  *tokens.Store   // the agent's own ACL tokens
+	watcher *tokens.Watcher // warns if the agent's tokens are invalid or about to expire
 	guard   edge.Guard      // nil without access control
 	dryRun  *dryRun
 	callLimits
@@ -92,8 +92,8 @@ type access struct {
 const (
 	// httpDrain is how long requests in flight may take when the HTTP server closes.
 	httpDrain = 5 * time.Second
-	// leaveGrace delays the end of a leave, so that the reply to the request for it
-	// arrives: longer than a round trip, too short to notice.
+	// leaveGrace delays shutdown after a leave, so that the reply to the leave request can be
+	// delivered. It is longer than a round trip but too short to notice.
 	leaveGrace = 200 * time.Millisecond
 )
 
@@ -123,7 +123,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if err := settings.Raft.CheckRestore(); err != nil {
 		return nil, err
 	}
-	// The data directory is written to from here on.
+	// Validation is complete; the code below may write to the data directory.
 	if d.nodeID, err = loadNodeID(settings); err != nil {
 		return nil, fmt.Errorf("failed to setup node ID: %w", err)
 	}
@@ -140,18 +140,18 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	return d, nil
 }
 
-// Info describes the agent.
+// Info returns the agent's identity. It may be called before Open.
 func (d *Daemon) Info() Info { return Info{NodeID: d.nodeID} }
 
-// Done is closed when the process should end: after a leave, or when the store has
-// failed, which Err reports.
+// Done returns a channel that is closed when the process should exit, either after a leave or
+// after a fatal error, which Err reports.
 func (d *Daemon) Done() <-chan struct{} { return d.done }
 
-// Err returns why the daemon ended, nil after a leave. It is valid once Done is closed.
+// Err returns the error that stopped the daemon, or nil after a leave. It is valid once Done is closed.
 func (d *Daemon) Err() error { return d.err }
 
-// Open starts every part, DNS and HTTP last, and returns when they accept requests.
-// After an error everything that was opened is closed again.
+// Open starts all components and returns once DNS and HTTP accept requests. On error, it closes
+// everything that it has opened.
 func (d *Daemon) Open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
@@ -203,7 +203,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		return err
 	}
 	if d.dns != nil {
-		d.onClose("DNS server", d.dns.Close) // after the agent and before the store, although it opened before both
+		d.onClose("DNS server", d.dns.Close) // close before the agent and the store, even though a server opens DNS first
 	}
 	if err := d.openHTTP(life); err != nil {
 		return err
@@ -214,7 +214,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	return d.watch.open(life, d)
 }
 
-// openServer opens the store and the parts that only servers have.
+// openServer opens the store and the other server-only components.
 func (d *Daemon) openServer(ctx, life context.Context) error {
 	s, log := d.settings, d.log.Named("server")
 	layer := raftLayer{d.mux.Raft(), netip.AddrPortFrom(s.Addresses.AdvertiseLAN, uint16(s.Ports.Server))}
@@ -290,7 +290,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.srv.ReplicateACL)
 	d.store.RunLeader(d.srv.Authority().Lead)
 	d.store.RunLeader(func(context.Context) { d.local.SyncNow() })
-	// Names are answered as soon as the first ones are replayed: see state.Foretell.
+	// Open DNS before the store, so that names resolve while the raft log is still being replayed.
 	if err := d.openDNS(life); err != nil {
 		return err
 	}
@@ -314,13 +314,13 @@ func (d *Daemon) openClient(life context.Context) error {
 	return d.newLocal(life)
 }
 
-// newLocal creates the agent's own services and checks, and the Caller that all of this
-// agent's requests use.
+// newLocal creates the registry of local services and checks, and the Caller used for all of this
+// agent's requests.
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	way := d.callLimits.wrap(d.router, d.settings.Server.Enabled)
 	if d.views.names != nil {
 		way = cachedHealth{way, d.views.names, d.settings.Node.Datacenter, d.settings.HTTP.DefaultQueryTime, d.settings.HTTP.MaxQueryTime, func(token string) bool {
-			// The view has what the DNS token may read.
+			// The view is filtered by the DNS token, so only that token may use it.
 			return !d.settings.ACL.Enabled || token == d.tokens.DNS()
 		}}
 	}
@@ -350,8 +350,8 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	return d.openGuard()
 }
 
-// openStore opens the store. DNS answers names from the replay on; a name that is
-// missing is SERVFAIL until the replay has ended, and NXDOMAIN after it.
+// openStore opens the store. DNS already answers while the log is replayed: an unknown name gets
+// SERVFAIL during the replay and NXDOMAIN afterwards.
 func (d *Daemon) openStore(ctx, life context.Context) error {
 	if err := d.store.Open(ctx); err != nil {
 		return err
@@ -371,7 +371,7 @@ func (d *Daemon) openStore(ctx, life context.Context) error {
 	return nil
 }
 
-// agentConfig adds to the agent's settings what is known only after the start.
+// agentConfig returns s.Agent with the node ID and, on a server, its own service entry filled in.
 func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 	cfg := s.Agent
 	cfg.NodeID = nodeID
@@ -415,7 +415,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
 		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
-	if d.dns != nil { // a nil *Server in the interface would not be nil
+	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
 		deps.DNS = dnsserver.NewDirect(d.dns)
 	}
 	return deps
@@ -438,7 +438,7 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		return err
 	}
 	d.onClose("HTTP server", func() error {
-		// Requests in flight get their answers.
+		// Let in-flight requests finish.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpDrain)
 		defer cancel()
 		return d.http.Close(ctx)
@@ -453,13 +453,13 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 	return nil
 }
 
-// Close ends every part in the reverse order of opening, DNS and HTTP first. It may be
-// called more than once.
+// Close stops all components in reverse order of opening, so HTTP and DNS stop before the
+// components that they depend on. It is safe to call more than once.
 func (d *Daemon) Close() error {
 	var errs []error
 	d.closing.Do(func() {
 		d.drainProxy(context.Background())
-		d.finish(nil) // nothing needs to drain any more
+		d.finish(nil) // cut short any remaining drain period
 		for i := len(d.closers) - 1; i >= 0; i-- {
 			if err := d.closers[i].close(); err != nil {
 				errs = append(errs, fmt.Errorf("could not close the agent's %s: %w", d.closers[i].name, err))

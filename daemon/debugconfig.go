@@ -13,19 +13,18 @@ import (
 	"consul.internal/configs"
 )
 
-// hidden replaces secrets.
+// hidden is the placeholder shown instead of a secret.
 const hidden = "hidden"
 
-// secretFields are fields of settings, services, checks and watches that may have a
-// secret.
+// secretFields matches the names of setting, service, check and watch fields that may hold a secret.
 var (
 	secretFields = regexp.MustCompile(`^(.*Token|.*Secret|Key|Keys|Password|Header|Headers|AddHeaders|ResponseHeaders|Body|Args|InitialManagement|AgentRecovery)$`)
-	secretParts  = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`) // in a text such as "provider=aws secret_access_key=..."
+	secretParts  = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`) // matches secrets in strings such as "provider=aws secret_access_key=..."
 )
 
-// debugConfig returns the resolved configuration as /v1/agent/self shows it: all
-// settings, named after their block and field (DNS.NodeTTL is DNSNodeTTL), and the
-// names that tools know. Secrets are hidden.
+// debugConfig returns the DebugConfig section of /v1/agent/self, with secrets redacted. Each setting
+// is named after its block and field (DNS.NodeTTL becomes DNSNodeTTL). Some also appear under the
+// Consul names that tools expect.
 func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 	out := map[string]any{}
 	v := reflect.ValueOf(s).Elem()
@@ -33,7 +32,7 @@ func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 		block := v.Type().Field(i)
 		switch {
 		case !block.IsExported(), block.Name == "Definitions", block.Name == "Agent", block.Name == "Operations":
-			continue // shown under their known names below
+			continue // added below under their compatibility names
 		}
 		if block.Type.Kind() != reflect.Struct {
 			out[block.Name] = plain(v.Field(i))
@@ -107,7 +106,7 @@ func urls(scheme string, addrs []netip.AddrPort) []string {
 	return out
 }
 
-// fields returns the exported fields of a struct with readable values.
+// fields returns the exported fields of struct v by name, formatted for display.
 func fields(v reflect.Value) map[string]any {
 	out := map[string]any{}
 	for i := range v.NumField() {
@@ -127,8 +126,8 @@ func fields(v reflect.Value) map[string]any {
 	return out
 }
 
-// plain returns a readable value for JSON: durations and addresses as text, secrets
-// hidden.
+// plain converts v for display as JSON. Durations and addresses become strings, and secrets are
+// redacted.
 func plain(v reflect.Value) any {
 	if !v.IsValid() {
 		return nil
@@ -182,7 +181,7 @@ func plain(v reflect.Value) any {
 	return v.Interface()
 }
 
-// withoutSecrets hides passwords in URLs and in lists of settings.
+// withoutSecrets redacts URL passwords and secret key=value pairs in text.
 func withoutSecrets(text string) string {
 	if u, err := url.Parse(text); err == nil && u.User != nil {
 		return u.Redacted()

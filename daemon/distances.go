@@ -10,12 +10,12 @@ import (
 	"consul.internal/rpc"
 )
 
-// distancesInterval is how often the distances are read again while DNS uses them:
-// agents send their coordinates no more often.
+// distancesInterval is how often distances are refreshed while DNS uses them. Agents do not
+// update their coordinates any faster.
 const distancesInterval = coordinateInterval
 
-// distances has the distances to the nodes of the datacenter. It reads them only while
-// DNS uses them.
+// distances caches the estimated round-trip time to each node in the datacenter. The cache is
+// refreshed only while DNS uses it.
 type distances struct {
 	caller rpc.Caller
 	place  func() *catalog.Coordinate // returns this agent's coordinate; nil if unknown
@@ -29,8 +29,8 @@ func newDistances(c rpc.Caller, place func() *catalog.Coordinate, token func() s
 	return &distances{caller: c, place: place, token: token, wake: make(chan struct{}, 1)}
 }
 
-// byNode returns a function that returns a node's distance in seconds by its folded
-// name, and false if it is unknown.
+// byNode returns a function that looks up a node's round-trip time in seconds by case-folded name.
+// It returns nil until the distances have been loaded.
 func (n *distances) byNode() func(node string) (float64, bool) {
 	if !n.asked.Load() && n.asked.CompareAndSwap(false, true) {
 		select {
@@ -45,7 +45,7 @@ func (n *distances) byNode() func(node string) (float64, bool) {
 	return func(node string) (float64, bool) { d, ok := (*known)[node]; return d, ok }
 }
 
-// learn keeps the distances up to date until ctx ends.
+// learn keeps the distances up to date until ctx is done.
 func (n *distances) learn(ctx context.Context) {
 	for {
 		select {
@@ -64,7 +64,7 @@ func (n *distances) learn(ctx context.Context) {
 	}
 }
 
-// learnOnce reads all coordinates. After an error the old distances stay.
+// learnOnce fetches all coordinates and recomputes the distances. On error it keeps the old values.
 func (n *distances) learnOnce(ctx context.Context) {
 	here := n.place()
 	if here == nil {

@@ -1,18 +1,19 @@
-// Package daemon builds, opens and closes one agent process from its settings. It
-// connects the parts and decides their order. Signals, terminals and exit codes belong
-// to cmd/consul.
+// Package daemon assembles, starts and stops one agent from its settings. It wires the
+// components together and decides their startup order. Signals, terminals and exit codes are
+// handled by cmd/consul.
 //
-// On a server, a request passes these Callers, from the outside in:
+// On a server, a request passes through these Callers, outermost first:
 //
-// clientMetrics (counts) → callLimits.wrap (limits) → federation.Router (this server,
-// the leader or another datacenter) → serverMetrics (times) → server.Server (performs
-// it).
+//   - clientMetrics counts it.
+//   - callLimits.wrap applies rate limits.
+//   - federation.Router sends it to this server, the leader or a remote datacenter.
+//   - serverMetrics times it.
+//   - server.Server executes it.
 //
-// Other agents enter at the router's side: rpc/remote → callLimits.others →
-// federation.Router.Relay → serverMetrics → server.Server. On a client agent cachedHealth
-// answers what the agent's own view has, and the router sends everything else to a server.
+// Requests from other agents enter at the router: rpc/remote → callLimits.others →
+// federation.Router.Relay → serverMetrics → server.Server. On a client agent, cachedHealth
+// answers what it can from the local view, and the router sends everything else to a server.
 //
-// The parts need each other. A part that is created early and calls one that is created
-// later gets a small type for it, such as remoteCaller: it reads the field of the
-// Daemon at the time of the call.
+// Some components depend on each other. One that needs a component created later is given a small
+// adapter, such as remoteCaller, which reads the Daemon's field at call time.
 package daemon

@@ -16,7 +16,7 @@ import (
 	"consul.internal/view"
 )
 
-// replicatedCatalog is the catalog of this datacenter as a bridge.Catalog.
+// replicatedCatalog adapts the local datacenter's raft-replicated catalog to bridge.Catalog.
 type replicatedCatalog struct{ store *store.Store }
 
 func (c replicatedCatalog) Nodes() []*catalog.Inventory {
@@ -29,7 +29,7 @@ func (c replicatedCatalog) Transact(ctx context.Context, ops []kv.Op) error {
 	return err
 }
 
-// followedCatalog has a followed datacenter of another name in this server's memory. It is a
+// followedCatalog is this server's in-memory copy of a followed remote datacenter. It implements
 // bridge.Catalog.
 type followedCatalog struct {
 	state  *state.State
@@ -41,9 +41,9 @@ type followedCatalog struct {
 
 func (d *Daemon) newFollowedCatalog(datacenter string) *followedCatalog {
 	c := &followedCatalog{dir: view.NewDirectory()}
-	history := rand.Text() // subscribers cannot resume at another server's copy
+	history := rand.Text() // unique per copy, so that subscribers cannot resume on another server
 	c.feed = view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{
-		// Epoch 0 would mean a cluster that waits for its restore.
+		// Use epoch 1, because 0 denotes a cluster that is waiting to be restored.
 		Origin: func() (string, uint64) { return history, 1 }, LeaderAge: c.silence, FilterFor: d.viewFilter(),
 	}, c.dir)
 	c.feed.Apply(catalog.Batch{Index: 1, Reset: true})
@@ -64,7 +64,8 @@ func (c *followedCatalog) Nodes() []*catalog.Inventory {
 	return nodes
 }
 
-// Transact uses the time as index, so that a blocking query can continue at another server.
+// Transact applies ops atomically. It derives the index from the wall clock, so that a blocking
+// query can continue on another server.
 func (c *followedCatalog) Transact(_ context.Context, ops []kv.Op) error {
 	tx := c.state.Begin(max(c.state.Index()+1, uint64(time.Now().UnixMilli())))
 	if _, err := (state.Operations{Txn: tx}).Apply(ops); err != nil {

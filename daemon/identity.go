@@ -26,21 +26,21 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// statusTimeout bounds the wait for a server's status. It is longer than a request to Vault.
+// statusTimeout bounds the wait for a server's CA status. It allows time for a request to Vault.
 const statusTimeout = 4 * time.Second
 
-// identity has the agent's certificates of the mesh.
+// identity holds the state for managing the agent's mesh certificates.
 type identity struct {
 	leaves *leaf.Manager
-	// identityOpen is set once the parts exist that the server port needs for auto_encrypt.
+	// identityOpen is set once the components needed to serve auto_encrypt requests exist.
 	identityOpen atomic.Bool
-	// ownServers are the other servers of the datacenter, in random order with the failed ones last.
+	// ownServers lists the other servers in the local datacenter, shuffled, with failed servers last.
 	ownServers atomic.Pointer[[]federation.Server]
 }
 
 var errStarting = errors.New("this server cannot handle certificates while it is starting; the agent tries again")
 
-// openIdentity loads the saved certificates.
+// openIdentity starts the leaf certificate manager, which loads any saved certificates.
 func (d *Daemon) openIdentity(ctx context.Context) error {
 	s := d.settings
 	cfg := leaf.Config{Disabled: !s.Connect.Enabled, Datacenter: s.Node.Datacenter}
@@ -60,7 +60,8 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 	return d.leaves.Open(ctx)
 }
 
-// setServers passes the servers of all datacenters to those who call them.
+// setServers gives the router and the certificate manager the current server list, which covers
+// all datacenters.
 func (d *Daemon) setServers(all []federation.Server) {
 	d.router.SetServers(all)
 	own := slices.DeleteFunc(slices.Clone(all), func(sv federation.Server) bool {
@@ -79,7 +80,8 @@ func (d *Daemon) serverAddrs() (addrs []string) {
 	return addrs
 }
 
-// otherServers returns the living servers of the datacenter besides this one; none on a client.
+// otherServers returns a Caller for each other live server in the local datacenter. It returns nil
+// on a client agent.
 func (d *Daemon) otherServers() (others []rpc.Caller) {
 	if !d.identityOpen.Load() {
 		return nil
@@ -92,7 +94,7 @@ func (d *Daemon) otherServers() (others []rpc.Caller) {
 	return others
 }
 
-// meshTLS is tlsConfig with the certificates of auto_encrypt.
+// meshTLS returns tlsConfig(s) extended to present and verify auto_encrypt certificates.
 func (d *Daemon) meshTLS(s *configs.Settings) tlsx.Config {
 	cfg := tlsConfig(s)
 	cfg.Mesh.Issued = func(c *x509.Certificate) bool {
@@ -118,7 +120,7 @@ func (d *Daemon) meshTLS(s *configs.Settings) tlsx.Config {
 	return cfg
 }
 
-// serveEnroll answers a client agent that asks for its certificate.
+// serveEnroll handles a client agent's auto_encrypt certificate request.
 func (d *Daemon) serveEnroll(ctx context.Context, c net.Conn) error {
 	if !d.identityOpen.Load() {
 		return errStarting
@@ -135,7 +137,7 @@ func (d *Daemon) connectDeps() connect.Deps {
 	}}
 }
 
-// authorityStatus asks each server of the datacenter whether it can sign.
+// authorityStatus asks each server in the datacenter whether it can sign certificates.
 func (d *Daemon) authorityStatus(ctx context.Context, token string) ([]ca.ServerStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

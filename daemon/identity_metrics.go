@@ -7,8 +7,8 @@ import (
 	"consul.internal/mesh/ca"
 )
 
-// maxCertificateSeries bounds the names in the metrics of certificates, since series are never
-// removed. Further services share the name "(other)", which shows the leaf that ends first.
+// maxCertificateSeries caps the cardinality of the certificate metrics, since series are never
+// removed. Further services share the label "(other)", which reports the earliest expiry among them.
 const maxCertificateSeries = 256
 
 // certificateMetrics returns a function that publishes the lifetimes of the mesh's certificates.

@@ -9,15 +9,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// leaveTimeout limits the announcement: a hand-over of leadership, two calls, and the
-// pool's own time, each with time for one election.
+// leaveTimeout bounds a graceful leave. It covers a leadership transfer, two RPCs and the gossip
+// broadcast, allowing for one election at each step.
 const leaveTimeout = 15 * time.Second
 
-// Leave takes the agent out of the cluster, keeps answering for
-// performance.leave_drain_time, and makes the process end.
+// Leave removes the agent from the cluster, keeps serving for performance.leave_drain_time, and
+// then closes the Done channel.
 func (d *Daemon) Leave(ctx context.Context) error {
 	wait := leaveGrace
-	if alone := d.depart(ctx); !alone { // others may still send requests here
+	if alone := d.depart(ctx); !alone { // other agents may still send requests here
 		wait = max(wait, d.settings.Leaving.DrainTime)
 	}
 	d.linger(ctx, wait)
@@ -25,9 +25,9 @@ func (d *Daemon) Leave(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// leaveFor is Leave for a client of the HTTP API. It returns when the agent is about to
-// close, so that an agent started next finds its ports free. The reply has leaveGrace
-// to arrive.
+// leaveFor is like Leave, but for HTTP API requests. It returns only leaveGrace before the agent
+// closes: early enough for the reply to be delivered, and late enough that an agent started next
+// finds the ports free.
 func (d *Daemon) leaveFor(client context.Context) error {
 	ctx := context.WithoutCancel(client) // the agent leaves even if the client does not wait
 	if alone := d.depart(ctx); !alone {
@@ -41,11 +41,11 @@ func (d *Daemon) leaveFor(client context.Context) error {
 	return client.Err()
 }
 
-// depart announces the leave in an order that keeps others from sending requests here:
-// a leader hands over, the servers remove the node from the catalog, then the node
-// leaves the pool. The others detect what fails here.
+// depart leaves the cluster in an order that steers requests away from this agent: it transfers
+// leadership, deregisters the node, then leaves the gossip pools. A failed step is only logged,
+// because the remaining members will notice that the agent is gone.
 func (d *Daemon) depart(ctx context.Context) (alone bool) {
-	alone = d.pools.Alone() // no other agent needs to know
+	alone = d.pools.Alone() // if so, there is nobody to notify
 	d.leaving.Do(func() {
 		defer close(d.left)
 		defer d.wg.Go(func() { d.drainProxy(context.Background()) }) // after the services have left the catalog
@@ -82,7 +82,8 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	return alone
 }
 
-// linger keeps the listeners open for wait.
+// linger waits for the given duration while the listeners stay open. It returns early if ctx is
+// done or the daemon is stopping.
 func (d *Daemon) linger(ctx context.Context, wait time.Duration) {
 	t := time.NewTimer(wait)
 	defer t.Stop()
@@ -93,14 +94,14 @@ func (d *Daemon) linger(ctx context.Context, wait time.Duration) {
 	}
 }
 
-// handOverTimeout limits the hand-over of leadership before a restart. An election would
-// not take longer.
+// handOverTimeout bounds the leadership transfer before a restart. Beyond that, an ordinary
+// election would be just as fast.
 const handOverTimeout = 2 * time.Second
 
-// AnnounceRestart tells the cluster that this agent closes and returns at once, so that
-// its services stay in the answers and its sessions valid. A leader hands over.
+// AnnounceRestart tells the cluster that this agent is about to restart, so that its services stay
+// in DNS and its sessions stay valid. If the agent is the leader, it also transfers leadership.
 func (d *Daemon) AnnounceRestart(ctx context.Context) {
-	d.draining.Do(func() {}) // a drain would keep the sidecars away for longer
+	d.draining.Do(func() {}) // skip the proxy drain, which would prolong the sidecars' downtime
 	if d.pools.Others() == 0 {
 		return
 	}

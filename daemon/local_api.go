@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// ownToken stands for the agent's own token. Without any token the client would take
-// one from the environment.
+// ownToken is a placeholder that localTransport replaces with the agent's real token. Given an
+// empty token, the API client would read one from the environment.
 const ownToken = "agent"
 
-// newLocalAPI returns a client that calls this agent's HTTP API within the process: it
-// needs no open port and has no connection limits. token returns the token for requests
-// without one.
+// newLocalAPI returns a client that calls this agent's HTTP API in-process, bypassing ports and
+// connection limits, and a function that reloads its settings. The token callback supplies the ACL
+// token for requests that do not set one.
 func newLocalAPI(s *configs.Settings, deps httpapi.Deps, token func() string) (*api.Client, func(*configs.Settings) error, error) {
-	deps.Metrics, deps.TLS, deps.Audit = nil, nil, nil // these are for clients outside of the process
+	deps.Metrics, deps.TLS, deps.Audit = nil, nil, nil // only needed for external clients
 	server, err := httpapi.New(localAPIConfig(s), deps)
 	if err != nil {
 		return nil, nil, err
@@ -30,7 +30,7 @@ func newLocalAPI(s *configs.Settings, deps httpapi.Deps, token func() string) (*
 	})
 	reload := func(next *configs.Settings) error {
 		cfg := localAPIConfig(next)
-		cfg.NodeName, cfg.Datacenter = s.Node.Name, s.Node.Datacenter // the agent's identity stays as it was
+		cfg.NodeName, cfg.Datacenter = s.Node.Name, s.Node.Datacenter // a reload cannot change the agent's identity
 		return server.Reload(cfg)
 	}
 	return client, reload, err
@@ -44,7 +44,7 @@ func localAPIConfig(s *configs.Settings) httpapi.Config {
 	return cfg
 }
 
-// localTransport passes requests to a handler, and returns when the handler has.
+// localTransport is an http.RoundTripper that calls a handler directly and buffers its response.
 type localTransport struct {
 	handler http.Handler
 	token   func() string
@@ -80,7 +80,7 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// answer records what a handler writes.
+// answer is an http.ResponseWriter that records the response in memory.
 type answer struct {
 	header http.Header
 	code   int
@@ -90,7 +90,7 @@ type answer struct {
 func (a *answer) Header() http.Header { return a.header }
 
 func (a *answer) WriteHeader(code int) {
-	if a.code == 0 && code >= http.StatusOK { // codes below are informational
+	if a.code == 0 && code >= http.StatusOK { // ignore 1xx responses
 		a.code = code
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"consul.internal/server"
 )
 
-// MetricsConfig returns the registry's configuration from the settings.
+// MetricsConfig derives the metrics registry's configuration from the telemetry settings.
 func MetricsConfig(s *configs.Settings) metrics.Config {
 	return metrics.Config{
 		Prefix: s.Telemetry.Prefix, Retention: s.Telemetry.PrometheusRetention, Filter: metricsFilter(s), Hostname: gaugeHost(s),
@@ -25,7 +25,7 @@ func metricsFilter(s *configs.Settings) metrics.Filter {
 	return metrics.Filter{Prefixes: s.Telemetry.PrefixFilter, Default: s.Telemetry.FilterDefault}
 }
 
-// publish registers the metrics that are computed when they are read.
+// publish registers the metrics that are computed at collection time.
 func (d *Daemon) publish() {
 	r := d.opts.Metrics
 	r.CollectRuntime()
@@ -52,10 +52,10 @@ func (d *Daemon) publish() {
 			keys("wan", wan.Keys())
 		}
 	})
-	if d.store == nil { // the servers publish the rest
+	if d.store == nil { // the remaining metrics are server-only
 		return
 	}
-	r.Counter("raft.verify_leader") // shown as 0 before the first round, as in earlier releases
+	r.Counter("raft.verify_leader") // register now, so that it reads 0 before first use, as in earlier releases
 	r.Timer(metrics.RPCConsistentRead)
 	r.OnCollect(func() { d.publishRaft(r) })
 	r.OnCollect(func() { d.publishMembers(r) })
@@ -66,7 +66,7 @@ func (d *Daemon) publish() {
 	}
 }
 
-// datacenter returns the label for metrics of the whole datacenter.
+// datacenter returns the label for datacenter-wide metrics.
 func (d *Daemon) datacenter() metrics.Label {
 	return metrics.Label{Name: "datacenter", Value: d.settings.Node.Datacenter}
 }
@@ -92,7 +92,7 @@ func (d *Daemon) publishRaft(r *metrics.Registry) {
 	if h, err := d.store.Autopilot().Health(); err == nil {
 		healthy.Set(flag(h.Healthy))
 		spare.Set(float64(h.FailureTolerance))
-	} else { // only the leader knows
+	} else { // autopilot health is known only on the leader
 		healthy.Unset()
 		spare.Unset()
 	}
@@ -136,8 +136,8 @@ func (d *Daemon) publishCatalog(r *metrics.Registry) {
 	}
 }
 
-// keyCount returns a function that counts the keys. That takes time in proportion to
-// their number, so it counts at most once an interval, and only after a write.
+// keyCount returns a collector for the number of KV keys. Counting takes linear time, so it recounts
+// at most once per metrics.Interval, and only after a write.
 func (d *Daemon) keyCount(r *metrics.Registry) func() {
 	var counted time.Time
 	var at uint64

@@ -18,7 +18,7 @@ import (
 	"consul.internal/rpc/wire"
 )
 
-// Network carries the traffic between agents. Tests bring their own.
+// Network carries the traffic between agents. Tests can substitute their own implementation.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	ListenPacket(ctx context.Context, addr string) (net.PacketConn, error)
@@ -39,8 +39,8 @@ func tlsConfig(s *configs.Settings) tlsx.Config {
 	}
 }
 
-// checkTLS returns what gives checks the agent's current certificate and authorities;
-// nil if the configuration does not ask for it.
+// checkTLS returns a function that supplies health checks with the agent's current certificate and
+// CAs, or nil if checks are not configured to use them.
 func (d *Daemon) checkTLS() checks.TLSFunc {
 	if !d.settings.TLS.Checks {
 		return nil
@@ -116,7 +116,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	return nil
 }
 
-// serveCalls accepts calls of other agents.
+// serveCalls starts accepting RPCs and name subscriptions from other agents.
 func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{Handler: d.others(d.router.Relay()), Logger: d.log.Named("rpc")})
 	if err != nil {
@@ -137,7 +137,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	return nil
 }
 
-// raftLayer gives raft its connections, and the address that other servers know.
+// raftLayer is raft's stream layer, with Addr overridden to return the advertised address.
 type raftLayer struct {
 	*wire.Layer
 	advertise netip.AddrPort

@@ -14,9 +14,8 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// loadNodeID returns the node ID of the settings, else that of the data directory, else
-// a new one. It is saved in the data directory: the cluster knows a server by it,
-// whatever its address.
+// loadNodeID returns the configured node ID, falling back to the saved ID and then to a new one. It
+// saves the result in the data directory, because the cluster identifies servers by ID, not address.
 func loadNodeID(s *configs.Settings) (string, error) {
 	dir := s.Paths.DataDir
 	if dir == "" {
@@ -43,7 +42,7 @@ func loadNodeID(s *configs.Settings) (string, error) {
 		}
 	}
 	if err = nil; id != kept {
-		// A missing checksum is accepted, so it is removed first and written last.
+		// For crash safety, remove the checksum first and write it last; a missing one is accepted.
 		if err = durable.Remove(path + sumSuffix); err == nil {
 			err = durable.WriteFile(path, []byte(id+"\n"))
 		}
@@ -57,15 +56,15 @@ func loadNodeID(s *configs.Settings) (string, error) {
 	return id, nil
 }
 
-// sumSuffix names the file with the checksum of the node ID: one flipped bit can turn a
-// UUID into another one, and the server into a stranger.
+// sumSuffix is the suffix of the node ID's checksum file. Without a checksum, one flipped bit could
+// yield another valid UUID, which the cluster would not recognize.
 const sumSuffix = ".sum"
 
 func idSum(id string) string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(id), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// readNodeID returns "" if there is no file yet.
+// readNodeID reads and verifies the node ID stored at path. It returns "" if the file does not exist.
 func readNodeID(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

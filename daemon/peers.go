@@ -6,7 +6,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// peers reaches other servers by their node ID, for the store.
+// peers lets the store call other servers by node ID.
 type peers struct{ d *Daemon }
 
 func (p peers) Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {

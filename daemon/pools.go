@@ -21,36 +21,34 @@ import (
 	"go.uber.org/zap"
 )
 
-// poolDeps are the dependencies of the pools on their agent.
+// poolDeps holds what the gossip pools need from the rest of the agent.
 type poolDeps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // nil uses the machine's network
 	// Lookup resolves host names; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Services returns the names and tags of this agent's services, for the filters of
-	// events.
+	// Services returns the names and tags of this agent's services, for filtering user events.
 	Services func() iter.Seq2[string, []string]
 	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet.
 	ClusterID func() string
-	// Caller asks the servers for datacenters; used on clients only.
+	// Caller fetches the datacenter list from the servers. Only client agents use it.
 	Caller rpc.Caller
-	// Mirrored returns the datacenters that the views have names of.
+	// Mirrored returns the datacenters for which the views hold data.
 	Mirrored func() []string
-	// Followed adds the followed datacenters of Consul to a list; optional.
+	// Followed appends the followed Consul datacenters to a list. It may be nil.
 	Followed func([]string) []string
 	Tell     poolHooks
 }
 
-// poolHooks are called by several goroutines from Open on.
+// poolHooks are callbacks for membership changes. They may run concurrently once Open is called.
 type poolHooks struct {
-	Servers     func([]federation.Server) // the servers that can be called
+	Servers     func([]federation.Server) // receives the current list of usable servers
 	NewServer   func()                    // a server was found
-	Datacenters func([]string)            // the known datacenters
+	Datacenters func([]string)            // receives the current list of datacenters
 	GaveUp      func(error)               // joining has failed permanently
 }
 
-// pools has the gossip pools of an agent: that of its datacenter and, on servers, that
-// of all servers.
+// pools manages an agent's gossip pools: the LAN pool and, on servers, the WAN pool.
 type pools struct {
 	cfg     *configs.Settings
 	nodeID  string
@@ -58,9 +56,9 @@ type pools struct {
 	log     *zap.Logger
 	lan     atomic.Pointer[lan.Pool]              // nil until it is open
 	servers atomic.Pointer[map[string]lan.Server] // by node ID
-	wan     atomic.Pointer[wan.Pool]              // nil on clients, where it is off, and until it is open
+	wan     atomic.Pointer[wan.Pool]              // nil before Open, on client agents, or if disabled
 	known   knownDatacenters
-	changed chan struct{} // receives after changes, for the leader's duties
+	changed chan struct{} // signals membership changes to the leader's reconciler
 	opened  time.Time
 	ready   chan struct{} // closed when opened and lan are set
 	events  *events.Ring  // user events
@@ -69,10 +67,10 @@ type pools struct {
 
 	refreshing sync.Mutex      // serializes refresh, and guards the fields below
 	chooser    *clusterChooser // nil on servers
-	foreign    map[string]bool // IDs of the servers of other clusters
+	foreign    map[string]bool // IDs of servers that belong to other raft clusters
 }
 
-// newPools returns pools that are not open yet.
+// newPools creates an agent's gossip pools. Call Open to start them.
 func newPools(s *configs.Settings, nodeID string, deps poolDeps) *pools {
 	p := &pools{cfg: s, nodeID: nodeID, deps: deps, log: deps.Logger, changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {}}
 	p.events = events.NewRing(s.Node.Name, deps.Services)
@@ -120,7 +118,7 @@ func (p *pools) Open(ctx context.Context) (err error) {
 	return nil
 }
 
-// Close closes the pools without announcing it.
+// Close shuts down the pools without broadcasting a leave.
 func (p *pools) Close() error {
 	var errs []error
 	if w := p.wan.Load(); w != nil {
@@ -138,18 +136,17 @@ func (p *pools) Close() error {
 	return errors.Join(errs...)
 }
 
-// LAN returns the pool of the datacenter, nil until it is open.
+// LAN returns the LAN pool, or nil if it is not open yet.
 func (p *pools) LAN() *lan.Pool { return p.lan.Load() }
 
-// WAN returns the pool of all servers: nil on clients, where it is off, and until it is
-// open.
+// WAN returns the WAN pool. It returns nil on client agents, and if the pool is disabled or not
+// open yet.
 func (p *pools) WAN() *wan.Pool { return p.wan.Load() }
 
 // Events returns the user events that this agent has received.
 func (p *pools) Events() *events.Ring { return p.events }
 
-// announceCluster adds the ID of the raft cluster to this server's tags, once its state
-// has it.
+// announceCluster waits until the raft cluster ID is known, then adds it to this server's gossip tags.
 func (p *pools) announceCluster(ctx context.Context, pool *lan.Pool) {
 	tick := time.NewTicker(clusterTick)
 	defer tick.Stop()
@@ -171,7 +168,7 @@ func (p *pools) announceCluster(ctx context.Context, pool *lan.Pool) {
 // servers which start later do not try to form another cluster.
 const clusterTick = 250 * time.Millisecond
 
-// run handles the events of the pool until ctx ends.
+// run handles LAN pool events until ctx is done.
 func (p *pools) run(ctx context.Context, pool *lan.Pool) {
 	for {
 		select {
@@ -189,7 +186,7 @@ func (p *pools) run(ctx context.Context, pool *lan.Pool) {
 	}
 }
 
-// refresh passes the present members to the other parts.
+// refresh rebuilds the server list from the gossip pools and notifies the hooks and the leader.
 func (p *pools) refresh() {
 	p.refreshing.Lock()
 	defer p.refreshing.Unlock()
@@ -226,15 +223,15 @@ func (p *pools) refresh() {
 	p.notifyLeader()
 }
 
-// notifyLeader makes this server compare the catalog with the members, if it leads.
+// notifyLeader prompts this server, if it is the leader, to reconcile the catalog with the members.
 func (p *pools) notifyLeader() {
 	select {
 	case p.changed <- struct{}{}:
-	default: // a notice is already waiting
+	default: // a signal is already pending
 	}
 }
 
-// logText selects the log text that people search for on servers, or on clients.
+// logText picks the server or client wording of a log message. Operators search for both.
 func (p *pools) logText(server, client string) string {
 	if p.cfg.Server.Enabled {
 		return server
@@ -246,7 +243,7 @@ func describe(sv lan.Server) string {
 	return fmt.Sprintf("%s (Addr: tcp/%s) (DC: %s)", sv.Name, sv.Addr, sv.Datacenter)
 }
 
-// Size returns the number of members of the datacenter's pool.
+// Size returns the number of members in the LAN pool.
 func (p *pools) Size() int {
 	if pool := p.lan.Load(); pool != nil {
 		return pool.Size()
@@ -254,7 +251,7 @@ func (p *pools) Size() int {
 	return 0
 }
 
-// connectionLost has a member of the datacenter probed, because its connection has ended.
+// connectionLost triggers an immediate gossip probe of a node whose connection has dropped.
 func (p *pools) connectionLost(node string) {
 	if pool := p.lan.Load(); pool != nil {
 		pool.ConnectionLost(node)
@@ -268,7 +265,7 @@ func (p *pools) members() []lan.Member {
 	return nil
 }
 
-// Others returns the number of living members besides this agent.
+// Others returns the number of live LAN members, excluding this agent.
 func (p *pools) Others() int {
 	n := 0
 	for _, m := range p.members() {
@@ -284,7 +281,7 @@ func (p *pools) Alone() bool {
 	return p.Others() == 0 && !slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
 }
 
-// newPools creates the pools with callbacks to parts that are created later.
+// newPools creates d's gossip pools. Their callbacks refer to components that are created later.
 func (d *Daemon) newPools() *pools {
 	return newPools(d.settings, d.nodeID, poolDeps{
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Caller: remoteCaller{d},

@@ -18,25 +18,26 @@ import (
 	"go.uber.org/zap"
 )
 
-// clusterChoice is the raft cluster that a client agent uses. By mistake, a gossip pool
-// can have the servers of several.
+// clusterChoice records which raft cluster a client agent uses. A misconfigured gossip pool can
+// contain servers from several clusters.
 type clusterChoice struct {
 	ID      string
 	Servers []string // names of its servers, including failed ones
-	Foreign []string // IDs of the clusters that were alive at the same time
+	Foreign []string // IDs of other clusters seen while this one was alive
 }
 
-// maxRemembered limits each list of a clusterChoice.
+// maxRemembered is the maximum length of clusterChoice.Servers and clusterChoice.Foreign.
 const maxRemembered = 64
 
-// next returns the choice for the present servers of the pool.
+// next returns the updated choice, given the servers now in the pool.
 //
-// The agent stays with its cluster. While none of its servers is alive, a cluster that
-// is new to the agent replaces it, as after a total loss. A foreign one does so only when
-// all servers have left or joined it, so that an outage sends no writes there.
+// The agent stays with its cluster while any of that cluster's servers is alive. Otherwise it
+// switches to a cluster it has not seen before, such as one rebuilt after a total loss. It switches
+// to a cluster in Foreign only once all of c.Servers have left or changed clusters, so that a mere
+// outage does not send writes to the wrong cluster.
 func (c clusterChoice) next(servers []lan.Server) clusterChoice {
 	c.Servers, c.Foreign = slices.Clone(c.Servers), slices.Clone(c.Foreign)
-	alive := map[string]int{} // servers by cluster
+	alive := map[string]int{} // number of live servers per cluster
 	for _, sv := range servers {
 		if sv.Cluster != "" && sv.Status == gossip.StatusAlive {
 			alive[sv.Cluster]++
@@ -61,7 +62,7 @@ func (c clusterChoice) next(servers []lan.Server) clusterChoice {
 	return c
 }
 
-// remember adds s to a list, which loses its oldest entry when it is full.
+// remember appends s to list unless it is present, evicting the oldest entry if list is full.
 func remember(list []string, s string) []string {
 	if slices.Contains(list, s) {
 		return list
@@ -69,15 +70,15 @@ func remember(list []string, s string) []string {
 	return append(list[max(0, len(list)+1-maxRemembered):], s)
 }
 
-// choiceSettles is how long a new choice can be revised: members become known one by one.
+// choiceSettles is how long a new choice stays provisional, since members are discovered one by one.
 const choiceSettles = 2 * time.Second
 
-// clusterChooser keeps the clusterChoice of a client agent, also across restarts.
+// clusterChooser maintains a client agent's clusterChoice and persists it across restarts.
 type clusterChooser struct {
-	path    string // "" saves nothing
+	path    string // empty disables persistence
 	log     *zap.Logger
 	current clusterChoice
-	before  clusterChoice // the choice before the last change of the cluster
+	before  clusterChoice // the choice before the last switch
 	changed time.Time
 }
 
@@ -121,8 +122,8 @@ func (c *clusterChooser) choose(servers []lan.Server) string {
 	return c.current.ID
 }
 
-// withoutForeign returns the living servers that do not belong to another cluster than
-// this agent. It logs each of the others once. p.refreshing is held.
+// withoutForeign returns the live servers, excluding any that belong to a different raft cluster.
+// It logs each foreign server once. p.refreshing must be held.
 func (p *pools) withoutForeign(servers []lan.Server) (usable []lan.Server) {
 	var own string
 	if p.cfg.Server.Enabled {

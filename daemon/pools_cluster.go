@@ -17,15 +17,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// clusterView shows the members to the store and to the leader's duties.
+// clusterView exposes LAN membership to the store and to the leader's background tasks.
 type clusterView struct{ p *pools }
 
-// Cluster returns the members for the store and the leader's duties.
+// Cluster returns the membership view used by the store and the leader's background tasks.
 func (p *pools) Cluster() clusterView { return clusterView{p} }
 
-// Opened waits until the pool of the datacenter is open and returns when that was:
-// without the pool every node would seem to be a stranger. It returns false if ctx
-// ended.
+// Opened waits for the LAN pool to open and returns the time at which it did, or false if ctx is
+// done first. Until the pool is open, no node would appear to be a member.
 func (c clusterView) Opened(ctx context.Context) (time.Time, bool) {
 	select {
 	case <-c.p.ready:
@@ -35,10 +34,10 @@ func (c clusterView) Opened(ctx context.Context) (time.Time, bool) {
 	}
 }
 
-// Changed receives after changes of the members.
+// Changed returns a channel that signals membership changes.
 func (c clusterView) Changed() <-chan struct{} { return c.p.changed }
 
-// Address returns the present address of a server, for raft.
+// Address returns the current raft address of the server with the given node ID.
 func (c clusterView) Address(id string) (string, bool) {
 	sv, ok := (*c.p.servers.Load())[id]
 	if !ok {
@@ -47,7 +46,7 @@ func (c clusterView) Address(id string) (string, bool) {
 	return sv.Addr.String(), true
 }
 
-// Candidates returns the servers with what the store needs to judge them.
+// Candidates returns the servers in the LAN pool as candidates for raft membership.
 func (c clusterView) Candidates() []store.Candidate {
 	servers := *c.p.servers.Load()
 	out := make([]store.Candidate, 0, len(servers))
@@ -60,7 +59,7 @@ func (c clusterView) Candidates() []store.Candidate {
 	return out
 }
 
-// Members returns the members for the leader's duties.
+// Members returns the LAN members in the form that the leader's reconciler uses.
 func (c clusterView) Members() []leader.Member {
 	members := c.p.members()
 	out := make([]leader.Member, 0, len(members))
@@ -84,19 +83,18 @@ func (c clusterView) Members() []leader.Member {
 	return out
 }
 
-// versionOf returns a build without its revision.
+// versionOf returns the version part of a "version:revision" build string.
 func versionOf(build string) string {
 	version, _, _ := strings.Cut(build, ":")
 	return version
 }
 
-// probeTime limits the leader's own probe of a member that gossip reports as failed. It
-// is long enough for a second packet if the first one is lost. A dead machine stays in
-// the answers for this time at most.
+// probeTime is the timeout for the leader's direct probe of a member that gossip reports as failed.
+// It allows for one lost packet, and bounds how much longer a dead node stays in DNS answers.
 const probeTime = 500 * time.Millisecond
 
-// Reachable probes a member directly. If the machine refuses the connection, the
-// process is dead and there is no need to wait.
+// Reachable reports whether m answers a direct ping. It also dials m over TCP and gives up early if
+// the connection is refused, which means that the process is dead.
 func (c clusterView) Reachable(ctx context.Context, m leader.Member) bool {
 	pool := c.p.lan.Load()
 	if pool == nil {
@@ -115,7 +113,7 @@ func (c clusterView) Reachable(ctx context.Context, m leader.Member) bool {
 		conn, err := c.p.dial(ctx, at)
 		switch {
 		case err == nil:
-			_ = conn.Close() // only that it was accepted matters
+			_ = conn.Close() // the connection was only a probe
 		case errors.Is(err, syscall.ECONNREFUSED):
 			cancel()
 		}

@@ -14,7 +14,7 @@ import (
 	"consul.internal/wan"
 )
 
-// checkPools returns the errors of the pools' settings.
+// checkPools validates the LAN and WAN gossip settings.
 func checkPools(s *configs.Settings, nodeID string) error {
 	errs := []error{lanConfig(s, nodeID).Validate()}
 	if s.Server.Enabled && s.Ports.SerfWAN > 0 {
@@ -56,7 +56,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 	return cfg
 }
 
-// applyTiming replaces a pool's timers by those that the configuration sets.
+// applyTiming overrides the timers in t with any that are set in s.
 func applyTiming(t *gossip.Timers, s configs.GossipTiming) {
 	for _, one := range []struct {
 		to   *time.Duration

@@ -10,29 +10,29 @@ import (
 	"consul.internal/rpc"
 )
 
-// knownDatacenters has the datacenters that a client knows of. It is not in the WAN
-// pool, so it asks its servers.
+// knownDatacenters caches the datacenter list on a client agent. Clients are not in the WAN pool,
+// so they fetch the list from their servers.
 type knownDatacenters struct {
 	mu    sync.Mutex
 	names []string             // nearest first, from the last reply
-	seen  map[string]time.Time // when a server last reported each
+	seen  map[string]time.Time // when each datacenter was last reported
 	asked time.Time            // time of the last reply
-	busy  chan struct{}        // held by the goroutine that asks
+	busy  chan struct{}        // semaphore that allows one fetch at a time
 }
 
 const (
-	// datacentersInterval is how often a client asks for the datacenters.
+	// datacentersInterval is how often a client agent refreshes the datacenter list.
 	datacentersInterval = 30 * time.Second
-	// datacentersRetry is how soon it asks again after an error.
+	// datacentersRetry is the delay before a failed refresh is retried.
 	datacentersRetry = time.Second
-	// datacentersFresh is how long a list proves that a datacenter does not exist.
-	// Queries for invented names cost the servers one call in that time.
+	// datacentersFresh is how long a fetched list is trusted to be complete. Queries for
+	// nonexistent datacenters cost the servers at most one RPC per such period.
 	datacentersFresh = time.Second
-	// datacentersTimeout is how long a DNS query waits for servers to confirm its
-	// datacenter: less than the 500 ms that a query about another datacenter may take.
+	// datacentersTimeout is how long a DNS query waits for the servers to confirm that a datacenter
+	// exists. It fits within the 500 ms allowed for a cross-datacenter query.
 	datacentersTimeout = 450 * time.Millisecond
-	// datacentersExpiry is how long a datacenter stays known that no server reports: a
-	// server that has just started has not found the others yet.
+	// datacentersExpiry is how long a datacenter is remembered after servers stop reporting it. A
+	// server that has just started may not have discovered the remote datacenters yet.
 	datacentersExpiry = 2 * time.Minute
 )
 
@@ -40,7 +40,7 @@ func (a *knownDatacenters) init() {
 	a.seen, a.busy = map[string]time.Time{}, make(chan struct{}, 1)
 }
 
-// keep asks for the datacenters periodically until ctx ends.
+// keep refreshes the datacenter list periodically until ctx is done.
 func (a *knownDatacenters) keep(ctx context.Context, p *pools) {
 	for ctx.Err() == nil {
 		wait := datacentersInterval
@@ -56,7 +56,7 @@ func (a *knownDatacenters) keep(ctx context.Context, p *pools) {
 	}
 }
 
-// ask asks a server; only one goroutine at a time does.
+// ask fetches the datacenter list from a server, unless it is still fresh. Calls are serialized.
 func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 	select {
 	case a.busy <- struct{}{}:
@@ -110,8 +110,7 @@ func (a *knownDatacenters) list() []string {
 	return slices.Clone(a.names)
 }
 
-// Known reports whether a datacenter exists. A client asks its servers about one that
-// it does not know.
+// Known reports whether a datacenter exists. On a cache miss, a client agent asks its servers.
 func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 	if p.cfg.Server.Enabled {
 		return slices.Contains(p.serverDatacenters(), dc), nil
@@ -127,7 +126,7 @@ func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 	return p.known.has(dc), nil
 }
 
-// Datacenters lists the known datacenters: the agent's own first, then the nearest.
+// Datacenters returns the known datacenters: the local one first, then the rest by distance.
 func (p *pools) Datacenters() []string {
 	if p.cfg.Server.Enabled {
 		return p.serverDatacenters()

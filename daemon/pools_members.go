@@ -14,13 +14,13 @@ type memberList struct{ p *pools }
 
 var _ httpapi.Pool = memberList{}
 
-// MemberList returns the pools for the HTTP API.
+// MemberList returns an adapter that implements httpapi.Pool.
 func (p *pools) MemberList() memberList { return memberList{p} }
 
-// statusAlive is serf's number for a living member.
+// statusAlive is serf's status code for a live member.
 const statusAlive = int(gossip.StatusAlive)
 
-// Self returns this agent as a member of a pool.
+// Self returns this agent's member record in the LAN pool, or in the WAN pool if wan is true.
 func (v memberList) Self(wan bool) httpapi.Member {
 	s := v.p.cfg
 	if pool := v.p.lan.Load(); pool != nil && !wan {
@@ -38,7 +38,7 @@ func (v memberList) Self(wan bool) httpapi.Member {
 	return m
 }
 
-// Members lists the pool of the datacenter, or that of all servers.
+// Members returns the members of the LAN pool, or of the WAN pool if wan is true.
 func (v memberList) Members(wan bool) (out []httpapi.Member) {
 	if wan {
 		if !v.p.cfg.Server.Enabled {
@@ -60,7 +60,7 @@ func (v memberList) Members(wan bool) (out []httpapi.Member) {
 	return out
 }
 
-// Join contacts other members.
+// Join joins the LAN or WAN pool through addrs and returns the number of members contacted.
 func (v memberList) Join(ctx context.Context, addrs []string, wan bool) (int, error) {
 	pool, all := v.p.lan.Load(), v.p.wan.Load()
 	switch {
@@ -74,7 +74,7 @@ func (v memberList) Join(ctx context.Context, addrs []string, wan bool) (int, er
 	return pool.Join(ctx, addrs)
 }
 
-// toMember converts a member to the type of the HTTP API.
+// toMember converts a gossip member to its HTTP API representation.
 func toMember(m gossip.Member) httpapi.Member {
 	return httpapi.Member{
 		Name: m.Name, Addr: m.Addr.String(), Port: m.Port, Tags: m.Tags, Status: int(m.Status),
@@ -83,7 +83,7 @@ func toMember(m gossip.Member) httpapi.Member {
 	}
 }
 
-// Stats returns the figures of the pools by their known names.
+// Stats returns the pools' statistics under the keys "serf_lan" and "serf_wan".
 func (v memberList) Stats() map[string]map[string]string {
 	out := map[string]map[string]string{"serf_lan": {"members": strconv.Itoa(0)}}
 	if pool := v.p.lan.Load(); pool != nil {
@@ -95,5 +95,5 @@ func (v memberList) Stats() map[string]map[string]string {
 	return out
 }
 
-// Servers returns the number of known servers of the datacenter.
+// Servers returns the number of known servers in the local datacenter.
 func (v memberList) Servers() int { return len(*v.p.servers.Load()) }

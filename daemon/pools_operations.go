@@ -19,7 +19,7 @@ type poolOperations struct{ p *pools }
 
 var _ server.Pools = poolOperations{}
 
-// Operations returns the operations for package server.
+// Operations returns an adapter that implements server.Pools.
 func (p *pools) Operations() poolOperations { return poolOperations{p} }
 
 // Keyring implements server.Pools.
@@ -51,7 +51,8 @@ func (o poolOperations) Keyring(ctx context.Context, in *rpc.KeyringRequest) []r
 	return out
 }
 
-// checkRemoval returns the answer of the first pool that still needs the key, or nil.
+// checkRemoval returns nil if the key can be removed safely, or else the refusal from the first
+// pool that still needs it.
 func (o poolOperations) checkRemoval(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
 	answer := rpc.KeyringPool{Datacenter: o.p.cfg.Node.Datacenter}
 	var err error
@@ -69,7 +70,7 @@ func (o poolOperations) checkRemoval(ctx context.Context, in *rpc.KeyringRequest
 	return []rpc.KeyringPool{answer}
 }
 
-// keyed is a pool that has gossip keys.
+// keyed is the keyring interface shared by the LAN and WAN pools.
 type keyed interface {
 	Keyring(ctx context.Context, op gossip.KeyOp, key string, relay uint8) (gossip.KeyResult, error)
 }
@@ -84,7 +85,7 @@ func (o poolOperations) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest)
 		return slices.ContainsFunc(members, func(m lan.Member) bool { return m.Name == name })
 	}
 	found := false
-	// A server leaves both pools, unless the request names one.
+	// Remove a server from both pools, unless the request is limited to the WAN pool.
 	if !in.WAN && known(pool.Members(), in.Node) {
 		found = true
 		if err := pool.ForceLeave(in.Node, in.Prune); err != nil {
@@ -104,8 +105,7 @@ func (o poolOperations) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest)
 	return nil
 }
 
-// Fire implements server.Pools: it sends a user event to all members of the
-// datacenter's pool.
+// Fire implements server.Pools. It broadcasts a user event to the LAN pool.
 func (o poolOperations) Fire(name string, payload []byte) error {
 	pool := o.p.lan.Load()
 	if pool == nil {
@@ -114,7 +114,7 @@ func (o poolOperations) Fire(name string, payload []byte) error {
 	return pool.UserEvent(name, payload, false)
 }
 
-// Datacenters lists the known datacenters: its own first, then the nearest.
+// Datacenters returns the known datacenters: the local one first, then the rest by distance.
 func (o poolOperations) Datacenters() []string { return o.p.serverDatacenters() }
 
 // ForgetDatacenter removes a datacenter permanently.
@@ -126,9 +126,8 @@ func (o poolOperations) ForgetDatacenter(dc string) error {
 	return pool.RemoveDatacenter(dc)
 }
 
-// Coordinates implements server.Pools: it returns the coordinates of the living servers
-// of all datacenters from the WAN pool, or those of this datacenter if there is no WAN
-// pool.
+// Coordinates implements server.Pools. It returns the WAN coordinates of all live servers or,
+// without a WAN pool, the LAN coordinates of the local ones.
 func (o poolOperations) Coordinates() []rpc.CoordinateDatacenter {
 	if w := o.p.wan.Load(); w != nil {
 		return wanCoordinates(w, o.p.nodeID)
@@ -160,8 +159,7 @@ func coordinateOf(pool coordinatePool, member string, own bool) *catalog.Coordin
 	return &place
 }
 
-// wanCoordinates returns the coordinates of the living servers by datacenter, the
-// nearest first.
+// wanCoordinates returns the live servers' coordinates grouped by datacenter, nearest first.
 func wanCoordinates(pool *wan.Pool, self string) (out []rpc.CoordinateDatacenter) {
 	at := map[string]int{}
 	for i, dc := range pool.Datacenters() {
@@ -174,7 +172,7 @@ func wanCoordinates(pool *wan.Pool, self string) (out []rpc.CoordinateDatacenter
 		}
 		if i, ok := at[m.Server.Datacenter]; ok {
 			if place := coordinateOf(pool, m.Name, m.ID == self); place != nil {
-				name := strings.TrimSuffix(m.Name, "."+m.Server.Datacenter) // as its own datacenter names it
+				name := strings.TrimSuffix(m.Name, "."+m.Server.Datacenter) // the node name used in its own datacenter
 				out[i].Coordinates = append(out[i].Coordinates, &catalog.NodeCoordinate{Node: name, Coord: place})
 			}
 		}
@@ -182,7 +180,7 @@ func wanCoordinates(pool *wan.Pool, self string) (out []rpc.CoordinateDatacenter
 	return out
 }
 
-// lanCoordinates returns the known coordinates of the living servers.
+// lanCoordinates returns the known coordinates of the live servers in the LAN pool.
 func lanCoordinates(pool *lan.Pool, self string) []*catalog.NodeCoordinate {
 	var out []*catalog.NodeCoordinate
 	for _, sv := range pool.Servers() {

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// distanceTick is how often the distances to other datacenters are read: they change
-// slowly, and only order the servers to try.
+// distanceTick is how often round-trip times to remote datacenters are refreshed. They change
+// slowly and only affect the order in which servers are tried.
 const distanceTick = 15 * time.Second
 
 // openWAN joins the WAN pool in the background.
@@ -71,7 +71,7 @@ func wanEventText(k gossip.Kind) string {
 	return "Handled event for server in area: member-" + k.String()
 }
 
-// reportDatacenters passes on the names of the known datacenters.
+// reportDatacenters calls the Datacenters hook with the datacenters in the WAN pool.
 func (p *pools) reportDatacenters(pool *wan.Pool) {
 	var names []string
 	for _, dc := range pool.Datacenters() {
@@ -80,9 +80,8 @@ func (p *pools) reportDatacenters(pool *wan.Pool) {
 	p.deps.Tell.Datacenters(names)
 }
 
-// remoteServers returns the servers of other datacenters. Those that gossip reports as
-// failed are included: when a cut connection is restored, calls work before gossip
-// notices.
+// remoteServers returns the servers in remote datacenters. It includes failed servers, because
+// after a partition heals, RPCs succeed before gossip notices the recovery.
 func (p *pools) remoteServers() (out []federation.Server) {
 	pool := p.wan.Load()
 	if pool == nil {

@@ -18,7 +18,7 @@ var _ httpapi.Process = process{}
 
 func (p process) Leave(ctx context.Context) error { return p.d.leaveFor(ctx) }
 
-// Self describes the process without any secret.
+// Self returns the agent's description for /v1/agent/self, with secrets redacted.
 func (p process) Self() httpapi.Self {
 	d := p.d
 	s := d.settings

@@ -11,7 +11,7 @@ import (
 	"consul.internal/view"
 )
 
-// builtinProxy is the proxy inside the agent.
+// builtinProxy holds the mesh proxy that runs in the agent's process.
 type builtinProxy struct {
 	proxy    *proxy.Proxy // nil unless connect.builtin_proxy is set
 	draining sync.Once
@@ -41,8 +41,8 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 	return d.proxy.Open(ctx)
 }
 
-// drainProxy gives the proxy's connections leave_drain_time to finish. A second call waits for
-// the first one.
+// drainProxy waits up to leave_drain_time for the proxy's connections to finish. The drain runs
+// only once; concurrent callers wait for it.
 func (d *Daemon) drainProxy(ctx context.Context) {
 	if d.proxy == nil {
 		return
@@ -54,7 +54,8 @@ func (d *Daemon) drainProxy(ctx context.Context) {
 	})
 }
 
-// addDefaultIntention adds this server's default_intention_policy to the policy that it pushes.
+// addDefaultIntention sets this server's default_intention_policy on the mesh-wide policy in b,
+// before b is pushed to subscribers.
 func (d *Daemon) addDefaultIntention(b catalog.Batch) {
 	for _, c := range b.Changes {
 		if r := c.Resolver; r != nil && r.Mesh != nil && r.Mesh.Service == catalog.AllServices {
@@ -63,7 +64,7 @@ func (d *Daemon) addDefaultIntention(b catalog.Batch) {
 	}
 }
 
-// hidesService reports whether the DNS token is known to lack the right to read a service.
+// hidesService reports whether the DNS token is known to lack read access to the named service.
 func (d *Daemon) hidesService(ctx context.Context, name string) bool {
 	if d.guard == nil {
 		return false

@@ -13,8 +13,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// followWait is how long a server keeps a blocking query for a result that does not
-// change. An unused query ends after that.
+// followWait is the wait time of the blocking query that watches a prepared query's result. An
+// unused watch stops when this time elapses.
 const followWait = 30 * time.Second
 
 // openQueries creates the cache of prepared queries for DNS and loads its saved
@@ -32,10 +32,11 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	return nil
 }
 
-// queries executes prepared queries at the servers.
+// queries executes prepared queries on the servers.
 type queries struct{ d *Daemon }
 
-// fetch executes a query for DNS at any server: an old answer is better than none.
+// fetch executes a prepared query for DNS. It allows stale reads, since an old answer is better
+// than none.
 func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (prepared.Answer, error) {
 	if catalog.EqualFold(ask.Datacenter, q.d.settings.Node.Datacenter) {
 		ask.Datacenter = ""
@@ -59,13 +60,13 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 		}
 	}
 	if errors.Is(err, fault.Denied) {
-		// Not NXDOMAIN: the operator must learn that the token is wrong.
+		// Avoid NXDOMAIN, which would hide a bad token from the operator.
 		err = fault.Newf(fault.Unavailable, "prepared query %q: %w: %s", ask.Name, prepared.ErrRefused, err)
 	}
 	if err != nil {
 		return prepared.Answer{}, err
 	}
-	// Results that this process computes itself are not worth keeping.
+	// Locally computed results are not worth caching.
 	elsewhere := q.d.srv == nil || ask.Datacenter != ""
 	a := prepared.Answer{
 		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: out.Stale},

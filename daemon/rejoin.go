@@ -15,14 +15,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// lastSeen is the content of the file in which a server notes when it last ran. A
-// server that was away for too long would bring back what the others have deleted.
+// lastSeen is the on-disk record of when a server last ran. A server that rejoins after too long
+// offline could resurrect data that the cluster has deleted.
 type lastSeen struct {
 	LastSeenUnix int64 `json:"last_seen_unix"`
 }
 
-// lastSeenInterval is how often the file is written; the shortest allowed absence is
-// several times as long.
+// lastSeenInterval is how often lastSeen is saved. The minimum server_rejoin_age_max is several
+// times longer.
 const lastSeenInterval = time.Hour
 
 func lastSeenPath(s *configs.Settings) string {
@@ -32,8 +32,8 @@ func lastSeenPath(s *configs.Settings) string {
 	return filepath.Join(s.Paths.DataDir, "server_metadata.json")
 }
 
-// checkAbsence refuses to start a server that was away for longer than allowed. A
-// missing or unreadable file is ignored.
+// checkAbsence returns an error if the server was offline for longer than server_rejoin_age_max.
+// A missing or malformed lastSeen file is ignored.
 func checkAbsence(s *configs.Settings, now time.Time) error {
 	path := lastSeenPath(s)
 	if path == "" {
@@ -57,8 +57,8 @@ func checkAbsence(s *configs.Settings, now time.Time) error {
 	return nil
 }
 
-// saveLastSeen writes the file periodically until ctx ends; it does nothing if path is
-// "".
+// saveLastSeen periodically writes the current time to path until ctx is done. It does nothing if
+// path is empty.
 func saveLastSeen(ctx context.Context, path string, log *zap.Logger) {
 	if path == "" {
 		return

@@ -77,7 +77,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	d.opts.Metrics.SetFilter(metricsFilter(next))
 	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
 	d.setDefaultPolicy(next)
-	d.local.SyncNow() // new tokens may permit what was refused
+	d.local.SyncNow() // new tokens may allow registrations that were denied
 	d.views.bridges.reload(sources)
 	d.views.all.SetMaxStale(next.DNS.MaxStale)
 	if err := errors.Join(errs...); err != nil {
@@ -91,12 +91,12 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	return nil
 }
 
-// withSecurityOf returns the settings of the start, with those of TLS, gossip encryption and ACLs
-// that a reload takes from next. The names in certificates stay those of the start.
+// withSecurityOf returns a copy of the startup settings, with the reloadable TLS, gossip encryption
+// and ACL settings taken from next. The names expected in certificates keep their startup values.
 func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
 	s := *d.settings
 	s.TLS.InternalRPC, s.TLS.HTTPS = next.TLS.InternalRPC, next.TLS.HTTPS
-	if s.AutoEncrypt.TLS && !next.AutoEncrypt.TLS { // it stays on until the restart
+	if s.AutoEncrypt.TLS && !next.AutoEncrypt.TLS { // disabling auto_encrypt requires a restart
 		internal, https := &s.TLS.InternalRPC, &s.TLS.HTTPS
 		internal.VerifyServerHostname, internal.UseAutoCert, https.UseAutoCert = true, internal.CertFile == "", https.CertFile == ""
 	}
@@ -107,8 +107,8 @@ func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
 	return &s
 }
 
-// changes returns the keys that a reload from before to next applies, and those that wait
-// for a restart since any reload.
+// changes returns the configuration keys that this reload applies, and the keys that have changed
+// since startup but require a restart.
 func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	changed := configs.Applied(before, next)
 	_, restart := configs.Diff(d.settings, next)
@@ -119,9 +119,9 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	}
 	switch pool := d.pools.LAN(); {
 	case pool == nil:
-	case pool.Keys() == 0: // the switches do nothing without a key
+	case pool.Keys() == 0: // the verify settings have no effect without a gossip key
 		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "encrypt_verify_incoming" || key == "encrypt_verify_outgoing" })
-	case pool.EncryptsWith(next.Gossip.Key): // the file has caught up with consul keyring
+	case pool.EncryptsWith(next.Gossip.Key): // "consul keyring" has already activated the configured key
 		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "encrypt" })
 	}
 	return httpapi.Reloaded{Changed: append([]string{}, changed...), NeedRestart: append([]string{}, restart...)}

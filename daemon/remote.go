@@ -7,15 +7,14 @@ import (
 	"consul.internal/view"
 )
 
-// remoteCaller calls other datacenters for the operations of this server, which are
-// created before the router.
+// remoteCaller forwards calls to the router. It is for components that are created before the
+// router exists.
 type remoteCaller struct{ d *Daemon }
 
-// names reads services of other datacenters from this server's views, which are created
-// after its operations.
+// names lets server.Server look up remote services in the views, which are created after it.
 type names struct{ d *Daemon }
 
-// remoteDatacenters implements server.Datacenters by the gossip pools and the views.
+// remoteDatacenters implements server.Datacenters using the gossip pools and the views.
 type remoteDatacenters struct {
 	poolOperations
 	views *views

@@ -12,8 +12,8 @@ import (
 	"consul.internal/view"
 )
 
-// viewFilter returns what decides which names a subscriber may read; nil without access
-// control.
+// viewFilter returns the function that maps a subscriber's token to its ACL filter, or nil if ACLs
+// are disabled.
 func (d *Daemon) viewFilter() view.FilterFunc {
 	if !d.settings.ACL.Enabled {
 		return nil
@@ -21,8 +21,8 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 	return func(ctx context.Context, secret string) (view.Filter, error) { return d.srv.NameFilter(ctx, secret) }
 }
 
-// watchRights applies changes of ACLs to this server's DNS answers, its zone transfers
-// and the names that it pushes, until ctx ends.
+// watchRights applies ACL changes to this server's DNS answers, zone transfers and subscriptions
+// until ctx is done.
 func watchRights(ctx context.Context, d *Daemon) {
 	reauthorize := func(ctx context.Context) {
 		d.views.feed.Reauthorize(ctx)
@@ -32,8 +32,8 @@ func watchRights(ctx context.Context, d *Daemon) {
 	d.srv.WatchACLs(ctx, reauthorize, d.applyDNSRights)
 }
 
-// applyDNSRights gives this server's DNS answers and zone transfers the present rights of its
-// DNS token.
+// applyDNSRights filters this server's DNS answers and zone transfers by the DNS token's current
+// permissions.
 func (d *Daemon) applyDNSRights(ctx context.Context) {
 	secret := d.tokens.DNS()
 	filter, err := d.srv.NameFilter(ctx, secret)
@@ -42,14 +42,14 @@ func (d *Daemon) applyDNSRights(ctx context.Context) {
 	}
 	d.views.rights.Lock()
 	defer d.views.rights.Unlock()
-	if secret == d.tokens.DNS() { // else the call for the newer token decides
+	if secret == d.tokens.DNS() { // otherwise the token has changed, and a later call applies it
 		d.views.filtered.SetFilter(filter, err)
 		d.transfers.SetRights(filter, err)
 	}
 }
 
-// dnsRefused returns a callback for datacenters that reject the DNS token: it logs
-// that, and names the token in the error that DNS clients get.
+// dnsRefused returns the callback to run when a datacenter rejects the DNS token. The callback logs
+// the rejection and adds the token's accessor ID to the error that DNS clients get.
 func (d *Daemon) dnsRefused() func(datacenter string, err error) error {
 	return func(datacenter string, err error) error {
 		accessor := d.watcher.RefusedDNS(datacenter, datacenter == d.settings.Node.Datacenter, err)
@@ -57,16 +57,15 @@ func (d *Daemon) dnsRefused() func(datacenter string, err error) error {
 	}
 }
 
-// watchTokens logs warnings about tokens of this agent that are invalid or expire soon,
-// until ctx ends.
+// watchTokens warns about agent tokens that are invalid or about to expire, until ctx is done.
 func watchTokens(ctx context.Context, d *Daemon) {
 	if d.store != nil && d.store.Ready(ctx) != nil {
-		return // tokens are missing until the state is loaded
+		return // tokens cannot be resolved until the state is loaded
 	}
 	d.watcher.Run(ctx)
 }
 
-// askToken resolves a token at the servers, past the agent's cache.
+// askToken returns a function that resolves a token on the servers, bypassing the agent's cache.
 func (d *Daemon) askToken() acl.Ask {
 	return func(ctx context.Context, secret string) (*acl.Resolved, error) {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // longer than an election

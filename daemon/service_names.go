@@ -12,8 +12,7 @@ import (
 	"consul.internal/view"
 )
 
-// browseFresh is how long a list of services is reused, so that DNS queries for it do
-// not each become a call.
+// browseFresh is how long the service list is cached, to avoid an RPC for every DNS-SD query.
 const browseFresh = time.Second
 
 // serviceNames caches the names of the datacenter's services for DNS-SD.
@@ -22,7 +21,7 @@ type serviceNames struct {
 	token  func() string
 	turn   chan struct{} // guards the fields below
 	names  []string
-	of     string // the token that names were read with
+	of     string // token used to fetch names
 	at     time.Time
 }
 
@@ -30,8 +29,8 @@ func newServiceNames(c rpc.Caller, token func() string) *serviceNames {
 	return &serviceNames{caller: c, token: token, turn: make(chan struct{}, 1)}
 }
 
-// list returns the names. If no server answers it returns the last list, but never one
-// of another or a deleted token.
+// list returns the service names. If no server answers, it returns the cached list as stale, unless
+// the DNS token has since been changed or deleted.
 func (n *serviceNames) list(ctx context.Context) (names []string, stale bool, err error) {
 	select {
 	case n.turn <- struct{}{}:
@@ -40,7 +39,7 @@ func (n *serviceNames) list(ctx context.Context) (names []string, stale bool, er
 		return nil, false, ctx.Err()
 	}
 	token := n.token()
-	if token != n.of { // the new token may read less
+	if token != n.of { // the new token may have fewer permissions
 		n.names, n.of = nil, token
 	}
 	if n.names != nil && time.Since(n.at) < browseFresh {

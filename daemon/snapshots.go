@@ -12,13 +12,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// snapshots streams archives of the state between the API and the servers.
+// snapshots streams snapshot archives between the HTTP API and the servers.
 type snapshots struct{ d *Daemon }
 
 var _ httpapi.Snapshots = snapshots{}
 
-// leader returns the node ID of the leader. It needs no token: the leader itself checks
-// the right to take snapshots.
+// leader returns the leader's node ID. The lookup needs no token; the leader authorizes the
+// snapshot request itself.
 func (s snapshots) leader(ctx context.Context, t rpc.Target) (string, error) {
 	out, err := rpc.Call(ctx, s.d.caller, rpc.StatusLeader, &rpc.StatusRequest{Target: t, Awaited: true})
 	if err != nil {
@@ -27,8 +27,8 @@ func (s snapshots) leader(ctx context.Context, t rpc.Target) (string, error) {
 	return out.ID, nil
 }
 
-// begin opens a stream to the leader, or to any server for a stale save. The server in
-// this process is called in the same way.
+// begin opens a stream to the leader, or to any server if stale is true. If the target is this
+// server, the stream is an in-process pipe.
 func (s snapshots) begin(ctx context.Context, name string, t rpc.Target, stale bool) (rpc.Stream, error) {
 	if dc := t.Datacenter; dc != "" && dc != s.d.settings.Node.Datacenter {
 		return s.d.router.StreamIn(ctx, dc, name)
@@ -68,7 +68,7 @@ func (s snapshots) Save(ctx context.Context, ask rpc.ReadOptions) (*httpapi.Arch
 	if err := c.Send(&rpc.SnapshotRequest{Target: ask.Target, Stale: ask.Consistency == rpc.Stale}); err != nil {
 		return nil, errors.Join(err, a.Close())
 	}
-	// The first piece or error shows whether there is an archive.
+	// Read the first chunk now, so that a failure is reported before streaming starts.
 	if err := a.next(); err != nil {
 		return nil, errors.Join(err, a.Close())
 	}
@@ -83,7 +83,7 @@ type checkedArchive struct {
 
 func (a checkedArchive) Close() error { return errors.Join(a.source.Close(), a.Checked.Close()) }
 
-// archive reads the pieces of a saved snapshot.
+// archive is an io.ReadCloser over the snapshot chunks that a server streams.
 type archive struct {
 	c      rpc.Stream
 	cancel context.CancelFunc
@@ -146,12 +146,12 @@ func (s snapshots) Restore(ctx context.Context, t rpc.Target, r io.Reader) error
 	sent := s.send(c, r)
 	var done rpc.SnapshotPiece
 	if err := c.Recv(&done); err != nil {
-		return errors.Join(err, notClosed(sent)) // the reason why the server stopped reading
+		return errors.Join(err, notClosed(sent)) // err explains why the server stopped reading
 	}
 	return sent
 }
 
-// notClosed drops an error that only reports the end of the stream.
+// notClosed returns err, or nil if err is io.EOF.
 func notClosed(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil

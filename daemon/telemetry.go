@@ -12,7 +12,7 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// collectors returns the collectors of the settings.
+// collectors returns the configured statsd, statsite and DogStatsD sinks.
 func collectors(s *configs.Settings, hostname string) []metrics.Collector {
 	t := &s.Telemetry
 	var out []metrics.Collector
@@ -22,13 +22,13 @@ func collectors(s *configs.Settings, hostname string) []metrics.Collector {
 	if t.Statsite != "" {
 		out = append(out, metrics.Collector{Protocol: metrics.Statsite, Addr: t.Statsite, Hostname: hostname})
 	}
-	if t.Dogstatsd != "" { // dogstatsd tells agents apart itself
+	if t.Dogstatsd != "" { // no Hostname: DogStatsD identifies hosts itself
 		out = append(out, metrics.Collector{Protocol: metrics.DogStatsD, Addr: t.Dogstatsd, Tags: t.DogstatsdTags})
 	}
 	return out
 }
 
-// gaugeHost returns the host name for the names of gauges; "" leaves it out.
+// gaugeHost returns the host name to include in gauge names, or "" if disable_hostname is set.
 func gaugeHost(s *configs.Settings) string {
 	if s.Telemetry.DisableHostname {
 		return ""
@@ -40,8 +40,8 @@ func gaugeHost(s *configs.Settings) string {
 	return name
 }
 
-// openTelemetry starts to send metrics. It returns an error if a required collector
-// cannot be reached.
+// openTelemetry starts pushing metrics to the configured collectors. An unreachable collector is
+// an error unless retry_failed_connection is set.
 func (d *Daemon) openTelemetry(ctx, life context.Context) error {
 	list := collectors(d.settings, gaugeHost(d.settings))
 	if len(list) == 0 {
@@ -62,7 +62,7 @@ func (d *Daemon) openTelemetry(ctx, life context.Context) error {
 	return nil
 }
 
-// publishHost registers metrics of the machine and of the data directory's file system.
+// publishHost registers host metrics, including disk usage for dataDir's file system.
 func publishHost(r *metrics.Registry, dataDir string) {
 	if dataDir == "" {
 		dataDir = "/"

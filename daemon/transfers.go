@@ -5,8 +5,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 )
 
-// openTransfers creates the server for zone transfers if the configuration has
-// secondaries.
+// openTransfers creates the zone transfer server, which stays idle until it is configured.
 func (d *Daemon) openTransfers() (err error) {
 	d.transfers, err = transfer.New(transfer.Deps{
 		Logger:   d.log.Named("dns"),
@@ -19,14 +18,14 @@ func (d *Daemon) openTransfers() (err error) {
 	return err
 }
 
-// applyBatch passes changes of the state to the DNS answers first and then to the
-// zone transfers, which must not be ahead of them.
+// applyBatch distributes a batch of catalog changes. It updates the DNS view first, because zone
+// transfers must never be ahead of DNS answers.
 func (d *Daemon) applyBatch(b catalog.Batch) {
 	d.addDefaultIntention(b)
 	d.views.feed.Apply(b)
 	d.transfers.Apply(b)
 	d.views.bridges.changed()
-	if b.Reset { // a snapshot lacks the members and services that are newer
+	if b.Reset { // a restored snapshot may lack recent members and services
 		d.local.SyncNow()
 		d.pools.notifyLeader()
 	}

@@ -8,7 +8,7 @@ import (
 	"consul.internal/view"
 )
 
-// viewSource opens subscriptions at the servers.
+// viewSource implements view.Source by subscribing to a server or to a followed datacenter's copy.
 type viewSource struct {
 	router  *federation.Router
 	bridges *bridges
@@ -26,7 +26,7 @@ func (s viewSource) Session(ctx context.Context, datacenter string) (view.Sessio
 	return viewSession{view.NewStreamSession(c), c}, nil
 }
 
-// viewSession adds to a session where it leads to.
+// viewSession extends a view.Session with information about its underlying stream.
 type viewSession struct {
 	view.Session
 	c rpc.Stream
@@ -38,7 +38,7 @@ func (s viewSession) Relayed() bool {
 	return ok && r.Relayed()
 }
 
-// Ping asks the server for a heartbeat, if its version can be asked.
+// Ping requests a heartbeat from the server, if the server's version supports that.
 func (s viewSession) Ping() error {
 	if p, ok := s.c.(interface{ Ping() error }); ok {
 		return p.Ping()

@@ -15,37 +15,37 @@ import (
 	"consul.internal/view/saved"
 )
 
-// views has the names that this agent answers.
+// views holds the in-memory catalog data from which this agent answers DNS queries.
 type views struct {
 	datacenter string
 	queries    *prepared.Cache
-	source     zone.Source        // all names
-	all        *datacenters.Views // the same, with more methods for datacenters
+	source     zone.Source        // resolves names in any datacenter
+	all        *datacenters.Views // the concrete value behind source
 	dir        *view.Directory    // the datacenter's names; on servers only
 	feed       *view.Feed         // pushes names to subscribers; on servers only
 	names      *view.Mirror       // the datacenter's names; on clients only
-	bridges    bridges            // followed datacenters of Consul; on servers only
+	bridges    bridges            // followed Consul datacenters; on servers only
 	saved      *saved.Saved       // keeps names across restarts; optional
 	turn       sync.Mutex         // held while the DNS token changes
-	secret     string             // the DNS token that the names were read with; guarded by turn
-	filtered   *view.Local        // dir as the DNS token may read it; on servers with ACLs only
+	secret     string             // DNS token used by the current subscriptions; guarded by turn
+	filtered   *view.Local        // dir filtered by the DNS token; on servers with ACLs only
 	rights     sync.Mutex         // held while the filter changes
 }
 
 const (
-	// serverFollows is how many names of other datacenters a server subscribes to for
-	// its agents: some for each of many agents.
+	// serverFollows is the maximum number of remote names that a server subscribes to. It is large
+	// because a server subscribes on behalf of many agents.
 	serverFollows = 1 << 16
-	// serverPending is how many of these subscriptions may wait for their first answer.
+	// serverPending is the maximum number of remote subscriptions awaiting their first answer.
 	serverPending = 4096
-	// serverRetry is the longest pause before a server tries again to reach another
-	// datacenter. It is short, since many agents depend on it and servers are few.
+	// serverRetry is a server's maximum backoff when reconnecting to a remote datacenter. It is
+	// short because servers are few and many agents depend on them.
 	serverRetry = 250 * time.Millisecond
 )
 
-// heartbeat returns how often an agent wants to hear from the servers whose names it follows.
-// Servers pass on names of other datacenters, and their age with them, so that they ask for
-// more heartbeats than client agents, which are many.
+// heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers
+// use a shorter one, because they relay remote names and pass any staleness on to their subscribers.
+// Client agents are too numerous for that rate.
 func heartbeat(server bool) time.Duration {
 	if server {
 		return 200 * time.Millisecond
@@ -53,8 +53,8 @@ func heartbeat(server bool) time.Duration {
 	return time.Second
 }
 
-// subscribe opens a subscription of another agent to names of this datacenter, or of another
-// one that this server follows itself.
+// subscribe handles another agent's subscription to names in the local datacenter, or in a remote
+// one that this server relays.
 func (v *views) subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 	if r.Datacenter == "" || r.Datacenter == v.datacenter {
 		return v.feed.Subscribe(ctx, wake)
@@ -65,7 +65,7 @@ func (v *views) subscribe(ctx context.Context, r push.Request, wake func()) (vie
 	return v.all.Subscribe(ctx, r.Datacenter, r.Hop > 1, wake)
 }
 
-// openServer creates the view of a server: all names of its datacenter, from the store.
+// openServer creates a server's view, which the store feeds with every name in the local datacenter.
 func (v *views) openServer(d *Daemon) {
 	v.datacenter = d.settings.Node.Datacenter
 	v.dir = view.NewDirectory()
@@ -81,8 +81,7 @@ func (v *views) openServer(d *Daemon) {
 	d.onClose("views", v.feed.Close)
 }
 
-// openRemoteOnServer adds the names of other datacenters that a server's agents
-// subscribe to.
+// openRemoteOnServer creates a server's views of remote datacenters, which its agents subscribe to.
 func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).
 		Aging(d.store.LastContact, view.DefaultMirrorConfig("").StaleAfter)
@@ -104,7 +103,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	return nil
 }
 
-// openClient creates the views of a client: subscribed names, saved on disk.
+// openClient creates a client agent's views, which mirror subscribed names and save them to disk.
 func (v *views) openClient(ctx context.Context, d *Daemon) error {
 	disk, err := v.openDisk(ctx, d)
 	if err != nil {
@@ -117,8 +116,8 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 	}
 	cfg := view.DefaultMirrorConfig(d.settings.Node.Datacenter)
 	cfg.Secret, cfg.Heartbeat = d.tokens.DNS(), heartbeat(false)
-	// In a large datacenter agents hear of new names once a second. Programs ask for the same
-	// missing names again and again.
+	// A large datacenter announces new names only once a second, so confirm misses with a server.
+	// Limit the rate, because programs ask for the same missing names repeatedly.
 	cfg.Confirm, cfg.ConfirmPause = 5, 10*time.Second
 	if v.names, err = view.NewMirror(cfg, deps); err != nil {
 		return err
@@ -130,7 +129,8 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 	return v.openRemote(d, v.names, deps.Budget, disk)
 }
 
-// openDisk opens the storage of names; it returns nil without a data directory.
+// openDisk opens the on-disk name cache. It returns nil if there is no data directory, or on a
+// server in dev mode.
 func (v *views) openDisk(ctx context.Context, d *Daemon) (*saved.Saved, error) {
 	dir := d.viewsDir()
 	if dir == "" || d.settings.Dev && d.settings.Server.Enabled {
@@ -150,7 +150,7 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (*saved.Saved, error) {
 	return disk, nil
 }
 
-// openRemote adds the names of other datacenters to own.
+// openRemote sets up v.all, which combines the local view with views of remote datacenters.
 func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, disk *saved.Saved) (err error) {
 	server := d.settings.Server.Enabled
 	cfg := datacenters.Config{
@@ -184,8 +184,7 @@ func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, 
 	return nil
 }
 
-// remoteServices returns a function that lists the services of a datacenter once they
-// have changed after an index.
+// remoteServices returns a function that lists a datacenter's services with a blocking query.
 func (d *Daemon) remoteServices() func(ctx context.Context, dc string, after uint64) ([]string, uint64, error) {
 	return func(ctx context.Context, dc string, after uint64) ([]string, uint64, error) {
 		out, err := rpc.Call(ctx, d.router, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: rpc.ReadOptions{

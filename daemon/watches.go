@@ -18,8 +18,7 @@ import (
 // maxHandlerOutput is how much of a handler's output is logged.
 const maxHandlerOutput = 4 << 10
 
-// watches calls the configured handlers when data changes, and runs the jobs of consul
-// exec where that is enabled.
+// watches runs the configured watch handlers and, if remote execution is enabled, "consul exec" jobs.
 type watches struct {
 	client *api.Client
 	reload func(*configs.Settings) error
@@ -43,7 +42,7 @@ type defaultToken struct {
 	end    context.CancelFunc
 }
 
-// current returns a context that ends with the next change.
+// current returns a context that is canceled when the token next changes.
 func (t *defaultToken) current() context.Context {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,8 +112,8 @@ func (w *watches) Reload(s *configs.Settings) error {
 	return w.reload(s)
 }
 
-// set makes the wanted watches the active ones. Unchanged ones continue, so that their
-// handlers are not called without a change. The caller holds the lock.
+// set starts and stops watches to match wanted. Unchanged watches keep running, so that a reload
+// does not trigger their handlers. w.mu must be held.
 func (w *watches) set(wanted []configs.Watch) {
 	old := w.running
 	w.running = nil
@@ -171,7 +170,7 @@ func (w *watches) follow(ctx context.Context, one configs.Watch) {
 			log.Warn("could not read the data of a watch; retrying", zap.Error(err), zap.Duration("retry", again))
 			return nil
 		},
-	}) // it returns only when ctx ends
+	}) // Follow returns only when ctx is done
 }
 
 // outputHead keeps the first bytes that are written to it.
