@@ -10,7 +10,7 @@ import (
 	"consul.internal/acl"
 )
 
-// hiddenSecret is what a token without acl:write reads in place of a secret.
+// hiddenSecret is the placeholder that the API returns for a secret if the caller lacks acl:write.
 const hiddenSecret = "<hidden>"
 
 var errHidden = errors.New("the entry's secret is hidden from the command's token: use a management token")
@@ -37,8 +37,8 @@ func roles() Kind {
 	}}.kind()
 }
 
-// linkByName removes the IDs of policies and roles, which differ between the clusters. Builtin
-// policies have fixed IDs, and may have been renamed.
+// linkByName makes o refer to policies and roles by name, because their IDs differ between clusters.
+// Built-in policies are linked by ID instead: their IDs are fixed, but they may have been renamed.
 func linkByName(o object) {
 	for _, link := range slices.Concat(o.children("Policies"), o.children("Roles")) {
 		if acl.IsBuiltin(link.text("ID")) {
@@ -56,8 +56,8 @@ func authMethods() Kind {
 	return resource{name: "auth-methods", listPath: "/v1/acl/auth-methods", path: "/v1/acl/auth-method", idField: "Name", brief: always, describe: byName}.kind()
 }
 
-// bindingRules have no names. A rule is known by its description, so that a narrowed rule replaces
-// its copy.
+// bindingRules returns the Kind for ACL binding rules. Rules have no names, so they are matched by
+// auth method and description. A rule that was tightened thus replaces its earlier copy.
 func bindingRules() Kind {
 	return resource{name: "binding-rules", listPath: "/v1/acl/binding-rules", path: "/v1/acl/binding-rule", idField: "ID", numbered: true, describe: func(_ *Cluster, e *entry) {
 		e.name = strings.TrimSpace(e.body.text("AuthMethod") + " " + e.body.text("Description"))
@@ -65,17 +65,17 @@ func bindingRules() Kind {
 	}}.kind()
 }
 
-// tokens are known by their secrets: with the same initial_management, the clusters have one secret
-// under two accessor IDs.
+// tokens returns the Kind for ACL tokens. Tokens are matched by secret, because clusters that share
+// an initial_management token give it different accessor IDs.
 func tokens() Kind {
 	return resource{
 		name: "tokens", listPath: "/v1/acl/tokens", path: "/v1/acl/token", idField: "AccessorID", describe: describeToken,
-		brief: func(o object) bool { return o.text("SecretID") == "" }, // older versions
+		brief: func(o object) bool { return o.text("SecretID") == "" }, // older Consul versions omit secrets from the list
 	}.kind()
 }
 
 func describeToken(c *Cluster, e *entry) {
-	const shortest = 70 * time.Second // a new token must last a minute
+	const shortest = 70 * time.Second // a new token must be valid for at least a minute
 	secret := e.body.text("SecretID")
 	e.key, e.name = secret, e.id
 	switch {
@@ -89,7 +89,7 @@ func describeToken(c *Cluster, e *entry) {
 		e.locked = "it is the token of this command"
 	}
 	if end, err := time.Parse(time.RFC3339Nano, e.body.text("ExpirationTime")); err == nil && !end.IsZero() {
-		e.body["ExpirationTime"] = end.UTC().Format(time.RFC3339) // seconds are stored
+		e.body["ExpirationTime"] = end.UTC().Format(time.RFC3339) // the destination stores whole seconds
 		if time.Until(end) < shortest {
 			e.skip = "it is about to expire"
 		}

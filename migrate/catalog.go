@@ -15,8 +15,8 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
-// externalNodes are the nodes without an agent, and their services, each with its checks. Copies of
-// a bridge do not count.
+// externalNodes returns the Kind for agentless nodes, along with their services and checks. Entries
+// written by a bridge are excluded.
 func externalNodes() Kind {
 	return Kind{Name: "catalog", list: listExternal, put: putExternal, remove: func(ctx context.Context, to *Cluster, e *entry) error {
 		return to.write(ctx, http.MethodPut, "/v1/catalog/deregister", object{"Node": e.body["Node"], "ServiceID": e.id})
@@ -66,7 +66,7 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 	return l, err
 }
 
-// entriesOf returns the registrations of a node, then those of its services.
+// entriesOf returns one entry for node n, followed by one for each of its services.
 func entriesOf(n *catalog.Inventory) []*entry {
 	checks := map[string][]catalog.Check{}
 	slices.SortFunc(n.Checks, func(a, b *catalog.Check) int { return cmp.Compare(a.CheckID, b.CheckID) })
@@ -84,7 +84,7 @@ func entriesOf(n *catalog.Inventory) []*entry {
 	slices.SortFunc(n.Services, func(a, b *catalog.Service) int { return cmp.Compare(a.ID, b.ID) })
 	for _, s := range slices.DeleteFunc(n.Services, (*catalog.Service).Followed) {
 		s.CreateIndex, s.ModifyIndex, s.Weights = 0, 0, cmp.Or(s.Weights, catalog.DefaultWeights)
-		maps.DeleteFunc(s.TaggedAddresses, func(tag string, _ catalog.ServiceAddress) bool { return strings.HasPrefix(tag, "consul-virtual") }) // each cluster assigns its own
+		maps.DeleteFunc(s.TaggedAddresses, func(tag string, _ catalog.ServiceAddress) bool { return strings.HasPrefix(tag, "consul-virtual") }) // each cluster assigns its own virtual IPs
 		out = append(out, &entry{key: node + "\x00" + catalog.Fold(s.ID), node: node, name: n.Name + "/" + s.ID, id: s.ID, body: asJSON(object{
 			"Node": n.Name, "Address": n.Address, "SkipNodeUpdate": true, "Service": s, "Checks": checks[catalog.Fold(s.ID)],
 		})})
@@ -92,7 +92,8 @@ func entriesOf(n *catalog.Inventory) []*entry {
 	return out
 }
 
-// asJSON replaces the typed values of an object, which were decoded from JSON and cannot fail.
+// asJSON converts an object's typed values to generic JSON values by encoding and decoding it. That
+// cannot fail, because the values came from JSON.
 func asJSON(typed object) (out object) {
 	text, _ := json.Marshal(typed)
 	dec := json.NewDecoder(bytes.NewReader(text))

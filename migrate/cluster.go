@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	// MaxAnswer bounds one answer. All keys come in one, so that they are of one moment.
+	// MaxAnswer is the maximum response size in bytes. It is large because all keys are read in one
+	// request, to get a consistent snapshot.
 	MaxAnswer = 2 << 30
-	// attempts and firstPause let a request outlast an election or a restart: the pauses double, and
-	// add up to 16 s.
+	// attempts and firstPause define the retry backoff. The pauses double and total about 16 s,
+	// enough to outlast an election or a restart.
 	attempts   = 7
 	firstPause = 250 * time.Millisecond
 	// workers is the number of concurrent requests.
@@ -30,27 +31,27 @@ const (
 type Cluster struct {
 	Client  *consulhttp.Client
 	Name    string        // "source" or "destination"
-	Timeout time.Duration // of one request
-	Waiting func(error)   // called when a request is repeated for the first time; optional
+	Timeout time.Duration // per request
+	Waiting func(error)   // called before a request's first retry; optional
 
-	limited bool // the token may lack rights without the answers saying so; set by Check
+	limited bool // ACLs may filter responses silently; set by Check
 }
 
-// unusable is an error after which no other request can succeed.
+// unusable wraps an error that means no further request can succeed. See Fatal.
 type unusable struct{ error }
 
-// Fatal reports whether an error ends the migration, and not only one entry or kind.
+// Fatal reports whether err aborts the whole migration, rather than just one entry or kind.
 func Fatal(err error) bool {
 	_, is := errors.AsType[unusable](err)
 	return is
 }
 
-// Do sends a request that may be repeated. It implements consulhttp.Doer.
+// Do sends an idempotent request, retrying temporary errors. It implements consulhttp.Doer.
 func (c *Cluster) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
 	return c.send(ctx, method, path, in, out, true)
 }
 
-// create sends a request that is only repeated if it has certainly had no effect.
+// create sends a non-idempotent request. It retries only if the attempt is known to have had no effect.
 func (c *Cluster) create(ctx context.Context, method, path string, in any) error {
 	_, err := c.send(ctx, method, path, in, nil, false)
 	return err
@@ -92,8 +93,8 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 	}
 }
 
-// tokenEnded reports whether the request's token is invalid. Reads of missing ACL entries have the
-// same answer, so another request decides.
+// tokenEnded reports whether status means that c's token is invalid. Reading a missing ACL object
+// gives the same error, so for ACL paths it confirms by reading the token itself.
 func (c *Cluster) tokenEnded(ctx context.Context, path string, status consulhttp.StatusError) bool {
 	const self = "/v1/acl/token/self"
 	if status.Code != http.StatusForbidden || !strings.Contains(status.Text, "ACL not found") {
@@ -107,7 +108,7 @@ func temporary(err error) bool {
 	case 0:
 		_, network := errors.AsType[net.Error](err)
 		return network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-	case http.StatusInternalServerError: // also the status of invalid entries
+	case http.StatusInternalServerError: // Consul also returns 500 for invalid entries
 		for _, text := range []string{"No cluster leader", "leadership lost", "No known Consul servers", "may or may not have happened", "rpc error getting client"} {
 			if strings.Contains(status.Text, text) {
 				return true
@@ -119,7 +120,7 @@ func temporary(err error) bool {
 	}
 }
 
-// Check returns an error unless both clusters answer and are not the same.
+// Check verifies that the source and destination are reachable and are different clusters.
 func Check(ctx context.Context, from, to *Cluster) error {
 	var ids [2]string
 	for i, c := range []*Cluster{from, to} {
@@ -129,7 +130,7 @@ func Check(ctx context.Context, from, to *Cluster) error {
 		} else if err != nil {
 			return fmt.Errorf("%w: check that %s has the scheme and port of an agent's HTTP API, no path of a web page, and that the TLS options fit", err, c.Client.URL)
 		}
-		// Behind a tunnel two leaders may have one address, so their node IDs count too.
+		// Leaders in separate networks may have the same address, so compare a server's node ID too.
 		var servers []struct{ ID string }
 		if _, err := c.Do(ctx, http.MethodGet, "/v1/catalog/service/consul", nil, &servers); Fatal(err) {
 			return err
@@ -141,7 +142,8 @@ func Check(ctx context.Context, from, to *Cluster) error {
 	if ids[0] != "" && ids[0] == ids[1] {
 		return errors.New("source and destination are the same cluster: set -http-addr to an agent of the new one")
 	}
-	// Neither the anonymous token nor older versions get the header for filtered results.
+	// Probe the token's permissions, because Consul does not flag ACL-filtered results in older
+	// versions or for the anonymous token.
 	meta, err := from.Do(ctx, http.MethodGet, "/v1/acl/policies", nil, nil)
 	if Fatal(err) {
 		return err
@@ -150,7 +152,8 @@ func Check(ctx context.Context, from, to *Cluster) error {
 	return nil
 }
 
-// each calls do for all items, at most limit at a time, until one returns an error.
+// each runs the callback on every item, with at most limit calls in parallel. It stops at the first
+// error.
 func each[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(limit)

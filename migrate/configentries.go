@@ -26,7 +26,7 @@ func configEntries() Kind {
 
 func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	l := new(listing)
-	for _, kind := range []string{ // those first that others need; bound-api-gateway is derived
+	for _, kind := range []string{ // in dependency order; bound-api-gateway is omitted because it is derived
 		configentry.KindMesh, configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindJWTProvider, configentry.KindSamenessGroup,
 		configentry.KindServiceResolver, configentry.KindServiceSplitter, configentry.KindServiceRouter, configentry.KindServiceIntentions,
 		configentry.KindIngressGateway, configentry.KindTerminatingGateway, configentry.KindExportedServices, configentry.KindInlineCertificate,
@@ -37,7 +37,7 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 		switch status := consulhttp.Status(err); {
 		case err == nil:
 		case strings.Contains(status.Text, "invalid config entry kind"), strings.Contains(strings.ToLower(status.Text), "enterprise"):
-			// This version does not have the kind.
+			// The cluster does not support this kind.
 		case status.Code == http.StatusForbidden:
 			l.partial = true
 		default:
@@ -47,7 +47,7 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 			if o == nil {
 				continue
 			}
-			name := cmp.Or(o.text("Name"), kind) // mesh has none
+			name := cmp.Or(o.text("Name"), kind) // the mesh entry has no name
 			o["Kind"] = kind
 			for _, source := range o.children("Sources") {
 				if len(source.child("LegacyMeta")) > 0 {

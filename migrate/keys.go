@@ -35,7 +35,7 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		if k.Session != "" {
 			e.locked = "a session holds its lock"
 		}
-		if strings.Contains(k.Key, "\uFFFD") { // JSON has it in place of bytes that are not UTF-8
+		if strings.Contains(k.Key, "\uFFFD") { // JSON substitutes U+FFFD for invalid UTF-8
 			var found struct {
 				Results []struct{ KV struct{ CreateIndex uint64 } }
 			}
@@ -52,7 +52,8 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 	return l, nil
 }
 
-// putKeys uses a transaction, which also carries names such as "a//b" and "../c" unchanged.
+// putKeys writes a batch of keys in one transaction. Unlike a URL path, a transaction preserves
+// keys such as "a//b" and "../c".
 func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
 	ops := make([]object, len(batch))
 	for i, c := range batch {
@@ -62,7 +63,7 @@ func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
 }
 
 func putKey(ctx context.Context, to *Cluster, e, _ *entry) error {
-	const large = 256 << 10 // in base64 it may not fit into a transaction
+	const large = 256 << 10 // larger values may exceed the transaction limit once base64-encoded
 	if len(e.value) < large {
 		return putKeys(ctx, to, []*Change{{from: e}})
 	}

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// object is an entry as JSON, so that fields of any version are copied or refused, never lost.
+// object is an entry in generic JSON form, so that unknown fields are either copied or rejected by
+// the destination, never silently dropped.
 type object map[string]any
 
 func (o object) text(field string) string {
@@ -29,7 +30,7 @@ func (o object) children(field string) (out []object) {
 	return out
 }
 
-// strip removes the given fields, and those that each cluster sets itself.
+// strip removes the given fields and any server-assigned fields from o, and returns o.
 func (o object) strip(fields ...string) object {
 	for _, f := range append(fields, "CreateIndex", "ModifyIndex", "Hash") {
 		delete(o, f)
@@ -42,7 +43,7 @@ func (o object) strip(fields ...string) object {
 	return o
 }
 
-// differing returns the names of the fields with other values.
+// differing returns the sorted names of the fields whose values differ between the two objects.
 func (o object) differing(other object) (out []string) {
 	both := object{}
 	maps.Copy(both, o)
@@ -55,14 +56,14 @@ func (o object) differing(other object) (out []string) {
 	return out
 }
 
-// canonical returns the value of a field as text that is equal for equal meanings.
+// canonical encodes a field's value in normalized form, so that equivalent values compare equal.
 func canonical(field string, v any) string {
-	text, _ := json.Marshal(withoutZeros(field, v)) // it was JSON
+	text, _ := json.Marshal(withoutZeros(field, v)) // cannot fail: v was decoded from JSON
 	return string(text)
 }
 
-// withoutZeros removes fields with zero values: versions differ in which of them they write. In
-// maps with the user's keys, an empty value is not a missing one.
+// withoutZeros recursively removes zero-valued fields, because versions differ in which ones they
+// omit. It keeps the keys of user-defined maps such as Meta, where empty differs from absent.
 func withoutZeros(field string, v any) any {
 	switch v := v.(type) {
 	case map[string]any:

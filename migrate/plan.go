@@ -14,7 +14,7 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
-// Kind is a kind of entries.
+// Kind describes how to list, write and delete one category of data, such as policies or keys.
 type Kind struct {
 	Name string
 	// list reads all entries, in the order in which they can be written.
@@ -22,25 +22,26 @@ type Kind struct {
 	// put writes an entry. old is nil if the destination lacks it.
 	put    func(ctx context.Context, to *Cluster, e, old *entry) error
 	remove func(ctx context.Context, to *Cluster, e *entry) error
-	// putMany writes several entries, all or none; optional.
+	// putMany writes several entries atomically. It may be nil.
 	putMany func(context.Context, *Cluster, []*Change) error
-	// ordered entries depend on each other, or are known by their order.
+	// ordered forces sequential writes, for entries that depend on each other or are matched by
+	// creation order.
 	ordered bool
 }
 
-// Kinds returns all kinds. None depends on a later one.
+// Kinds returns all kinds in dependency order: each depends only on earlier ones.
 func Kinds() []Kind {
 	return []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
 }
 
-// entry is one entry of a cluster.
+// entry is one item read from a cluster, such as a policy, a service or a key.
 type entry struct {
-	key   string // the same in both clusters; may be a secret
-	name  string // for users
-	id    string // in the paths of its cluster
-	node  string // folded name of the node of a catalog entry
+	key   string // matches the entry across clusters; may be a secret
+	name  string // display name
+	id    string // cluster-specific ID used in API requests
+	node  string // case-folded node name; catalog entries only
 	body  object
-	value []byte // of a key, which has no body
+	value []byte // KV entries only, instead of body
 	flags uint64
 
 	skip   string // why the entry is not meant to be copied
@@ -48,15 +49,15 @@ type entry struct {
 	locked string // why it must not be replaced or deleted
 }
 
-// listing has the entries of one kind.
+// listing is the result of reading all entries of one kind from a cluster.
 type listing struct {
 	entries []*entry
-	partial bool            // ACLs have hidden some
-	off     bool            // the cluster has no ACLs
-	agents  map[string]bool // folded names of the nodes that are not external
+	partial bool            // some entries were hidden by ACLs or unreadable
+	off     bool            // ACLs are disabled in the cluster
+	agents  map[string]bool // case-folded names of nodes that run an agent
 }
 
-// get reads a list. A cluster that does not have the feature has no entries.
+// get reads the list at path into out. An unsupported or disabled feature counts as an empty list.
 func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) error {
 	meta, err := c.Do(ctx, http.MethodGet, path, nil, out)
 	l.partial = l.partial || meta.Filtered
@@ -75,16 +76,16 @@ func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) err
 // Action is what a migration does with an entry.
 type Action string
 
-// Actions.
+// The actions that a Change can have.
 const (
 	Create  Action = "create"
 	Update  Action = "update"
-	Extra   Action = "only here" // deleted on request
-	Skip    Action = "skip"      // has no place in the destination, such as the token of a login
-	Blocked Action = "blocked"   // should be copied, but cannot
+	Extra   Action = "only here" // only in the destination; deleted when pruning
+	Skip    Action = "skip"      // deliberately not copied, such as a login token
+	Blocked Action = "blocked"   // should be copied, but cannot be
 )
 
-// Change is a difference between the clusters. Its texts have no secrets.
+// Change describes an entry that differs between the clusters. Its exported fields contain no secrets.
 type Change struct {
 	Action Action
 	Name   string
@@ -94,10 +95,10 @@ type Change struct {
 	from, to *entry
 }
 
-// Plan has the differences of one kind.
+// Plan lists the changes needed to migrate one Kind.
 type Plan struct {
 	Kind    Kind
-	Total   int // entries of the source
+	Total   int // number of entries in the source
 	Changes []*Change
 	Partial bool // the source's token does not see all entries
 }
@@ -112,7 +113,7 @@ func (p *Plan) Count(actions ...Action) (n int) {
 	return n
 }
 
-// Compare reads a kind in both clusters.
+// Compare reads all entries of kind k from both clusters and returns their differences as a Plan.
 func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	source, err := k.list(ctx, from)
 	if err != nil || source.off {
@@ -149,7 +150,8 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	return p, nil
 }
 
-// decide returns what to do with an entry of the source, "" for nothing. old may be nil.
+// decide returns the action for source entry e, or "" if none is needed, and an explanation. old is
+// the destination's entry, or nil.
 func decide(e, old *entry) (Action, string) {
 	switch {
 	case e.skip != "":
@@ -180,8 +182,9 @@ func decide(e, old *entry) (Action, string) {
 	return Update, strings.Join(fields, ", ")
 }
 
-// Apply creates and updates entries, and with prune deletes the extra ones. An entry that is refused
-// gets Change.Err. progress receives the number of changes that are done, never concurrently.
+// Apply creates and updates entries in the destination and, if prune is true, deletes extra ones.
+// Per-entry failures are recorded in Change.Err. progress is called, never concurrently, with the
+// number of changes completed so far.
 func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func(done int)) error {
 	todo := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool {
 		return c.Action != Create && c.Action != Update && (c.Action != Extra || !prune)
@@ -202,7 +205,7 @@ func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func
 		})
 		before := len(todo)
 		todo = slices.DeleteFunc(todo, func(c *Change) bool { return c.Err == nil })
-		if err != nil || !p.Kind.ordered || len(todo) == before { // else a later entry may have helped
+		if err != nil || !p.Kind.ordered || len(todo) == before { // otherwise retry: a failed entry may depend on one written later
 			return err
 		}
 	}
@@ -210,9 +213,10 @@ func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func
 
 func (c *Change) node() string { return cmp.Or(c.from, c.to).node }
 
-// batches groups the changes that share a request, or a node, whose entries are written in order.
+// batches splits todo into groups that either fit in one request, or belong to one node and so
+// must be written in order.
 func (p *Plan) batches(todo []*Change) (out [][]*Change) {
-	// Older versions take 64 operations, and every version 512 KiB of JSON.
+	// A transaction is limited to 512 KiB of JSON, and in older versions to 64 operations.
 	const maxOps, maxBytes = 64, 256 << 10
 	for len(todo) > 0 {
 		n, size := 0, 0
@@ -230,7 +234,7 @@ func (p *Plan) batches(todo []*Change) (out [][]*Change) {
 	return out
 }
 
-// applyBatch returns how many changes were made.
+// applyBatch applies a batch of changes and returns how many succeeded.
 func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (done int, err error) {
 	if len(batch) > 1 && p.Kind.putMany != nil {
 		if err := p.Kind.putMany(ctx, to, batch); err == nil {
@@ -255,7 +259,7 @@ func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (do
 	return done, nil
 }
 
-// withoutSecrets hides the secrets of an entry in the error that has refused it.
+// withoutSecrets returns err with any secrets from body redacted from its message.
 func withoutSecrets(err error, body object) error {
 	if err == nil {
 		return nil

@@ -2,7 +2,8 @@ package migrate
 
 import "net/http"
 
-// queries without a name are known by their content. Their IDs work like secrets and are not shown.
+// queries returns the Kind for prepared queries. Unnamed queries are matched by content. Their IDs
+// act as secrets and are not shown.
 func queries() Kind {
 	return resource{name: "queries", listPath: "/v1/query", path: "/v1/query", createMethod: http.MethodPost, idField: "ID", numbered: true, describe: func(c *Cluster, e *entry) {
 		e.body.strip("RaftIndex")

@@ -11,17 +11,17 @@ import (
 	"slices"
 )
 
-// resource is a kind with a path for its list, and one for each entry.
+// resource describes a Kind with a REST-style API: one path for the list and one per entry.
 type resource struct {
 	name, listPath, path string
 	createMethod         string
 	idField              string
-	// brief reports whether the list lacks fields of an entry; optional.
+	// brief reports whether a listed entry is incomplete and must be fetched individually. It may be nil.
 	brief func(object) bool
-	// describe sets key and name, and prepares the body for another cluster. An entry without a key
-	// is left out.
+	// describe sets an entry's key and name, and removes cluster-specific data from its body.
+	// Entries left without a key are ignored.
 	describe func(*Cluster, *entry)
-	// numbered entries may have equal keys; they are told apart by their age.
+	// numbered allows duplicate keys, which are then distinguished by creation order.
 	numbered bool
 }
 
@@ -65,7 +65,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.key == "" })
 	seen := map[string]int{}
 	for _, e := range l.entries {
-		l.partial = l.partial || e.err != nil // its key may be wrong, so nothing must be deleted
+		l.partial = l.partial || e.err != nil // an unreadable entry's key may be wrong, so pruning is unsafe
 		if seen[e.key]++; r.numbered && seen[e.key] > 1 {
 			e.name += fmt.Sprintf(" #%d", seen[e.key])
 			e.key += fmt.Sprintf("\x00%d", seen[e.key])

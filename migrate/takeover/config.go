@@ -17,19 +17,19 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// configFile is a file of the new configuration.
+// configFile is a file to be written to the new configuration directory.
 type configFile struct {
 	name      string
 	text      []byte
-	origin    string // path of the file that it comes from
-	rewritten bool   // its lines are not those of origin
+	origin    string // path of the original file
+	rewritten bool   // regenerated, so line numbers do not match origin
 }
 
 func isConfig(path string) bool {
 	return slices.Contains([]string{".hcl", ".json"}, strings.ToLower(filepath.Ext(path)))
 }
 
-// readFiles returns the files of paths in the order in which an agent reads them.
+// readFiles reads the configuration files and directories in paths, in the order an agent would.
 func readFiles(paths []string) (out []configFile, err error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -64,7 +64,8 @@ func readFiles(paths []string) (out []configFile, err error) {
 	return out, nil
 }
 
-// readConfig reads the old files. Those with keys of the old cluster become JSON without them.
+// readConfig reads the old agent's configuration. A file that contains settings specific to the old
+// cluster is rewritten as JSON without them.
 func (c *conversion) readConfig() (err error) {
 	if c.files, err = readFiles(c.Config); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (c *conversion) readConfig() (err error) {
 		}
 		configs.Renew(root)
 		if f.rewritten = c.removeKeys("", root); f.rewritten {
-			c.Differences = append(c.Differences, warnings...) // validate finds only those of unchanged files
+			c.Differences = append(c.Differences, warnings...) // validate would not see these warnings after the rewrite
 			f.name = strings.TrimSuffix(f.name, ext) + ".json"
 			if f.text, err = indented(root.Any()); err != nil {
 				return fmt.Errorf("%s: %w", f.origin, err)
@@ -121,7 +122,8 @@ func (c *conversion) removeKeys(path string, n *hclconf.Node) (removed bool) {
 	return removed
 }
 
-// belongsToOld reports whether a key must not be copied, and notes what the conversion needs of it.
+// belongsToOld reports whether key is specific to the old cluster and must be dropped. It also
+// records the values that later steps need.
 func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
 	switch key {
 	case "data_dir":
@@ -155,7 +157,8 @@ func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
 	return true
 }
 
-// addNewConfig adds the files for the new cluster. Names get numbers if their order needs it.
+// addNewConfig adds the files that configure the new cluster. If necessary, it prefixes all file
+// names with numbers to preserve the load order.
 func (c *conversion) addNewConfig() error {
 	own := map[string]any{"data_dir": c.NewDataDir}
 	if len(c.Join) > 0 {
@@ -197,7 +200,7 @@ func (c *conversion) addNewConfig() error {
 	return nil
 }
 
-// persistedTokens returns the tokens that the old agent got over its API, by configuration key.
+// persistedTokens returns the tokens that were set through the old agent's API, by configuration key.
 func (c *conversion) persistedTokens() (map[string]string, error) {
 	if !c.persist {
 		return nil, nil
@@ -211,7 +214,7 @@ func (c *conversion) persistedTokens() (map[string]string, error) {
 	if json.Unmarshal(text, &saved) != nil { // the error may quote a secret
 		return nil, fmt.Errorf("%s is not JSON: set the old agent's tokens again", path)
 	}
-	if inner, ok := saved["tokens"].(map[string]any); ok { // this product's format
+	if inner, ok := saved["tokens"].(map[string]any); ok { // our own file format nests the tokens
 		saved = inner
 	}
 	out := map[string]string{}
@@ -237,7 +240,7 @@ func (c *conversion) writeConfig(dir string) error {
 	return durable.WriteFiles(all)
 }
 
-// withOrigins makes a message about the files in dir name those that they come from.
+// withOrigins rewrites message to refer to the original files instead of their copies in dir.
 func (c *conversion) withOrigins(dir, message string) string {
 	for _, f := range c.files {
 		path := filepath.Join(dir, f.name)

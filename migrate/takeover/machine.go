@@ -18,16 +18,16 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// envFile is the file beside the configuration from which the units take the environment.
+// envFile is the environment file that the systemd units read from the configuration directory.
 const envFile = "consul.env"
 
-// openFlags let a named pipe be opened, and then refused, without waiting for its writer.
+// openFlags includes O_NONBLOCK, so that a named pipe is rejected instead of blocking the open.
 const openFlags = os.O_RDONLY | syscall.O_NONBLOCK
 
 func readFile(path string) ([]byte, error) { return readOpened(os.OpenFile(path, openFlags, 0)) }
 
-// readBelow reads a file below dir, and follows no link out of it. The agent's user can create
-// links there, and must not get copies of files that only root may read.
+// readBelow reads a file under dir without following symlinks that lead outside it. Otherwise the
+// agent's user could plant a link to obtain a copy of a file that only root may read.
 func readBelow(dir, name string) ([]byte, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -37,7 +37,7 @@ func readBelow(dir, name string) ([]byte, error) {
 	return readOpened(root.OpenFile(name, openFlags, 0))
 }
 
-// readOpened reads and closes a regular file that is not larger than a configuration may be.
+// readOpened reads and closes f, which must be a regular file of at most hclconf.MaxInput bytes.
 func readOpened(f *os.File, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func readOpened(f *os.File, err error) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, hclconf.MaxInput))
 }
 
-// readData returns a file of the old data directory, or nil if it does not exist.
+// readData reads a file in the old data directory. It returns nil if the file does not exist.
 func (c *conversion) readData(name string) ([]byte, error) {
 	text, err := readBelow(c.DataDir, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -71,7 +71,8 @@ func (c *conversion) readNodeID() error {
 	return nil
 }
 
-// readKeyring adds the gossip keys that the old agent got by a flag or by "consul keyring".
+// readKeyring adds the old agent's keyring to c.oldKeys, to cover gossip keys that were set by a
+// flag or by "consul keyring".
 func (c *conversion) readKeyring() error {
 	text, err := c.readData(filepath.Join("serf", "local.keyring"))
 	var keys []string
@@ -81,7 +82,7 @@ func (c *conversion) readKeyring() error {
 	return err
 }
 
-// readEnvironment reads the old agent's envFile, which may have the credentials for cloud join.
+// readEnvironment reads the old agent's envFile, which may contain cloud auto-join credentials.
 func (c *conversion) readEnvironment() {
 	for _, dir := range c.Config {
 		if _, err := os.Lstat(filepath.Join(dir, envFile)); err != nil {
@@ -95,7 +96,7 @@ func (c *conversion) readEnvironment() {
 	}
 }
 
-// checkUnit reports settings with which the agent would not start in the unit consul@.service.
+// checkUnit reports settings that would keep the agent from starting under consul@.service.
 func (c *conversion) checkUnit(s *configs.Settings) {
 	instance := filepath.Base(c.NewDataDir)
 	for _, f := range []struct{ key, path, dir string }{{"log_file", s.Log.File, "/var/log/"}, {"pid_file", s.Paths.PIDFile, "/run/"}} {
@@ -119,7 +120,7 @@ func (c *conversion) ownerGroup() int {
 	return int(c.owner.Gid)
 }
 
-// sameFile reports whether two paths lead to one file.
+// sameFile reports whether two paths refer to the same file.
 func sameFile(a, b string) bool {
 	first, errFirst := os.Stat(a)
 	second, errSecond := os.Stat(b)

@@ -18,17 +18,17 @@ import (
 	"consul.internal/definition"
 )
 
-// oldService is a file in services/.
+// oldService is a service registration as persisted in the old agent's services/ directory.
 type oldService struct {
 	Token   string
 	Service *catalog.Service
-	// Format and Sidecar are set in this product's format.
+	// Format and Sidecar appear only in files written by our own agent, not by Consul.
 	Format  int
 	Sidecar *definition.Sidecar
 }
 
-// sidecar returns nil unless the service comes from a sidecar_service block, which gives it a
-// fixed ID. Such a service is removed with its parent, and the built-in proxy runs it.
+// sidecar returns the sidecar settings if the service came from a sidecar_service block, as its ID
+// shows, and nil otherwise. Such a service is run by the built-in proxy and removed with its parent.
 func (old *oldService) sidecar() *definition.Sidecar {
 	if s := old.Service; old.Format == 0 && s.Kind == definition.KindProxy && s.ID == s.Proxy.DestinationServiceID+definition.SidecarSuffix {
 		return new(definition.Sidecar)
@@ -36,7 +36,8 @@ func (old *oldService) sidecar() *definition.Sidecar {
 	return old.Sidecar
 }
 
-// oldCheck is a file in checks/. Maintenance mode has no ChkType.
+// oldCheck is a check as persisted in the old agent's checks/ directory. Maintenance checks have
+// no ChkType.
 type oldCheck struct {
 	Token string
 	Check struct {
@@ -45,21 +46,21 @@ type oldCheck struct {
 	ChkType struct {
 		checks.Definition
 		ScriptArgs []string
-		Script     string // old versions
+		Script     string // written by old Consul versions
 	}
-	Definition *checks.Definition // instead of all others, in this product's format
+	Definition *checks.Definition // our own file format; replaces all the fields above
 }
 
-// oldState is a file in checks/state/: the last report to a TTL check.
+// oldState is a TTL check's last update, as persisted in the old agent's checks/state/ directory.
 type oldState struct {
 	CheckID, ID string
 	Status      catalog.Status
 	Output      string
-	Expires     json.RawMessage // Unix time; text in this product's format
+	Expires     json.RawMessage // Unix time in Consul's files, a timestamp string in ours
 }
 
-// readRegistrations converts what programs have registered over the old agent's API. It stays
-// registered in that way, so that they can remove it.
+// readRegistrations converts the services and checks that were registered through the old agent's
+// API. They remain API registrations, so that applications can still deregister them.
 func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) error {
 	services := map[string]bool{"": true}
 	for _, svc := range s.Definitions.Services {
@@ -94,7 +95,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 				return fmt.Errorf("check %q: its service %q is not registered", d.ID, d.ServiceID)
 			}
 			if err := p.Check(d); err != nil {
-				// Without its check a failed service would count as healthy.
+				// Substitute a critical check; with no check, a failed service would count as healthy.
 				closed := checks.Definition{ID: d.ID, Name: cmp.Or(d.Name, d.ID), ServiceID: d.ServiceID, Token: d.Token, TTL: time.Hour, Notes: "not converted by consul migrate agent: register it again"}
 				if p.Check(closed) == nil {
 					return fmt.Errorf("check %q stays critical: %w", d.ID, err)
@@ -126,7 +127,7 @@ func (old *oldCheck) definition() checks.Definition {
 	d := old.ChkType.Definition
 	d.ID, d.Name, d.Notes, d.ServiceID = old.Check.CheckID, cmp.Or(old.Check.Name, old.Check.CheckID), old.Check.Notes, old.Check.ServiceID
 	d.Token, d.Args = old.Token, old.ChkType.ScriptArgs
-	d.Status = "" // it was for the moment of the registration
+	d.Status = "" // the initial status applied only to the original registration
 	if len(d.Args) == 0 && old.ChkType.Script != "" {
 		d.Args = []string{cmp.Or(d.Shell, "/bin/sh"), "-c", old.ChkType.Script}
 	}
@@ -136,8 +137,8 @@ func (old *oldCheck) definition() checks.Definition {
 	return d
 }
 
-// eachFile decodes the files of a directory below the old data directory. Those that fail are
-// reported as lost.
+// eachFile decodes each JSON file in a subdirectory of the old data directory and passes it to
+// convert. Files that fail are recorded in c.Lost.
 func eachFile[T any](c *conversion, sub string, convert func(content *T, modified time.Time) error) error {
 	dir := filepath.Join(c.DataDir, sub)
 	entries, err := os.ReadDir(dir)
@@ -145,7 +146,7 @@ func eachFile[T any](c *conversion, sub string, convert func(content *T, modifie
 		return fmt.Errorf("could not read the old data directory; run the command as root or as the agent's user: %w", err)
 	}
 	for _, e := range entries {
-		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), "tmp") { // of an interrupted write
+		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), "tmp") { // temporary files are left by interrupted writes
 			continue
 		}
 		path, content := filepath.Join(dir, e.Name()), new(T)

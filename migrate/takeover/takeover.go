@@ -1,5 +1,5 @@
-// Package takeover converts the configuration and data directory of an agent of Consul into those
-// of a client agent of the new cluster. It only reads the old files.
+// Package takeover converts a Consul agent's configuration and data directory for use by a client
+// agent in the new cluster. It never modifies the old files.
 package takeover
 
 import (
@@ -18,12 +18,12 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// Options say what to convert.
+// Options specifies the agent to convert and where to write the result.
 type Options struct {
-	Config  []string // the old agent's files and directories
-	DataDir string   // the old agent's; optional if its files name it
+	Config  []string // the old agent's configuration files and directories
+	DataDir string   // the old agent's data directory; defaults to its data_dir
 	With    []string // files for the new cluster, which take precedence
-	Join    []string // agents of the new cluster
+	Join    []string // retry_join addresses for the new cluster
 
 	NewConfigDir, NewDataDir string
 	DryRun                   bool
@@ -47,7 +47,7 @@ type conversion struct {
 	env     []byte // content of envFile
 	nodeID  string
 	oldKeys []string // the old cluster's gossip keys
-	oldJoin []string // its retry_join
+	oldJoin []string // the old agent's retry_join
 	persist bool     // the old agent has enable_token_persistence
 	owner   *syscall.Stat_t
 }
@@ -58,7 +58,7 @@ func (c *conversion) differs(format string, args ...any) {
 	}
 }
 
-// Run converts an agent. After an error the new directories are empty or do not exist.
+// Run converts the agent described by o. On error, it leaves no files of its own in the new directories.
 func Run(o Options) (*Report, error) {
 	c := &conversion{Options: o}
 	for _, step := range []func() error{c.readConfig, c.checkDirectories, c.readNodeID, c.readKeyring, c.addNewConfig} {
@@ -156,8 +156,8 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	return s, nil
 }
 
-// write creates the new directories, the configuration last. They belong to the owner of the old
-// data directory, who may only read the configuration.
+// write creates the new data directory, then the configuration directory. When run as root, it gives
+// the old data directory's owner ownership of the data and read-only access to the configuration.
 func (c *conversion) write(preload *agent.Preload) error {
 	for _, dir := range []string{c.NewDataDir, c.NewConfigDir} {
 		if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
@@ -179,8 +179,8 @@ func (c *conversion) write(preload *agent.Preload) error {
 	return errors.Join(handOver(c.NewConfigDir, 0, gid, 0o750), handOver(c.NewDataDir, int(c.owner.Uid), gid, 0o700))
 }
 
-// handOver sets owner and mode of a tree. A directory is last, so that its new owner cannot replace
-// an entry by a link meanwhile.
+// handOver recursively sets the owner and mode of dir. Each directory is changed after its contents,
+// so that the new owner cannot swap an entry for a symlink in the meantime.
 func handOver(dir string, uid, gid int, mode fs.FileMode) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
