@@ -16,31 +16,31 @@ import (
 // ACL configures access control.
 type ACL struct {
 	Enabled      bool
-	DefaultAllow bool // permit what no rule covers, until SetDefault
-	// WouldDeny receives what a request may do only by DefaultAllow; optional.
+	DefaultAllow bool // initial default policy; SetDefault changes it
+	// WouldDeny is optional. It is called for permissions granted only because of DefaultAllow.
 	WouldDeny     func(ctx context.Context, accessor string, p acl.Permission)
 	KeyListPolicy bool   // listing keys needs the "list" permission
-	DownPolicy    string // only shown
+	DownPolicy    string // for display only
 	// InitialManagement is the secret of a management token to create; optional.
 	InitialManagement string
-	// TokenReplication makes a secondary datacenter copy the global tokens of the primary.
+	// TokenReplication makes a secondary datacenter replicate the primary's global tokens.
 	TokenReplication bool
-	// ReplicationToken returns the token for requests of the replication to the primary.
+	// ReplicationToken returns the token used for replication requests to the primary.
 	ReplicationToken func() string
-	// TakeReset returns the index that an operator wrote into the reset file to permit another
-	// bootstrap, and deletes the file; 0 without one.
+	// TakeReset reads and deletes the reset file, which an operator writes to allow another
+	// bootstrap. It returns the index in the file, or 0 if there is no file.
 	TakeReset func() uint64
 }
 
-// aclDisabled is the error that clients match if ACLs are disabled.
+// aclDisabled is the error text returned when ACLs are disabled. Clients match on it.
 const aclDisabled = "ACL support disabled"
 
-// authorize returns an error if the target's token lacks a permission on ACLs.
+// authorize returns an error if t.Token lacks the given permission.
 func (s aclOps) authorize(t rpc.Target, r acl.Resource, name string, want acl.Access) error {
 	return s.Authorize(context.Background(), t, r, name, want)
 }
 
-// aclOps are the operations on tokens, policies and roles.
+// aclOps implements the RPC handlers for tokens, policies and roles.
 type aclOps struct{ *Server }
 
 func handleACLs(s *Server, a aclOps) {
@@ -85,8 +85,8 @@ func (s aclOps) permitted(_ context.Context, in *rpc.ACLPermittedRequest) (*rpc.
 	return new(rpc.Empty), s.authorize(in.Target, in.Resource, in.Name, in.Access)
 }
 
-// forwardToPrimary sends a change to the primary datacenter. It returns false if this is the
-// primary, and the caller has to perform the change.
+// forwardToPrimary forwards a write to the primary datacenter. It returns false if the local
+// datacenter is the primary, in which case the caller must perform the write.
 func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps, w *rpc.ACLWrite, m rpc.Method[Req, Resp], in *Req) (*Resp, bool, error) {
 	switch {
 	case s.primary() == s.cfg.Datacenter:
@@ -101,8 +101,8 @@ func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps, w *rpc.ACLWr
 	return out, true, err
 }
 
-// authorizeChange returns an error unless a change is for this datacenter, this server leads,
-// so that the change is validated against the newest state, and the token may write ACLs.
+// authorizeChange checks that the request is for this datacenter, that its token has acl:write,
+// and that this server is the leader and so can validate against the latest state.
 func (s aclOps) authorizeChange(ctx context.Context, t rpc.Target) error {
 	if err := s.requireACLLeader(ctx, t); err != nil {
 		return err
@@ -110,8 +110,8 @@ func (s aclOps) authorizeChange(ctx context.Context, t rpc.Target) error {
 	return s.authorize(t, acl.ACL, "", acl.Write)
 }
 
-// requireACLLeader returns an error if ACLs are disabled, a request is for another datacenter
-// or this server does not lead.
+// requireACLLeader returns an error if ACLs are disabled, the request is for another datacenter,
+// or this server is not the leader.
 func (s aclOps) requireACLLeader(ctx context.Context, t rpc.Target) error {
 	if !s.cfg.ACL.Enabled {
 		return fault.Newf(fault.Denied, aclDisabled)
@@ -129,13 +129,13 @@ func (s aclOps) applyACLs(ctx context.Context, c *fsm.ChangeACL) error {
 	})
 }
 
-// readACLs performs a read of ACLs, which needs acl:read.
+// readACLs runs a read of the ACL tables after checking for acl:read.
 func (s aclOps) readACLs(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
 	if !s.cfg.ACL.Enabled {
 		return fault.Newf(fault.Denied, aclDisabled)
 	}
 	return s.read(ctx, opts, meta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		s.store.State().ACLs(ws).Stamp() // a change of the token's rights wakes the query
+		s.store.State().ACLs(ws).Stamp() // wake the query if the token's permissions change
 		if err := s.authorize(opts.Target, acl.ACL, "", acl.Read); err != nil {
 			return 0, err
 		}

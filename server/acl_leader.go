@@ -17,8 +17,8 @@ const (
 	expiryBatch = 500
 )
 
-// BootstrapACL writes the builtin policies, the anonymous token and the initial management
-// token. It is a duty of the leader of the primary datacenter.
+// BootstrapACL writes the built-in policies, the anonymous token and the initial management
+// token. It runs on the primary datacenter's leader.
 func (s *Server) BootstrapACL(ctx context.Context) {
 	if !s.cfg.ACL.Enabled || s.primary() != s.cfg.Datacenter {
 		return
@@ -39,7 +39,7 @@ func (s *Server) BootstrapACL(ctx context.Context) {
 	}
 }
 
-// writeBuiltins writes those builtin policies and tokens that do not exist.
+// writeBuiltins creates any missing built-in policies and tokens.
 func (s aclOps) writeBuiltins(ctx context.Context) error {
 	if err := s.verifyLeader(ctx); err != nil {
 		return err // the state may lack the last changes of the previous leader
@@ -58,7 +58,7 @@ func (s aclOps) writeBuiltins(ctx context.Context) error {
 		}
 		c.Tokens = append(c.Tokens, t)
 	}
-	// A new initial_management secret also creates a token after the bootstrap, as documented.
+	// As documented, a new initial_management secret creates a token even after bootstrap.
 	if secret := s.cfg.ACL.InitialManagement; secret != "" && now.TokenBySecret(secret) == nil {
 		t, err := newManagementToken("Initial Management Token", secret)
 		if err != nil {
@@ -76,8 +76,8 @@ func (s aclOps) writeBuiltins(ctx context.Context) error {
 	return s.applyACLs(ctx, c)
 }
 
-// ReapTokens deletes expired tokens, replicated ones too, until ctx ends. It is a duty of the
-// leader.
+// ReapTokens periodically deletes expired tokens, including replicated ones, until ctx is done.
+// It runs on the leader.
 func (s *Server) ReapTokens(ctx context.Context) {
 	if !s.cfg.ACL.Enabled {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// The permitted names of policies and roles, as documented.
+// Patterns for valid policy and role names, as documented.
 var (
 	policyName = regexp.MustCompile(`^[A-Za-z0-9\-_]{1,128}(/[A-Za-z0-9\-_]{1,128})?$`)
 	roleName   = regexp.MustCompile(`^[A-Za-z0-9\-_]{1,256}$`)
@@ -37,7 +37,7 @@ func (s aclOps) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rp
 	return &rpc.ACLPolicyReply{Policy: s.store.State().ACLs(nil).FindPolicy(p.ID)}, nil
 }
 
-// preparePolicy validates a policy, and gives a new one its ID.
+// preparePolicy validates p and assigns an ID if the policy is new.
 func (s aclOps) preparePolicy(p *acl.Policy) error {
 	now := s.store.State().ACLs(nil)
 	old := now.FindPolicy(p.ID)
@@ -135,7 +135,7 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 	return &rpc.ACLRoleReply{Role: &shown}, nil
 }
 
-// prepareRole validates a role, and gives a new one its ID.
+// prepareRole validates r and assigns an ID if the role is new.
 func (s aclOps) prepareRole(r *acl.Role) error {
 	now := s.store.State().ACLs(nil)
 	old := now.FindRole(r.ID)

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// aclReplicationStatus is the status of the ACL replication while this server leads.
+// aclReplicationStatus tracks ACL replication progress while this server is the leader.
 type aclReplicationStatus struct {
 	mu    sync.Mutex
 	reply rpc.ACLReplicationReply
@@ -39,8 +39,8 @@ func (s aclOps) replication(ctx context.Context, in *rpc.ACLReplicationRequest) 
 	return &out, nil
 }
 
-// ReplicateACL copies the policies, the roles and, if configured, the global tokens of the
-// primary datacenter until ctx ends. It is a duty of the leader of a secondary datacenter.
+// ReplicateACL replicates policies, roles and (if configured) global tokens from the primary
+// datacenter until ctx is done. It runs on a secondary datacenter's leader.
 func (s *Server) ReplicateACL(ctx context.Context) {
 	if !s.cfg.ACL.Enabled || s.primary() == s.cfg.Datacenter || s.deps.Remote == nil {
 		return
@@ -68,7 +68,7 @@ func (s *Server) ReplicateACL(ctx context.Context) {
 	wg.Wait()
 }
 
-// aclReplicationOf returns a replication that records its progress in the reply of
+// aclReplicationOf wraps pull in a replication that records its progress and errors for
 // rpc.ACLReplication.
 func (s *Server) aclReplicationOf(name string, pull func(context.Context, uint64) (uint64, error), index func(*rpc.ACLReplicationReply) *uint64) replication {
 	return replication{name, func(ctx context.Context, from uint64) (uint64, error) {
@@ -86,8 +86,8 @@ func (s *Server) aclReplicationOf(name string, pull func(context.Context, uint64
 	}}
 }
 
-// primaryReadOptions returns the options of a blocking query to the primary for changes after
-// index.
+// primaryReadOptions returns the options for a blocking query that waits for the primary to pass
+// the given index.
 func (s *Server) primaryReadOptions(index uint64) rpc.ReadOptions {
 	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: s.primary()}, MinIndex: index, MaxWait: primaryWait}
 	if s.cfg.ACL.ReplicationToken != nil {
@@ -96,11 +96,11 @@ func (s *Server) primaryReadOptions(index uint64) rpc.ReadOptions {
 	return opts
 }
 
-// replicationBatch is the number of objects in one log entry.
+// replicationBatch is the maximum number of replicated objects per raft log entry.
 const replicationBatch = 100
 
-// writeReplicas writes the changes of a replication in batches. It deletes first, so that the
-// names of deleted objects are free.
+// writeReplicas applies replicated changes in batches. Deletions go first, so that their names
+// can be reused.
 func writeReplicas[T any](ctx context.Context, s aclReplicator, put []T, gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
 	for part := range slices.Chunk(gone, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
@@ -119,7 +119,7 @@ func writeReplicas[T any](ctx context.Context, s aclReplicator, put []T, gone []
 	return nil
 }
 
-// aclReplicator copies the ACLs of the primary datacenter.
+// aclReplicator replicates ACL objects from the primary datacenter.
 type aclReplicator struct{ *Server }
 
 func (s aclReplicator) acls() state.ACLs { return s.store.State().ACLs(nil) }
@@ -133,7 +133,7 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 	put, gone := diff(have, out.Policies, func(p *acl.Policy) string { return p.ID },
 		func(a, b *acl.Policy) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(p *acl.Policy) string { return p.ID }, func(p *acl.Policy) *string { return &p.Name },
-		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c }) // without a hash it is copied again if the replication stops here
+		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c }) // clearing the hash forces another copy if replication is interrupted here
 	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Policy, gone []string) {
 		c.Policies, c.DeletePolicies = put, gone
 	})
@@ -182,12 +182,12 @@ func (s aclReplicator) pullTokens(ctx context.Context, index uint64) (uint64, er
 	})
 }
 
-// linkWait bounds the wait for linked policies and roles. They are copied at about the same
-// time; those that the primary has deleted since never arrive.
+// linkWait bounds the wait for linked policies and roles. They normally replicate at about the
+// same time, but never arrive if the primary has deleted them.
 const linkWait = time.Second
 
-// waitForLinks waits until complete returns true. A token that is copied before its policies
-// would be denied for a moment.
+// waitForLinks waits up to linkWait for complete to return true. Otherwise a token replicated
+// ahead of its policies would briefly be denied access.
 func (s aclReplicator) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()
@@ -199,7 +199,7 @@ func (s aclReplicator) waitForLinks(ctx context.Context, complete func(state.ACL
 	}
 }
 
-// hasMissingLink reports whether one of the policies or roles does not exist in now.
+// hasMissingLink reports whether any linked policy or role is missing from the given state.
 func hasMissingLink(now state.ACLs, policies, roles []acl.Link) bool {
 	return slices.ContainsFunc(policies, func(l acl.Link) bool { return now.FindPolicy(l.ID) == nil }) ||
 		slices.ContainsFunc(roles, func(l acl.Link) bool { return now.FindRole(l.ID) == nil })

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// resolve returns the rules of a token to an agent or a server of another datacenter. Any
-// server answers, so that agents can authorize requests without a leader.
+// resolve looks up a token's policies for an agent or for a server in a remote datacenter. Any
+// server can answer, so that agents can authorize requests without a leader.
 func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLResolveReply, error) {
 	if !s.cfg.ACL.Enabled {
 		return nil, fault.Newf(fault.Unavailable, "ACLs are enabled on the agent, but not on its servers: set acl.enabled on all of them")
@@ -59,8 +59,8 @@ func (s aclOps) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLac
 	return out, err
 }
 
-// primaryTimeout bounds the resolution of a token at the primary datacenter: an
-// intercontinental round trip, and less than most clients wait.
+// primaryTimeout bounds a token lookup in the primary datacenter. It allows for an
+// intercontinental round trip but is shorter than most client timeouts.
 const primaryTimeout = 2 * time.Second
 
 // AskPrimary returns a function that resolves tokens at the primary datacenter.

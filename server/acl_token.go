@@ -50,7 +50,7 @@ func (s aclOps) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rp
 		reset = s.cfg.ACL.TakeReset()
 	}
 	if err := s.store.State().ACLs(nil).MayBootstrap(reset); err != nil {
-		return nil, err // checked before the write:  anybody may call this, and must not fill the log
+		return nil, err // fail before writing, so that unauthenticated callers cannot fill the raft log
 	}
 	if err := s.applyACLs(ctx, &fsm.ChangeACL{Bootstrap: token, Reset: reset}); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func newManagementToken(description, secret string) (*acl.Token, error) {
 	return t, mint(t)
 }
 
-// mint sets the missing IDs and the creation time of a new token.
+// mint fills in a new token's missing IDs, creation time and hash.
 func mint(t *acl.Token) error {
 	for _, id := range []*string{&t.AccessorID, &t.SecretID} {
 		if *id == "" {
@@ -75,7 +75,7 @@ func mint(t *acl.Token) error {
 			*id = fresh
 		}
 	}
-	t.CreateTime = time.Now().UTC().Truncate(time.Second) // the log stores seconds
+	t.CreateTime = time.Now().UTC().Truncate(time.Second) // the raft log stores times in whole seconds
 	t.Seal()
 	return nil
 }
@@ -151,7 +151,7 @@ func prepareNewToken(t *acl.Token, ttl time.Duration) error {
 	return nil
 }
 
-// prepareTokenUpdate validates the update of a token and keeps what may not change.
+// prepareTokenUpdate validates a token update and copies immutable fields from the stored token.
 func prepareTokenUpdate(t *acl.Token, ttl time.Duration, now state.ACLs) error {
 	if !isUUID(t.AccessorID) {
 		return fault.Newf(fault.Invalid, "Invalid Token: AccessorID - not a valid UUID")
@@ -232,7 +232,7 @@ func (s aclOps) deleteToken(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc
 	return new(rpc.Empty), s.applyACLs(ctx, &fsm.ChangeACL{DeleteTokens: []string{old.AccessorID}})
 }
 
-// tokenReply returns a token as it is stored after a change.
+// tokenReply reads a token back from the store after a write.
 func (s aclOps) tokenReply(accessor string) (*rpc.ACLTokenReply, error) {
 	now := s.store.State().ACLs(nil)
 	t := now.Token(accessor)
@@ -242,8 +242,8 @@ func (s aclOps) tokenReply(accessor string) (*rpc.ACLTokenReply, error) {
 	return &rpc.ACLTokenReply{Token: withLinkNames(t, now)}, nil
 }
 
-// withLinkNames returns a copy of t with the current names of its policies and roles. Deleted
-// ones are left out.
+// withLinkNames returns a copy of t with up-to-date policy and role names, omitting links to
+// deleted objects.
 func withLinkNames(t *acl.Token, now state.ACLs) *acl.Token {
 	c := *t
 	c.Policies, c.Roles = policyLinks(t.Policies, now), roleLinks(t.Roles, now)
@@ -292,7 +292,7 @@ func (s aclOps) token(ctx context.Context, in *rpc.ACLTokenGetRequest) (*rpc.ACL
 	})
 }
 
-// ownToken returns the token of the request itself, which needs no permission.
+// ownToken returns the request's own token. No permission is required.
 func (s aclOps) ownToken(ctx context.Context, in *rpc.ACLTokenGetRequest) (*rpc.ACLTokenReply, error) {
 	out := new(rpc.ACLTokenReply)
 	return out, s.watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
@@ -347,8 +347,8 @@ func (s aclOps) tokens(ctx context.Context, in *rpc.ACLTokenListRequest) (*rpc.A
 	})
 }
 
-// resolveLinks validates what a token or role grants, and completes the IDs and names of its
-// policies and roles.
+// resolveLinks validates a token's or role's grants and fills in the ID and name of each linked
+// policy and role.
 func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy, now state.ACLs) error {
 	var all []acl.Link
 	for _, l := range *policies {
@@ -401,7 +401,7 @@ func validateIdentities(services []acl.ServiceIdentity, nodes []acl.NodeIdentity
 	return nil
 }
 
-// uniqueLinks removes duplicates.
+// uniqueLinks returns links without duplicate IDs, preserving their order.
 func uniqueLinks(links []acl.Link) (out []acl.Link) {
 	for _, l := range links {
 		if !slices.ContainsFunc(out, func(o acl.Link) bool { return strings.EqualFold(o.ID, l.ID) }) {

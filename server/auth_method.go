@@ -41,7 +41,7 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 	return &rpc.ACLMethodReply{Method: o.acls().Method(m.Name)}, nil
 }
 
-// prepareMethod validates an auth method and completes it from the existing one.
+// prepareMethod validates m and, if the method already exists, fills in its stored type and name.
 func (o *loginOps) prepareMethod(m *acl.AuthMethod, update bool) error {
 	old := o.acls().Method(m.Name)
 	switch {
@@ -127,7 +127,7 @@ func (o *loginOps) setBinding(ctx context.Context, in *rpc.ACLBindingSetRequest)
 	return &rpc.ACLBindingReply{Rule: o.acls().Binding(b.ID)}, nil
 }
 
-// prepareBinding validates a binding rule, and gives a new one its ID.
+// prepareBinding validates b and assigns an ID if the rule is new.
 func (o *loginOps) prepareBinding(b *acl.BindingRule) error {
 	now := o.acls()
 	if b.ID != "" {
@@ -165,7 +165,6 @@ func (o *loginOps) prepareBinding(b *acl.BindingRule) error {
 	return nil
 }
 
-// deleteBinding deletes a binding rule.
 func (o *loginOps) deleteBinding(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc.Empty, error) {
 	if err := o.authorizeChange(ctx, in.Target); err != nil {
 		return nil, err
@@ -189,7 +188,7 @@ func (o *loginOps) binding(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACL
 	})
 }
 
-// bindings returns the binding rules of an auth method, or all.
+// bindings returns an auth method's binding rules, or all rules if no method is given.
 func (o *loginOps) bindings(ctx context.Context, in *rpc.ACLBindingListRequest) (*rpc.ACLBindingsReply, error) {
 	out := new(rpc.ACLBindingsReply)
 	return out, o.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (index uint64, _ error) {

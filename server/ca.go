@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// caOps are the operations of the mesh's certificate authority.
+// caOps implements the RPC handlers for the mesh's certificate authority.
 type caOps struct{ *Server }
 
 func handleCA(s *Server) {
@@ -42,7 +42,7 @@ func (s caOps) check(t rpc.Target) error {
 	return s.checkDatacenter(t)
 }
 
-// checkOperator authorizes a change of the authority.
+// checkOperator authorizes a change to the CA, which requires operator:write.
 func (s caOps) checkOperator(ctx context.Context, t rpc.Target) error {
 	if err := s.check(t); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (s caOps) checkOperator(ctx context.Context, t rpc.Target) error {
 	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
 }
 
-// roots needs no token: the roots are public.
+// roots returns the CA roots. They are public, so no token is required.
 func (s caOps) roots(ctx context.Context, in *rpc.CARootsRequest) (*rpc.CARootsReply, error) {
 	err := s.check(in.Target)
 	if err == nil && in.Create {
@@ -117,8 +117,9 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 	return &rpc.CAForgetReply{Known: known}, err
 }
 
-// forgetAtPrimary removes a datacenter from the authority. fromPool is the result of removing it
-// from the WAN pool, which drops a dead datacenter by itself, long before the authority.
+// forgetAtPrimary removes a datacenter from the primary's CA. fromPool is the result of removing it
+// from the WAN pool. NotFound is tolerated, since the pool drops dead datacenters on its own long
+// before the CA does.
 func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
 	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff || s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
 		return fromPool

@@ -23,7 +23,7 @@ func (s catalogOps) registerAt(ctx context.Context, in *rpc.RegisterRequest) (ui
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return 0, err
 	}
-	own := in.Registration // the caller may use its request again
+	own := in.Registration // copy, because the caller may reuse its request
 	reg := &own
 	if in.Node != nil {
 		node := *in.Node
@@ -76,10 +76,10 @@ func (s catalogOps) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest)
 }
 
 const (
-	// nodeBatch is the number of services that are deregistered together with their node, in
-	// one log entry. It delays other writes by about 25 ms.
+	// nodeBatch is the maximum number of services removed in the same raft log entry as their
+	// node. Applying such an entry delays other writes by about 25 ms.
 	nodeBatch = 256
-	// nodeWriters is the number of concurrent deregistrations for a larger node.
+	// nodeWriters is how many of the services beyond nodeBatch are deregistered concurrently.
 	nodeWriters = 64
 )
 
@@ -120,7 +120,7 @@ func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.Nodes
 	out := new(rpc.NodesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, nodes := s.catalogState().Nodes(ws)
-		nodes = authz.Readable(v, nodes, v.Node) // before the filter, which could otherwise reveal hidden nodes
+		nodes = authz.Readable(v, nodes, v.Node) // apply ACLs first, or the filter expression could reveal hidden nodes
 		if len(in.NodeMeta) > 0 {
 			nodes = keep(nodes, func(n *catalog.Node) bool { return hasMeta(n.Meta, in.NodeMeta) })
 		}
@@ -176,8 +176,7 @@ func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.I
 	return out, err
 }
 
-// selectInstances returns the instances that match the node metadata, tags and filter of a
-// read.
+// selectInstances returns the instances that match a request's node metadata, tags and filter.
 func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags []string, f *filter.Filter[*catalog.ServiceNode]) ([]*catalog.Instance, error) {
 	var kept []*catalog.Instance
 	for _, i := range instances {
@@ -231,7 +230,7 @@ func (s catalogOps) node(ctx context.Context, in *rpc.NodeRequest) (*rpc.NodeRep
 	return out, err
 }
 
-// keep returns the matching items in a new slice, because the given one is shared.
+// keep returns the items that satisfy pass. It allocates a new slice, because the input is shared.
 func keep[T any](items []T, pass func(T) bool) []T {
 	var kept []T
 	for _, v := range items {

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// centralConfig merges proxy-defaults and service-defaults into registered proxies and
-// gateways. index is the newest index of the service and the entries.
+// centralConfig merges proxy-defaults and service-defaults into registered proxies and gateways.
+// Its index field tracks the highest raft index among the services and entries read.
 type centralConfig struct {
 	s     *Server
 	ws    memdb.WatchSet

@@ -10,19 +10,19 @@ import (
 // Config configures a Server.
 type Config struct {
 	Datacenter string
-	// PrimaryDatacenter stores ACLs and config entries; "" means Datacenter.
+	// PrimaryDatacenter is authoritative for ACLs and config entries. It defaults to Datacenter.
 	PrimaryDatacenter string
 	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
 	ConfigEntries []*configentry.Entry
-	// MeshOff refuses the operations of the service mesh.
+	// MeshOff makes the server reject all service mesh operations.
 	MeshOff bool
-	// DefaultIntention is default_intention_policy.
+	// DefaultIntention (default_intention_policy) is "allow" or "deny" for connections that match
+	// no intention. If it is empty, the ACL default policy applies.
 	DefaultIntention string
-	// RPCHoldTimeout bounds how long a write waits for a majority. Callers wait equally long
-	// for a leader.
+	// RPCHoldTimeout limits how long a write waits for a quorum. Callers use the same limit when
+	// waiting for a leader.
 	RPCHoldTimeout time.Duration
-	// DefaultQueryTime and MaxQueryTime are the default and the longest wait of a blocking
-	// query.
+	// DefaultQueryTime and MaxQueryTime are the default and maximum wait times for blocking queries.
 	DefaultQueryTime time.Duration
 	MaxQueryTime     time.Duration
 	// SessionTTLMin is the shortest TTL that a new session may have; 0 means kv.MinTTL.
@@ -30,12 +30,13 @@ type Config struct {
 	SessionTTLMin time.Duration
 	// ACL configures access control; the zero value permits everything.
 	ACL ACL
-	// CA configures the mesh's certificate authority, apart from the fields that are above.
+	// CA configures the mesh's certificate authority. Its Disabled, Datacenter and Primary fields
+	// are overwritten with the settings above.
 	CA authority.Config
 }
 
 const (
-	// jitterFraction: a blocking query waits up to 1/16 longer, at random, so that queries that
-	// began together do not return together.
+	// jitterFraction adds a random delay of up to 1/16 to a blocking query's wait, so that queries
+	// that start together do not time out together.
 	jitterFraction = 16
 )

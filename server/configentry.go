@@ -30,7 +30,7 @@ func (s *Server) primary() string {
 	return s.cfg.PrimaryDatacenter
 }
 
-// checkForward returns an error if a change of config entries cannot be forwarded to the primary
+// checkForward returns an error if a config entry write cannot be forwarded to the primary
 // datacenter.
 func (s *Server) checkForward(forwarded bool) error {
 	if forwarded {
@@ -58,7 +58,7 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	change := &fsm.ChangeConfig{Put: in.Put, CAS: in.CAS}
 	if in.Put != nil {
 		if body := in.Put.Body.ServiceIntentions; body != nil {
-			body.DropIDs() // a user's ID could be that of another destination's intention
+			body.DropIDs() // a user-supplied ID could collide with another destination's intention
 		}
 		if err := in.Put.Prepare(); err != nil {
 			return nil, err
@@ -127,7 +127,7 @@ func (s configOps) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.Co
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
 		out.Entries, err = filter.Slice(wanted, out.Entries)
 		if in.Kind == "" && v.Removed {
-			// A replication would delete the hidden entries, so an incomplete list is an error.
+			// Fail rather than return a partial list: replication would delete the hidden entries.
 			return 0, fault.Newf(fault.Denied, "Permission denied: the token may not see all config entries; it needs service:read and intentions:read for all services, mesh:read and operator:read")
 		}
 		return index, err

@@ -23,8 +23,8 @@ const (
 	// coordinatePeriod is how long coordinate updates are collected before they are written, as
 	// documented.
 	coordinatePeriod = 5 * time.Second
-	// coordinateBatch is the number of updates in a log entry, coordinateBatches the number of
-	// entries in a period. Together they allow twice the rate at which agents send updates.
+	// Each period writes up to coordinateBatches raft log entries of coordinateBatch updates each.
+	// That is twice the rate at which agents send updates.
 	coordinateBatch   = 128
 	coordinateBatches = 5
 )
@@ -38,8 +38,8 @@ type coordinateBuffer struct {
 
 type coordinateKey struct{ node, segment string }
 
-// add keeps the newest update for each node and segment. It drops updates beyond what one
-// period may write.
+// add buffers an update, replacing any earlier one for the same node and segment. It drops updates
+// that exceed the per-period write limit.
 func (m *coordinateBuffer) add(c catalog.NodeCoordinate) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,12 +69,12 @@ func (m *coordinateBuffer) take() (updates []catalog.NodeCoordinate, dropped int
 	return updates, dropped
 }
 
-// WriteCoordinates writes the coordinates that agents report, until ctx ends. It is a duty of
-// the leader.
+// WriteCoordinates periodically commits the coordinates reported by agents until ctx is done. It
+// runs on the leader.
 func (s *Server) WriteCoordinates(ctx context.Context) {
 	tick := time.NewTicker(coordinatePeriod)
 	defer tick.Stop()
-	defer s.coordinates.take() // drop the rest: agents report to the next leader
+	defer s.coordinates.take() // discard pending updates; agents will report to the next leader
 	for {
 		select {
 		case <-tick.C:
@@ -136,7 +136,7 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 	return new(rpc.Empty), nil
 }
 
-// maxSegment is the longest name of a segment, that of a DNS label.
+// maxSegment is the maximum length of a segment name, the same as for a DNS label.
 const maxSegment = 63
 
 func (s coordinateOps) nodes(ctx context.Context, in *rpc.CoordinateNodesRequest) (*rpc.CoordinatesReply, error) {

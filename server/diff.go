@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// diff returns the items of want that are missing from have or differ there, and the keys of
-// have that want lacks. Keys are compared without case.
+// diff compares the current items (have) with the desired ones (want). It returns the items to add
+// or update and the keys to delete. Keys are compared case-insensitively.
 func diff[T any](have, want []T, key func(T) string, same func(a, b T) bool) (put []T, gone []string) {
 	old := make(map[string]T, len(have))
 	for _, h := range have {
@@ -27,9 +27,9 @@ func diff[T any](have, want []T, key func(T) string, same func(a, b T) bool) (pu
 	return put, gone
 }
 
-// freeNames prepends writes that free names which change owners: an object of have whose name
-// another object of put gets is first renamed to a unique name. No object is missing in
-// between.
+// freeNames prevents name collisions when the writes in put move a name from one object to
+// another. It prepends a write that gives the current holder a unique temporary name, so no
+// object is ever missing.
 func freeNames[T any](have, put []T, id func(T) string, name func(T) *string, copied func(T) T) (all []T) {
 	writes, holder := map[string]bool{}, map[string]T{}
 	for _, w := range put {

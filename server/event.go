@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// eventOps are the operations on user events.
+// eventOps implements the RPC handlers for user events.
 type eventOps struct{ *Server }
 
 // fire sends an event to the LAN pool. It needs no leader.

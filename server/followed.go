@@ -12,19 +12,19 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Followed is this server's copy of the catalog of a datacenter of Consul.
+// Followed is this server's replica of an external Consul datacenter's catalog.
 type Followed struct {
 	Datacenter string
 	State      *state.State
 	Loaded     func() bool
-	// Silence returns the age of the copy, or 0 while it is current.
+	// Silence returns how stale the replica is, or 0 if it is up to date.
 	Silence func() time.Duration
 }
 
-// followedServer answers reads of catalog and health from a Followed.
+// followedServer serves catalog and health reads from a Followed replica.
 type followedServer struct{ *Server }
 
-// Serve returns a Caller for a followed datacenter. The tokens of this datacenter apply.
+// Serve returns a Caller that answers reads from f, authorizing them with local ACL tokens.
 func (s *Server) Serve(f Followed) rpc.Caller {
 	there := &Server{Authorizer: s.Authorizer, cfg: s.cfg, deps: s.deps, store: s.store, followed: &f, handlers: map[string]handler{}}
 	there.cfg.Datacenter = f.Datacenter
@@ -50,7 +50,7 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 	dc := s.followed.Datacenter
 	switch read := rpc.ReadOf(in); {
 	case name == rpc.PoolKeyring.Name, name == rpc.OperatorUsage.Name:
-		return nil // they go to all datacenters; this one adds nothing
+		return nil // these calls fan out to every datacenter, and a followed one has nothing to add
 	case s.handlers[name] == nil:
 		return fault.Newf(fault.Invalid, "datacenter %s is a followed cluster of Consul, of which only catalog and health can be read here: send this request to one of its agents", dc)
 	case read != nil && read.Consistency == rpc.Consistent:
@@ -61,7 +61,7 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 	return s.Server.Call(ctx, name, in, out)
 }
 
-// catalogState returns the state with the nodes, services and checks that this Server answers for.
+// catalogState returns the state to use for catalog reads: the followed replica or the local store.
 func (s *Server) catalogState() *state.State {
 	if s.followed != nil {
 		return s.followed.State

@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// intentionOps are the operations on intentions.
+// intentionOps implements the RPC handlers for intentions.
 type intentionOps struct {
 	*Server
 	editing chan struct{} // serializes edits, so that they do not fail each other's CAS
@@ -33,7 +33,7 @@ func handleIntentions(s *Server) {
 	handle(s, rpc.IntentionCheck, ops.check)
 }
 
-// checkMesh returns an error if the mesh is off. Clients match its text.
+// checkMesh returns an error if the mesh is disabled. Clients match on the error text.
 func (s *Server) checkMesh() error {
 	if s.cfg.MeshOff {
 		return fault.Newf(fault.Invalid, "Connect must be enabled in order to use this endpoint")
@@ -42,7 +42,7 @@ func (s *Server) checkMesh() error {
 }
 
 // apply changes one intention. The leader edits the destination's config entry and writes it
-// with a CAS, so that the log has only commands that every release knows.
+// with a CAS, so that the raft log contains only commands that every release understands.
 func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) (*rpc.IntentionApplyReply, error) {
 	if err := s.checkMesh(); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) 
 	})
 }
 
-// edit authorizes a change and returns its command.
+// edit authorizes an intention change and builds the raft command that applies it.
 func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, i *intention.Intention) (*fsm.ChangeConfig, error) {
 	destination := i.DestinationName
 	if op == intention.UpdateByID || op == intention.DeleteByID {
@@ -139,12 +139,12 @@ func (s intentionOps) to(ws memdb.WatchSet, destination string) (uint64, []*inte
 	return max(index, other), intention.Of(exact, wildcard)
 }
 
-// mayReadIntention reports whether the token may read the intentions of either end.
+// mayReadIntention reports whether the token may read the intentions of i's source or destination.
 func mayReadIntention(v *authz.Filter, i *intention.Intention) bool {
 	return v.MayRead(acl.Intention, i.DestinationName) || i.SourcePeer == "" && v.MayRead(acl.Intention, i.SourceName)
 }
 
-// get returns one intention, or none.
+// get looks up a single intention. The reply is empty if it does not exist.
 func (s intentionOps) get(ctx context.Context, in *rpc.IntentionGetRequest) (*rpc.IntentionsReply, error) {
 	if err := s.checkMesh(); err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func (s intentionOps) list(ctx context.Context, in *rpc.IntentionListRequest) (*
 		case len(names) == 0:
 			index, list = s.all(ws)
 			list = authz.Readable(v, list, func(i *intention.Intention) bool { return mayReadIntention(v, i) })
-		case len(names) == 1 && len(in.Destinations) == 1: // what proxies wait for
+		case len(names) == 1 && len(in.Destinations) == 1: // fast path for the blocking queries that proxies issue
 			index, list = s.to(ws, names[0])
 		default:
 			index, list = s.all(ws)

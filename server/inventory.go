@@ -20,7 +20,7 @@ func (s catalogOps) inventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.In
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, all := s.catalogState().Inventory(ws).Nodes(in.Node)
 		all = authz.Readable(v, all, func(i *catalog.Inventory) bool { return v.Node(i.Node) })
-		for _, i := range all { // the items were built for this read and may be changed
+		for _, i := range all { // the items were built for this read, so they are safe to modify
 			i.Services = authz.Readable(v, i.Services, func(svc *catalog.Service) bool { return v.MayRead(acl.Service, svc.Name) })
 			i.Checks = authz.Readable(v, i.Checks, v.Check)
 		}

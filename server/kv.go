@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// kvOps are the operations on keys, txnOps those on transactions.
+// kvOps and txnOps implement the RPC handlers for keys and transactions.
 type (
 	kvOps  struct{ *Server }
 	txnOps struct{ *Server }
@@ -34,7 +34,7 @@ func handleKeys(s *Server) {
 	handle(s, rpc.EventFire, events.fire)
 }
 
-// withWriteTimeout returns a context that ends after RPCHoldTimeout.
+// withWriteTimeout returns a context that times out after RPCHoldTimeout.
 func (s *Server) withWriteTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
 }
@@ -119,7 +119,7 @@ func (s kvOps) names(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNames
 	return out, err
 }
 
-// prepare checks the number of operations and sets the datacenter of their nodes.
+// prepare enforces the limit on operations and sets the datacenter on node operations.
 func (s txnOps) prepare(ops []kv.Op) error {
 	if len(ops) > kv.MaxOps {
 		return fault.Newf(fault.Invalid, "Transaction contains too many operations (%d > %d)", len(ops), kv.MaxOps)
@@ -182,7 +182,7 @@ func (s txnOps) read(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply
 		return 0, err
 	})
 	if len(kv.ValidateOps(in.Ops)) > 0 {
-		out.ReadMeta = rpc.ReadMeta{} // clients expect such an error without the leader's metadata
+		out.ReadMeta = rpc.ReadMeta{} // clients expect validation errors to come without read metadata
 	}
 	return out, err
 }

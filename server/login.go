@@ -19,18 +19,18 @@ import (
 	"consul.internal/store/state"
 )
 
-// loginOps are the operations on auth methods and binding rules, login and logout.
+// loginOps implements the RPC handlers for auth methods, binding rules, login and logout.
 type loginOps struct {
 	aclOps
 
 	mu        sync.Mutex
-	verifiers map[string]cachedVerifier // by name of the auth method
+	verifiers map[string]cachedVerifier // keyed by auth method name
 }
 
 // verifier verifies the bearer tokens of an auth method.
 type verifier interface {
 	Prove(ctx context.Context, token string) (*acl.Proven, error)
-	// Sample returns a value for each variable that binding rules can use.
+	// Sample returns a placeholder identity that sets every variable available to binding rules.
 	Sample() *acl.Proven
 }
 
@@ -46,7 +46,7 @@ func newVerifier(m *acl.AuthMethod) (verifier, error) {
 	return idtoken.New(cfg)
 }
 
-// cachedVerifier is the verifier of an auth method at its ModifyIndex.
+// cachedVerifier pairs a verifier with the ModifyIndex of the auth method it was built from.
 type cachedVerifier struct {
 	index uint64
 	verifier
@@ -73,7 +73,7 @@ func (o *loginOps) verifierOf(m *acl.AuthMethod) (cachedVerifier, error) {
 		return cachedVerifier{}, fault.Newf(fault.Invalid, "auth method %q: %w", m.Name, err)
 	}
 	now := o.acls()
-	for name := range o.verifiers { // drop those of deleted methods
+	for name := range o.verifiers { // drop the verifiers of deleted methods
 		if now.Method(name) == nil {
 			delete(o.verifiers, name)
 		}
@@ -83,7 +83,7 @@ func (o *loginOps) verifierOf(m *acl.AuthMethod) (cachedVerifier, error) {
 }
 
 const (
-	// The limits of a login's Meta are those of node metadata.
+	// A login's Meta has the same limits as node metadata.
 	maxMeta      = 64
 	maxMetaKey   = 128
 	maxMetaValue = 512
@@ -142,7 +142,7 @@ func (o *loginOps) login(ctx context.Context, in *rpc.ACLLoginRequest) (*rpc.ACL
 			return nil, fault.Newf(fault.Unavailable, "could not generate the ID of the login's token: %w", err)
 		}
 	}
-	t.CreateTime = time.Now().UTC().Truncate(time.Second) // the log stores seconds
+	t.CreateTime = time.Now().UTC().Truncate(time.Second) // the raft log stores times in whole seconds
 	if m.MaxTokenTTL > 0 {
 		end := t.CreateTime.Add(m.MaxTokenTTL).Truncate(time.Second)
 		t.ExpirationTime = &end
@@ -188,7 +188,7 @@ func (o *loginOps) newLoginToken(m *acl.AuthMethod, p *acl.Proven) (*acl.Token, 
 	return t, nil
 }
 
-// logout deletes the token of the request.
+// logout deletes the request's own token.
 func (o *loginOps) logout(ctx context.Context, in *rpc.ACLLogoutRequest) (*rpc.Empty, error) {
 	t := o.acls().TokenBySecret(in.Token)
 	if t == nil || !t.Local {

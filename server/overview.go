@@ -23,7 +23,7 @@ type overviewCache struct {
 func (o *overviewCache) get(s *state.State, seen state.OverviewFilter) *catalog.Overview {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	index, restored := s.OverviewIndex(nil), s.Restored() // read first: a concurrent change is then counted again
+	index, restored := s.OverviewIndex(nil), s.Restored() // read these first, so that a concurrent change forces a recount
 	if o.last == nil || o.index != index || o.restored != restored {
 		o.last, o.index, o.restored = s.Overview(seen), index, restored
 	}

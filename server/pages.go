@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// previewBytes is the length of rpc.KeyPreview.Beginning.
+// previewBytes is the maximum length of rpc.KeyPreview.Beginning.
 const previewBytes = 80
 
 func handlePages(s *Server) {
@@ -37,7 +37,7 @@ func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.S
 			return index, nil
 		}
 		all := now.Summary()
-		switch in.Query.List { // a list needs no rights for the other one
+		switch in.Query.List { // drop the list that was not requested, so that it needs no permissions
 		case summary.Services, summary.Links:
 			all.Nodes = nil
 		case summary.Nodes:
@@ -62,7 +62,8 @@ func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.S
 	})
 }
 
-// history does not report hidden changes, since a search could otherwise guess their names.
+// history lists recent changes. It does not report that changes were filtered out, since searches
+// could then be used to guess hidden names.
 func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.HistoryReply, error) {
 	out := &rpc.HistoryReply{Now: time.Now()}
 	opts := in.ReadOptions
@@ -95,7 +96,7 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 	})
 }
 
-// mayReadChange reports whether a token would see the changed object in its list.
+// mayReadChange reports whether the token is allowed to list the object that c refers to.
 func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	switch c.Kind {
 	case history.Check, history.Instance, history.Node:
@@ -113,7 +114,8 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	return v.MayRead(acl.ACL, "")
 }
 
-// find does not report hidden keys, since a search could otherwise guess their names.
+// find searches for keys. It does not report that keys were filtered out, since searches could
+// then be used to guess hidden names.
 func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Pools are the gossip pools of this agent.
+// Pools provides access to this agent's gossip pools.
 type Pools interface {
 	// Keyring performs a keyring operation on all members of the requested pools.
 	Keyring(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool
@@ -23,14 +23,14 @@ type Pools interface {
 	Fire(name string, payload []byte) error
 }
 
-// DatacenterPool has the datacenters that this server can reach.
+// DatacenterPool tracks the datacenters that this server can reach.
 type DatacenterPool interface {
-	// Datacenters returns all known datacenters: this one, then the others by distance.
+	// Datacenters returns all known datacenters, the local one first and the rest by distance.
 	Datacenters() []string
 	// ForgetDatacenter removes a datacenter permanently.
 	ForgetDatacenter(datacenter string) error
-	// Follow serves a subscription to names of another datacenter. If direct is set, it fails
-	// unless this server subscribes to that datacenter itself.
+	// Follow serves a subscription to a remote datacenter's catalog. If the direct flag is set, it
+	// fails unless this server has its own subscription to that datacenter.
 	Follow(ctx context.Context, datacenter string, direct bool, c rpc.Stream) error
 }
 
@@ -81,8 +81,8 @@ func (s catalogOps) usage(ctx context.Context, in *rpc.UsageRequest) (*rpc.Usage
 	return out, err
 }
 
-// viewFollow serves a subscription to names of this datacenter, or of another one that this
-// server subscribes to.
+// viewFollow serves a catalog subscription for the local datacenter, or for a remote datacenter
+// that this server subscribes to.
 func (s *Server) viewFollow(ctx context.Context, c rpc.Stream) error {
 	if dc := rpc.DatacenterFrom(ctx); dc != "" && dc != s.cfg.Datacenter {
 		return s.deps.Datacenters.Follow(ctx, dc, remote.Hop(ctx) > 1, c)

@@ -59,7 +59,7 @@ func (s queryOps) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.Qu
 	if err := q.Validate(); err != nil {
 		return nil, err
 	}
-	if q.Service.SamenessGroup != "" { // not in Validate: earlier releases have stored such queries
+	if q.Service.SamenessGroup != "" { // checked here, not in Validate, because earlier releases stored such queries
 		return nil, fault.Newf(fault.Invalid, "Invalid prepared query: sameness-groups are an enterprise-only feature")
 	}
 	if err := q.Compile(); err != nil {
@@ -76,7 +76,7 @@ func (s queryOps) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.Qu
 	if err := s.checkSession(q); err != nil { // the session may have ended just before the write
 		gone := s.write(ctx, func(ctx context.Context) (uint64, error) { return store.DeleteQuery(ctx, s.store, q.ID) })
 		if errors.Is(gone, fault.NotFound) {
-			gone = nil // the session ended after the write, and the query with it
+			gone = nil // the session ended after the write, which already deleted the query
 		}
 		return nil, errors.Join(err, gone)
 	}
@@ -141,7 +141,7 @@ func (s queryOps) list(ctx context.Context, in *rpc.QueryListRequest) (*rpc.Quer
 	return out, err
 }
 
-// resolve returns the query with an ID or name, rendered if it is a template.
+// resolve looks up a query by ID or name and renders it if it is a template.
 func (s queryOps) resolve(ws memdb.WatchSet, in *rpc.QueryExecuteRequest) (uint64, *query.Query, error) {
 	index, q, byID := s.store.State().Queries().Find(ws, in.Query)
 	switch {
@@ -172,11 +172,12 @@ func (s queryOps) explain(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 	return out, err
 }
 
-// execute returns the instances of a query in this datacenter or, if there are none, in the
-// first failover datacenter that has some.
+// execute returns the query's matching instances in the local datacenter or, if there are none,
+// in the first failover datacenter that has any.
 func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
 	if in.Brief && s.store.Index() == 0 {
-		// DNS asks a server without data. "Query not found" would replace a stale answer by NXDOMAIN.
+		// This server has no data yet. "Query not found" would make DNS replace a stale answer with
+		// NXDOMAIN.
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	out := new(rpc.QueryExecuteReply)
@@ -214,7 +215,7 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 	return out, nil
 }
 
-// executeRemote executes a query definition for a server of another datacenter.
+// executeRemote executes a query definition on behalf of a server in a remote datacenter.
 func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*rpc.QueryExecuteReply, error) {
 	if in.Query == nil {
 		return nil, required("query")
@@ -226,8 +227,8 @@ func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest)
 	return out, err
 }
 
-// readLocal fills out with the instances of this datacenter that v may read, and returns their
-// index.
+// readLocal stores the matching local instances that v may read in the reply and returns their
+// raft index.
 func (s queryOps) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply, q *query.Query, connect bool, limit int, near string) uint64 {
 	index, instances := s.catalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.cfg.Datacenter
@@ -252,8 +253,8 @@ func limited(instances []*catalog.Instance, limit int) []*catalog.Instance {
 	return instances
 }
 
-// sortNode returns the node by whose distance a result is sorted, or "". varies reports whether
-// the order depends on the client of the request.
+// sortNode returns the node from which distances are measured for sorting, or "". The varies
+// result reports whether the order depends on the requesting client.
 func (s queryOps) sortNode(ws memdb.WatchSet, q *query.Query, in *rpc.QueryExecuteRequest) (node string, varies bool) {
 	node = q.Service.Near
 	if in.Near != "" {
@@ -270,7 +271,7 @@ func (s queryOps) sortNode(ws memdb.WatchSet, q *query.Query, in *rpc.QueryExecu
 	return node, true
 }
 
-// nodeAt returns the name of the first node with an address, or "".
+// nodeAt returns the name of the first node with the given IP address, or "".
 func (s queryOps) nodeAt(ws memdb.WatchSet, ip string) string {
 	want, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -282,9 +283,8 @@ func (s queryOps) nodeAt(ws memdb.WatchSet, ip string) string {
 	return ""
 }
 
-// sortNear sorts instances by their distance from a node, those on the node itself first.
-// sorted is false if the node has neither coordinates nor instances; the order is then
-// unchanged.
+// sortNear sorts instances by distance from the given node, starting with any on the node itself.
+// If the node has neither coordinates nor instances, the order is unchanged and sorted is false.
 func (s queryOps) sortNear(instances []*catalog.Instance, near string) (out []*catalog.Instance, sorted bool) {
 	if near == "" || len(instances) == 0 {
 		return instances, false

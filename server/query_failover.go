@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Names returns services of other datacenters from memory, like zone.Source.
+// Names looks up remote datacenters' services in an in-memory view, like zone.Source.
 type Names interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 }
@@ -23,15 +23,15 @@ const (
 	// failoverTimeout bounds the request to one datacenter if the client sets no deadline. It
 	// allows for several attempts with an intercontinental round trip each.
 	failoverTimeout = 3 * time.Second
-	// failoverShare is the part of the client's remaining time that the failover may use, so
-	// that the answer still arrives in time.
+	// failoverShare is the fraction of the client's remaining time that failover may use, so that
+	// the answer still arrives before the deadline.
 	failoverShare = 0.8
-	// viewTimeout bounds the lookup in memory after a datacenter has not answered.
+	// viewTimeout bounds the fallback lookup in the view after a datacenter fails to respond.
 	viewTimeout = 50 * time.Millisecond
 )
 
-// failOver queries other datacenters, in the order of the query's failover policy, if this one
-// has no instance.
+// failOver tries remote datacenters, in the order given by the query's failover policy, if there
+// are no local instances.
 func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest, out *rpc.QueryExecuteReply) {
 	if len(out.Instances) > 0 || !q.Service.Failover.Enabled() {
 		return
@@ -42,7 +42,7 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 		return
 	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, known.Datacenters)
-	home := out.Stale // a followed cluster may have healthy instances again
+	home := out.Stale // if the local result is stale, a followed cluster's instances may have recovered
 	for i, dc := range plan {
 		out.Failovers++
 		tried, cancel := attemptContext(ctx, len(plan)-i)
@@ -67,7 +67,8 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	}
 }
 
-// attemptContext bounds the next of left remaining attempts.
+// attemptContext returns the context for the next failover attempt, dividing the available time
+// evenly among the attempts that are left.
 func attemptContext(ctx context.Context, left int) (context.Context, context.CancelFunc) {
 	limit := failoverTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -79,7 +80,8 @@ func attemptContext(ctx context.Context, left int) (context.Context, context.Can
 // executeAt executes a query in another datacenter.
 func (s queryOps) executeAt(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
 	remember := s.deps.Names != nil && !q.Service.Connect && !in.Connect
-	// With ACLs the view has only what this server's own token may read, maybe less than the query's.
+	// With ACLs, the view holds only what this server's token may read, which may be less than the
+	// query's token may.
 	if remember && in.Brief && !s.cfg.ACL.Enabled {
 		out, err := s.executeFromView(ctx, dc, q, in.Limit)
 		if !errors.Is(err, fault.NotFound) {

@@ -18,7 +18,7 @@ func (s raftOps) stats(context.Context, *rpc.RaftStatsRequest) (*rpc.RaftStatsRe
 	return s.store.Members().Stats()
 }
 
-// demote takes the vote of a damaged server, so that it can repair itself.
+// demote turns a server with corrupt data into a non-voter, so that it can repair itself.
 func (s raftOps) demote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 	return s.store.Members().DemoteDamaged(ctx, in)
 }
@@ -28,7 +28,7 @@ func (s raftOps) sum(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumR
 	return s.store.Comparer().Answer(ctx, in)
 }
 
-// compare compares the states of all servers.
+// compare checks whether all servers have the same state checksum.
 func (s raftOps) compare(ctx context.Context, in *rpc.RaftCompareRequest) (*rpc.RaftCompareReply, error) {
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func (s raftOps) compare(ctx context.Context, in *rpc.RaftCompareRequest) (*rpc.
 	return s.store.Comparer().Compare(ctx)
 }
 
-// leave removes the calling server from the raft cluster. It is no error if the server is not
-// in it.
+// leave removes the calling server from the raft cluster. It succeeds even if the server is not
+// a member.
 func (s raftOps) leave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {
 	err := s.store.Members().RemoveServer(ctx, in.ID)
 	if err != nil && fault.Of(err) != fault.NotFound {
@@ -46,8 +46,8 @@ func (s raftOps) leave(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty
 	return new(rpc.Empty), nil
 }
 
-// configuration returns the servers of the raft cluster. The leader answers, which knows how
-// far the others have replicated, unless the request allows stale data.
+// configuration returns the raft configuration. Unless the request allows stale data, it must be
+// answered by the leader, which knows each follower's replication progress.
 func (s raftOps) configuration(ctx context.Context, in *rpc.RaftConfigurationRequest) (*rpc.RaftConfigurationReply, error) {
 	if err := s.checkConsistency(ctx, &in.ReadOptions); err != nil {
 		return nil, err
@@ -129,8 +129,8 @@ func (s *Server) authorizeOperator(ctx context.Context, t rpc.Target, want acl.A
 	return s.Authorize(ctx, t, acl.Operator, "", want)
 }
 
-// checkConsistency returns an error if this server may not answer a read of data outside the
-// tables: only the leader may, unless the read allows stale data.
+// checkConsistency enforces the consistency mode for reads that bypass the state tables: only the
+// leader may answer, unless the request allows stale data.
 func (s *Server) checkConsistency(ctx context.Context, opts *rpc.ReadOptions) error {
 	if opts.Consistency == rpc.Stale {
 		return s.checkDatacenter(opts.Target)
@@ -138,8 +138,8 @@ func (s *Server) checkConsistency(ctx context.Context, opts *rpc.ReadOptions) er
 	return s.requireLeader(ctx, opts.Target)
 }
 
-// requireLeader returns an error unless a request is for this datacenter and a majority
-// confirms that this server leads it.
+// requireLeader returns an error unless the request is for this datacenter and a quorum confirms
+// that this server is the leader.
 func (s *Server) requireLeader(ctx context.Context, t rpc.Target) error {
 	if err := s.checkDatacenter(t); err != nil {
 		return err

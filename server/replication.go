@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// replicationInterval is the least time between two requests to the primary, so that a
-	// hundred quick changes are not fetched a hundred times.
+	// replicationInterval is the minimum time between requests to the primary, so that a burst of
+	// changes is fetched as a batch.
 	replicationInterval = 200 * time.Millisecond
 	// retryMin and retryMax bound the exponential backoff after a failed request.
 	retryMin = time.Second
@@ -33,7 +33,7 @@ type replication struct {
 	pull func(ctx context.Context, index uint64) (uint64, error)
 }
 
-// replicate keeps a copy up to date until ctx ends with this server's leadership.
+// replicate runs r in a loop, backing off after failures, until ctx is done.
 func (s *Server) replicate(ctx context.Context, r replication) {
 	log := s.deps.Log.With(zap.String("what", r.name), zap.String("primary", s.primary()))
 	var index uint64
@@ -80,8 +80,8 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 // unless this server leads a secondary datacenter.
 func (s *Server) Replications() []ReplicationStatus { return s.replications.list() }
 
-// ReplicateConfig copies the config entries of the primary datacenter until ctx ends. It is a
-// duty of the leader, and returns at once in the primary datacenter.
+// ReplicateConfig replicates the primary datacenter's config entries until ctx is done. It runs on
+// the leader and returns immediately in the primary datacenter.
 func (s *Server) ReplicateConfig(ctx context.Context) {
 	if s.primary() == s.cfg.Datacenter || s.deps.Remote == nil {
 		return
@@ -135,8 +135,8 @@ func (s *Server) writeConfigReplica(ctx context.Context, c *fsm.ChangeConfig) er
 	})
 }
 
-// BootstrapConfig creates the entries of config_entries.bootstrap that do not exist. It is a
-// duty of the leader of the primary datacenter.
+// BootstrapConfig creates any missing entries listed in config_entries.bootstrap. It runs on the
+// primary datacenter's leader.
 func (s *Server) BootstrapConfig(ctx context.Context) {
 	if s.primary() != s.cfg.Datacenter {
 		return

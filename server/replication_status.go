@@ -6,22 +6,21 @@ import (
 	"time"
 )
 
-// primaryWait is how long the primary may hold a blocking query of the replication. It is
-// shorter than the time after which firewalls and NAT devices forget a silent connection.
+// primaryWait is the wait time for replication's blocking queries. It is shorter than the idle
+// timeouts of firewalls and NAT devices.
 const primaryWait = time.Minute
 
-// ReplicationStatus is the progress of one replication from the primary datacenter.
+// ReplicationStatus reports the progress of replicating one kind of object from the primary.
 type ReplicationStatus struct {
 	What    string    // for example "config entries"
-	Index   uint64    // index of the primary up to which everything is copied
+	Index   uint64    // the primary's index up to which replication is complete
 	Current bool      // the last request to the primary succeeded
-	At      time.Time // time of the last success, or of the start
-	Error   string    // of the last request, if it failed
+	At      time.Time // time of the last success; initially, when replication started
+	Error   string    // error from the last request, if it failed
 }
 
-// Lag returns for how long the primary has not answered. The primary answers a blocking query
-// only when something changes or after primaryWait, so that time is not counted while the
-// replication works.
+// Lag returns the time since the primary last responded. While replication is healthy, primaryWait
+// is subtracted, because a blocking query normally takes that long when nothing changes.
 func (c ReplicationStatus) Lag(now time.Time) time.Duration {
 	if c.Current {
 		return max(0, now.Sub(c.At)-primaryWait)
@@ -29,7 +28,7 @@ func (c ReplicationStatus) Lag(now time.Time) time.Duration {
 	return now.Sub(c.At)
 }
 
-// replicationStatuses has the status of each running replication.
+// replicationStatuses tracks the status of each running replication loop.
 type replicationStatuses struct {
 	mu  sync.Mutex
 	all []ReplicationStatus

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Server performs operations on the store of this process.
+// Server handles RPC operations against the local store.
 type Server struct {
 	*authz.Authorizer // authorizes each request by its token
 
@@ -32,7 +32,7 @@ type Server struct {
 	aclReplication aclReplicationStatus
 	overviews      overviewCache
 	authority      *authority.Authority
-	// replications has the status of everything that is copied from the primary datacenter.
+	// replications tracks the progress of replication from the primary datacenter.
 	replications replicationStatuses
 	// followed is nil unless this Server answers for a followed datacenter; see Serve.
 	followed *Followed
@@ -44,27 +44,27 @@ type handler func(ctx context.Context, in, out any) error
 // streamHandler serves a stream until it ends.
 type streamHandler func(ctx context.Context, c rpc.Stream) error
 
-// Deps are the components that the operations use.
+// Deps holds a Server's dependencies.
 type Deps struct {
 	Store       *store.Store
 	Feed        *view.Feed // pushes changes of the store to views
 	Pools       Pools
 	Datacenters DatacenterPool // other datacenters
 	Log         *zap.Logger
-	// Remote performs operations in other datacenters; optional, nil makes them unreachable.
+	// Remote calls remote datacenters. If it is nil, they are unreachable.
 	Remote rpc.Caller
 	// Peers returns the other running servers of this datacenter; optional.
 	Peers func() []rpc.Caller
-	// Primary resolves tokens of the primary datacenter that are not replicated to this one;
-	// nil in the primary datacenter and without ACLs.
+	// Primary resolves tokens that are not replicated from the primary datacenter. It is nil in the
+	// primary datacenter and when ACLs are disabled.
 	Primary *acl.Resolver
-	// Names has the services of other datacenters in memory; optional, nil disables answers
-	// from memory when a prepared query fails over.
+	// Names is the in-memory view of remote datacenters' services. If it is nil, prepared query
+	// failover never answers from memory.
 	Names Names
-	// Leases tracks the TTLs of sessions while this server leads; optional, nil accepts every
-	// renewal.
+	// Leases tracks session TTLs while this server is the leader. If it is nil, every renewal is
+	// accepted.
 	Leases Leases
-	// Followed describes the datacenters of Consul that this server follows; optional.
+	// Followed returns the status of the external Consul datacenters being followed; optional.
 	Followed func() []rpc.FollowedDatacenter
 }
 
@@ -80,7 +80,7 @@ func New(cfg Config, deps Deps) *Server {
 	return s
 }
 
-// The operations on each resource.
+// These types group the RPC handlers by resource.
 type (
 	catalogOps    struct{ *Server }
 	coordinateOps struct{ *Server }
@@ -94,7 +94,7 @@ type (
 	configOps     struct{ *Server }
 )
 
-// registerHandlers fills the tables of handlers and streams.
+// registerHandlers populates s.handlers and s.streams.
 func (s *Server) registerHandlers() {
 	catalog, health, status := catalogOps{s}, healthOps{s}, statusOps{s}
 	handle(s, rpc.CatalogRegister, catalog.register)
@@ -179,7 +179,7 @@ func (s *Server) Call(ctx context.Context, name string, in, out any) error {
 	return m(ctx, in, out)
 }
 
-// ServeStream serves a stream until it ends.
+// ServeStream runs the handler for the named stream and returns when the stream ends.
 func (s *Server) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	hold, ok := s.streams[name]
 	if !ok {
@@ -197,22 +197,22 @@ func (s *Server) checkDatacenter(t rpc.Target) error {
 	return nil
 }
 
-// write applies a change. It does not wait for a leader, only for its own log entry, at most
-// RPCHoldTimeout.
+// write applies a change and waits up to RPCHoldTimeout for its raft log entry. It does not wait
+// for a leader to be elected.
 func (s *Server) write(ctx context.Context, apply func(context.Context) (uint64, error)) error {
 	_, err := s.writeAt(ctx, apply)
 	return err
 }
 
-// writeAt is like write, and returns the index of the log entry.
+// writeAt is like write but also returns the index of the log entry.
 func (s *Server) writeAt(ctx context.Context, apply func(context.Context) (uint64, error)) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
 	defer cancel()
 	return apply(ctx)
 }
 
-// verifyLeader returns an error unless a majority confirms within RPCHoldTimeout that this
-// server leads.
+// verifyLeader returns an error unless a quorum confirms within RPCHoldTimeout that this server
+// is the leader.
 func (s *Server) verifyLeader(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
 	defer cancel()
@@ -226,12 +226,11 @@ func (s *Server) verifyLeader(ctx context.Context) error {
 // LeaderID returns the node ID of the leader, or "" if there is none.
 func (s *Server) LeaderID() string { return s.store.LeaderID() }
 
-// read performs a read like watch, and passes run a filter with the current rights of the
-// request's token. A blocked read returns when these rights change, because its result may then
-// differ.
+// read is like watch, but also gives the callback a Filter for the request's token. A blocking
+// query returns early if the token's permissions change, because its result may then differ.
 func (s *Server) read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
 	var rights *string // fingerprint of the token's rules when the read began
-	var changed uint64 // index of the state at which the rules were seen to differ
+	var changed uint64 // state index at which a change to the rules was observed
 	return s.watch(ctx, opts, meta, func(ws memdb.WatchSet) (uint64, error) {
 		at := s.store.State().Index()
 		v, err := s.Filter(ctx, opts.Target)
@@ -249,13 +248,12 @@ func (s *Server) read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Read
 	})
 }
 
-// watch calls run with the consistency that opts asks for. For a blocking query it calls run
-// again each time that the state which run has read changes, until the result's index is above
-// opts.MinIndex or the wait is over. run registers what it reads in ws and returns the index of
-// its result.
+// watch executes a read with the consistency that opts requests. The run callback must add what it
+// reads to ws and return its result's index. For a blocking query, watch reruns the callback on
+// every change to that data, until the index exceeds opts.MinIndex or the wait time elapses.
 //
-// A read of default consistency is valid if the leader's lease still holds after it. Without a
-// lease a majority confirms the leader before the read.
+// A default-consistency read is valid if the leader still holds its lease afterwards. Without a
+// lease, a quorum must confirm leadership before the read.
 func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
 	if err := s.checkDatacenter(opts.Target); err != nil {
 		return err
@@ -277,9 +275,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	policy := s.DefaultChanged()
 	for {
 		ws := memdb.NewWatchSet()
-		otherPolicy := policy != s.DefaultChanged() // the result may differ at the same index
+		otherPolicy := policy != s.DefaultChanged() // a new default policy can change the result without changing the index
 		if s.cfg.ACL.Enabled {
-			s.store.State().ACLs(ws).Stamp() // a change of ACLs wakes the query
+			s.store.State().ACLs(ws).Stamp() // wake the query when ACLs change
 			ws.Add(policy)
 		}
 		restored := s.store.State().Restored()
@@ -342,7 +340,7 @@ func hasMeta(have, want map[string]string) bool {
 	return true
 }
 
-// required returns the error for a request without a mandatory field.
+// required returns the error for a request that lacks a mandatory field.
 func required(what string) error {
 	return fault.With(fault.Invalid, fmt.Errorf("Must provide %s", what))
 }

@@ -14,11 +14,11 @@ import (
 
 // Leases tracks the TTLs of sessions on the leader.
 type Leases interface {
-	// Renew restarts a session's TTL. It returns false if the session is already being ended.
+	// Renew restarts a session's TTL. It returns false if the session is already being destroyed.
 	Renew(s *kv.Session) bool
 }
 
-// sessionOps are the operations on sessions.
+// sessionOps implements the RPC handlers for sessions.
 type sessionOps struct{ *Server }
 
 func (s sessionOps) create(ctx context.Context, in *rpc.SessionCreateRequest) (*rpc.SessionCreateReply, error) {
@@ -64,8 +64,8 @@ func (s sessionOps) destroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.E
 	return new(rpc.Empty), s.store.DestroySessions(ctx, in.ID)
 }
 
-// renew restarts a session's TTL. A majority confirms the leader first, because a newer leader
-// may have ended the session.
+// renew restarts a session's TTL. It first confirms leadership with a quorum, because a newer
+// leader may have destroyed the session.
 func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.SessionsReply, error) {
 	if err := s.requireLeader(ctx, in.Target); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s sessionOps) renew(ctx context.Context, in *rpc.SessionRequest) (*rpc.Ses
 	if session == nil || s.deps.Leases != nil && !s.deps.Leases.Renew(session) {
 		return out, nil
 	}
-	// Read it again: it may have ended during the renewal.
+	// Reread the session, which may have been destroyed during the renewal.
 	if _, session = sessions.Get(nil, in.ID); session != nil {
 		out.Sessions = []*kv.Session{session}
 	}

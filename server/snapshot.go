@@ -24,8 +24,8 @@ func (s snapshotOps) save(ctx context.Context, c rpc.Stream) error {
 	return out.send(true)
 }
 
-// write writes an archive of the state to out. Unless the request allows stale data, only the
-// leader does it, because it has the newest state.
+// write writes a snapshot archive to out. Unless the request allows stale data, this server must
+// be the leader, which has the latest state.
 func (s snapshotOps) write(ctx context.Context, ask *rpc.SnapshotRequest, out *pieceWriter) error {
 	opts := &rpc.ReadOptions{Target: ask.Target}
 	if ask.Stale {
@@ -46,12 +46,12 @@ func (s snapshotOps) write(ctx context.Context, ask *rpc.SnapshotRequest, out *p
 	})
 }
 
-// pieceWriter sends a snapshot in pieces of rpc.SnapshotPieceSize. Each piece has
-// its own memory, because within a process the receiver reads the sender's slice.
+// pieceWriter sends a snapshot in chunks of rpc.SnapshotPieceSize. Each chunk gets a new buffer,
+// because an in-process receiver shares the sender's slice.
 type pieceWriter struct {
 	t    *rpc.TypedStream[rpc.SnapshotPiece, rpc.SnapshotRequest]
 	meta rpc.ReadMeta // sent with the first piece
-	data []byte       // the incomplete piece
+	data []byte       // data buffered for the next piece
 }
 
 func (p *pieceWriter) Write(b []byte) (int, error) {
@@ -91,7 +91,7 @@ func (s snapshotOps) restore(ctx context.Context, c rpc.Stream) error {
 	return t.Send(&rpc.SnapshotPiece{End: true})
 }
 
-// read replaces the state with the archive from r, or changes nothing on an error.
+// read restores the state from the archive in r. On error the state is unchanged.
 func (s snapshotOps) read(ctx context.Context, target rpc.Target, r io.Reader) error {
 	if err := s.requireLeader(ctx, target); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (s snapshotOps) read(ctx context.Context, target rpc.Target, r io.Reader) e
 	return s.store.Restore(ctx, r)
 }
 
-// pieceReader reads the data of received pieces.
+// pieceReader adapts a stream of snapshot pieces to an io.Reader.
 type pieceReader struct {
 	t    *rpc.TypedStream[rpc.SnapshotPiece, rpc.SnapshotRequest]
 	left []byte

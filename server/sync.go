@@ -9,8 +9,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// sync applies the pending changes of one agent. Changes of the same phase are proposed
-// concurrently, so that they share one write of the log.
+// sync applies one agent's pending changes. Changes in the same phase are proposed concurrently,
+// so that raft can batch them into a single log write.
 func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncReply, error) {
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
@@ -40,7 +40,8 @@ func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncRep
 	return syncReply(indexes, errs)
 }
 
-// The phases of a sync. Each phase is committed before the next one, which depends on it, begins.
+// The phases of a sync, in order. Each is committed before the next begins, since later phases
+// depend on earlier ones.
 const (
 	phaseDeregister = iota
 	phaseNode
@@ -70,8 +71,8 @@ func (s catalogOps) change(ctx context.Context, c rpc.SyncChange) (uint64, error
 	return s.registerAt(ctx, c.Register)
 }
 
-// syncReply combines the results. If no change was applied because this server does not lead,
-// it returns that error, and the router sends the whole request to the leader.
+// syncReply combines the per-change results. If nothing was applied because this server is not the
+// leader, it returns that error, so that the router resends the whole request to the leader.
 func syncReply(indexes []uint64, errs []error) (*rpc.SyncReply, error) {
 	out := &rpc.SyncReply{Results: make([]rpc.SyncResult, len(errs))}
 	var notLeader error
@@ -93,7 +94,7 @@ func syncReply(indexes []uint64, errs []error) (*rpc.SyncReply, error) {
 	return out, nil
 }
 
-// notLeader returns the error of a server that does not lead.
+// notLeader returns a NotLeader error, or a NoLeader error if no leader is known.
 func (s *Server) notLeader() error {
 	if s.store.LeaderID() == "" {
 		return fault.Newf(fault.NoLeader, "No cluster leader")

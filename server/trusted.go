@@ -7,11 +7,11 @@ import (
 	"consul.internal/server/authz"
 )
 
-// trustedCaller performs operations without a token.
+// trustedCaller is an rpc.Caller that bypasses ACL checks.
 type trustedCaller struct{ s *Server }
 
-// TrustedCaller returns a Caller that performs operations without checking a token, for the
-// duties of the leader. Never pass it a request that came from the network.
+// TrustedCaller returns a Caller that bypasses ACL checks, for the leader's background tasks.
+// Never pass it a request that came from the network.
 func (s *Server) TrustedCaller() rpc.Caller { return trustedCaller{s} }
 
 // Call implements rpc.Caller.

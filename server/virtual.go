@@ -19,11 +19,11 @@ import (
 const (
 	// upgradePause is how often the leader checks whether all servers support virtual addresses.
 	upgradePause = 2 * time.Second
-	// maxManual limits the addresses that users assign to one service.
+	// maxManual is the maximum number of manually assigned virtual addresses per service.
 	maxManual = 64
 )
 
-// changeVirtual applies a change, which also turns virtual addresses on.
+// changeVirtual applies c through raft. Any change, even an empty one, enables virtual addresses.
 func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out state.ManualResult, err error) {
 	if err := s.checkMesh(); err != nil {
 		return out, err
@@ -49,14 +49,14 @@ func (s *Server) prepareVirtual(ctx context.Context) {
 	}
 }
 
-// EnableVirtual turns virtual addresses on for services that were registered while some servers
-// ran an earlier release. It is a duty of the leader. A cluster without such services stays
-// readable for that release.
+// EnableVirtual runs on the leader and enables virtual addresses for mesh services that were
+// registered while some servers ran an older release. If there are no such services it writes
+// nothing, so the older release can still read the cluster's data.
 func (s *Server) EnableVirtual(ctx context.Context) {
 	for logged := false; ctx.Err() == nil && s.checkMesh() == nil; {
 		ws := memdb.NewWatchSet()
 		if _, needed := s.store.State().Virtual(ws); !needed {
-			_ = ws.WatchCtx(ctx) // a restore may turn them off again
+			_ = ws.WatchCtx(ctx) // keep watching: a restore may disable virtual addresses again
 			continue
 		}
 		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, upgradePause) && !logged {

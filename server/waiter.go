@@ -18,11 +18,10 @@ type waiter struct {
 	ends  time.Time
 }
 
-// wait blocks until the state behind ws changes. It returns false when the time is over or ctx
-// ends.
+// wait blocks until a channel in ws fires. It returns false on timeout or when ctx is done.
 //
-// memdb's WatchCtx takes 1.4 KiB of stack for any number of channels, which would double the
-// stack of every blocked query.
+// It avoids memdb's WatchCtx where possible, since that uses 1.4 KiB of stack regardless of the
+// number of channels and would double the stack of every blocked query.
 func (p *waiter) wait(ctx context.Context, ws memdb.WatchSet) bool {
 	if p.timer == nil {
 		p.timer, p.ends = time.NewTimer(p.max), time.Now().Add(p.max)

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// maxIdentities bounds the cache of identities. It is far more than the tokens in use at
-	// once.
+	// maxIdentities limits the identity cache. It far exceeds the number of tokens in use at once.
 	maxIdentities = 4096
-	// expiryCheck is how often WatchACLs looks for expired tokens: subscriptions must end
-	// within a second after their token.
+	// expiryCheck is how often WatchACLs looks for expired tokens. A subscription must end within
+	// a second of its token's expiry.
 	expiryCheck = 500 * time.Millisecond
-	// maxExpired bounds that search. The leader deletes expired tokens before there are more.
+	// maxExpired limits how many expired tokens WatchACLs counts. The leader deletes them before
+	// more accumulate.
 	maxExpired = 500
-	// initialWait bounds the wait for the first leader to create its token: longer than an
-	// election on a busy machine, and shorter than most clients wait.
+	// initialWait bounds the wait for the first leader to create the initial management token. It
+	// is longer than an election on a busy machine and shorter than most client timeouts.
 	initialWait = 5 * time.Second
 )
 
@@ -36,43 +36,43 @@ type Config struct {
 	Datacenter string
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
-	// WouldDeny receives what a request may do only by the default policy allow; optional.
+	// WouldDeny is optional. It is called for permissions granted only because the default is allow.
 	WouldDeny func(ctx context.Context, accessor string, p acl.Permission)
 }
 
-// Authorizer resolves tokens to rules, by the current state.
+// Authorizer resolves tokens to rules using the server's current state.
 type Authorizer struct {
 	cfg          Config
 	store        *store.Store
 	primary      *acl.Resolver // optional; nil if the state has all tokens
 	cache        identityCache
-	remote       identityCache // rules in remote datacenters, by their fingerprint
+	remote       identityCache // rules compiled for remote datacenters, keyed by fingerprint
 	policy       atomic.Pointer[defaultPolicy]
-	unrestricted *acl.Principal // used without ACLs; never changed
+	unrestricted *acl.Principal // used when ACLs are disabled; immutable
 }
 
-// New returns an Authorizer. primary resolves the tokens that the state does not have; it may
-// be nil.
+// New returns an Authorizer backed by s. If primary is not nil, it is used to resolve tokens that
+// are not in the local state.
 func New(cfg Config, s *store.Store, primary *acl.Resolver) *Authorizer {
 	r := &Authorizer{cfg: cfg, store: s, primary: primary, unrestricted: acl.Unguarded()}
 	r.policy.Store(&defaultPolicy{cfg.DefaultAllow, make(chan struct{})})
 	return r
 }
 
-// Identity is a token with its rules.
+// Identity is a token together with its compiled rules.
 type Identity struct {
 	Token *acl.Token
 	Auth  *acl.Authorizer
-	Rules string // fingerprint of the rules of Auth
+	Rules string // fingerprint of Auth's rules
 
-	policies []*acl.Policy // of all datacenters
+	policies []*acl.Policy // includes policies that apply only in other datacenters
 }
 
 func (b *Identity) principal() *acl.Principal {
 	return &acl.Principal{Authorizer: b.Auth, Accessor: b.Token.AccessorID, Ends: b.Token.ExpirationTime, Rules: b.Rules}
 }
 
-// version identifies everything that rights depend on.
+// version identifies the ACL state and default policy from which permissions were computed.
 type version struct {
 	acls   state.ACLStamp
 	policy *defaultPolicy
@@ -80,7 +80,7 @@ type version struct {
 
 func (r *Authorizer) version(now state.ACLs) version { return version{now.Stamp(), r.policy.Load()} }
 
-// identityCache has the identities that were resolved from one version of the ACLs.
+// identityCache caches the identities resolved from a single version of the ACL state.
 type identityCache struct {
 	mu         sync.Mutex
 	stamp      version
@@ -103,7 +103,7 @@ func (c *identityCache) put(stamp version, secret string, b *Identity) {
 		c.stamp, c.identities = stamp, map[string]*Identity{}
 	}
 	if len(c.identities) >= maxIdentities {
-		for old := range c.identities { // remove any eighth of them, so that the next calls need not
+		for old := range c.identities { // evict an arbitrary eighth at once, to amortize the cost
 			if delete(c.identities, old); len(c.identities) <= maxIdentities*7/8 {
 				break
 			}
@@ -112,8 +112,8 @@ func (c *identityCache) put(stamp version, secret string, b *Identity) {
 	c.identities[secret] = b
 }
 
-// Authenticate returns the identity of a secret. It reflects deleted, expired and changed
-// tokens at once.
+// Authenticate resolves a token secret to its Identity. Token deletion, expiry and updates take
+// effect immediately.
 func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity, error) {
 	if secret == "" {
 		secret = acl.AnonymousSecret
@@ -160,14 +160,14 @@ func (r *Authorizer) awaitBootstrap(ctx context.Context) {
 	for {
 		ws := memdb.NewWatchSet()
 		now := r.store.State().ACLs(ws)
-		_ = now.TokenIndex() // watched
+		_ = now.TokenIndex() // called only to add the tokens to ws
 		if now.Bootstrapped() != 0 || ws.WatchCtx(ctx) != nil {
 			return
 		}
 	}
 }
 
-// authenticateAtPrimary returns the identity of a secret that only the primary datacenter has.
+// authenticateAtPrimary asks the primary datacenter to resolve a secret that is not stored locally.
 func (r *Authorizer) authenticateAtPrimary(secret string) (*Identity, error) {
 	b, err := r.primary.Principal(context.Background(), secret) // Principal has its own timeout
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *Authorizer) authenticateAtPrimary(secret string) (*Identity, error) {
 	return &Identity{&acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}, b.Authorizer, b.Rules, b.Policies()}, nil
 }
 
-// Principal returns the principal of a secret, for the DNS and HTTP servers of this agent.
+// Principal resolves a token secret for this agent's DNS and HTTP servers.
 func (r *Authorizer) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil {
@@ -185,15 +185,15 @@ func (r *Authorizer) Principal(ctx context.Context, secret string) (*acl.Princip
 	return b.principal(), nil
 }
 
-// trustKey is the context key of Trusted.
+// trustKey is the context key set by Trusted.
 type trustKey struct{}
 
-// Trusted marks ctx as belonging to this process itself, so that no token is checked. The mark
-// cannot leave the process.
+// Trusted marks ctx as an internal request that skips token checks. The mark is never propagated
+// outside this process.
 func Trusted(ctx context.Context) context.Context { return context.WithValue(ctx, trustKey{}, true) }
 
-// Filter returns the rules of the target's token, or an error for an unknown token. Without
-// ACLs everything is permitted.
+// Filter returns a Filter for t.Token, or an error if the token is unknown. If ACLs are disabled,
+// the Filter allows everything.
 func (r *Authorizer) Filter(ctx context.Context, t rpc.Target) (*Filter, error) {
 	if trusted, _ := ctx.Value(trustKey{}).(bool); trusted || !r.cfg.Enabled {
 		return &Filter{Principal: r.unrestricted}, nil
@@ -209,7 +209,7 @@ func (r *Authorizer) Filter(ctx context.Context, t rpc.Target) (*Filter, error) 
 	return &Filter{Principal: who}, nil
 }
 
-// Authorize returns an error if the target's token lacks a permission.
+// Authorize returns an error if t.Token lacks the given permission.
 func (r *Authorizer) Authorize(ctx context.Context, t rpc.Target, what acl.Resource, name string, want acl.Access) error {
 	v, err := r.Filter(ctx, t)
 	if err != nil {
@@ -218,8 +218,8 @@ func (r *Authorizer) Authorize(ctx context.Context, t rpc.Target, what acl.Resou
 	return v.Need(what, name, want)
 }
 
-// ChangeAuthorizer returns the authorizer for a change by the target's token. Only the leader
-// authorizes changes: other servers may not have the newest rules yet.
+// ChangeAuthorizer returns an authorizer for writes made with t.Token. Only the leader authorizes
+// writes, because followers may not have the latest rules.
 func (r *Authorizer) ChangeAuthorizer(ctx context.Context, t rpc.Target) (ChangeAuthorizer, error) {
 	switch {
 	case !r.cfg.Enabled || r.store.IsLeader():
@@ -237,7 +237,7 @@ func (r *Authorizer) NewChangeAuthorizer(v *Filter) ChangeAuthorizer {
 	return ChangeAuthorizer{v, r.store.State(), r.cfg.KeyListPolicy}
 }
 
-// AuthorizeWrite returns an error if the target's token may not make a change. Like
+// AuthorizeWrite returns an error if t.Token lacks write access to the named resource. Like
 // ChangeAuthorizer, it works only on the leader.
 func (r *Authorizer) AuthorizeWrite(ctx context.Context, t rpc.Target, what acl.Resource, name string) error {
 	v, err := r.ChangeAuthorizer(ctx, t)
@@ -247,7 +247,7 @@ func (r *Authorizer) AuthorizeWrite(ctx context.Context, t rpc.Target, what acl.
 	return v.Need(what, name, acl.Write)
 }
 
-// NameFilter returns which names of this datacenter a secret may read. It is a view.FilterFunc.
+// NameFilter returns a filter for the local names that a token may read. It is a view.FilterFunc.
 func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter, error) {
 	if !r.cfg.Enabled {
 		return view.Filter{}, nil
@@ -259,9 +259,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	return nameFilter(b.Auth, b.Rules), nil
 }
 
-// WatchACLs calls changed at once and after every change of what tokens may do, including their
-// expiry, until ctx ends. It calls often after each change, after each new token, and twice a
-// second, for rights that change without a log entry.
+// WatchACLs runs two callbacks until ctx is done. The changed callback runs immediately and then
+// whenever permissions change or a token expires. The often callback additionally runs after each
+// new token and twice a second, to cover permissions that change without a raft log entry.
 func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.Context)) {
 	if !r.cfg.Enabled {
 		return
@@ -273,8 +273,8 @@ func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.
 		now := r.store.State().ACLs(ws)
 		stamp, expired := r.version(now), len(now.Expired(time.Now(), maxExpired))
 		ws.Add(stamp.policy.replaced)
-		_ = now.TokenIndex() // watched: a new token may be the one that this agent waits for
-		// Changes of tokens at the primary are not in the log, so they are resolved again after their TTL.
+		_ = now.TokenIndex() // also wake on new tokens, since this agent may be waiting for its own
+		// Tokens resolved by the primary change without a local log entry, so recheck them every TTL.
 		stale := r.primary != nil && time.Since(changedAt) >= max(r.primary.TTL(), expiryCheck)
 		if stamp != last || expired != lastExpired || stale {
 			last, lastExpired, changedAt = stamp, expired, time.Now()
@@ -282,7 +282,7 @@ func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.
 		}
 		often(ctx)
 		wait, cancel := context.WithTimeout(ctx, expiryCheck)
-		_ = ws.WatchCtx(wait) // changed or timed out: look again
+		_ = ws.WatchCtx(wait) // recheck after either a change or the timeout
 		cancel()
 	}
 }

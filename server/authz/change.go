@@ -11,16 +11,16 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeAuthorizer authorizes changes to a state.
+// ChangeAuthorizer authorizes writes, consulting State for the objects they would affect.
 type ChangeAuthorizer struct {
 	*Filter
 	State *state.State
-	// KeyListPolicy makes listing keys need the "list" permission.
+	// KeyListPolicy requires the "list" permission for listing keys.
 	KeyListPolicy bool
 }
 
-// CanonicalNode returns a node's name as the catalog spells it. Rules apply to that spelling,
-// so that another one does not evade them.
+// CanonicalNode returns a node's name as the catalog spells it. Rules are checked against that
+// spelling, so they cannot be evaded by changing case.
 func CanonicalNode(now *state.State, node string) string {
 	if n, there := now.Node(node); there && catalog.EqualFold(n.Name, node) {
 		return n.Name
@@ -49,13 +49,13 @@ func (v ChangeAuthorizer) Register(reg *catalog.Registration) error {
 	return nil
 }
 
-// changedNodes returns the names of the nodes that a registration changes: the one that it
-// creates or updates, and the one whose ID it takes over.
+// changedNodes returns the names of the nodes that a registration affects: the node it creates or
+// updates, and any node whose ID it takes over.
 func (v ChangeAuthorizer) changedNodes(n *catalog.Node, skipUpdate bool) []string {
 	now := v.State
 	old, there := now.Node(n.Name)
 	if there && !catalog.EqualFold(old.Name, n.Name) {
-		there = false // found by its ID
+		there = false // the lookup matched a node ID, not a name
 	}
 	switch {
 	case !there:
@@ -81,13 +81,12 @@ func (v ChangeAuthorizer) changedNodes(n *catalog.Node, skipUpdate bool) []strin
 	return []string{old.Name, n.Name}
 }
 
-// needService returns an error unless both the service and the one that has its ID now may be
-// written.
+// needService requires write access to svc and to any existing service with the same ID.
 func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 	if err := v.Need(acl.Service, svc.Name, acl.Write); err != nil {
 		return err
 	}
-	if to := svc.Proxy.DestinationServiceName; to != "" { // a proxy gets the connections of its destination
+	if to := svc.Proxy.DestinationServiceName; to != "" { // a proxy receives its destination's traffic
 		if err := v.Need(acl.Service, to, acl.Write); err != nil {
 			return err
 		}
@@ -102,8 +101,8 @@ func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 	return nil
 }
 
-// needCheck returns an error unless the check's service may be written or, without one, its
-// node. with is a service that is registered together with the check.
+// needCheck requires write access to the check's service, or to the node for a node-level check.
+// The last argument is the service registered together with the check, if any.
 func (v ChangeAuthorizer) needCheck(node string, c *catalog.Check, with *catalog.Service) error {
 	if c.ServiceID != "" && with != nil && (catalog.EqualFold(with.ID, c.ServiceID) || with.ID == "" && catalog.EqualFold(with.Name, c.ServiceID)) {
 		if err := v.Need(acl.Service, with.Name, acl.Write); err != nil {
@@ -122,8 +121,8 @@ func (v ChangeAuthorizer) needCheck(node string, c *catalog.Check, with *catalog
 	return nil
 }
 
-// needOwner returns an error unless a service of a node may be written or, if it does not
-// exist, the node.
+// needOwner requires write access to the given service on node, or to the node itself if there is
+// no such service.
 func (v ChangeAuthorizer) needOwner(node, serviceID string) error {
 	if serviceID != "" {
 		if svc, there := v.State.Inventory(nil).Service(node, serviceID); there {
@@ -133,11 +132,11 @@ func (v ChangeAuthorizer) needOwner(node, serviceID string) error {
 	return v.Need(acl.Node, CanonicalNode(v.State, node), acl.Write)
 }
 
-// Deregister returns an error if a deregistration is not permitted. node:write permits to
-// remove everything on a node, because its agent may have lost the token that registered a
-// service.
+// Deregister returns an error if a deregistration is not permitted. The node:write permission
+// allows removing anything on the node, because its agent may have lost the token that registered
+// a service.
 func (v ChangeAuthorizer) Deregister(d *catalog.Deregistration) error {
-	// The default policy comes last, so that the dry run reports what deny would refuse.
+	// Consult the default policy last, so a dry run reports only what default deny would refuse.
 	node := CanonicalNode(v.State, d.Node)
 	if v.WithDefault(false).Allowed(acl.Node, node, acl.Write) {
 		return nil
@@ -175,14 +174,13 @@ func (v ChangeAuthorizer) Key(op *kv.KeyOp) error {
 // List returns an error if the keys with a prefix may not be listed.
 func (v ChangeAuthorizer) List(prefix string) error {
 	if !v.KeyListPolicy {
-		return nil // the result is filtered
+		return nil // unreadable keys are filtered from the result instead
 	}
 	return v.Need(acl.Key, prefix, acl.List)
 }
 
-// Ops returns the permitted operations of a transaction and the errors of the others. Reads
-// that are not permitted are left out silently, as in other results, unless nothing would
-// remain.
+// Ops returns a transaction's permitted operations and an error for each denied one. As in other
+// results, denied reads are dropped silently, unless no operation would remain.
 func (v ChangeAuthorizer) Ops(ops []kv.Op) (permitted []kv.Op, failed kv.Failed) {
 	// Services that earlier operations register are not in the catalog yet.
 	fresh := map[[2]string]*catalog.Service{}
@@ -247,7 +245,7 @@ func (v ChangeAuthorizer) needOp(op *kv.Op, fresh map[[2]string]*catalog.Service
 	return nil
 }
 
-// needNodeOp checks the nodes that an operation names, by ID and by name.
+// needNodeOp requires access to every node that o refers to, whether by ID or by name.
 func (v ChangeAuthorizer) needNodeOp(o *kv.NodeOp) error {
 	want := acl.Read
 	if o.Verb.Changes() {

@@ -5,15 +5,15 @@ import (
 	"consul.internal/configentry"
 )
 
-// Right is a permission that a config entry needs.
+// Right identifies the ACL resource that guards access to a config entry.
 type Right struct {
 	Resource acl.Resource
 	Name     string
-	None     bool // everybody may do it
+	None     bool // no permission is required
 }
 
-// ConfigRead returns the permission to read an entry. Without mesh rules the operator rules
-// apply to acl.Mesh.
+// ConfigRead returns the permission required to read a config entry. For acl.Mesh, the operator
+// rule applies if there is no mesh rule.
 func ConfigRead(kind, name string) Right {
 	switch kind {
 	case configentry.KindServiceDefaults, configentry.KindServiceResolver, configentry.KindServiceRouter, configentry.KindServiceSplitter,
@@ -29,7 +29,7 @@ func ConfigRead(kind, name string) Right {
 	return Right{Resource: acl.Mesh}
 }
 
-// ConfigWrite returns the permission to write an entry.
+// ConfigWrite returns the permission required to write a config entry.
 func ConfigWrite(kind, name string) Right {
 	switch kind {
 	case configentry.KindServiceDefaults, configentry.KindServiceResolver, configentry.KindServiceRouter, configentry.KindServiceSplitter:

@@ -1,13 +1,13 @@
 package authz
 
-// defaultPolicy is one value of acl.default_policy.
+// defaultPolicy is an immutable snapshot of the acl.default_policy setting.
 type defaultPolicy struct {
 	allow    bool
-	replaced chan struct{} // closed when another value applies
+	replaced chan struct{} // closed when the setting changes
 }
 
-// SetDefault changes the default policy, also for blocked reads and subscriptions. Calls must
-// not overlap.
+// SetDefault changes the default policy, including for blocking queries and subscriptions in
+// progress. It must not be called concurrently.
 func (r *Authorizer) SetDefault(allow bool) {
 	if r.policy.Load().allow == allow {
 		return
@@ -18,6 +18,6 @@ func (r *Authorizer) SetDefault(allow bool) {
 	close(r.policy.Swap(&defaultPolicy{allow, make(chan struct{})}).replaced)
 }
 
-// DefaultChanged returns a channel that is closed at the next change of the default policy. It
-// is another channel after each change.
+// DefaultChanged returns a channel that is closed when the default policy next changes. Call it
+// again after each change to get a new channel.
 func (r *Authorizer) DefaultChanged() <-chan struct{} { return r.policy.Load().replaced }

@@ -1,3 +1,3 @@
-// Package authz authorizes requests on a server: it resolves a request's token to rules,
-// removes from results what the token may not read, and refuses changes that it may not make.
+// Package authz authorizes requests on a server. It resolves a request's token to rules, filters
+// unreadable items out of results, and rejects unauthorized writes.
 package authz

@@ -6,14 +6,14 @@ import (
 	"consul.internal/kv"
 )
 
-// Filter has the current rules of a request's token.
+// Filter decides which items a request's token may read and records whether any were withheld.
 type Filter struct {
 	*acl.Principal
-	Removed bool // something was left out of the result
+	Removed bool // at least one item was filtered out of the result
 }
 
-// HidesRemovals reports whether the reply hides that something was left out. The anonymous
-// token learns nothing about hidden objects.
+// HidesRemovals reports whether the reply must conceal that items were filtered out. The anonymous
+// token must not learn that hidden objects exist.
 func (v *Filter) HidesRemovals() bool { return v.Accessor == acl.AnonymousID }
 
 // MayRead reports whether the token has read permission.
@@ -34,8 +34,8 @@ func (v *Filter) Check(c *catalog.Check) bool {
 	return v.MayRead(acl.Node, c.Node) && (c.ServiceName == "" || v.MayRead(acl.Service, c.ServiceName))
 }
 
-// Readable returns the items that may be read, and sets v.Removed if some may not. It does not
-// change items.
+// Readable returns the items for which sees returns true and sets v.Removed if any were dropped.
+// It does not modify the input slice.
 func Readable[T any](v *Filter, items []T, sees func(T) bool) []T {
 	for _, item := range items {
 		if !sees(item) {
@@ -55,9 +55,8 @@ func Readable[T any](v *Filter, items []T, sees func(T) bool) []T {
 // Session reports whether a session may be read.
 func (v *Filter) Session(s *kv.Session) bool { return v.MayRead(acl.Session, s.Node) }
 
-// Result reports whether a result of a transaction may be read. Only keys are checked, because
-// the result of a tree may contain some that are hidden; all other operations were authorized
-// by name.
+// Result reports whether a transaction result may be read. Only keys are checked, since a tree
+// read may return keys that the token cannot see; other operations were already authorized by name.
 func (v *Filter) Result(r kv.Result) bool { return r.KV == nil || v.MayRead(acl.Key, r.KV.Key) }
 
 // Services returns the services that may be read, in a new map.

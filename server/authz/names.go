@@ -9,8 +9,8 @@ import (
 	"consul.internal/view"
 )
 
-// nameFilter returns which service and node names an authorizer permits to read. rules is the
-// fingerprint of its rules.
+// nameFilter returns a filter for the services, nodes and intentions that the authorizer may read.
+// The rules argument is the authorizer's fingerprint.
 func nameFilter(a *acl.Authorizer, rules string) view.Filter {
 	f := view.Filter{Rules: "all", DefaultDeny: !a.DefaultAllow()}
 	if !readsAll(a) {
@@ -33,10 +33,10 @@ func readsAll(a *acl.Authorizer) bool {
 	return a.Under(acl.Service, "", acl.Read) && a.Under(acl.Node, "", acl.Read)
 }
 
-// MayShare reports whether names of a remote datacenter that were read with the secret own may
-// be passed on to a subscriber with another one. Both tokens must read all names there: the
-// subscriber's so that it gets nothing forbidden, and own so that no name seems to be missing.
-// The remote default policy is not known here, so the subscriber needs rules.
+// MayShare reports whether names fetched from a remote datacenter with this server's token (own)
+// may be passed on to a subscriber that uses a different token. Both tokens must be able to read
+// all names there, so that nothing leaks and nothing appears to be missing. The remote default
+// policy is unknown, so the subscriber's token needs explicit rules.
 func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {
 	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
 	if err != nil && r.primary == nil && r.store.State().ACLs(nil).Bootstrapped() == 0 {
@@ -47,7 +47,7 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 	}
 	ok, err = r.readsAllIn(ctx, datacenter, own, r.policy.Load().allow)
 	if fault.Of(err) == fault.Denied {
-		return false, nil // the subscriber's token is valid
+		return false, nil // our own token was rejected, which is not the subscriber's error
 	}
 	return ok, err
 }
@@ -60,7 +60,7 @@ func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, 
 	}
 	grants := acl.Grants{Policies: b.policies}
 	rules := grants.Fingerprint(datacenter)
-	there := r.remote.get(version{}, rules) // an entry depends on its key alone
+	there := r.remote.get(version{}, rules) // no version needed: the fingerprint determines the entry
 	if there == nil {
 		auth, err := grants.Authorizer(datacenter, acl.Options{})
 		if err != nil {

@@ -6,11 +6,11 @@ import (
 	"consul.internal/query"
 )
 
-// hiddenToken replaces the token of a query in results whose reader may not see it.
+// hiddenToken replaces a prepared query's token for callers that may not see it.
 const hiddenToken = "<hidden>"
 
-// hasRules reports whether query rules apply. A query without a name is open to everybody who
-// knows its ID. A template without a name matches all names, so rules apply to it.
+// hasRules reports whether ACL query rules apply to q. An unnamed query is open to anyone who
+// knows its ID, but an unnamed template matches all names and is therefore subject to rules.
 func hasRules(q *query.Query) bool { return q.Name != "" || q.IsTemplate() }
 
 // Query returns an error if a query's definition may not be accessed.
@@ -21,8 +21,8 @@ func (v *Filter) Query(q *query.Query, want acl.Access) error {
 	return v.Need(acl.Query, q.Name, want)
 }
 
-// Listed reports whether lists contain a query. Those without a name are listed only for tokens
-// with acl:write.
+// Listed reports whether q should appear in query listings. Unnamed queries are listed only for
+// tokens with acl:write.
 func (v *Filter) Listed(q *query.Query) bool {
 	if !hasRules(q) {
 		return v.Allowed(acl.ACL, "", acl.Write)
@@ -30,7 +30,7 @@ func (v *Filter) Listed(q *query.Query) bool {
 	return v.MayRead(acl.Query, q.Name)
 }
 
-// Redacted returns a query with its token hidden, except for tokens with acl:write.
+// Redacted returns q with its token hidden, unless the caller has acl:write.
 func (v *Filter) Redacted(q *query.Query) *query.Query {
 	if q.Token == "" || v.Allowed(acl.ACL, "", acl.Write) {
 		return q
@@ -40,8 +40,8 @@ func (v *Filter) Redacted(q *query.Query) *query.Query {
 	return &c
 }
 
-// ChangeQuery returns an error unless query:write covers both the old and the new name of a
-// query. Either may be nil.
+// ChangeQuery returns an error unless the token has query:write for both the old and the new
+// definition. Either may be nil.
 func (v *Filter) ChangeQuery(old, next *query.Query) error {
 	if next != nil {
 		if err := v.Query(next, acl.Write); err != nil {

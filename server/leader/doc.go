@@ -1,6 +1,6 @@
-// Package leader has the duties of a datacenter's leader. Each runs until its context ends with
-// the leadership, and starts again on the next leader.
+// Package leader implements the background tasks of a datacenter's leader. Each task runs until
+// its context is canceled on loss of leadership, and starts afresh on the next leader.
 //
-// Reconciler keeps the catalog and raft's servers in line with the gossip pool, Leases ends
-// sessions, and Janitor ends lock delays and deletes tombstones.
+// Reconciler syncs the catalog and the raft configuration with the gossip pool, Leases expires
+// sessions, and Janitor expires lock delays and deletes tombstones.
 package leader

@@ -12,21 +12,21 @@ import (
 	"consul.internal/store/state"
 )
 
-// Janitor ends lock delays and deletes tombstones of keys by the leader's clock, because the
-// replicated state has none.
+// Janitor expires lock delays and deletes key tombstones. It runs on the leader because the
+// replicated state machine has no clock.
 type Janitor struct {
 	Store *store.Store
 	Log   *zap.Logger
 }
 
-// deadline is when the lock delay with this index ends.
+// deadline records when the lock delay created at a given raft index expires.
 type deadline struct {
 	index uint64
 	at    time.Time
 }
 
-// EndLockDelays ends lock delays until the leadership ends. A new leader restarts each delay,
-// so that none is too short.
+// EndLockDelays removes lock delays as they expire, until ctx is done. A new leader restarts every
+// delay, so a failover never shortens one.
 func (t *Janitor) EndLockDelays(ctx context.Context) {
 	known := map[string]deadline{}
 	for ctx.Err() == nil {
@@ -45,13 +45,13 @@ func (t *Janitor) EndLockDelays(ctx context.Context) {
 			cancel()
 			timed, cancel = context.WithTimeout(ctx, next)
 		}
-		_ = ws.WatchCtx(timed) // changed or timed out: look again
+		_ = ws.WatchCtx(timed) // recheck after either a change or the timeout
 		cancel()
 	}
 }
 
-// dueDelays updates known to the rows, and returns the delays that are over and the time until
-// the next one.
+// dueDelays syncs the known deadlines with rows. It returns the expired delays and the time until
+// the earliest deadline.
 func dueDelays(rows []*state.LockDelay, known map[string]deadline, now time.Time) (over []state.LockDelay, next time.Duration) {
 	there := make(map[string]bool, len(rows))
 	for i, row := range rows {

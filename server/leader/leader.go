@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	// interval is the time between full reconciliations, which catch what events missed. Agents
-	// synchronise equally often.
+	// interval is the time between full reconciliations, which make up for missed events. It
+	// matches the agents' anti-entropy interval.
 	interval = time.Minute
 	// retryPause is the wait before a failed or undecided member is checked again.
 	retryPause = time.Second
-	// unseenGrace is how long after the start of the pool a registered member may be missing
-	// from it. After an outage of all servers, agents rejoin within half of it.
+	// unseenGrace is how long after PoolStarted a registered member may be absent from the gossip
+	// pool. After an outage of all servers, agents rejoin within half this time.
 	unseenGrace = time.Minute
-	// maxProbes bounds concurrent probes. If half of a large datacenter is unreachable, each
-	// probe sends packets for as long as it lasts.
+	// maxProbes limits concurrent probes. Each probe sends packets until it ends, which adds up
+	// when half of a large datacenter is unreachable.
 	maxProbes = 128
 )
 
-// errProbeFirst: the member is alive in the pool but critical in the catalog, and must answer a
-// probe before it turns passing.
+// errProbeFirst means that a member is alive in the pool but critical in the catalog, and must
+// answer a probe before it is marked passing.
 var errProbeFirst = errors.New("a node's health stays critical although gossip reports it alive; the leader probes it and marks it passing if it answers")
 
-// Cluster changes the servers of the raft cluster.
+// Cluster manages raft cluster membership.
 type Cluster interface {
-	// AddServer adds a server or updates its address. It returns fault.Conflict for a server of
-	// another cluster, and fault.Unavailable for one that does not answer.
+	// AddServer adds a server or updates its address. It returns fault.Conflict if the server
+	// belongs to another cluster, and fault.Unavailable if it does not respond.
 	AddServer(ctx context.Context, id, addr string, voter bool) error
-	// RemoveServer removes a server. It returns fault.NotFound for an unknown one.
+	// RemoveServer removes a server from raft. It returns fault.NotFound if id is unknown.
 	RemoveServer(ctx context.Context, id string) error
 	// RemoveForeign removes a server that belongs to another cluster, if it is present as a
 	// non-voter.
 	RemoveForeign(ctx context.Context, id string) error
 }
 
-// Reconciler keeps the catalog and raft's servers in line with the gossip pool.
+// Reconciler keeps the catalog and the raft configuration in sync with the gossip pool.
 type Reconciler struct {
 	// Caller performs operations on this server.
 	Caller rpc.Caller
@@ -52,20 +52,20 @@ type Reconciler struct {
 	Self string
 	// Members returns all members of the pool, failed and left ones included.
 	Members func() []Member
-	// Changed receives a value when members may have changed. It must be buffered; optional.
+	// Changed is an optional, buffered channel that signals possible membership changes.
 	Changed <-chan struct{}
-	// Reachable probes a member directly; optional, nil means that no member answers.
+	// Reachable probes a member directly. If it is nil, no member is considered reachable.
 	Reachable func(context.Context, Member) bool
-	// Suspects receives the names of members that missed a probe, long before the pool declares
-	// them failed; optional.
+	// Suspects is an optional channel that delivers the names of members that missed a probe, well
+	// before the pool declares them failed.
 	Suspects <-chan string
-	// Unresponsive probes such a member for a while, and reports whether it answered nobody;
-	// optional, nil ignores Suspects.
+	// Unresponsive probes a suspected member for a while and reports whether every probe went
+	// unanswered. If it is nil, Suspects is ignored.
 	Unresponsive func(ctx context.Context, name string) bool
-	// Cluster is optional; nil leaves the servers of raft alone.
+	// Cluster is optional. If it is nil, raft membership is not managed.
 	Cluster Cluster
-	// ClusterID returns the ID of this server's raft cluster; optional, nil skips the
-	// comparison.
+	// ClusterID returns this server's raft cluster ID. If it is nil, members' cluster IDs are not
+	// checked.
 	ClusterID func() string
 	// PoolStarted is when this server joined the pool.
 	PoolStarted time.Time
@@ -77,12 +77,12 @@ type Reconciler struct {
 	mu      sync.Mutex
 	probing map[string]bool // suspects that are being probed
 	recheck map[string]bool // members to check again after retryPause
-	seen    map[string]bool // names of all members that the pool has had
+	seen    map[string]bool // names of all members ever seen in the pool
 
-	restarts map[string]restartSeen // by name of the member
+	restarts map[string]restartSeen // keyed by member name
 }
 
-// Run reconciles at once, after each change and every minute until the leadership ends.
+// Run reconciles immediately, after each membership change and once a minute, until ctx is done.
 func (r *Reconciler) Run(ctx context.Context) {
 	full := time.NewTicker(interval)
 	defer full.Stop()
@@ -138,7 +138,7 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 			first = err
 		}
 	}
-	var silent []Member // must be probed
+	var silent []Member // members that must be probed
 	for _, m := range members {
 		known[catalog.Fold(m.Name)] = true
 		if m.Status == Leaving {
@@ -159,13 +159,13 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 		case !errors.Is(err, errProbeFirst):
 			note(err)
 		case r.isProbing(m.Name):
-			// checkSuspect leaves a member alone that it finds responsive.
+			// Check again later, because checkSuspect does nothing if the member responds.
 			r.recheckSoon(m.Name)
 		default:
 			silent = append(silent, m)
 		}
 	}
-	// Probes of unreachable members take long, so they run concurrently.
+	// Probing an unreachable member is slow, so run the probes concurrently.
 	var wg sync.WaitGroup
 	results := make(chan error, len(silent))
 	slots := make(chan struct{}, maxProbes)
@@ -192,10 +192,10 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	return first
 }
 
-// reap handles registered members that are missing from the pool. Those that the pool has had
-// are deregistered. Those that it never had, because they went while all servers were down,
-// turn critical and are deregistered after ForgetAfter. Nodes without a serfHealth check were
-// never members and are left alone.
+// reap handles registered members that are missing from the pool. A member that was seen earlier
+// is deregistered. A member that was never seen, because it left while all servers were down, is
+// marked critical and deregistered after ForgetAfter. Nodes without a serfHealth check were never
+// members and are left alone.
 func (r *Reconciler) reap(ctx context.Context, known map[string]bool) error {
 	r.mu.Lock()
 	if r.seen == nil {

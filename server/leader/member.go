@@ -30,10 +30,10 @@ type Member struct {
 	Address string
 	Status  Status
 	Server  *ServerInfo // nil for a client agent
-	Restart string      // identifies the restart that the member has announced; "" without one
+	Restart string      // ID of the restart that the member has announced, if any
 }
 
-// ServerInfo is what the pool knows about a server.
+// ServerInfo holds the details that a server advertises in the gossip pool.
 type ServerInfo struct {
 	Port     int // for RPC and raft
 	NonVoter bool
@@ -41,14 +41,14 @@ type ServerInfo struct {
 	Cluster  string // ID of its raft cluster, "" if unknown
 }
 
-// Texts of the serfHealth check, which users search for.
+// The name and outputs of the serfHealth check. Users search for these exact strings.
 const (
 	healthName   = "Serf Health Status"
 	aliveOutput  = "Agent alive and reachable"
 	failedOutput = "Agent not live or unreachable"
 )
 
-// member updates the catalog and raft's servers for a member that is alive or has left.
+// member updates the catalog and raft configuration for a member that is alive or has left.
 func (r *Reconciler) member(ctx context.Context, m Member) error {
 	if m.Status != Alive {
 		return r.remove(ctx, m, "left")
@@ -56,7 +56,7 @@ func (r *Reconciler) member(ctx context.Context, m Member) error {
 	if err := r.join(ctx, m); err != nil {
 		return err
 	}
-	if r.foreign(m) { // clients must not find it as the service "consul"
+	if r.foreign(m) { // keep it out of the "consul" service, where clients would discover it
 		return r.deregister(ctx, m, "server of another raft cluster")
 	}
 	return r.alive(ctx, m, false)
@@ -67,8 +67,8 @@ func (r *Reconciler) foreign(m Member) bool {
 	return m.Server != nil && m.Server.Cluster != "" && r.ClusterID != nil && r.ClusterID() != "" && m.Server.Cluster != r.ClusterID()
 }
 
-// join adds a server to the raft cluster as a non-voter. Autopilot promotes it when it has
-// caught up: a server whose data were deleted must not vote before.
+// join adds a server to the raft cluster as a non-voter. Autopilot promotes it once it has caught
+// up, because a server that has lost its data must not vote until then.
 func (r *Reconciler) join(ctx context.Context, m Member) error {
 	if m.Server == nil || r.Cluster == nil || m.ID == r.Self {
 		return nil
@@ -80,7 +80,7 @@ func (r *Reconciler) join(ctx context.Context, m Member) error {
 	}
 	err := r.Cluster.AddServer(ctx, m.ID, m.address(), false)
 	if kind := fault.Of(err); kind == fault.Conflict || kind == fault.Unavailable {
-		// The server has just started, or logs the reason itself.
+		// The other server either has only just started or logs the reason itself.
 		r.Log.Debug("could not add a server to the raft cluster yet; retrying", zap.String("server", m.Name), zap.Error(err))
 		r.recheckSoon(m.Name)
 		return nil
@@ -94,9 +94,9 @@ func (m Member) node() *catalog.Node {
 	return &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address}
 }
 
-// alive registers a living member unless the catalog has it already. If the catalog has it as
-// critical and certain is false, alive returns errProbeFirst: the pool may not have noticed its
-// failure yet.
+// alive registers a live member as passing unless the catalog is already up to date. If the member
+// is critical in the catalog and the certain flag is false, it returns errProbeFirst, because the
+// pool may not have noticed the failure yet.
 func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil {
@@ -128,8 +128,8 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	return err
 }
 
-// removeNamesake deregisters the former member with the same name and another node ID. The pool
-// has one node for each name, so the former one is gone.
+// removeNamesake deregisters any earlier member with m's name but a different node ID. Names are
+// unique in the pool, so that member must be gone.
 func (r *Reconciler) removeNamesake(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil || node == nil || check == nil || node.ID == "" || node.ID == m.ID {
@@ -145,8 +145,8 @@ func health(node string, status catalog.Status, output string) *catalog.Check {
 	return &catalog.Check{Node: node, CheckID: catalog.SerfHealth, Name: healthName, Status: status, Output: output}
 }
 
-// failed marks a member critical if a direct probe does not reach it either, because the pool's
-// belief may be the fault of others. A member that answers is checked again soon.
+// failed marks a member critical only if a direct probe also fails, because the pool's verdict may
+// be caused by faulty peers. A member that responds is checked again soon.
 func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil || node == nil || node.ID != m.ID || check != nil && check.Status == catalog.Critical {
@@ -176,7 +176,7 @@ func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
 // remove removes a member from raft and from the catalog.
 func (r *Reconciler) remove(ctx context.Context, m Member, why string) error {
 	if m.ID == r.Self {
-		return nil // a leaving leader hands over first, and the next leader removes it
+		return nil // a departing leader transfers leadership first and is removed by its successor
 	}
 	if m.Server != nil && r.Cluster != nil {
 		if err := r.Cluster.RemoveServer(ctx, m.ID); err != nil && fault.Of(err) != fault.NotFound {
@@ -197,8 +197,7 @@ func (r *Reconciler) deregister(ctx context.Context, m Member, why string) error
 	return err
 }
 
-// local returns the options to read this server's own state, which is the newest one on the
-// leader.
+// local returns options for reading this server's own state, which on the leader is up to date.
 func local() rpc.ReadOptions { return rpc.ReadOptions{Consistency: rpc.Stale} }
 
 // lookup returns a registered node and its serfHealth check, or nil.

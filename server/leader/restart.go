@@ -2,17 +2,17 @@ package leader
 
 import "time"
 
-// restartGrace is how long a member that has announced a restart may be silent before it
-// turns critical. Its services run on meanwhile, but nothing checks them.
+// restartGrace is how long a member that has announced a restart may be unresponsive before it is
+// marked critical. During that time its services keep running without health checks.
 const restartGrace = 10 * time.Second
 
-// restartSeen is an announced restart, and when the leader learned of it.
+// restartSeen records when the leader learned of an announced restart.
 type restartSeen struct {
 	id string // see Member.Restart
 	at time.Time
 }
 
-// noteRestarts records the members that have announced a restart, and forgets the others.
+// noteRestarts updates r.restarts to match the restarts that members currently announce.
 func (r *Reconciler) noteRestarts(members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -28,7 +28,7 @@ func (r *Reconciler) noteRestarts(members []Member) {
 	r.restarts = now
 }
 
-// restarting reports whether a member's silence is explained by a recent announcement.
+// restarting reports whether m announced a restart within the last restartGrace.
 func (r *Reconciler) restarting(m Member) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,12 +13,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// registerAttempts allows for two conflicts: a starting agent registers its node, then its service.
+// registerAttempts allows for two CAS conflicts with a starting agent, which registers first its
+// node and then its service.
 const registerAttempts = 3
 
-// registerServer registers what the catalog lacks of a living server: its node, its instance of
-// the service "consul" and, unless it is passing already, its health. The server's agent writes
-// the first two as well, so they are written with check-and-set.
+// registerServer adds a live server's missing catalog entries: its node, its "consul" service and,
+// unless already passing, its health check. The server's agent also writes the node and the
+// service, so those use check-and-set.
 func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool) error {
 	var failed kv.Failed
 	for range registerAttempts {
@@ -39,7 +40,7 @@ func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool)
 	return fmt.Errorf("register server %q in the catalog: %w", m.Name, failed)
 }
 
-// serverOps returns the operations that complete the catalog's entries of a living server.
+// serverOps returns the operations that bring a live server's catalog entries up to date.
 func serverOps(m Member, have *rpc.NodeReply, passing bool) []kv.Op {
 	var ops []kv.Op
 	if have.Node == nil {
@@ -60,8 +61,9 @@ func serverOps(m Member, have *rpc.NodeReply, passing bool) []kv.Op {
 	return ops
 }
 
-// isExtended reports whether have is want with tags, metadata, checks or another port from the
-// configuration of its server. Its agent keeps such an entry up to date.
+// isExtended reports whether the registered service is the expected one, extended with tags,
+// metadata, checks or a port from the server's configuration. That server's agent maintains such
+// an entry itself.
 func isExtended(have, want *catalog.Service) bool {
 	if !have.EnableTagOverride {
 		return false
@@ -74,7 +76,7 @@ func isExtended(have, want *catalog.Service) bool {
 	return true
 }
 
-// OwnService returns the "consul" service of a server.
+// OwnService returns the "consul" service registration that advertises a server.
 func OwnService(s *ServerInfo) *catalog.Service {
 	// All servers speak the same protocol versions.
 	meta := map[string]string{

@@ -15,29 +15,29 @@ import (
 )
 
 const (
-	// coalesce is how long changes of sessions are collected before all sessions are scanned.
-	// It makes TTLs a little longer, never shorter.
+	// coalesce is how long session changes are batched before all sessions are rescanned. It can
+	// lengthen a TTL slightly but never shortens one.
 	coalesce = 20 * time.Millisecond
 	// endRetry is the pause after a failed write.
 	endRetry = time.Second
-	// maxEnds is the number of sessions that one log entry ends.
+	// maxEnds is the maximum number of sessions destroyed per raft log entry.
 	maxEnds = 512
 )
 
-// Leases ends sessions whose TTL is over, by the leader's clock. A new leader restarts all
-// TTLs. It implements server.Leases.
+// Leases destroys sessions whose TTL has expired according to the leader's clock. A new leader
+// restarts all TTLs. Leases implements server.Leases.
 type Leases struct {
 	Store   *store.Store
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
 
 	mu     sync.Mutex
-	leases map[string]*lease // by session ID; nil while this server does not lead
+	leases map[string]*lease // keyed by session ID; nil unless this server is the leader
 }
 
 type lease struct {
 	due    time.Time
-	ending bool // being written
+	ending bool // the session is being destroyed
 }
 
 func leaseDuration(s *kv.Session) time.Duration { return kv.TTLFactor * s.Lease() }
@@ -57,14 +57,14 @@ func (l *Leases) Renew(s *kv.Session) bool {
 	return true
 }
 
-// Active returns the number of sessions with a TTL; 0 while this server does not lead.
+// Active returns the number of sessions with a TTL, or 0 if this server is not the leader.
 func (l *Leases) Active() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.leases)
 }
 
-// Run ends sessions until the leadership ends.
+// Run destroys sessions as they expire, until ctx is done.
 func (l *Leases) Run(ctx context.Context) {
 	l.mu.Lock()
 	l.leases = map[string]*lease{}
@@ -108,8 +108,8 @@ func (l *Leases) update(sessions []*kv.Session) {
 	}
 }
 
-// waitDue waits for the first TTL to end. It returns false if the sessions changed before.
-// Renewals do not wake it: they only postpone the end.
+// waitDue waits for the earliest TTL to expire and returns false if the sessions change first.
+// Renewals need not wake it, since they only postpone expiry.
 func (l *Leases) waitDue(ctx context.Context, ws memdb.WatchSet) (due bool) {
 	wait, some := l.nextDue()
 	timed, cancel := context.WithCancel(ctx)
@@ -136,7 +136,7 @@ func (l *Leases) nextDue() (wait time.Duration, some bool) {
 	return wait, some
 }
 
-// endDue ends the sessions whose TTL is over. It returns false if the write failed.
+// endDue destroys up to maxEnds expired sessions. It returns false if the write failed.
 func (l *Leases) endDue(ctx context.Context) bool {
 	l.mu.Lock()
 	var ids []string
@@ -149,7 +149,7 @@ func (l *Leases) endDue(ctx context.Context) bool {
 	}
 	l.mu.Unlock()
 	if len(ids) == 0 {
-		return true // renewed meanwhile
+		return true // the session was renewed in the meantime
 	}
 	err := l.Store.DestroySessions(ctx, ids...)
 	if err == nil {

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// watchSuspects probes suspected members concurrently until the leadership ends. An
-// unresponsive one turns critical seconds before the pool declares it failed: the pool probes
-// seldom and must not err, while the leader probes often, also through other agents.
+// watchSuspects probes suspected members concurrently until ctx is done. An unresponsive member is
+// marked critical seconds before the pool declares it failed: gossip probes rarely and must avoid
+// false positives, whereas the leader probes often, both directly and through other agents.
 func (r *Reconciler) watchSuspects(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -31,7 +31,8 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 	}
 }
 
-// startProbing returns false if a member is already being probed, or too many are.
+// startProbing claims a probe slot for a member. It returns false if the member is already being
+// probed or no slot is free.
 func (r *Reconciler) startProbing(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,8 +58,8 @@ func (r *Reconciler) isProbing(name string) bool {
 	return r.probing[name]
 }
 
-// checkSuspect marks an unresponsive member critical. It marks it passing again if the member
-// answers before the pool has noticed its failure, because no event would do so.
+// checkSuspect marks an unresponsive member critical. If the member recovers before the pool
+// notices the failure, no gossip event follows, so checkSuspect also marks it passing again.
 func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 	if !r.Unresponsive(ctx, name) || ctx.Err() != nil {
 		return

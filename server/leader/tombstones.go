@@ -13,14 +13,14 @@ const (
 	tombstoneLife = 15 * time.Minute
 	// tombstoneInterval is how often old tombstones are deleted.
 	tombstoneInterval = 30 * time.Second
-	// maxTombstones bounds their memory to about 20 MB if keys are created and deleted quickly.
+	// maxTombstones limits tombstone memory to about 20 MB when keys are created and deleted rapidly.
 	maxTombstones = 100_000
-	// tombstoneBatch is the number that one log entry deletes, unless they were created by one
-	// entry. It delays other writes by a few milliseconds.
+	// tombstoneBatch is the number of tombstones deleted per raft log entry, though tombstones with
+	// the same index are never split. A batch delays other writes by a few milliseconds.
 	tombstoneBatch = 500
 )
 
-// ReapTombstones deletes old tombstones until the leadership ends.
+// ReapTombstones periodically deletes old tombstones until ctx is done.
 func (t *Janitor) ReapTombstones(ctx context.Context) {
 	type mark struct {
 		at    time.Time
