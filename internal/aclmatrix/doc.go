@@ -1,4 +1,4 @@
-// Package aclmatrix reads tables of the rights that operations need, and creates
-// tokens' rules with single rights. Tests use it to perform every operation with every
-// right and without any.
+// Package aclmatrix reads tables that list the rights each operation requires, and generates
+// ACL rules that grant individual rights. Tests use it to try every operation with each right
+// in turn and with none.
 package aclmatrix

@@ -21,8 +21,8 @@ func (r Right) covers(want Right) bool {
 		(r.Access == "write" || r.Access == want.Access || r.Access == "list" && want.Access == "read")
 }
 
-// Ways are alternative sets of rights for an operation, which needs all rights of one
-// set. An operation without ways is open to everyone.
+// Ways lists the alternative sets of rights that allow an operation. A token needs every right
+// in at least one set. An empty Ways means that the operation is open to everyone.
 type Ways [][]Right
 
 // ParseWays reads "RESOURCE:ACCESS NAME + ... or ...", or "none".
@@ -46,13 +46,13 @@ func ParseWays(text string) (Ways, error) {
 	return ways, nil
 }
 
-// Grant has the rules of a token and the rights that they give.
+// Grant pairs a token's ACL rules with the rights they confer.
 type Grant struct {
 	Rules  string
 	Rights []Right
 }
 
-// Suffices reports whether the rights allow an operation.
+// Suffices reports whether g covers every right in one of w's alternatives, or w is empty.
 func (g *Grant) Suffices(w Ways) bool {
 	return len(w) == 0 || slices.ContainsFunc(w, func(way []Right) bool {
 		return !slices.ContainsFunc(way, func(want Right) bool {
@@ -61,17 +61,17 @@ func (g *Grant) Suffices(w Ways) bool {
 	})
 }
 
-// One returns rules that give one right.
+// One returns a Grant for r, including any rights that r's rule implies.
 func One(r Right) Grant {
 	switch r.Resource {
 	case "acl", "keyring", "operator", "mesh", "peering":
 		g := Grant{fmt.Sprintf("%s = %q\n", r.Resource, r.Access), []Right{r}}
-		if r.Resource == "operator" { // no other rule covers these
+		if r.Resource == "operator" { // mesh and peering fall back to the operator rule
 			g.Rights = append(g.Rights, Right{"mesh", r.Access, ""}, Right{"peering", r.Access, ""})
 		}
 		return g
 	case "intention":
-		// It is part of a service's rule, which needs a policy for the service too.
+		// Intention access is set inside a service rule, which must also have a service policy.
 		g := One(Right{"service", "read", r.Name})
 		g.Rules = strings.Replace(g.Rules, "}", fmt.Sprintf(" intentions = %q }", r.Access), 1)
 		g.Rights = append(g.Rights, r)
@@ -88,7 +88,7 @@ func One(r Right) Grant {
 	return g
 }
 
-// Both returns rules that give several rights.
+// Both returns a Grant that combines all the given rights.
 func Both(rights []Right) (sum Grant) {
 	for _, r := range rights {
 		g := One(r)
@@ -97,8 +97,8 @@ func Both(rights []Right) (sum Grant) {
 	return sum
 }
 
-// Every returns every right: for the given names by resource, for other names, and for
-// all.
+// Every returns all rights to test. For each named resource it covers names[resource], one
+// unrelated name and the wildcard.
 func Every(names map[string][]string) (all []Right) {
 	for _, access := range []string{"read", "write"} {
 		for _, whole := range []string{"acl", "keyring", "operator", "mesh", "peering"} {
@@ -116,7 +116,8 @@ func Every(names map[string][]string) (all []Right) {
 	return all
 }
 
-// Grants returns the rules for every single right and for each way that needs several.
+// Grants returns a Grant for each right in Every(names) and for each alternative in ways that
+// requires several rights. The order result holds the map's keys, sorted.
 func Grants(names map[string][]string, ways []Ways) (order []string, grants map[string]Grant) {
 	grants = map[string]Grant{}
 	for _, r := range Every(names) {

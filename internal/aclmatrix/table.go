@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Line is one line of a table.
+// Line is a table row and its line number in the file.
 type Line struct {
 	Number int
 	Cells  []string
 }
 
-// Read reads a table whose columns are separated by " | ". It skips empty lines and
-// comments with "#".
+// Read reads a table whose columns are separated by " | ". It skips blank lines and lines
+// that start with "#".
 func Read(path string, columns int) (lines []Line, err error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -1,3 +1,3 @@
-// Package archtest holds the rules of this repository that a compiler does not know:
-// which packages never import which, and what is never written. It has tests alone.
+// Package archtest enforces repository rules that the compiler cannot check, such as forbidden
+// imports and banned constructs. It contains only tests.
 package archtest

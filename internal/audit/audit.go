@@ -1,7 +1,7 @@
-// Package audit logs requests over HTTP: one line of JSON when a request begins and one
-// when it is answered, in every configured file. It never delays a request: what a slow
-// disk cannot take is dropped, counted and reported in the agent's log. Tokens are
-// named by their accessor ID, never by their secret.
+// Package audit logs HTTP requests. It writes one JSON line to every configured file when a
+// request begins and another when it completes. Writing never delays a request: if the disk
+// cannot keep up, lines are dropped, counted and reported in the agent's log. Tokens are
+// identified by their accessor ID, never by their secret.
 package audit
 
 import (
@@ -24,35 +24,35 @@ import (
 	"go.uber.org/zap"
 )
 
-// Sink is one file.
+// Sink configures an audit log file and its rotation.
 type Sink struct {
 	Name           string
 	Path           string
 	Mode           fs.FileMode
-	RotateDuration time.Duration // 0 = not by age
-	RotateBytes    int           // 0 = not by size
-	RotateMaxFiles int           // 0 = all are kept
+	RotateDuration time.Duration // 0 disables rotation by age
+	RotateBytes    int           // 0 disables rotation by size
+	RotateMaxFiles int           // 0 keeps all rotated files
 }
 
-// Deps of a Log.
+// Deps holds the dependencies of a Log.
 type Deps struct {
-	// Accessor returns the accessor ID of a secret, "" if there is no such token. It
-	// may have to ask a server.
+	// Accessor returns the accessor ID for a token secret, or "" if there is no such token.
+	// It may have to query a server.
 	Accessor func(ctx context.Context, secret string) string
 	Log      *zap.Logger
 	// Dropped is called with the number of lines that were not written; optional.
 	Dropped func(n uint64)
 }
 
-// Log is an audit log.
+// Log writes audit events to all configured sinks.
 type Log struct {
 	deps  Deps
 	sinks []*logx.Sink
-	slow  atomic.Int64 // until then no accessor is looked up; Unix time in nanoseconds
+	slow  atomic.Int64 // accessor lookups are skipped until this time, in Unix nanoseconds
 	files []*rotate.File
 }
 
-// Open opens every file, or none.
+// Open returns a Log that writes to sinks. If any file fails to open, Open closes the rest.
 func Open(sinks []Sink, deps Deps) (*Log, error) {
 	l := &Log{deps: deps}
 	for _, s := range sinks {
@@ -75,14 +75,14 @@ func Open(sinks []Sink, deps Deps) (*Log, error) {
 	return l, nil
 }
 
-// lost is the line about lines that could not be written.
+// lost is the audit record that reports how many lines were dropped.
 type lost struct {
 	CreatedAt time.Time `json:"created_at"`
 	EventType string    `json:"event_type"`
 	Lost      uint64    `json:"lost_lines"`
 }
 
-// teller logs once when a file cannot be written.
+// teller writes to a sink's file and logs the first error in each run of failed writes.
 type teller struct {
 	l      *Log
 	name   string
@@ -99,7 +99,7 @@ func (t *teller) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close writes the waiting lines and closes the files.
+// Close flushes buffered lines and closes the files.
 func (l *Log) Close() error {
 	var errs []error
 	for _, s := range l.sinks {
@@ -111,7 +111,7 @@ func (l *Log) Close() error {
 	return errors.Join(errs...)
 }
 
-// event is a line, in the known format of such logs.
+// event is one line of the log, in Consul's audit log format.
 type event struct {
 	CreatedAt time.Time `json:"created_at"`
 	EventType string    `json:"event_type"`
@@ -148,16 +148,16 @@ type response struct {
 }
 
 const (
-	// maxText limits each text from a client, so that a line is never cut.
+	// maxText caps each client-supplied string, in bytes, so that a line is never truncated.
 	maxText = 600
-	// askTimeout is how long a request may wait for the accessor ID of its token. After
-	// a timeout no accessor is looked up for askPause: the servers are away then, and
-	// requests that do not need them must not wait.
+	// askTimeout is how long a request may wait for its token's accessor ID. After a timeout,
+	// lookups are skipped for askPause: the servers are presumably unreachable, and requests
+	// that do not need a server must not be delayed.
 	askTimeout = 100 * time.Millisecond
 	askPause   = 5 * time.Second
 )
 
-// who returns the accessor ID of a secret, "" if it is not known in time.
+// who returns the accessor ID for secret, or "" if the lookup times out or is skipped.
 func (l *Log) who(ctx context.Context, secret string) string {
 	if time.Now().UnixNano() < l.slow.Load() {
 		return ""
@@ -185,7 +185,7 @@ type Entry struct {
 	e      event
 }
 
-// Begin logs that a request with a secret arrived. A nil Log does nothing.
+// Begin logs the start of request r, whose token is secret. On a nil Log it returns nil.
 func (l *Log) Begin(r *http.Request, secret string) *Entry {
 	if l == nil {
 		return nil
@@ -207,7 +207,7 @@ func (l *Log) Begin(r *http.Request, secret string) *Entry {
 	return e
 }
 
-// End logs the status of the reply.
+// End logs the completion of the request with the given HTTP status.
 func (e *Entry) End(status int) {
 	if e == nil {
 		return
@@ -215,7 +215,7 @@ func (e *Entry) End(status int) {
 	e.e.CreatedAt = time.Now()
 	took := e.e.CreatedAt.Sub(e.e.Payload.Timestamp)
 	e.e.Payload.Stage = "OperationComplete"
-	if e.e.Payload.Auth.Accessor == "" { // the server that performed the request may have found it
+	if e.e.Payload.Auth.Accessor == "" { // handling the request may have resolved the token
 		e.e.Payload.Auth.Accessor = e.l.who(context.Background(), e.secret)
 	}
 	e.e.Payload.Response = &response{strconv.Itoa(status), float64(took.Microseconds()) / 1000}
@@ -224,7 +224,7 @@ func (e *Entry) End(status int) {
 
 func (e *Entry) write() {
 	line, err := json.Marshal(&e.e)
-	if err != nil { // its encoding cannot fail
+	if err != nil { // unreachable: an event always encodes
 		e.l.deps.Log.Error("bug: a line of the audit log could not be encoded; please report this", zap.Error(err))
 		return
 	}
@@ -234,14 +234,14 @@ func (e *Entry) write() {
 	}
 }
 
-// secretPaths are the paths whose next part is a secret.
+// secretPaths returns the path prefixes that are followed by a token secret.
 func secretPaths() []string {
 	return []string{"/v1/acl/info/", "/v1/acl/destroy/", "/v1/acl/clone/"}
 }
 
-// Path removes secrets from a path: the older ACL endpoints have them there, and
-// clients sometimes write tokens there by mistake. Below /v1/acl a secret looks like an
-// ID, so only the first part of IDs is shown.
+// Path redacts secrets in a URL path. The legacy ACL endpoints take a secret in the path, and
+// clients sometimes put one there by mistake. Under /v1/acl a secret is indistinguishable from
+// an ID, so only the first group of each UUID is shown.
 func Path(path, secret string) string {
 	for _, prefix := range secretPaths() {
 		if rest, ok := strings.CutPrefix(path, prefix); ok && rest != "" {
@@ -257,7 +257,7 @@ func Path(path, secret string) string {
 	return path
 }
 
-// Text removes from an error text what Path hides in the request's path.
+// Text redacts the UUIDs in an error message if Path would redact those in the request path.
 func Text(path, text string) string {
 	if aboutACLs(path) {
 		return shortIDs(text)
@@ -269,16 +269,16 @@ func aboutACLs(path string) bool {
 	return strings.HasPrefix(path, "/v1/acl/") || strings.HasPrefix(path, "/ui/") && strings.Contains(path, "/acls/")
 }
 
-// longID matches an ID or a secret, with its first part.
+// longID matches a UUID (an ID or a secret) and captures its first group.
 var longID = regexp.MustCompile(`\b([0-9a-fA-F]{8})(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\b`)
 
 func shortIDs(text string) string { return longID.ReplaceAllString(text, "$1-"+hidden) }
 
-// hidden replaces a secret.
+// hidden is the placeholder for a redacted secret.
 const hidden = "<hidden>"
 
-// queryOf returns a request's query without its token. Unreadable parts are left out,
-// since they may have a token.
+// queryOf returns u's query string with the token redacted. A malformed query is replaced
+// entirely, since it may contain a token.
 func queryOf(u *url.URL) string {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {

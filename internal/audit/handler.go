@@ -2,8 +2,8 @@ package audit
 
 import "net/http"
 
-// Handler logs the requests to next and their status. secret returns a request's token.
-// A nil Log returns next.
+// Handler wraps next so that each request and its response status are logged. The secret
+// function extracts a request's token. On a nil Log, Handler returns next unchanged.
 func (l *Log) Handler(next http.Handler, secret func(*http.Request) string) http.Handler {
 	if l == nil {
 		return next
@@ -16,7 +16,7 @@ func (l *Log) Handler(next http.Handler, secret func(*http.Request) string) http
 	})
 }
 
-// heard records the status of a reply.
+// heard is a ResponseWriter that records the response status.
 type heard struct {
 	http.ResponseWriter
 	status int
@@ -27,7 +27,7 @@ type heard struct {
 func (h *heard) Unwrap() http.ResponseWriter { return h.ResponseWriter }
 
 func (h *heard) WriteHeader(status int) {
-	if !h.said && status >= http.StatusOK { // codes below are informational
+	if !h.said && status >= http.StatusOK { // 1xx codes are only informational
 		h.status, h.said = status, true
 	}
 	h.ResponseWriter.WriteHeader(status)

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// Program is the name of the program.
+	// Program is the name of the helper executable that queries cloud providers.
 	Program = "consul-discover"
-	// Timeout bounds one run. Providers need some seconds for a login and several requests.
+	// Timeout bounds one run of Program. Logging in and querying a provider takes a few seconds.
 	Timeout = 30 * time.Second
-	// maxOutput bounds what is kept of each output stream: some 50,000 addresses.
+	// maxOutput caps the bytes kept from each output stream, enough for about 50,000 addresses.
 	maxOutput = 1 << 20
 )
 
@@ -31,10 +31,10 @@ var (
 	secretKey = regexp.MustCompile(`(?i)secret|token|password|access_key|api_key`)
 )
 
-// Is reports whether an item of retry_join names a provider.
+// Is reports whether a retry_join item names a cloud provider.
 func Is(item string) bool { return strings.Contains(item, "provider=") }
 
-// parse returns the settings of an item, and with an error those before the mistake.
+// parse returns the KEY=VALUE settings in item. On error it returns the settings parsed so far.
 func parse(item string) (map[string]string, error) {
 	settings := map[string]string{}
 	for n := 1; item != ""; n++ {
@@ -65,16 +65,17 @@ func Check(item string) error {
 	return nil
 }
 
-// Describe returns an item of retry_join for logs: of a provider only its name.
+// Describe returns a retry_join item in a form that is safe to log. A provider item is reduced
+// to the provider's name.
 func Describe(item string) string {
 	if !Is(item) {
 		return item
 	}
-	settings, _ := parse(item) // Check reports mistakes
+	settings, _ := parse(item) // Check reports syntax errors
 	return fmt.Sprintf("provider=%.20s", settings["provider"])
 }
 
-// Find returns the path of the program: beside this one, else in PATH.
+// Find returns the path of Program, looking next to the running executable and then in PATH.
 func Find() (string, error) {
 	if self, err := os.Executable(); err == nil {
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), Program)); err == nil {
@@ -88,7 +89,7 @@ func Find() (string, error) {
 	return path, nil
 }
 
-// Addrs returns the hosts of an item, with or without ports. It is an error if there are none.
+// Addrs resolves item to host or host:port addresses. It returns an error if none are found.
 func Addrs(ctx context.Context, item string) ([]string, error) {
 	path, err := Find()
 	if err != nil {
@@ -99,7 +100,7 @@ func Addrs(ctx context.Context, item string) ([]string, error) {
 	var out, errs head
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(item), &out, &errs
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // providers start programs for credentials
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // providers may spawn credential helpers
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 5 * time.Second
 	err = cmd.Run()
@@ -118,7 +119,7 @@ func Addrs(ctx context.Context, item string) ([]string, error) {
 }
 
 func withoutSecrets(text, item string) string {
-	settings, _ := parse(item) // the configuration has checked it
+	settings, _ := parse(item) // validated when the configuration was loaded
 	for key, value := range settings {
 		if value != "" && secretKey.MatchString(key) {
 			text = strings.ReplaceAll(text, value, "hidden")

@@ -11,7 +11,8 @@ import (
 	"slices"
 )
 
-// CertsExpect describes the certificates in a PEM text: the body ("$"), or a member of it.
+// CertsExpect describes the PEM certificates expected in a response body ("$") or in one of its
+// JSON fields.
 type CertsExpect struct {
 	Path   string          `json:"path"`
 	Fields json.RawMessage `json:"fields"` // a list, with an object for each certificate
@@ -29,7 +30,7 @@ func (x *scriptRun) certsDiff(want CertsExpect, body []byte) string {
 		}
 		described = append(described, describeCert(c))
 	}
-	raw, _ := json.Marshal(described) // texts, numbers and lists
+	raw, _ := json.Marshal(described) // plain values always encode
 	got, _ := decodeJSON(raw)
 	wanted, err := decodeJSON(want.Fields)
 	if err != nil {

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Deviation lists recorded cases that the project answers differently on purpose. The
-// members in Expect replace those of the recording, and the case must pass with them. A
-// deviation is therefore tested like any other case.
+// Deviation lists recorded cases that the project deliberately answers differently. The fields
+// in Expect override the recorded ones and the case must still pass, so a deviation is tested
+// like any other case.
 type Deviation struct {
 	Suite string   `json:"suite"` // dns, http or cli
 	File  string   `json:"file"`
 	Cases []string `json:"cases"` // IDs of DNS cases, or names of steps
 	Why   string   `json:"why"`
-	// Demanded names the requirement that demands the difference. It is necessary for
-	// cases that are not recorded as quirks.
+	// Demanded names the requirement that justifies the difference. It must be set unless the
+	// cases are recorded as quirks.
 	Demanded string         `json:"demanded"`
 	Expect   map[string]any `json:"expect"`
 }
@@ -57,8 +57,7 @@ func (d *Deviations) Find(suite, file, name string) *Deviation {
 	return d.byCase[suite+"/"+file+"/"+name]
 }
 
-// overlay returns the recorded expectation with the members of the deviation in place
-// of its own.
+// overlay returns the recorded expectation, overridden by the fields in dev.Expect.
 func overlay[T any](recorded T, dev *Deviation) (T, error) {
 	raw, err := json.Marshal(dev.Expect)
 	if err == nil {

@@ -125,7 +125,7 @@ type EDNSReply struct {
 	Options []string `json:"options"`
 }
 
-// Range is a range of counts, both ends included.
+// Range is an inclusive range of counts.
 type Range struct {
 	Min int `json:"min"`
 	Max int `json:"max"`

@@ -18,7 +18,7 @@ type sections struct {
 	edns                          *EDNSReply
 }
 
-// render converts a reply into the text form.
+// render converts a reply to the text form used by the recorded cases.
 func render(m *dns.Msg) sections {
 	s := sections{rcode: dns.RcodeToString[m.Rcode], opcode: dns.OpcodeToString[m.Opcode], flags: flagText(m)}
 	if m.Rcode == dns.RcodeBadVers {
@@ -140,8 +140,8 @@ func (c *DNSCase) judge(r *reply, expand func(string) string) []string {
 	return diffs
 }
 
-// normalQuestion returns a question with the usual names of its type and class, so that
-// TYPE65 equals HTTPS.
+// normalQuestion rewrites q with canonical type and class names, so that TYPE65 compares equal
+// to HTTPS.
 func normalQuestion(q string) string {
 	f := strings.Fields(q)
 	if len(f) == 3 {

@@ -15,11 +15,10 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxMessage is the largest size of a DNS message: its length has 16 bits (RFC 1035).
+// maxMessage is the maximum size of a DNS message, whose length field is 16 bits (RFC 1035).
 const maxMessage = 65535
 
-// errNoResponse is the error when the timeout passes or the connection ends without a
-// reply.
+// errNoResponse is returned when a query times out or the connection closes without a reply.
 var errNoResponse = errors.New("no response")
 
 // reply is a received DNS reply.
@@ -135,7 +134,7 @@ func (q *DNSQuery) ask(addr string, expand func(string) string) (*reply, error) 
 	if err != nil {
 		return nil, err
 	}
-	timeout := 3 * time.Second // default of the file format
+	timeout := 3 * time.Second // the file format's default
 	if q.TimeoutMS > 0 {
 		timeout = time.Duration(q.TimeoutMS) * time.Millisecond
 	}

@@ -15,18 +15,17 @@ import (
 )
 
 const (
-	// setupTimeout is the default timeout of a step that is retried, as the file format
-	// defines it.
+	// setupTimeout is the default timeout for a retried step, as defined by the file format.
 	setupTimeout = 20 * time.Second
-	// sampleAsks and shuffleAsks are the numbers of queries for a comparison by sample
-	// and for a check of the shuffling, as the file format defines them.
+	// sampleAsks and shuffleAsks are how many times a query is sent for a sampled comparison
+	// and for a shuffle check, as defined by the file format.
 	sampleAsks, shuffleAsks = 5, 40
 )
 
 // Runner runs recorded cases against one binary.
 type Runner struct {
 	Bin        string
-	Temp       string // parent of the fixtures' folders
+	Temp       string // parent of the fixture directories
 	Addresses  *Addresses
 	Deviations *Deviations
 	Report     *Report
@@ -41,7 +40,7 @@ type dnsFixture struct {
 	bases     map[string]map[string]any
 	recursors []*recursor
 	client    *http.Client
-	broken    string // optional; why the agents cannot be used any more
+	broken    string // if non-empty, why the agents are no longer usable
 }
 
 // RunDNS runs a DNS file and reports a result for each case.
@@ -63,7 +62,7 @@ func (r *Runner) RunDNS(ctx context.Context, f *DNSFile) {
 
 func (x *dnsFixture) close() {
 	for _, a := range x.agents {
-		_ = a.Signal(syscall.SIGKILL) // the data of a fixture is not needed any more
+		_ = a.Signal(syscall.SIGKILL) // the fixture's data is disposable
 	}
 	x.reportCrashes("dns", x.file.Area, x.file.Name, x.agents)
 	for _, r := range x.recursors {
@@ -105,7 +104,7 @@ func (x *dnsFixture) open(ctx context.Context) error {
 func defineDNSVars(v *Vars, a *Agent) {
 	o := strings.Split(a.IP, ".")
 	var b [4]byte
-	_, _ = fmt.Sscanf(a.IP, "%d.%d.%d.%d", &b[0], &b[1], &b[2], &b[3]) // the address always has four numbers
+	_, _ = fmt.Sscanf(a.IP, "%d.%d.%d.%d", &b[0], &b[1], &b[2], &b[3]) // always a dotted quad
 	v.Set(a.Name+".addr", a.IP)
 	v.Set(a.Name+".hex", fmt.Sprintf("%02x%02x%02x%02x", b[0], b[1], b[2], b[3]))
 	v.Set(a.Name+".arpa", o[3]+"."+o[2]+"."+o[1]+"."+o[0]+".in-addr.arpa")
@@ -142,8 +141,8 @@ func (x *dnsFixture) startAgent(ctx context.Context, a *Agent, spec DNSAgent) er
 	if err := a.await(ctx, readyTimeout, func() bool { return x.listsItself(ctx, a, name) }); err != nil {
 		return err
 	}
-	// The node's addresses and metadata may arrive later. After 2 s the cases run
-	// without them.
+	// The node's addresses and metadata may arrive later. Wait up to 2 s for them, then run
+	// the cases anyway.
 	full := time.Now().Add(2 * time.Second)
 	for !x.describesItself(ctx, a, name) && time.Now().Before(full) {
 		if err := sleep(ctx, pollInterval); err != nil {
@@ -206,8 +205,8 @@ func (x *dnsFixture) agent(name string) *Agent {
 	return nil
 }
 
-// step runs one step of a phase. If a step fails, the cases still run. The failure is
-// only a note if the step needs a part that is not built yet.
+// step runs one step of a phase. The cases still run if it fails. If the step needs an
+// unimplemented feature, its error is reported as a note rather than a failure.
 func (x *dnsFixture) step(ctx context.Context, phase string, i int, s *DNSStep) {
 	if x.broken != "" {
 		return
@@ -247,7 +246,7 @@ func (x *dnsFixture) doStep(ctx context.Context, a *Agent, s *DNSStep) error {
 		return x.httpStep(ctx, a, s, limit)
 	case "wait":
 		if !owed(latest(x.fileOwner(), PathOwner(s.Path))) {
-			limit = min(limit, 3*time.Second) // a part that is not built will not appear
+			limit = min(limit, 3*time.Second) // no point waiting long for an unimplemented feature
 		}
 		return x.waitStep(ctx, a, s, limit)
 	case "reload":
@@ -283,7 +282,7 @@ func (x *dnsFixture) httpStep(ctx context.Context, a *Agent, s *DNSStep, limit t
 	if err != nil {
 		return err
 	}
-	once := s.IgnoreError || !owed(PathOwner(s.Path)) // retries do not help if the endpoint is not built
+	once := s.IgnoreError || !owed(PathOwner(s.Path)) // no point retrying an unimplemented endpoint
 	deadline := time.Now().Add(limit)
 	for {
 		var saved map[string]any
@@ -434,8 +433,8 @@ func (x *dnsFixture) askCase(c *DNSCase) ([]string, error) {
 	return nil, nil
 }
 
-// withLog appends the logs of agents that have ended, because a crash explains other
-// differences.
+// withLog appends to detail the logs of agents that have exited, since a crash would explain
+// the mismatch.
 func (x *dnsFixture) withLog(detail string) string { return withLogs(detail, x.agents) }
 
 func withLogs(detail string, agents []*Agent) string {

@@ -1,10 +1,10 @@
-// Package conformance runs recorded cases against real agents of a freshly built
-// binary. The cases in testdata record the behaviour of Consul over DNS, over HTTP and
-// on the command line. The report says for each case whether it passed, failed, belongs
-// to a part that is not built yet, or differs on purpose.
+// Package conformance runs recorded cases against real agents started from a freshly built
+// binary. The cases in testdata record Consul's behaviour over DNS, over HTTP and on the
+// command line. The report says whether each case passed, failed, needs an unimplemented
+// feature, or deviates deliberately.
 //
 // Behaviour that the recordings do not show is tested in the package that implements
 // it. The file formats are described in testdata/dns/README.md and
 // testdata/http/README.md. owners.go and testdata/OWNERS.md assign each case to a part
-// of the project, and testdata/deviations.json lists the differences on purpose.
+// of the project, and testdata/deviations.json lists the deliberate deviations.
 package conformance

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// ignoredMembers lists members of enterprise features and peering. They may be present
-// or absent at any level of both documents.
+// ignoredMembers lists the JSON fields that belong to enterprise features and peering. They are
+// ignored at any depth in both the recorded and the actual document.
 var ignoredMembers = map[string]bool{
 	"Namespace": true, "Namespaces": true, "Partition": true, "Partitions": true, "PeerName": true, "Peer": true,
 	"PeeredServices": true, "Locality": true, "SamenessGroup": true, "SourcePeer": true, "SourceNS": true,
@@ -151,9 +151,8 @@ func (m JSONMatcher) matchArray(path string, want []any, got any) string {
 	return ""
 }
 
-// matchBag matches each wanted element with a different element of got. With Subset
-// alone the order must be the same; a greedy search is enough then, because other
-// elements may lie anywhere between.
+// matchBag pairs each element of want with a distinct element of got. Unless m.Unordered is set,
+// want must be a subsequence of got, for which a greedy search suffices.
 func (m JSONMatcher) matchBag(path string, want, got []any) string {
 	if !m.Unordered {
 		next := 0
@@ -168,7 +167,7 @@ func (m JSONMatcher) matchBag(path string, want, got []any) string {
 		}
 		return ""
 	}
-	owner := make([]int, len(got)) // index of the wanted element that each element of got is matched with; -1 if none
+	owner := make([]int, len(got)) // got[j] is paired with want[owner[j]]; -1 if unpaired
 	for i := range owner {
 		owner[i] = -1
 	}
@@ -180,8 +179,8 @@ func (m JSONMatcher) matchBag(path string, want, got []any) string {
 	return ""
 }
 
-// nearest describes the difference to the most similar unmatched element: the one whose
-// first difference is deepest.
+// nearest describes how want differs from the most similar unmatched element of got: the one
+// whose first difference is most deeply nested.
 func (m JSONMatcher) nearest(path string, want any, got []any, owner []int) string {
 	best, at := "", -1
 	for j := range got {
@@ -200,9 +199,8 @@ func (m JSONMatcher) nearest(path string, want any, got []any, owner []int) stri
 	return "; nearest: " + best
 }
 
-// assign matches want[i] with an element of got and moves earlier matches if necessary
-// (bipartite matching). Otherwise "<any>" could take the only element that fits another
-// one.
+// assign pairs want[i] with an element of got, reassigning earlier pairs if necessary (bipartite
+// matching). Otherwise "<any>" could claim the only element that a stricter pattern matches.
 func (m JSONMatcher) assign(i int, want, got []any, owner []int, seen []bool) bool {
 	for j := range got {
 		if seen[j] || m.match("", want[i], got[j]) != "" {
@@ -290,8 +288,7 @@ func wildcard(pattern, text string) bool {
 	return true
 }
 
-// brief returns a value as JSON, cut after 300 characters so that a failure stays
-// readable.
+// brief returns v as JSON, truncated to 300 bytes to keep failure messages readable.
 func brief(v any) string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)

@@ -12,8 +12,8 @@ const built = "J"
 // later is the owner of cases for which no issue is planned (Envoy, gateways, peering).
 const later = "later"
 
-// order lists the issues, which are the parts in which the project was built, from
-// first to last. testdata/OWNERS.md describes them.
+// order lists the issues (the project's milestones) from first to last. testdata/OWNERS.md
+// describes them.
 var order = []string{"A", "B", "C", "D", "E", "F", "G", "H", "I", "J", later}
 
 func rank(issue string) int { return slices.Index(order, issue) }
@@ -21,7 +21,7 @@ func rank(issue string) int { return slices.Index(order, issue) }
 // owed reports whether the cases of an issue must pass.
 func owed(issue string) bool { return rank(issue) <= rank(built) }
 
-// near reports whether an issue is built or the next one. Its cases always run, even
+// near reports whether issue is complete or next in order. The cases of such issues run even
 // without -all.
 func near(issue string) bool { return rank(issue) <= rank(built)+1 }
 
@@ -32,9 +32,9 @@ func latest(a, b string) string {
 	return a
 }
 
-// dnsFileOwners lists the DNS files that do not belong to issue A. The files protocol,
-// bad-names and odd-names belong to A and E; the earlier issue counts, so that they
-// must pass.
+// dnsFileOwners maps DNS files to their issue; unlisted files belong to A. The files protocol,
+// bad-names and odd-names span A and E, and are assigned to the earlier issue so that they are
+// required to pass.
 var dnsFileOwners = map[string]string{
 	"two-dc": "D", "two-dc-dead": "D", "two-dc-left": "D", "two-dc-wan-translate": "D",
 	"prepared": "D", "prepared-ecs": "D", "use-cache": "D",
@@ -64,7 +64,7 @@ func DNSOwner(f *DNSFile, c *DNSCase) string {
 	return owner
 }
 
-// areaOwners has the issue of each area of HTTP and command line files.
+// areaOwners maps each area of the HTTP and CLI scripts to its issue.
 var areaOwners = map[string]string{
 	"agent": "B", "catalog": "B", "health": "B", "status": "B", "general": "B",
 	"cli-agent": "B", "cli-basic": "B", "cli-catalog": "B", "cli-services": "B", "cli-validate": "B", "cli-debug": "B",
@@ -78,11 +78,10 @@ var areaOwners = map[string]string{
 	"connect-service": "J", "connect": later, "cli-connect": later, "peering": later,
 }
 
-// scriptOwners has the issue of each file that is an exception in its area.
+// scriptOwners overrides areaOwners for individual scripts.
 var scriptOwners = map[string]string{"agent-connect": "J", "cli-connect-errors": "J", "authorize": "I", "intentions-acl": "I", "connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I"}
 
-// pathOwners has the issue that implements each endpoint. The first matching prefix
-// counts.
+// pathOwners maps endpoints to the issue that implements them. The first matching prefix wins.
 var pathOwners = []struct{ prefix, owner string }{
 	{"/v1/kv", "F"}, {"/v1/txn", "F"}, {"/v1/session", "F"}, {"/v1/event", "F"}, {"/v1/snapshot", "F"},
 	{"/v1/query", "D"}, {"/v1/coordinate", "D"}, {"/v1/config", "D"}, {"/v1/exported-services", later},
@@ -92,8 +91,7 @@ var pathOwners = []struct{ prefix, owner string }{
 	{"/v1/catalog/connect", "J"}, {"/v1/catalog/gateway-services", later},
 }
 
-// PathOwner returns the issue that implements an endpoint. It is "A" if pathOwners has
-// no prefix for it.
+// PathOwner returns the issue that implements the endpoint at path, defaulting to "A".
 func PathOwner(path string) string {
 	for _, p := range pathOwners {
 		if strings.HasPrefix(path, p.prefix) {
@@ -103,7 +101,7 @@ func PathOwner(path string) string {
 	return "A"
 }
 
-// commandOwners has the issue that implements each command.
+// commandOwners maps each command to the issue that implements it.
 var commandOwners = map[string]string{
 	"join": "C", "force-leave": "C", "keyring": "C", "operator": "C", "tls": "C", "rtt": "D", "config": "D",
 	"kv": "F", "session": "F", "event": "F", "watch": "F", "exec": "F", "lock": "F", "snapshot": "F",

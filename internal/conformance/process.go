@@ -21,25 +21,23 @@ import (
 )
 
 const (
-	// firstPort is below the ephemeral range, where outgoing connections of other
-	// processes could occupy it, and no recorded case uses it.
+	// firstPort is the lowest port assigned to agents. No recorded case uses it, and it is below
+	// the ephemeral range, so other processes' outgoing connections cannot take it.
 	firstPort = 27310
-	// portsPerAgent is the distance between the first ports of two agents.
+	// portsPerAgent is the size of the port block reserved for each agent.
 	portsPerAgent = 10
-	// readyTimeout is the time limit for the start of an agent. A healthy start takes
-	// less than a second; the limit keeps a broken build from using up the time of the
-	// run.
+	// readyTimeout is how long an agent may take to start. A healthy start takes less than a
+	// second; the limit keeps a broken build from stalling the whole run.
 	readyTimeout = 15 * time.Second
-	// stopTimeout is the time limit for an agent to end after a signal.
-	stopTimeout = 20 * time.Second
-	// pollInterval is the pause between two polls.
+	// stopTimeout is how long an agent may take to exit after a signal.
+	stopTimeout  = 20 * time.Second
 	pollInterval = 50 * time.Millisecond
-	// logTail is the number of log lines that a failure shows.
+	// logTail is the number of log lines included in a failure report.
 	logTail = 30
 )
 
-// Addresses assigns loopback addresses. The second number of an address depends on the
-// process ID, so that two runs on one machine do not collide.
+// Addresses allocates loopback addresses. The second octet is derived from the process ID, so
+// that concurrent runs on one machine do not collide.
 type Addresses struct{ n atomic.Uint32 }
 
 // Next returns an unused address in 127.0.0.0/8. It is never in 127.0.0.0/16, whose
@@ -80,7 +78,7 @@ type Agent struct {
 	wg     sync.WaitGroup
 }
 
-// newAgent returns an agent with ports for its index, and creates its folder.
+// newAgent creates an agent's directory and assigns it the port block selected by index.
 func newAgent(bin, name, ip, dir string, index int) (*Agent, error) {
 	a := &Agent{Name: name, IP: ip, Dir: filepath.Join(dir, name), bin: bin, work: dir, ports: map[string]int{}}
 	for i, p := range []string{"dns", "http", "server", "serf_lan", "serf_wan", "grpc", "grpc_tls", "https"} {
@@ -102,7 +100,7 @@ func (a *Agent) WriteConfig(cfg map[string]any) error {
 	return os.WriteFile(a.ConfigFile, raw, 0o600)
 }
 
-// Start starts the process. Its output goes to agent.log in the agent's folder.
+// Start starts the process. Its output goes to agent.log in a.Dir.
 func (a *Agent) Start() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -127,7 +125,7 @@ func (a *Agent) Start() error {
 	return nil
 }
 
-// Signal sends a signal and waits until the process has ended.
+// Signal sends sig to the process and waits for it to exit.
 func (a *Agent) Signal(sig syscall.Signal) error {
 	a.mu.Lock()
 	cmd, exited := a.cmd, a.exited
@@ -148,7 +146,7 @@ func (a *Agent) Signal(sig syscall.Signal) error {
 	return fmt.Errorf("agent %s did not end within %v after %v", a.Name, stopTimeout, sig)
 }
 
-// gone reports whether the process has ended.
+// gone reports whether the process has exited.
 func (a *Agent) gone() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -170,8 +168,8 @@ func (a *Agent) Tail() string {
 	return strings.Join(lines[max(0, len(lines)-logTail):], "\n")
 }
 
-// crash returns the part of the agent's log that reports a panic or a data race, or "".
-// After either, an agent may still answer correctly.
+// crash returns the part of the agent's log that reports a panic or a data race, or "" if there
+// is none. The log must be checked because an agent may still answer correctly afterwards.
 func (a *Agent) crash() string {
 	raw, err := os.ReadFile(filepath.Join(a.Dir, "agent.log"))
 	if err != nil {
@@ -185,7 +183,7 @@ func (a *Agent) crash() string {
 	return ""
 }
 
-// reportCrashes reports a failure for each agent whose log has a crash.
+// reportCrashes reports a failure for each agent whose log shows a panic or a data race.
 func (r *Runner) reportCrashes(suite, area, file string, agents []*Agent) {
 	for _, a := range agents {
 		if text := a.crash(); text != "" {
@@ -194,7 +192,7 @@ func (r *Runner) reportCrashes(suite, area, file string, agents []*Agent) {
 	}
 }
 
-// await polls until ok returns true. It fails if the process ends or the limit passes.
+// await polls until ok returns true. It fails if the process exits or limit elapses.
 func (a *Agent) await(ctx context.Context, limit time.Duration, ok func() bool) error {
 	deadline := time.Now().Add(limit)
 	for !ok() {

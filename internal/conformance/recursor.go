@@ -11,11 +11,10 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxChain is the number of CNAME records that a recursor follows, as the file format
-// defines it.
+// maxChain is the longest CNAME chain that a recursor follows, as defined by the file format.
 const maxChain = 10
 
-// ednsSize is the UDP size in a recursor's OPT record, as the file format defines it.
+// ednsSize is the UDP payload size that a recursor advertises, as defined by the file format.
 const ednsSize = 1232
 
 // recursor is a simulated upstream DNS server for UDP and TCP.
@@ -56,13 +55,13 @@ func startRecursor(spec RecursorSpec, ip string) (*recursor, error) {
 	for _, s := range []*dns.Server{r.tcp, r.udp} {
 		ready := make(chan struct{})
 		s.NotifyStartedFunc = func() { close(ready) }
-		r.done.Go(func() { _ = s.ActivateAndServe() }) // ends with Shutdown
+		r.done.Go(func() { _ = s.ActivateAndServe() }) // returns on Shutdown
 		<-ready
 	}
 	return r, nil
 }
 
-// Close stops the recursor and waits until it has ended.
+// Close stops the recursor and waits for its goroutines to exit.
 func (r *recursor) Close() {
 	if r.udp == nil {
 		return

@@ -12,9 +12,9 @@ type Outcome int
 
 const (
 	Passed   Outcome = iota
-	Failed           // differs from its recording although its issue is built
+	Failed           // required to pass, but differs from its recording
 	NotYet           // belongs to a later issue; differs or was not run
-	Deviates         // differs on purpose, as testdata/deviations.json defines
+	Deviates         // differs deliberately, as listed in testdata/deviations.json
 )
 
 // Result is the outcome of a case or step, with the reasons.
@@ -42,8 +42,8 @@ func (r *Report) Add(res Result) {
 	r.results = append(r.results, res)
 }
 
-// Note adds a remark to the report, for example on a setup step that needs a part which
-// is not built yet.
+// Note adds a remark to the report, for example about a setup step that needs an unimplemented
+// feature.
 func (r *Report) Note(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +128,7 @@ func (r *Report) String() string {
 	return b.String()
 }
 
-// Waiting returns the cases of later issues that were run, with their differences.
+// Waiting lists the NotYet cases that were run, and how each differs from its recording.
 func (r *Report) Waiting() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

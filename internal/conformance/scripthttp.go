@@ -20,11 +20,10 @@ import (
 )
 
 const (
-	// httpTimeout is the time limit of a request. The blocking queries in the recorded
-	// cases are much shorter.
+	// httpTimeout bounds each request. The recorded blocking queries are much shorter.
 	httpTimeout = 60 * time.Second
-	// cliTimeout and cliAfterInterrupt are the time limits of a command, as the file
-	// format defines them.
+	// cliTimeout bounds a command's total run time, and cliAfterInterrupt its run time after
+	// SIGINT. Both are defined by the file format.
 	cliTimeout, cliAfterInterrupt = 60 * time.Second, 10 * time.Second
 )
 

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// eventuallyPause is the pause between two attempts, as the file format defines it.
+	// eventuallyPause is the delay between retries of a step, as defined by the file format.
 	eventuallyPause = 250 * time.Millisecond
-	// backgroundHead is the time that a background request gets to reach the agent
-	// before the next step.
+	// backgroundHead is the head start that lets a background request reach the agent before
+	// the next step runs.
 	backgroundHead = 150 * time.Millisecond
 )
 
-// scriptRun holds the running agents and the state of an HTTP or command line file.
+// scriptRun holds the agents and state of a running Script.
 type scriptRun struct {
 	*Runner
 	s       *Script
@@ -68,11 +68,11 @@ func (r *Runner) RunScript(ctx context.Context, s *Script) {
 
 func (x *scriptRun) close() {
 	for _, a := range x.list {
-		_ = a.Signal(syscall.SIGKILL) // the data of a script is not needed any more
+		_ = a.Signal(syscall.SIGKILL) // the script's data is disposable
 	}
 	x.reportCrashes(x.suite, x.s.Area, x.s.Name, x.list)
 	x.client.CloseIdleConnections()
-	x.wg.Wait() // the agents have ended, so background requests end too
+	x.wg.Wait() // background requests return once the agents have exited
 }
 
 func (x *scriptRun) open(ctx context.Context) error {
@@ -91,7 +91,7 @@ func (x *scriptRun) open(ctx context.Context) error {
 		x.specs[x.s.Agents[i].Name] = &x.s.Agents[i]
 	}
 	if len(names) == 0 {
-		names = []string{"a"} // files without agents still use the address and ports of one
+		names = []string{"a"} // scripts without agents still need an address and ports
 	}
 	for i, name := range names {
 		a, err := newAgent(x.Bin, name, x.Addresses.Next(), dir, i)
@@ -123,8 +123,7 @@ func (x *scriptRun) open(ctx context.Context) error {
 	return nil
 }
 
-// firstToken returns a token from the configuration with which the runner can read, or
-// "".
+// firstToken returns a configured token that the runner can use for reads, or "" if there is none.
 func firstToken(config map[string]any) string {
 	acl, _ := config["acl"].(map[string]any)
 	tokens, _ := acl["tokens"].(map[string]any)
@@ -152,7 +151,7 @@ func (x *scriptRun) start(ctx context.Context, a *Agent, spec *ScriptAgent) erro
 	config := x.configs[spec.Name]
 	acl, _ := config["acl"].(map[string]any)
 	enabled, _ := acl["enabled"].(bool)
-	limit := 5 * time.Second // limits of the file format for the registration of the agent's node
+	limit := 5 * time.Second // how long to wait for node registration, per the file format
 	if enabled {
 		limit = 2 * time.Second
 	}
@@ -267,8 +266,8 @@ func (x *scriptRun) agentOf(st *Step) *Agent {
 	return x.list[0]
 }
 
-// judge runs a step, compares the answer and captures variables. It repeats the step
-// until the answer is correct or the step's time limit passes.
+// judge runs a step, checks the answer and captures variables. It retries until the answer
+// matches or the step times out.
 func (x *scriptRun) judge(ctx context.Context, st *Step, dev *Deviation) string {
 	expect := *st.Expect
 	if dev != nil {
@@ -322,14 +321,14 @@ func (x *scriptRun) perform(ctx context.Context, st *Step) answer {
 	return ans
 }
 
-// environment returns the environment of a command. It has only the variables that the
-// file format defines.
+// environment returns a command's environment, limited to the variables that the file format
+// defines.
 func (x *scriptRun) environment(st *Step) []string {
 	env := map[string]string{"HOME": x.dir, "PATH": os.Getenv("PATH")}
 	if a := x.agentOf(st); a != nil {
 		env["CONSUL_HTTP_ADDR"] = a.Addr("http")
 	}
-	env["GORACE"] = "atexit_sleep_ms=0" // with a second for each command, coordinates would arrive sooner than recorded
+	env["GORACE"] = "atexit_sleep_ms=0" // a 1 s exit delay per command would make coordinates appear at an earlier step
 	maps.Copy(env, st.Env)
 	var out []string
 	for _, k := range sortedKeys(env) {
@@ -338,8 +337,8 @@ func (x *scriptRun) environment(st *Step) []string {
 	return out
 }
 
-// capture stores a part of an answer in a variable. It returns an error text if that
-// part is empty.
+// capture stores the part of ans selected by c in a variable. It returns an error message if
+// that part is empty.
 func (x *scriptRun) capture(c Capture, ans answer) string {
 	text := string(ans.body)
 	if ans.header == nil {
@@ -369,7 +368,7 @@ func (x *scriptRun) capture(c Capture, ans answer) string {
 	return ""
 }
 
-// scalar returns a JSON value as the text of a variable.
+// scalar formats a JSON value as a string for storing in a variable.
 func scalar(v any) string {
 	switch s := v.(type) {
 	case nil:

@@ -32,9 +32,8 @@ func (o *OutputExpect) Judge(expand func(string) string, out string) string {
 	return matchPatterns(o.Patterns, out)
 }
 
-// matchLines looks for the wanted lines in the output. They must appear in order, with
-// other lines between them, or in any order if Unordered is set. Each line of the
-// output matches once.
+// matchLines looks for the expected lines in out. They need not be adjacent, but must appear in
+// order unless o.Unordered is set. Each output line can be matched only once.
 func matchLines(o *OutputExpect, expand func(string) string, out string) string {
 	got := normalLines(out)
 	used := make([]bool, len(got))
@@ -86,8 +85,8 @@ func matchPatterns(patterns []string, text string) string {
 	return ""
 }
 
-// clip cuts a text for a failure message after 1,500 bytes, which is enough for the
-// start of a usage text.
+// clip truncates s to 1,500 bytes for a failure message, enough to show the start of a
+// command's usage text.
 func clip(s string) string {
 	if len(s) > 1500 {
 		return s[:1500] + "..."

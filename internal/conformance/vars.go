@@ -23,14 +23,14 @@ type Vars struct {
 // NewVars returns an empty set of variables.
 func NewVars() *Vars { return &Vars{values: map[string]string{}, ports: map[string]bool{}} }
 
-// Set sets a variable.
+// Set defines the value that ${name} expands to.
 func (v *Vars) Set(name, value string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.values[name] = value
 }
 
-// SetPort sets a variable that becomes a number in a configuration.
+// SetPort is like Set, but ExpandValue expands the variable to a JSON number.
 func (v *Vars) SetPort(name string, port int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -56,7 +56,7 @@ func (v *Vars) Expand(s string) string {
 	})
 }
 
-// ExpandAll expands each string of a list.
+// ExpandAll returns a new slice with Expand applied to each string.
 func (v *Vars) ExpandAll(in []string) []string {
 	out := make([]string, len(in))
 	for i, s := range in {

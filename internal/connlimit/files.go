@@ -2,8 +2,8 @@ package connlimit
 
 import "syscall"
 
-// FileShare returns how many connections a listener may have: one of parts equal parts
-// of the process's file limit, and at most most. The rest of the limit stays for files.
+// FileShare returns a connection limit for a listener: the process's file descriptor limit
+// divided by parts, capped at the second argument. The remaining descriptors are left for files.
 func FileShare(parts, most int) int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur > uint64(most)*uint64(parts) {

@@ -1,10 +1,10 @@
-// Package connlimit limits the connections of a listener, in all and by address. A
-// connection above a limit is refused before its first byte is read. Where a protocol
-// reports which of its connections are busy, idle ones give way to new ones, and the
-// memory that they may hold is bounded.
+// Package connlimit limits a listener's connections, in total and per client address. A
+// connection that exceeds a limit is refused before its first byte is read. If the protocol
+// reports which connections are busy, idle ones can be evicted to make room for new ones,
+// and the memory they hold is bounded.
 //
-// Rate and Sources limit how often something happens, in all and by address.
-// Deadlines belong to the protocol behind the listener.
+// Rate and Sources are rate limiters, global and per address respectively.
+// Setting deadlines is left to the protocol served on the listener.
 package connlimit
 
 import (
@@ -17,31 +17,31 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Limits of one Limiter. Zero means no limit.
+// Limits configures a Limiter. A zero field means no limit.
 type Limits struct {
 	Total      int
 	PerAddress int
-	// Replace closes an idle connection, not the new one, when Total is reached: one
-	// from an address with more idle connections than that of the new one, or with few
-	// if there is no such address. The protocol must report its work by Busy.
+	// Replace evicts an idle connection instead of refusing the new one when Total is reached.
+	// The victim comes from an address with more idle connections than the newcomer's or, failing
+	// that, from any address if the newcomer's has few. The protocol must call Conn.Busy.
 	Replace bool
-	// WaitingBytes limits the bytes that all idle connections have sent.
+	// WaitingBytes limits the total number of bytes read from idle connections.
 	WaitingBytes int64
 }
 
-// fairShare is what each idle connection may send in any case: the header of an
-// ordinary request, so that a flood closes only connections that are part of it.
+// fairShare is how many bytes an idle connection may send regardless of WaitingBytes. It fits an
+// ordinary request header, so that during a flood only the flood's own connections are closed.
 const fairShare = 8 << 10
 
 const (
-	// few idle connections of an address are safe from other addresses, as long as
-	// there are others to close.
+	// few is the idle connection count below which an address may evict the longest-idle
+	// connection, even if no address with more idle connections is found.
 	few = 8
-	// looked is how many of the connections that are idle for longest are considered.
+	// looked is how many of the longest-idle connections are considered for eviction.
 	looked = 32
 )
 
-// Limiter has one set of limits for one or several listeners.
+// Limiter enforces one set of limits across one or more listeners.
 type Limiter struct {
 	refused func(net.Conn, netip.Addr)
 	held    atomic.Int64 // bytes read by idle connections
@@ -52,11 +52,11 @@ type Limiter struct {
 	total   int
 	byAddr  map[netip.Addr]int
 	waits   map[netip.Addr]int // idle connections by address
-	waiting list.List          // of *Conn, the one that is idle for longest first
+	waiting list.List          // of *Conn, longest idle first
 }
 
-// New returns a limiter. refused is called with each connection above a limit and
-// closes it; it must not block. nil closes it without a reply.
+// New returns a Limiter that passes each over-limit connection to the refused callback, which
+// must close it and must not block. If refused is nil, the connection is closed without a reply.
 func New(limits Limits, refused func(net.Conn, netip.Addr)) *Limiter {
 	if refused == nil {
 		refused = func(c net.Conn, _ netip.Addr) { _ = c.Close() } // the peer needs no reply
@@ -74,11 +74,11 @@ func (d *Limiter) SetLimits(l Limits) {
 	d.bytes.Store(l.WaitingBytes)
 }
 
-// Listen wraps l. Accept skips connections above a limit.
+// Listen wraps l in a listener whose Accept skips connections that exceed a limit.
 func (d *Limiter) Listen(l net.Listener) net.Listener { return &listener{Listener: l, limiter: d} }
 
-// Limit wraps l with limits of its own. A connection above a limit is closed at once,
-// and refused is called with its address.
+// Limit wraps l with a dedicated Limiter. A connection that exceeds a limit is closed
+// immediately and its address is passed to the refused callback, if non-nil.
 func Limit(l net.Listener, limits Limits, refused func(addr netip.Addr)) net.Listener {
 	return New(limits, func(c net.Conn, a netip.Addr) {
 		_ = c.Close() // the peer needs no reply
@@ -114,7 +114,7 @@ func remote(c net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// enter accepts a connection, or passes it to refused and returns nil.
+// enter admits raw and wraps it. If a limit is exceeded, it calls d.refused and returns nil.
 func (d *Limiter) enter(raw net.Conn) *Conn {
 	c := &Conn{Conn: raw, limiter: d, addr: remote(raw)}
 	d.mu.Lock()
@@ -135,7 +135,7 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 	}
 	d.mu.Unlock()
 	if gone != nil {
-		_ = gone.Conn.Close() // the goroutine that serves it gets an error
+		_ = gone.Conn.Close() // the goroutine serving the evicted connection sees an error
 	}
 	if !ok {
 		d.refused(raw, c.addr)
@@ -145,10 +145,9 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 	return c
 }
 
-// yielding returns the connection that a new one from an address replaces, or nil. An
-// address with many idle connections loses one to an address with fewer. Connections of
-// one address never replace each other: a flood would keep the process busy with that.
-// d.mu is held.
+// yielding returns the idle connection to evict for a new one from newcomer, or nil. An address
+// with many idle connections loses one to an address with fewer, but never to itself, since a
+// flood would then keep the process busy evicting. d.mu must be held.
 func (d *Limiter) yielding(newcomer netip.Addr) *Conn {
 	if !d.limits.Replace {
 		return nil
@@ -165,7 +164,7 @@ func (d *Limiter) yielding(newcomer netip.Addr) *Conn {
 	return nil
 }
 
-// leave removes a connection. d.mu is held.
+// leave releases c's slot. It is idempotent. d.mu must be held.
 func (d *Limiter) leave(c *Conn) {
 	if c.left {
 		return
@@ -178,7 +177,7 @@ func (d *Limiter) leave(c *Conn) {
 	}
 }
 
-// wait adds a connection to the idle ones. d.mu is held.
+// wait appends c to the idle list. d.mu must be held.
 func (d *Limiter) wait(c *Conn) {
 	if d.limits.Replace && !c.left && c.place == nil {
 		c.place = d.waiting.PushBack(c)
@@ -186,7 +185,7 @@ func (d *Limiter) wait(c *Conn) {
 	}
 }
 
-// work removes a connection from the idle ones. d.mu is held.
+// work removes c from the idle list. d.mu must be held.
 func (d *Limiter) work(c *Conn) {
 	if c.place == nil {
 		return
@@ -198,20 +197,19 @@ func (d *Limiter) work(c *Conn) {
 	}
 }
 
-// Conn is an accepted connection. It is idle until Busy.
+// Conn is an accepted connection. It counts as idle until Busy is called.
 type Conn struct {
 	net.Conn
 	limiter *Limiter
 	addr    netip.Addr
-	reads   atomic.Bool  // whether reads count as those of an idle connection
-	held    atomic.Int64 // bytes counted so
+	reads   atomic.Bool  // whether reads count toward Limits.WaitingBytes
+	held    atomic.Int64 // this connection's share of limiter.held
 
-	place *list.Element // guarded by limiter.mu, as left is
+	place *list.Element // place and left are guarded by limiter.mu
 	left  bool
 }
 
-// ConnOf returns the Conn below c, which may have layers such as TLS above it; nil if
-// there is none.
+// ConnOf unwraps layers such as TLS and returns the underlying Conn, or nil if there is none.
 func ConnOf(c net.Conn) *Conn {
 	for c != nil {
 		switch t := c.(type) {
@@ -226,8 +224,8 @@ func ConnOf(c net.Conn) *Conn {
 	return nil
 }
 
-// Known stops counting what the connection reads as idle: its request's header is
-// complete. It does nothing for a nil Conn.
+// Known signals that the request header is complete, so c's reads no longer count toward
+// Limits.WaitingBytes. It does nothing for a nil Conn.
 func (c *Conn) Known() {
 	if c == nil {
 		return
@@ -236,7 +234,7 @@ func (c *Conn) Known() {
 	c.limiter.held.Add(-c.held.Swap(0))
 }
 
-// Busy marks the connection as working on a request, so that no other one replaces it.
+// Busy marks the connection as serving a request, which protects it from eviction.
 // It does nothing for a nil Conn.
 func (c *Conn) Busy() {
 	if c == nil {
@@ -259,7 +257,7 @@ func (c *Conn) Idle() {
 	c.limiter.wait(c)
 }
 
-// Read reads from the connection and counts the bytes that idle connections have sent.
+// Read implements net.Conn. Bytes read while c is idle count toward Limits.WaitingBytes.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n <= 0 || !c.reads.Load() {
@@ -273,7 +271,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the connection and frees its place.
+// Close closes the connection and releases its slot in the Limiter.
 func (c *Conn) Close() error {
 	err := c.Conn.Close()
 	c.Known()

@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// Rate allows a number of events a second, and a burst at once. A nil Rate has no
-// limit.
+// Rate is a token-bucket rate limiter. A nil Rate allows everything.
 type Rate struct {
 	perSecond, burst float64
 
 	mu    sync.Mutex
-	level float64 // events allowed now
+	level float64 // tokens in the bucket
 	last  time.Time
 }
 
-// NewRate returns a rate; below 0 a second there is no limit. A burst below 1 means the
-// events of one second.
+// NewRate returns a Rate that allows perSecond events per second, or nil (no limit) if perSecond
+// is negative. A burst below 1 defaults to one second's worth of events.
 func NewRate(perSecond float64, burst int) *Rate {
 	if perSecond < 0 || math.IsInf(perSecond, 1) || math.IsNaN(perSecond) {
 		return nil
@@ -35,7 +34,7 @@ func NewRate(perSecond float64, burst int) *Rate {
 	return &Rate{perSecond: perSecond, burst: b, level: b}
 }
 
-// Allow reports whether one more event may happen at a moment, and counts it.
+// Allow reports whether an event may happen at time now and, if so, consumes a token.
 func (r *Rate) Allow(now time.Time) bool {
 	if r == nil {
 		return true
@@ -55,7 +54,7 @@ func (r *Rate) Allow(now time.Time) bool {
 	return true
 }
 
-// LimitWriter returns a writer that drops what exceeds the rate.
+// LimitWriter wraps out in a writer that silently drops Write calls in excess of rate.
 func LimitWriter(out io.Writer, rate *Rate) io.Writer { return &limitedWriter{out, rate} }
 
 type limitedWriter struct {
@@ -70,21 +69,21 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 	return w.out.Write(p)
 }
 
-// maxSources is how many addresses have a rate of their own, in about 1 MiB. Beyond
-// that the one that was quiet for longest is forgotten.
+// maxSources is the maximum number of tracked addresses, which take about 1 MiB. Beyond that,
+// the least recently seen address is evicted.
 const maxSources = 8192
 
-// sourceBits6 is the part of an IPv6 address that counts as one source: a client
-// usually has a whole /64.
+// sourceBits6 is the IPv6 prefix length that counts as one source, since a client usually
+// controls a whole /64.
 const sourceBits6 = 64
 
-// Sources has a Rate for each source address. A nil Sources has no limit.
+// Sources rate-limits each source address separately. A nil Sources allows everything.
 type Sources struct {
 	perSecond float64
 
 	mu     sync.Mutex
 	byAddr map[netip.Addr]*list.Element
-	order  list.List // of *source, the one that was quiet for longest first
+	order  list.List // of *source, least recently seen first
 }
 
 type source struct {
@@ -92,7 +91,8 @@ type source struct {
 	rate *Rate
 }
 
-// NewSources returns rates for sources; below 0 a second there is no limit.
+// NewSources returns a limiter that allows each source perSecond events per second, or nil
+// (no limit) if perSecond is negative.
 func NewSources(perSecond float64) *Sources {
 	if NewRate(perSecond, 0) == nil {
 		return nil
@@ -100,8 +100,8 @@ func NewSources(perSecond float64) *Sources {
 	return &Sources{perSecond: perSecond, byAddr: map[netip.Addr]*list.Element{}}
 }
 
-// Allow reports whether one more event from an address may happen at a moment, and
-// counts it. Clients without an address have no limit.
+// Allow is like Rate.Allow for the given source address. Clients without a valid address are
+// not limited.
 func (s *Sources) Allow(from netip.Addr, now time.Time) bool {
 	if s == nil || !from.IsValid() {
 		return true
@@ -131,7 +131,7 @@ func (s *Sources) of(addr netip.Addr) *Rate {
 	return one.rate
 }
 
-// Len returns the number of sources with a rate.
+// Len returns the number of tracked sources.
 func (s *Sources) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,13 +9,13 @@ import (
 	"consul.internal/catalog"
 )
 
-// Doer is a Client, or a wrapper of one that adds time limits or retries.
+// Doer is implemented by Client and by wrappers that add timeouts or retries.
 type Doer interface {
 	Do(ctx context.Context, method, path string, in, out any) (Meta, error)
 }
 
-// ReadNode returns a node with its services and checks, or nil if it does not exist. filtered
-// reports that ACLs hide some of its services.
+// ReadNode returns the named node with its services and checks, or nil if it does not exist.
+// The filtered result reports whether ACLs hid some of its services.
 func ReadNode(ctx context.Context, c Doer, name string) (n *catalog.Inventory, filtered bool, err error) {
 	var node struct {
 		Node     *catalog.Node

@@ -1,8 +1,8 @@
-// Package consulhttp sends requests to the HTTP API of a cluster of any version of Consul.
+// Package consulhttp is a minimal HTTP API client for clusters running any version of Consul.
 //
-// Unlike the official client it takes no token from the environment and follows no redirect, so
-// that the token of one cluster never reaches another. It bounds the size of answers, and leaves
-// their types to the caller.
+// Unlike the official client, it neither reads a token from the environment nor follows redirects,
+// so one cluster's token never reaches another. It limits the size of responses and decodes them
+// into types supplied by the caller.
 package consulhttp
 
 import (
@@ -24,7 +24,7 @@ import (
 	"time"
 )
 
-// TLS has the files for HTTPS.
+// TLS holds the client's HTTPS settings.
 type TLS struct {
 	CAFile     string `hcl:"ca_file" doc:"authority of the agents' certificates; default is those of the system"`
 	CertFile   string `hcl:"cert_file" doc:"client certificate, if the agents require one"`
@@ -35,7 +35,7 @@ type TLS struct {
 // Dial opens a TCP connection.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-// Transport reads the files and returns a transport. dial is optional.
+// Transport loads the certificate files and returns a transport that uses them. dial may be nil.
 func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 	cfg := &tls.Config{ServerName: t.ServerName}
 	if t.CAFile != "" {
@@ -68,9 +68,9 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 	}, nil
 }
 
-// ParseAddress returns the URL for "HOST", "HOST:PORT" or a URL.
+// ParseAddress converts "HOST", "HOST:PORT" or a URL to the base URL of an HTTP API.
 func ParseAddress(text string) (string, error) {
-	if strings.ContainsAny(text, "@?#") { // not quoted, because it may have a password or token
+	if strings.ContainsAny(text, "@?#") { // don't echo text: it may contain a password or token
 		return "", errors.New("the address has a user or parameters: write http://HOST:PORT or https://HOST:PORT, and give the token separately")
 	}
 	full, bare := text, !strings.Contains(text, "://")
@@ -96,26 +96,26 @@ type Client struct {
 	Token      string
 	Datacenter string // optional; default is the agent's
 	Transport  http.RoundTripper
-	MaxAnswer  int64 // in bytes; default 64 MiB, some 30,000 instances
+	MaxAnswer  int64 // response size limit in bytes; default 64 MiB, about 30,000 instances
 }
 
-// Meta has the headers of an answer.
+// Meta is the metadata parsed from a response's headers.
 type Meta struct {
-	Index        uint64 // 0 if the answer has none
+	Index        uint64 // X-Consul-Index, or 0 if absent
 	Filtered     bool   // ACLs have removed results
-	DefaultAllow bool   // the agent says that its default policy is "allow"
+	DefaultAllow bool   // the agent's default ACL policy is "allow"
 }
 
-// StatusError is an answer with another status than 200.
+// StatusError is returned for a response with a status other than 200.
 type StatusError struct {
 	Code       int
 	Text       string
-	RetryAfter time.Duration // 0 if the answer names none; a minute at most
+	RetryAfter time.Duration // 0 if the header is absent; capped at one minute
 }
 
 func (e *StatusError) Error() string { return fmt.Sprintf("status %d %q", e.Code, e.Text) }
 
-// Status returns the answer that err reports. Its Code is 0 for other errors.
+// Status returns the StatusError in err's chain, or the zero value if there is none.
 func Status(err error) StatusError {
 	if e, ok := errors.AsType[*StatusError](err); ok {
 		return *e
@@ -123,8 +123,8 @@ func Status(err error) StatusError {
 	return StatusError{}
 }
 
-// Do sends a request to an escaped path, which may have parameters. in is the body: nil, bytes, or
-// a value for JSON. The answer is decoded into out, unless that is nil.
+// Do sends a request for path, which must be escaped and may include a query string. The body,
+// in, is nil, a []byte, or a value to encode as JSON. The response is decoded into out if non-nil.
 func (c *Client) Do(ctx context.Context, method, path string, in, out any) (Meta, error) {
 	req, err := c.request(ctx, method, path, in)
 	if err != nil {
@@ -148,7 +148,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) (Meta
 		err = dec.Decode(out)
 	}
 	if err == nil {
-		_, err = io.Copy(io.Discard, body) // so that the connection is used again
+		_, err = io.Copy(io.Discard, body) // drain so that the connection can be reused
 	}
 	switch {
 	case body.N == 0:
@@ -184,6 +184,6 @@ func (c *Client) refusal(resp *http.Response) error {
 	if c.Token != "" {
 		text = strings.ReplaceAll(text, c.Token, "hidden")
 	}
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 for a date
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if the value is an HTTP date
 	return &StatusError{Code: resp.StatusCode, Text: text[:min(len(text), 400)], RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second}
 }

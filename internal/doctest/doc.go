@@ -1,30 +1,30 @@
-// Package doctest holds the documents to their word: every fenced block of
-// README.md and docs/*.md is taken for what its info string says.
+// Package doctest tests the examples in the documentation. Every fenced block in
+// README.md and docs/*.md is checked according to its info string:
 //
-//	hcl, json       a configuration: the loader must take it without a warning
-//	hcl server      the same, for a server
-//	hcl rules       ACL rules
-//	hcl entry       a config entry
-//	json data       some JSON
-//	sh              commands: each must succeed
-//	console         lines behind "$ " are commands, the others what they print;
-//	                "..." stands for anything. Asked again for some seconds
-//	sh install=WHY  what cannot be run here, such as apt: parsed, the options of
-//	                consul and the targets of make looked up
-//	conf, yaml, text  other programs' files, and what is nobody's language
+//	hcl, json          agent configuration; must load without a warning
+//	hcl server         the same, for a server
+//	hcl rules          ACL rules
+//	hcl entry          a config entry
+//	json data          arbitrary JSON
+//	sh                 commands, each of which must succeed
+//	console            commands prefixed with "$ ", followed by their output, in which
+//	                   "..." matches anything; retried for a few seconds
+//	sh install=WHY     commands that cannot run here, such as apt; they are parsed, and
+//	                   their consul flags and make targets must exist
+//	conf, yaml, text   other programs' files and plain text
 //
-// Further words:
+// The info string may also contain these options:
 //
-//	file=PATH       the block is put there, on the page's machine
-//	on=NAME,NAME    on these machines instead of the page's first one
-//	together        on all of them at once; else one after the other
-//	background      not waited for; ended with the page
-//	needs=PROGRAM   run where the machine has the program, else skipped aloud
+//	file=PATH          write the block to PATH on the page's machine
+//	on=NAME,NAME       use these machines instead of the page's first one
+//	together           run on those machines concurrently rather than in turn
+//	background         do not wait for the command; stop it at the end of the page
+//	needs=PROGRAM      run only if PROGRAM is installed; otherwise report a skip
 //
-// The commands of a page are run one after the other, as a reader would: in
-// network, mount and process namespaces of the page's own, where agents listen on
-// the ports that everybody knows. testdata/PAGE.sh says which machines there are
-// and what was done before. It takes root; without it the run is skipped aloud.
+// A page's commands run in order, as a reader would type them. Each page gets its own
+// network, mount and PID namespaces, so agents can listen on the default ports.
+// testdata/PAGE.sh defines the page's machines and initial setup. Running the commands
+// requires root; without it the test reports a skip.
 //
 // There is nothing to import here.
 package doctest

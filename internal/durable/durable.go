@@ -1,6 +1,6 @@
 // Package durable writes small files so that a power cut at any moment leaves either
-// the old or the new content, never a mixture or an empty file. Many records belong in
-// the log, not here.
+// the old or the new content, never a mixture or an empty file. Large numbers of records
+// belong in the log instead.
 package durable
 
 import (
@@ -12,13 +12,13 @@ import (
 	"sync"
 )
 
-// Modes below a data directory, which may have tokens and keys.
+// Permissions for the contents of a data directory, which may include tokens and keys.
 const (
 	FileMode fs.FileMode = 0o600
 	DirMode  fs.FileMode = 0o700
 )
 
-// MkdirAll creates dir and its parents with DirMode, and syncs their entries.
+// MkdirAll creates dir and any missing parents with DirMode, then syncs dir's parent.
 func MkdirAll(dir string) error {
 	if err := os.MkdirAll(dir, DirMode); err != nil {
 		return err
@@ -26,24 +26,24 @@ func MkdirAll(dir string) error {
 	return syncDir(filepath.Dir(dir))
 }
 
-// WriteFile replaces the file at path by data: temporary file, fsync, rename, fsync of
-// the directory.
+// WriteFile atomically replaces the file at path with data. It writes and syncs a temporary
+// file, renames it, and syncs the directory.
 func WriteFile(path string, data []byte) error {
 	return WriteFiles(map[string][]byte{path: data})
 }
 
-// parallel is how many files WriteFiles syncs at the same time: file systems write
-// what is synced together in one go.
+// parallel is how many files WriteFiles syncs concurrently. File systems batch concurrent
+// syncs into a single commit.
 const parallel = 32
 
-// WriteFiles replaces many files, by path. It takes hardly longer than a single one.
-// After an error some files may have been replaced.
+// WriteFiles is like WriteFile for many files, keyed by path, and takes barely longer.
+// On error, some of the files may already have been replaced.
 func WriteFiles(files map[string][]byte) error {
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex
 		errs  []error
-		temps = make(map[string]string, len(files)) // by path
+		temps = make(map[string]string, len(files)) // final path to temporary path
 		slots = make(chan struct{}, parallel)
 	)
 	for path, data := range files {
@@ -81,7 +81,7 @@ func WriteFiles(files map[string][]byte) error {
 	return errors.Join(errs...)
 }
 
-// writeTemp writes and syncs a temporary file beside path.
+// writeTemp writes and syncs a temporary file in the same directory as path.
 func writeTemp(path string, data []byte) (name string, err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*") // CreateTemp's mode is FileMode
 	if err != nil {

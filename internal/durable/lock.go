@@ -11,15 +11,14 @@ import (
 	"syscall"
 )
 
-// lockFile is the file that Lock locks in a directory.
+// lockFile is the name of the file that LockDir locks.
 const lockFile = "lock"
 
-// Lock is the exclusive right to use a directory. It ends with the process or by
-// Unlock.
+// Lock is an exclusive lock on a directory, held until Unlock is called or the process exits.
 type Lock struct{ f *os.File }
 
-// LockDir locks dir, and creates it if it is missing. If another process has the lock,
-// the error names it.
+// LockDir locks dir, creating it if necessary. If another process holds the lock, the error
+// includes that process's PID.
 func LockDir(dir string) (*Lock, error) {
 	if err := MkdirAll(dir); err != nil {
 		return nil, explain(dir, err)
@@ -36,7 +35,7 @@ func LockDir(dir string) (*Lock, error) {
 		}
 		return nil, fmt.Errorf("could not lock %s: %w", path, err)
 	}
-	// The number is only for the error message above.
+	// The PID is recorded only for the error message above.
 	if err := errors.Join(f.Truncate(0), writeAt(f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
 		return nil, fmt.Errorf("could not write %s: %w", path, errors.Join(err, f.Close()))
 	}
@@ -58,9 +57,9 @@ func writeAt(f *os.File, s string) error {
 	return err
 }
 
-// holder returns the process that has the lock, for a message.
+// holder formats the PID in the lock file for an error message, or returns "" if there is none.
 func holder(f *os.File) string {
-	b := make([]byte, 32) // a process ID and a line end
+	b := make([]byte, 32) // enough for a PID and a newline
 	n, _ := f.ReadAt(b, 0)
 	if pid := strings.TrimSpace(string(b[:n])); pid != "" {
 		return " (pid " + pid + ")"
@@ -68,7 +67,7 @@ func holder(f *os.File) string {
 	return ""
 }
 
-// explain adds to an error what to do about it.
+// explain wraps err with the directory's name and, for a permission error, a suggested fix.
 func explain(dir string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("directory %s cannot be written by user ID %d: run as its owner, or give it to that user (chown -R): %w", dir, os.Geteuid(), err)
@@ -76,7 +75,7 @@ func explain(dir string, err error) error {
 	return fmt.Errorf("directory %s cannot be used: %w", dir, err)
 }
 
-// Rename gives a synced file its final name durably.
+// Rename renames an already synced file and syncs the destination directory.
 func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err

@@ -10,34 +10,34 @@ import (
 type Kind string
 
 const (
-	// Invalid: the request is wrong; sending it again will not help.
+	// Invalid means that the request is malformed; retrying will not help.
 	Invalid Kind = "invalid"
-	// Denied: the token does not permit the request.
+	// Denied means that the token does not permit the request.
 	Denied Kind = "permission denied"
-	// NotFound: the requested object does not exist.
+	// NotFound means that the requested object does not exist.
 	NotFound Kind = "not found"
-	// Conflict: the state does not permit the change.
+	// Conflict means that the current state does not permit the change.
 	Conflict Kind = "conflict"
-	// NotLeader: this server is not the leader, which can do it.
+	// NotLeader means that the request needs the leader but reached another server.
 	NotLeader Kind = "not the leader"
-	// NoLeader: the datacenter has no leader now.
+	// NoLeader means that the datacenter currently has no leader.
 	NoLeader Kind = "no leader"
-	// NoRoute: no path leads to the datacenter.
+	// NoRoute means that there is no route to the datacenter.
 	NoRoute Kind = "no route"
-	// Unavailable: the other side cannot answer now; try later.
+	// Unavailable means that the peer cannot answer right now; retry later.
 	Unavailable Kind = "unavailable"
-	// RateLimited: too many requests; slow down.
+	// RateLimited means that there are too many requests; the caller should back off.
 	RateLimited Kind = "rate limited"
-	// Overloaded: too many requests for the only server that could answer; slow down.
+	// Overloaded is like RateLimited, but no other server could answer the request instead.
 	Overloaded Kind = "overloaded"
-	// Unknown: the outcome of a write is not known; it may or may not have happened.
+	// Unknown means that a write may or may not have taken effect.
 	Unknown Kind = "unknown outcome"
 )
 
 // Error makes a Kind usable as the target of errors.Is.
 func (k Kind) Error() string { return string(k) }
 
-// kinded joins a kind to an error without changing its text.
+// kinded attaches a Kind to an error without changing its message.
 type kinded struct {
 	kind Kind
 	err  error
@@ -52,12 +52,13 @@ func (e *kinded) Is(target error) bool {
 	return ok && k == e.kind
 }
 
-// Newf returns an error of a kind. The format may wrap with %w.
+// Newf is like fmt.Errorf, including support for %w, but the error has the given kind.
 func Newf(kind Kind, format string, args ...any) error {
 	return &kinded{kind: kind, err: fmt.Errorf(format, args...)}
 }
 
-// With gives err a kind; nil stays nil. The outermost kind wins in Of.
+// With wraps err with kind, which Of then reports instead of any inner kind. It returns nil if
+// err is nil.
 func With(kind Kind, err error) error {
 	if err == nil {
 		return nil

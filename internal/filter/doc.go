@@ -1,4 +1,4 @@
-// Package filter applies the boolean expressions of ?filter to values, by their JSON
-// names. It uses the language of go-bexpr, limits its cost, and checks each selector
-// against the type first.
+// Package filter evaluates the boolean expressions of the ?filter parameter against Go values,
+// selecting fields by their JSON names. It uses the go-bexpr language, limits the cost of an
+// expression, and checks each selector against the value's type up front.
 package filter

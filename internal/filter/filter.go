@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	// maxLength limits an expression. Programs list the IDs that they want; this has
-	// room for a thousand. The parser recurses with depth.
+	// maxLength is the maximum length of an expression in bytes, which also bounds the parser's
+	// recursion. Programs often list the IDs they want; this leaves room for a thousand.
 	maxLength = 32 << 10
 	// maxSteps limits the work of parsing a malicious expression.
 	maxSteps = 1_000_000
-	// maxRewritten does the same for an expression after the rewriter, which makes it
-	// longer where selectors run through lists.
+	// maxRewritten is like maxSteps for the rewritten expression, which is longer wherever a
+	// selector traverses a list.
 	maxRewritten = 3_000_000
 )
 
 // Filter matches values of one type. A nil *Filter matches everything.
 type Filter[T any] struct {
 	eval *bexpr.Evaluator
-	// guarded returns an evaluator that tests first whether each part of a path exists.
-	// It is slower, and created when the plain one fails; nil if it cannot be created.
+	// guarded returns a slower evaluator that first checks that each path element exists, or nil
+	// if it cannot be built. It is built lazily, the first time eval fails.
 	guarded func() *bexpr.Evaluator
 }
 
@@ -62,7 +62,7 @@ func New[T any](expr string) (*Filter[T], error) {
 	})}, nil
 }
 
-// Match reports whether v matches.
+// Match reports whether v satisfies the filter expression.
 func (f *Filter[T]) Match(v T) (bool, error) {
 	if f == nil {
 		return true, nil
@@ -79,7 +79,7 @@ func (f *Filter[T]) Match(v T) (bool, error) {
 	return ok, nil
 }
 
-// Slice returns the items that match. It returns items itself if all do.
+// Slice returns the items that match f. If f is nil, it returns items without copying.
 func Slice[T any](f *Filter[T], items []T) ([]T, error) {
 	if f == nil {
 		return items, nil
@@ -97,10 +97,10 @@ func Slice[T any](f *Filter[T], items []T) ([]T, error) {
 	return kept, nil
 }
 
-// scope has what selectors may name: the fields of the root, and bound variables.
+// scope defines what a selector may refer to: the root type's fields and the bound variables.
 type scope struct {
 	root  reflect.Type
-	names map[string]reflect.Type // nil type = a key or an index
+	names map[string]reflect.Type // a nil type denotes a map key or slice index
 }
 
 func (s scope) with(name string, t reflect.Type) scope {
@@ -112,16 +112,16 @@ func (s scope) with(name string, t reflect.Type) scope {
 	return scope{root: s.root, names: names}
 }
 
-// rewriter turns selectors that run through a list ("Checks.Status") into an explicit
-// "any": users expect that, and the library's present version no longer does it.
+// rewriter turns selectors that traverse a list ("Checks.Status") into an explicit "any".
+// Users expect the implicit form to work, but current go-bexpr does not support it.
 type rewriter struct {
 	strings.Builder
 	bound int
 	guard bool // see absent
 }
 
-// absent writes a test before a term: if a part of the selector's path does not exist,
-// the term is result. It returns the text that ends the test.
+// absent writes a guard that makes the following term evaluate to result if an element of path
+// is missing. It returns the closing text to write after the term.
 func (w *rewriter) absent(path []string, s scope, result bool) (end string) {
 	if !w.guard {
 		return ""
@@ -163,8 +163,8 @@ func (w *rewriter) absent(path []string, s scope, result bool) (end string) {
 	return ")"
 }
 
-// present and known are the tests that decide a term early: with "or" for a missing
-// part, with "and" for an existing one.
+// present and known return a guard's operator for a map key and a pointer, respectively. The
+// guard reads "missing or TERM" if result is true, and "exists and TERM" otherwise.
 func present(result bool) grammar.MatchOperator {
 	if result {
 		return grammar.MatchNotIn
@@ -188,7 +188,7 @@ func (w *rewriter) expression(e grammar.Expression, s scope) error {
 		_, binary := e.Operand.(*grammar.BinaryExpression)
 		return w.grouped(binary, e.Operand, s)
 	case *grammar.BinaryExpression:
-		// "and" binds tighter, and chains of one operator may be grouped at will.
+		// "and" binds tighter than "or", and both are associative.
 		and := e.Operator == grammar.BinaryOpAnd
 		if err := w.grouped(and && isOr(e.Left), e.Left, s); err != nil {
 			return err
@@ -301,8 +301,8 @@ var operators = map[grammar.MatchOperator]string{
 	grammar.MatchIsNil: " is nil", grammar.MatchIsNotNil: " is not nil",
 }
 
-// resolve checks a path against the types. If it runs through a list, list is the
-// length of the part before it and elem the type of the items.
+// resolve type-checks path. If the path traverses a slice, path[:list] selects that slice and
+// elem is its element type.
 func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 	if len(path) == 0 {
 		return 0, nil, fmt.Errorf("the filter has an empty selector: name a field, as in Service.Port == 80")
@@ -336,10 +336,10 @@ func (s scope) resolve(path []string) (list int, elem reflect.Type, err error) {
 	return 0, nil, nil
 }
 
-// typeOf returns the type at the end of a valid path, without pointers.
+// typeOf returns the type that a valid path selects, with pointers dereferenced.
 func (s scope) typeOf(path []string) reflect.Type { return indirect(s.exactly(path)) }
 
-// exactly returns the type at the end of a path, nil if it is unknown.
+// exactly is like typeOf but keeps a final pointer type. It returns nil if the type is unknown.
 func (s scope) exactly(path []string) reflect.Type {
 	t := s.root
 	if len(path) > 0 {
@@ -395,8 +395,8 @@ func (w *rewriter) selector(path []string) {
 
 func (w *rewriter) value(v *grammar.MatchValue) { w.quote(v.Raw) }
 
-// quote writes a string literal that the grammar reads back unchanged: it has no
-// escaped quotation mark, and takes a leading slash for a JSON pointer.
+// quote writes s as a string literal that parses back unchanged. It uses hex escapes because the
+// grammar has no \" escape and treats a leading slash as a JSON pointer.
 func (w *rewriter) quote(s string) {
 	w.WriteByte('"')
 	for i := range len(s) {

@@ -9,15 +9,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// AgentPool is a Pool that tries to join other members until it succeeds, and that parses the tags of
-// the members. Packages lan and wan embed it.
+// AgentPool is a Pool that retries joining until it succeeds and parses its members' tags.
+// Packages lan and wan embed it.
 type AgentPool struct {
 	*Pool
 	joiner *Joiner
 
 	ctx       context.Context
 	cancel    context.CancelFunc
-	joining   context.Context // ends at Leave
+	joining   context.Context // canceled by Leave
 	stopJoin  context.CancelFunc
 	wg        sync.WaitGroup
 	closeOnce sync.Once
@@ -39,7 +39,7 @@ func NewAgentPool(cfg Config, deps Deps, find Resolver, s Search) (*AgentPool, e
 	return &AgentPool{Pool: pool, joiner: NewJoiner(pool, find, s, deps.Logger)}, nil
 }
 
-// Open binds the ports and starts to join the pool. It does not wait until that has succeeded.
+// Open binds the ports and starts joining the pool in the background.
 func (p *AgentPool) Open(ctx context.Context) error {
 	if err := p.Pool.Open(ctx); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (p *AgentPool) Go(f func(context.Context)) { p.wg.Go(func() { f(p.ctx) }) }
 // GoUntilLeave is like Go, but Leave cancels the context too.
 func (p *AgentPool) GoUntilLeave(f func(context.Context)) { p.wg.Go(func() { f(p.joining) }) }
 
-// Close leaves the pool without notice, so the other members report a failure.
+// Close shuts down without announcing a leave, so other members see this agent as failed.
 func (p *AgentPool) Close() error {
 	p.closeOnce.Do(func() {
 		if p.cancel != nil {
@@ -69,16 +69,16 @@ func (p *AgentPool) Close() error {
 	return p.closeErr
 }
 
-// Join exchanges states with the given agents, which are written as in retry_join. It returns how
-// many of them answered, and an error only if none did.
+// Join exchanges state with the agents named by items, which use retry_join syntax. It returns
+// how many answered, and an error only if none did.
 func (p *AgentPool) Join(ctx context.Context, items []string) (int, error) {
 	return p.joiner.Join(ctx, items)
 }
 
-// GaveUp receives the reason when the allowed number of attempts to join has failed.
+// GaveUp returns a channel that receives an error once the join attempts are exhausted.
 func (p *AgentPool) GaveUp() <-chan error { return p.joiner.GaveUp() }
 
-// Leave stops the attempts to join and announces that this agent leaves.
+// Leave stops any join attempts and announces that this agent is leaving.
 func (p *AgentPool) Leave(ctx context.Context) error {
 	if p.stopJoin != nil {
 		p.stopJoin()
@@ -86,7 +86,7 @@ func (p *AgentPool) Leave(ctx context.Context) error {
 	return p.Pool.Leave(ctx)
 }
 
-// Members returns all members, sorted by name. They can have any status.
+// Members returns all members regardless of status, sorted by name.
 func (p *AgentPool) Members() []AgentMember {
 	known := p.Pool.Members()
 	out := make([]AgentMember, len(known))
@@ -96,8 +96,8 @@ func (p *AgentPool) Members() []AgentMember {
 	return out
 }
 
-// Servers returns all members that are servers, sorted by name. They can have any status. It is
-// called after each event, so it does not copy the tags of client agents.
+// Servers returns all server members regardless of status, sorted by name. Because it is called
+// after every event, it avoids copying the tags of client agents.
 func (p *AgentPool) Servers() []ServerMember {
 	var out []ServerMember
 	for _, m := range p.serfMembers() {

@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// The format of memberlist's encrypted messages, which it does not export. A packet has the header
-// with the label, and a payload. A stream has that header from the dialer, and then one frame in
-// each direction: encryptedFrame, the length of the payload, and the payload. A payload has its
-// version, a nonce, and the output of AES-GCM.
+// Constants of memberlist's encrypted wire format, which it does not export. A packet is a label
+// header followed by a payload. A stream starts with the dialer's label header and then carries
+// one frame in each direction: encryptedFrame, the payload length, and the payload. A payload
+// consists of a version byte, a nonce, and the AES-GCM output.
 const (
 	encryptedFrame  = 10
 	frameHead       = 1 + 4
@@ -19,7 +19,7 @@ const (
 	payloadOverhead = 1 + 12 + 16
 )
 
-// errNoKey has memberlist's text, which operators search for.
+// errNoKey reuses memberlist's wording, because operators search for it.
 var errNoKey = errors.New("no installed keys could decrypt the message: compare the gossip keys of both agents (consul keyring -list)")
 
 func newGCM(key []byte) (cipher.AEAD, error) {
@@ -30,7 +30,8 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// decrypt returns the message of a payload. One of the keys must authenticate it and extra.
+// decrypt tries each key on payload, with extra as the additional authenticated data, and returns
+// the plaintext.
 func decrypt(keys [][]byte, payload, extra []byte) ([]byte, error) {
 	if len(payload) < payloadOverhead || payload[0] != payloadVersion {
 		return nil, errors.New("the gossip message is not encrypted: set encrypt on its sender")
@@ -47,13 +48,13 @@ func decrypt(keys [][]byte, payload, extra []byte) ([]byte, error) {
 	return nil, errNoKey
 }
 
-// decryptFrame returns the message of a stream's frame.
+// decryptFrame returns the plaintext of a stream frame.
 func decryptFrame(keys [][]byte, frame []byte, label string) ([]byte, error) {
 	n := min(len(frame), frameHead)
 	return decrypt(keys, frame[n:], slices.Concat(frame[:n], []byte(label)))
 }
 
-// encryptFrame returns the frame for a message in a stream.
+// encryptFrame encrypts msg and wraps it in a stream frame.
 func encryptFrame(key, msg []byte, label string) ([]byte, error) {
 	gcm, err := newGCM(key)
 	if err != nil {

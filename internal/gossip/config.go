@@ -21,19 +21,19 @@ type Network interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Timers has the intervals and limits of the gossip protocol. The defaults are measured.
+// Timers tunes the gossip protocol's intervals and limits. The defaults are based on measurements.
 type Timers struct {
 	ProbeInterval       time.Duration // interval between the probes that a member sends
-	ProbeTimeout        time.Duration // wait for an answer before indirect and TCP probes
+	ProbeTimeout        time.Duration // how long to wait for an ack before trying indirect and TCP probes
 	IndirectChecks      int           // number of members asked for an indirect probe
-	SuspicionMult       int           // number of probe intervals, times log10 of the members, until a suspected member is declared dead
-	SuspicionMaxMult    int           // factor on that time while no other member confirms the suspicion
-	AwarenessMax        int           // maximum slowdown of probes by a member whose own probes fail
-	GossipInterval      time.Duration // interval between packets with new messages
-	GossipNodes         int           // number of members that they are sent to
-	RetransmitMult      int           // number of times that a message is sent, times log10 of the members
+	SuspicionMult       int           // a suspect is declared dead after SuspicionMult * log10(members) probe intervals
+	SuspicionMaxMult    int           // multiplies the suspicion timeout while no other member confirms the suspicion
+	AwarenessMax        int           // maximum factor by which a member slows its probing when its probes fail
+	GossipInterval      time.Duration // interval between gossip rounds
+	GossipNodes         int           // number of members contacted in each round
+	RetransmitMult      int           // each message is sent RetransmitMult * log10(members) times
 	GossipToTheDead     time.Duration // how long dead members are sent messages, so that they can refute their death
-	PushPullInterval    time.Duration // interval between exchanges of full states; it grows in pools of more than 32 members
+	PushPullInterval    time.Duration // interval between full state exchanges; scaled up above 32 members
 	StreamTimeout       time.Duration // time limit for an exchange over a stream
 	DialTimeout         time.Duration // time limit for connecting a stream
 	ReconnectInterval   time.Duration // interval between attempts to reach failed members
@@ -41,7 +41,7 @@ type Timers struct {
 	BroadcastTimeout    time.Duration // time limit for sending a leave or new tags
 }
 
-// Encryption has the keys that encrypt all messages. Without keys they are sent in plain text.
+// Encryption configures gossip encryption. Without keys, messages are sent in plain text.
 type Encryption struct {
 	Keys           []string // base64 of 16, 24 or 32 bytes; the first key encrypts, all decrypt
 	KeyringFile    string   // stores the keys and takes precedence over Keys; "" keeps them in memory
@@ -53,50 +53,50 @@ type Encryption struct {
 // Config configures the agent's membership in one pool.
 type Config struct {
 	Name             string         // unique in the pool
-	NodeID           string         // owns the name and never changes
+	NodeID           string         // permanent ID of the node that owns Name
 	Bind             netip.AddrPort // port 0 selects a free one
-	Advertise        netip.AddrPort // address for the other members; an invalid address or port 0 means that of Bind
+	Advertise        netip.AddrPort // address that other members use; an unset address or port is taken from Bind
 	Label            string         // separates pools: messages with another label are rejected
 	Tags             map[string]string
 	Timers           Timers
 	Encryption       Encryption
-	SnapshotPath     string // file with the known members, for restarts; optional
-	RejoinAfterLeave bool   // join the members in the snapshot after a leave too
+	SnapshotPath     string // optional file that persists the known members across restarts
+	RejoinAfterLeave bool   // rejoin the snapshot's members even after a graceful leave
 	// ReconnectTimeout is the time after which a failed member is forgotten, unless its tags say
 	// otherwise (TagReconnect).
 	ReconnectTimeout time.Duration
 	TombstoneTimeout time.Duration
 	AllowedCIDRs     []netip.Prefix   // allowed addresses of members; empty allows all
 	Streams          connlimit.Limits // limits for incoming connections
-	MaxMembers       int              // maximum number of members
+	MaxMembers       int              // pool size above which new members are rejected
 }
 
 const (
-	// minReconnect is the minimum of reconnect_timeout. With less, an outage at night would make
-	// the pool forget nodes.
+	// minReconnect is the lowest allowed reconnect_timeout. Any lower, and an overnight outage
+	// would make the pool forget nodes.
 	minReconnect = 8 * time.Hour
-	// reconnectTimeout is the default of reconnect_timeout, as in Consul.
+	// reconnectTimeout is the default reconnect_timeout, the same as Consul's.
 	reconnectTimeout = 72 * time.Hour
 	// tombstoneTimeout is how long members that left are remembered, so that delayed messages do
 	// not bring them back.
 	tombstoneTimeout = 24 * time.Hour
-	// maxMembers is twice the size that the timers were chosen for.
+	// maxMembers is twice the pool size that the timers are tuned for.
 	maxMembers = 20_000
-	// maxName is serf's limit.
+	// maxName is serf's limit on the length of a node name.
 	maxName = 128
 )
 
 // DefaultLAN returns the defaults for a pool within a datacenter.
 //
-// TestSweep compares settings: 40 failures of one of 5 members, and 100 minutes or more with 30 %
-// packet loss. With these settings a failure is known to all members after 2.4 s (median; 3.7 s at
-// most), and there were 4 false failures in 100 minutes, which was one death seen by 4 members.
-// RetransmitMult matters most: 6 gave 77 false failures in 120 minutes, 10 gave 30, and 14 gave 8.
-// A ProbeInterval of 400 ms with SuspicionMult 4 gave 12 in 100 minutes. 500 ms with 4 gave 4, but
-// took 2.9 s.
+// TestSweep compares settings by failing one of 5 members 40 times, and by running for at least
+// 100 minutes with 30 % packet loss. With these defaults, all members learn of a failure after a
+// median of 2.4 s (3.7 s at most), and there were 4 false positives in 100 minutes: one false death
+// seen by 4 members. RetransmitMult matters most: 6 gave 77 false positives in 120 minutes, 10 gave
+// 30, and 14 gave 8. With SuspicionMult 4, a ProbeInterval of 400 ms gave 12 in 100 minutes;
+// 500 ms gave 4, but detection took 2.9 s.
 //
-// A reported failure is therefore no proof. Call Pool.Ping before acting on it. To react sooner, use
-// Pool.Suspects and Pool.Unresponsive.
+// A reported failure may therefore be wrong, so call Pool.Ping before acting on it. To react
+// sooner, use Pool.Suspects and Pool.Unresponsive.
 func DefaultLAN() Config {
 	return Config{
 		Timers: Timers{
@@ -114,8 +114,8 @@ func DefaultLAN() Config {
 	}
 }
 
-// DefaultWAN returns the defaults for a pool across datacenters. It is slower, for round trips of a
-// few hundred milliseconds.
+// DefaultWAN returns the defaults for a pool across datacenters. Its timers are slower than
+// DefaultLAN's, to allow for round trips of a few hundred milliseconds.
 func DefaultWAN() Config {
 	c := DefaultLAN()
 	t := &c.Timers
@@ -129,7 +129,7 @@ func DefaultWAN() Config {
 
 var validName = regexp.MustCompile("^[^\\s\\pC/\\\\\"'<>&]+$")
 
-// ValidName returns an error if a member cannot have this name.
+// ValidName returns an error if name is not a valid member name.
 func ValidName(name string) error {
 	switch {
 	case name == "":
@@ -177,15 +177,15 @@ func (c Config) Validate() error {
 	return errors.Join(append(errs, err)...)
 }
 
-// Deps has the dependencies of a Pool.
+// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger *zap.Logger
 	// Check returns an error if a node cannot be a member. It must not block or call the pool,
 	// because memberlist holds its lock. Optional.
 	Check func(Member) error
-	// Network is optional. The default is the system's network.
+	// Network defaults to the operating system's network if nil.
 	Network Network
-	// ReceivesReports reports whether the member with these tags receives reports of unanswered
-	// probes (Pool.Suspects). Optional.
+	// ReceivesReports selects, by their tags, the members to notify of unanswered probes
+	// (see Pool.Suspects). Optional.
 	ReceivesReports func(tags map[string]string) bool
 }

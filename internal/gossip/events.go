@@ -7,13 +7,13 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Kind is the kind of an Event.
+// Kind identifies what an Event reports.
 type Kind uint8
 
 // The kinds of events.
 const (
 	Joined  Kind = iota + 1 // the member is alive
-	Failed                  // the member does not answer; probe it before acting on that
+	Failed                  // the member stopped answering; confirm with a probe before acting
 	Left                    // the member has left, or an operator has removed it
 	Updated                 // the member's tags or address changed
 	Reaped                  // the member was forgotten
@@ -45,17 +45,17 @@ type Event struct {
 }
 
 const (
-	// maxPending is the maximum number of members with unread events. Above it, one Resync
-	// replaces all of them.
+	// maxPending is the maximum number of members with unread events. Beyond that, the pending
+	// member events are replaced by a single Resync.
 	maxPending = 4096
 	// maxUserEvents is the maximum number of unread user events. Older ones are dropped.
 	maxUserEvents = 256
-	// serfBuffer has room for all events that serf can still send when the reader has stopped:
-	// 1,024 and 2,048 in two buffers of its own.
+	// serfBuffer is large enough for every event that serf can still send after the reader stops.
+	// Serf's two internal buffers hold 1,024 and 2,048 events.
 	serfBuffer = 4096
 )
 
-// queue has the unread events: at most one for each member, the latest.
+// queue buffers unread events, keeping only the latest one for each member.
 type queue struct {
 	mu      sync.Mutex
 	pending map[string]Event
@@ -128,7 +128,7 @@ func (q *queue) take() (Event, bool) {
 	return Event{}, false
 }
 
-// deliver sends the events to the reader until ctx ends.
+// deliver sends queued events to q.out until ctx is done.
 func (q *queue) deliver(ctx context.Context) {
 	for {
 		e, ok := q.take()
@@ -148,7 +148,7 @@ func (q *queue) deliver(ctx context.Context) {
 	}
 }
 
-// translate converts an event of serf.
+// translate converts a serf event into zero or more Events.
 func translate(e serf.Event) []Event {
 	switch e := e.(type) {
 	case serf.MemberEvent:

@@ -13,13 +13,13 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Values of the tag role.
+// Values of the "role" tag.
 const (
 	RoleServer = "consul"
 	RoleClient = "node"
 )
 
-// Identity describes this agent to the other members, in its tags.
+// Identity is the information that this agent advertises to other members in its tags.
 type Identity struct {
 	Name       string
 	ID         string // a UUID
@@ -27,21 +27,21 @@ type Identity struct {
 	Segment    string
 	Build      string // version, such as "1.21.0:revision"
 	Extra      map[string]string
-	// Reconnect is how long a client agent is remembered after it failed. 0 selects the default of
-	// the other members. Servers cannot set it, because a forgotten server loses its vote.
+	// Reconnect is how long other members remember this client agent after it fails; 0 means their
+	// own default. Servers cannot set it, because a forgotten server ceases to be a voter.
 	Reconnect time.Duration
 
 	Server      bool // the following fields are for servers only
-	ServerPort  int  // port for calls and raft
+	ServerPort  int  // port for RPC and raft
 	Bootstrap   bool
 	Expect      int
 	Restore     bool   // has an archive to bootstrap from
 	ReadReplica bool   // never votes
 	Level       int    // highest supported level of log commands; 0 means unknown
 	Cluster     string // ID of the raft cluster; "" before the bootstrap
-	WANPort     int    // port of the WAN pool; 0 means that the server is not a member
-	// WANAddr is the address of WANPort if it differs from that of the LAN pool. The other servers
-	// of the datacenter use it.
+	WANPort     int    // WAN gossip port; 0 if the server is not in the WAN pool
+	// WANAddr is the server's WAN gossip address, if it differs from the LAN address. The other
+	// servers in the datacenter use it together with WANPort.
 	WANAddr netip.Addr
 }
 
@@ -51,9 +51,9 @@ var (
 )
 
 const (
-	// maxDatacenter keeps the size of all tags below serf's limit of 512 bytes.
+	// maxDatacenter limits the length of a datacenter name so that the tags fit serf's 512 bytes.
 	maxDatacenter = 64
-	// maxExpect is the maximum of bootstrap_expect.
+	// maxExpect is the highest allowed bootstrap_expect.
 	maxExpect = 1000
 )
 
@@ -119,13 +119,13 @@ func (i Identity) Tags() map[string]string {
 	return tags
 }
 
-// ServerMember is a member that is a server.
+// ServerMember describes a server, as parsed from its gossip tags.
 type ServerMember struct {
 	ID         string
 	Name       string
 	Datacenter string
 	Segment    string
-	Addr       netip.AddrPort // address for calls and raft
+	Addr       netip.AddrPort // address for RPC and raft
 	Expect     int
 	Bootstrap  bool
 	Restore    bool
@@ -134,7 +134,7 @@ type ServerMember struct {
 	RaftVsn    int
 	Level      int
 	Cluster    string
-	WAN        netip.AddrPort // address in the WAN pool; port 0 means that the server is not a member
+	WAN        netip.AddrPort // WAN gossip address; the port is 0 if the server is not in the WAN pool
 	Status     Status
 }
 
@@ -144,7 +144,7 @@ type AgentMember struct {
 	Server *ServerMember // nil for client agents
 }
 
-// NotServer is the error for members that are client agents.
+// NotServer is the kind of error that ParseServer returns for a client agent.
 const NotServer = fault.NotFound
 
 // ParseServer parses the tags of a server. The error is NotServer for a client agent, and
@@ -198,7 +198,7 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 	return n, nil
 }
 
-// Check returns an error unless the member has valid tags, and this agent's datacenter and segment.
+// Check returns an error unless m has valid tags and is in this agent's datacenter and segment.
 func (i Identity) Check(m Member) error {
 	if dc := m.Tags["dc"]; !strings.EqualFold(dc, i.Datacenter) {
 		return fault.Newf(fault.Denied, "Member '%s' part of wrong datacenter '%.64s'; this agent is of '%s': correct datacenter or retry_join", m.Name, dc, i.Datacenter)

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// quickRetry is the interval between the first attempts, whatever retry_interval is. Agents
-	// that start at the same time then find each other quickly, in any order.
+	// quickRetry is the interval between the first attempts, even if retry_interval is longer, so
+	// that agents started together find each other quickly in any start order.
 	quickRetry = time.Second
-	// quickPhase is the duration of these attempts. Later the interval doubles up to retry_interval.
+	// quickPhase is how long quickRetry applies. The interval then doubles up to retry_interval.
 	quickPhase = 30 * time.Second
-	// attemptTimeout is the time limit for one attempt, so that a slow address does not delay the
-	// next attempt with the others.
+	// attemptTimeout bounds one attempt, so that a slow address does not hold up retries of the
+	// other addresses.
 	attemptTimeout = 15 * time.Second
 	// warnPause is the minimum interval between warnings about failed attempts.
 	warnPause = 10 * time.Second
@@ -33,12 +33,12 @@ type Search struct {
 	Names []string      // addresses, host names or go-sockaddr templates, with an optional port; or cloud providers
 	Every time.Duration // interval between attempts, after a few quick ones at the start
 	Max   int           // number of intervals after which the Joiner gives up; 0 means never
-	// Incomplete reports that Names must be joined although other members are alive, for example
-	// because all of them are in the agent's own datacenter. Optional.
+	// Incomplete reports whether to keep joining Names even though other members are alive, for
+	// example because they are all in the local datacenter. Optional.
 	Incomplete func() bool
 }
 
-// Joiner tries to join a pool until that succeeds, and again when no other member is alive.
+// Joiner retries joining a pool until it succeeds, and starts over if no other member is alive.
 type Joiner struct {
 	Search
 	pool   *Pool
@@ -71,11 +71,11 @@ func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
 	return j
 }
 
-// GaveUp receives the reason when the allowed number of attempts has failed.
+// GaveUp returns a channel that receives an error once the join attempts are exhausted.
 func (j *Joiner) GaveUp() <-chan error { return j.gaveUp }
 
-// Join exchanges states with the given agents, which are written as in Search.Names. It returns how
-// many of them answered, and an error only if none did.
+// Join exchanges state with the agents named by items, which use the syntax of Search.Names. It
+// returns how many answered, and an error only if none did.
 func (j *Joiner) Join(ctx context.Context, items []string) (int, error) {
 	addrs, err := j.find.all(ctx, items)
 	if len(addrs) == 0 {
@@ -92,7 +92,7 @@ func (j *Joiner) Join(ctx context.Context, items []string) (int, error) {
 	return 0, errors.Join(err, jerr)
 }
 
-// Run tries to join the pool until ctx ends or the allowed number of attempts has failed.
+// Run keeps trying to join the pool until ctx is done or the attempts are exhausted.
 func (j *Joiner) Run(ctx context.Context) {
 	j.started = time.Now()
 	defer j.cloud.wg.Wait()
@@ -119,12 +119,12 @@ func (j *Joiner) Run(ctx context.Context) {
 	}
 }
 
-// checkInterval is how soon the Joiner notices that all other members are gone if serf drops the
-// events.
+// checkInterval is how often the Joiner checks whether all other members are gone, in case serf
+// dropped the events.
 const checkInterval = 10 * time.Second
 
-// rest waits for the next attempt, which is due at once if all other members fail. It returns false
-// if ctx ended.
+// rest waits up to d for the next attempt, returning early if all other members fail. It returns
+// false if ctx is done.
 func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 	until := time.Now().Add(d)
 	for {
@@ -148,8 +148,8 @@ func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// attempt joins all addresses that are not living members. It returns an error if no other member
-// is alive and there should be one.
+// attempt joins every address that does not already belong to a live member. It returns an error
+// if this agent is still alone although it is configured to join others.
 func (j *Joiner) attempt(ctx context.Context) error {
 	discovered, undiscovered := j.discover(ctx)
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -176,7 +176,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	if len(targets) > 0 {
 		n, err = j.pool.Join(ctx, targets, true)
 	} else if own || len(j.Names) == 0 {
-		err = nil // Names has only this agent itself
+		err = nil // Names lists only this agent
 	}
 	j.missing = unresolved || n < len(targets)
 	alone = j.pool.alone() || j.incomplete()
@@ -197,7 +197,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	return err
 }
 
-// discover returns the hosts that the cloud providers have named.
+// discover returns the hosts reported by the cloud providers.
 func (j *Joiner) discover(ctx context.Context) ([]string, error) {
 	maxAge := providerRest
 	if !j.began.IsZero() || time.Since(j.started) < 2*quickPhase { // machines may still be starting
@@ -206,7 +206,7 @@ func (j *Joiner) discover(ctx context.Context) ([]string, error) {
 	return j.cloud.hosts(ctx, maxAge)
 }
 
-// known returns the addresses that need not be joined: those of this agent and of living members.
+// known returns the addresses of this agent and all live members, which need not be joined.
 func (j *Joiner) known() map[netip.AddrPort]bool {
 	at := map[netip.AddrPort]bool{j.pool.Advertised(): true}
 	for _, m := range j.pool.serfMembers() {
@@ -223,11 +223,11 @@ func (j *Joiner) incomplete() bool { return j.Incomplete != nil && len(j.Names) 
 func (j *Joiner) next() time.Duration {
 	switch {
 	case j.began.IsZero() && j.missing && time.Since(j.started) < quickPhase:
-		// An agent of Names without a retry_join of its own may have started after the others
-		// had joined each other. Until the next attempt there would be two pools.
+		// An agent in Names that has no retry_join of its own may start after the rest have
+		// joined. Retry soon, because it forms a separate pool until the next attempt.
 		return min(quickRetry, j.Every)
 	case j.began.IsZero():
-		return j.Every // more agents of Names may start
+		return j.Every // more agents in Names may start later
 	}
 	if time.Since(j.began) >= quickPhase {
 		j.pause *= 2

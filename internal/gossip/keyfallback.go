@@ -19,19 +19,19 @@ import (
 )
 
 const (
-	// usedSuffix is the suffix of the file with the fingerprints of all keys that this agent has
-	// encrypted with. They distinguish a configured key that is outdated from one that is new.
+	// usedSuffix is the suffix of the file that lists the fingerprints of every key this agent has
+	// encrypted with. The list distinguishes an outdated configured key from a new one.
 	usedSuffix = ".used"
-	// maxUsed bounds that file: a new key each day for ten years.
+	// maxUsed caps the number of saved fingerprints, enough for ten years of daily key rotation.
 	maxUsed = 4096
-	// Types of memberlist's messages.
+	// Message types from memberlist's wire protocol.
 	pingMessage, ackMessage = 0, 2
 )
 
 func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key))[:16] }
 
-// readUsed reads the fingerprints. A keyring of an earlier version has none. Its configured key may
-// have been removed, and so counts as used.
+// readUsed loads the saved fingerprints. A keyring written by an earlier version has none; the
+// configured key is then marked as used, since it may have been removed from that keyring.
 func (k *keyring) readUsed() error {
 	data, err := os.ReadFile(k.path + usedSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -72,16 +72,16 @@ func (k *keyring) fallback() []byte {
 // replace makes key the only key.
 func (k *keyring) replace(key []byte) error {
 	errs := []error{k.AddKey(key), k.UseKey(key)}
-	// Iterate backwards: RemoveKey moves the later keys within a slice that others read.
+	// Iterate backwards: RemoveKey shifts later keys in place, in a slice shared with readers.
 	for _, old := range slices.Backward(k.GetKeys()[1:]) {
 		errs = append(errs, k.RemoveKey(old))
 	}
 	return errors.Join(errs...)
 }
 
-// adoptConfiguredKey replaces the keyring by the configured key if this agent has missed a change
-// of keys: it is in no working pool, and an agent at addrs encrypts with that key. Until then no
-// message with that key is accepted.
+// adoptConfiguredKey replaces the keyring with the configured key if this agent missed a key
+// rotation, meaning that it is not in a working pool and an agent at addrs encrypts with that key.
+// Messages encrypted with the key are rejected until it is adopted.
 func (p *Pool) adoptConfiguredKey(ctx context.Context, addrs []string) bool {
 	key := p.keys.fallback()
 	if key == nil || p.working() {
@@ -101,16 +101,16 @@ func (p *Pool) adoptConfiguredKey(ctx context.Context, addrs []string) bool {
 	return true
 }
 
-// working reports whether the pool has several living members, with a server among them. Client
-// agents that have missed the same change of keys may have joined each other.
+// working reports whether the pool has several live members, including a server. A server is
+// required because client agents that missed the same key rotation may have joined each other.
 func (p *Pool) working() bool {
 	return !p.alone() && slices.ContainsFunc(p.serfMembers(), func(m serf.Member) bool {
 		return m.Status == serf.StatusAlive && m.Tags["role"] == RoleServer
 	})
 }
 
-// answersWith reports whether the agent at addr accepts a ping with key, and encrypts its answer
-// with it.
+// answersWith reports whether the agent at addr accepts a ping encrypted with key and encrypts
+// its ack with the same key.
 func (p *Pool) answersWith(ctx context.Context, addr string, key []byte) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*p.cfg.Timers.DialTimeout)
 	defer cancel()

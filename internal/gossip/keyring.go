@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// maxKeyringFile is the maximum size of the file. It has room for more than 1,000 keys.
+	// maxKeyringFile is the maximum size of a keyring file, enough for more than 1,000 keys.
 	maxKeyringFile = 64 << 10
-	// nextSuffix is the suffix of the file in which serf saves changed keys. Serf overwrites it in
-	// place, so it can be damaged. It is used only if it is valid, and then replaces the keyring
-	// file as a whole.
+	// nextSuffix is the suffix of the file in which serf saves changed keys. Serf overwrites that
+	// file in place, so a crash can corrupt it. Its contents replace the keyring file only if
+	// they are valid.
 	nextSuffix = ".next"
 )
 
@@ -56,8 +56,8 @@ func parseKeys(texts []string) ([][]byte, error) {
 	return keys, nil
 }
 
-// ReadKeyring returns the keys of a keyring file. The first one encrypts. It returns no keys if the
-// file does not exist, and an error if it is damaged or empty.
+// ReadKeyring returns the keys in a keyring file, primary key first. It returns no keys if the
+// file does not exist, and an error if the file is corrupt or empty.
 func ReadKeyring(path string) ([][]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,19 +102,19 @@ func encodeKeyring(keys [][]byte) ([]byte, error) {
 	return json.MarshalIndent(texts, "", "  ")
 }
 
-// keyring has the keys of the pool and their file.
+// keyring holds the pool's gossip keys and persists them to a file.
 type keyring struct {
 	*memberlist.Keyring
 	path string
 	mu   sync.Mutex // held while the file is written
-	kept [][]byte   // content of the file
+	kept [][]byte   // keys currently in the file
 
-	configured []byte   // the first key of the configuration; optional
+	configured []byte   // first configured key, or nil
 	used       []string // see usedSuffix
 }
 
-// openKeyring returns the keys of the file, or the configured ones if there is none. It returns nil
-// if the pool is not encrypted.
+// openKeyring loads the keyring file, falling back to the configured keys if there is no file.
+// It returns nil if the pool is not encrypted.
 func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 	wanted, err := parseKeys(cfg.Keys)
 	if err != nil {
@@ -160,8 +160,8 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 	return k, k.save()
 }
 
-// read returns the keys of the file. It first replaces them by those in serf's file, if that exists
-// and is valid.
+// read returns the keys in the keyring file. If serf's file (see nextSuffix) exists and is valid,
+// read first copies its keys to the keyring file.
 func (k *keyring) read() ([][]byte, error) {
 	next := k.path + nextSuffix
 	if data, err := os.ReadFile(next); err == nil && len(data) <= maxKeyringFile {
@@ -186,8 +186,8 @@ func (k *keyring) read() ([][]byte, error) {
 	return keys, nil
 }
 
-// sumSuffix is the suffix of the file with the checksum of the keys. A damaged key can still look
-// valid, and the agent could then not communicate with the pool.
+// sumSuffix is the suffix of the keyring's checksum file. A corrupt key can still look valid, and
+// would cut the agent off from the pool.
 const sumSuffix = ".sum"
 
 func keySum(keys [][]byte) string {

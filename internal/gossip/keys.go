@@ -10,21 +10,21 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// KeyResult has the responses of the members to an operation on the keyring.
+// KeyResult aggregates the members' responses to a keyring operation.
 type KeyResult struct {
-	Messages    map[string]string // by node: the error, or a remark
+	Messages    map[string]string // error or informational message from each node
 	NumNodes    int
 	NumResp     int
 	NumErr      int
 	Unanswered  []string       // nodes that did not answer in time
-	Keys        map[string]int // by key: how many nodes have it
-	PrimaryKeys map[string]int // by key: how many nodes encrypt with it
+	Keys        map[string]int // number of nodes that have each key installed
+	PrimaryKeys map[string]int // number of nodes that encrypt with each key
 
-	primary map[string]string // by node: the key that it encrypts with
+	primary map[string]string // each node's primary key
 }
 
-// keyTimeout is the minimum time limit for the responses. With 30 % packet loss the request reaches
-// all members within a second. Only members that have just failed take the full time.
+// keyTimeout is the minimum timeout for keyring responses. Even with 30 % packet loss a request
+// reaches all members within a second, so the timeout expires only if a member has just failed.
 const keyTimeout = 5 * time.Second
 
 // KeyOp is an operation on the keyrings of all members.
@@ -38,9 +38,9 @@ const (
 	ListKeys   KeyOp = "list-keys"
 )
 
-// Keyring performs an operation on the keyrings of all members, including this one. It returns an
-// error unless all succeeded; the result is valid in any case. Each response is also sent through
-// relay other members.
+// Keyring performs op on the keyrings of all members, including this one. It returns an error
+// unless every member succeeded; the result is valid either way. The relay argument is the number
+// of other members through which each response is also relayed.
 func (p *Pool) Keyring(ctx context.Context, op KeyOp, key string, relay uint8) (KeyResult, error) {
 	res := KeyResult{Messages: map[string]string{}, Keys: map[string]int{}, PrimaryKeys: map[string]int{}, primary: map[string]string{}}
 	var raw []byte
@@ -97,13 +97,13 @@ func (p *Pool) EncryptsWith(key string) bool {
 	return p.keys != nil && EncodeKey(p.keys.GetPrimaryKey()) == key
 }
 
-// CheckRemoval returns an error if removing a key could lock a member out: each member that has not
-// left must confirm that it encrypts with the primary key. The map has the reason and the remedy
-// for each member that does not. It returns nil for a removal that would fail or change nothing.
+// CheckRemoval returns an error if removing key could lock a member out. Every member that has not
+// left must confirm that it encrypts with the primary key; the map gives a reason and a remedy for
+// each that does not. Both results are nil if the removal would fail anyway or change nothing.
 func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[string]string, error) {
 	raw, err := ParseKey(key)
 	if err != nil || p.keys == nil {
-		return nil, nil // Keyring reports both
+		return nil, nil // Keyring reports either error
 	}
 	key = EncodeKey(raw)
 	list, err := p.Keyring(ctx, ListKeys, "", relay)
@@ -111,7 +111,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 		return nil, err
 	}
 	if err == nil && (list.Keys[key] == 0 && len(list.Messages) == 0 || list.PrimaryKeys[key] == list.NumNodes) {
-		return nil, nil // a message says that a list was truncated
+		return nil, nil // Messages is checked above because it flags truncated key lists
 	}
 	const absent = `start it with the new key in encrypt, or give it up with "consul force-leave %s"`
 	members := map[string]string{}

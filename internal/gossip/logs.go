@@ -10,12 +10,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxWarnings is the maximum number of warnings and errors of serf and memberlist that are logged in
-// a second. Each invalid packet causes one.
+// maxWarnings is the maximum number of serf and memberlist warnings and errors logged per second.
+// Every invalid packet produces one.
 const maxWarnings = 20
 
-// logWriter filters the log lines of serf and memberlist. It drops those that this package replaces
-// by better ones, and limits the number of warnings.
+// logWriter filters log output from serf and memberlist. It rate-limits warnings and drops lines
+// for which this package logs a clearer message.
 type logWriter struct {
 	out *log.Logger
 	now func() time.Time

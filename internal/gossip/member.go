@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Status is the state of a member. Its numbers are those of Consul's HTTP API.
+// Status is the state of a member. The numeric values match Consul's HTTP API.
 type Status int
 
 // The states of a member.
@@ -38,7 +38,7 @@ func (s Status) String() string {
 // Member is an agent in the pool.
 type Member struct {
 	Name   string
-	ID     string // the tag "id"
+	ID     string // node ID, from the "id" tag
 	Addr   netip.Addr
 	Port   uint16
 	Tags   map[string]string
@@ -54,14 +54,14 @@ func (m Member) AddrPort() netip.AddrPort { return netip.AddrPortFrom(m.Addr, m.
 
 const (
 	tagID = "id"
-	// tagStart has the start time of the agent. If messages give a node two addresses, the one
-	// with the later start is right. Members do not include this tag.
+	// tagStart carries the agent's start time. If messages disagree about a node's address, the
+	// one with the later start time wins. The tag is omitted from Member.Tags.
 	tagStart = "_start"
-	// tagMagic is the first byte of tags that serf has encoded.
+	// tagMagic is the first byte of serf-encoded tags.
 	tagMagic = 255
 )
 
-// formatStart formats a start time for its tag. Base 36 is short: all tags have 512 bytes together.
+// formatStart formats t for tagStart. Base 36 saves space, since all tags must fit in 512 bytes.
 func formatStart(t int64) string { return strconv.FormatInt(t, 36) }
 
 func parseStart(tags map[string]string) int64 {
@@ -72,7 +72,7 @@ func parseStart(tags map[string]string) int64 {
 	return t
 }
 
-// nextStart returns the present time, or one after known if the clock was set back.
+// nextStart returns the current time in Unix nanoseconds, or known+1 if the clock was set back.
 func nextStart(known int64) int64 { return max(time.Now().UnixNano(), known+1) }
 
 // decodeTags decodes tags that serf has encoded. It returns nil if they are not valid.
@@ -92,7 +92,7 @@ func toAddr(ip net.IP) netip.Addr {
 	return a.Unmap()
 }
 
-// publicTags returns the tags without the internal one.
+// publicTags returns a copy of tags without the internal tagStart.
 func publicTags(tags map[string]string) map[string]string {
 	out := maps.Clone(tags)
 	delete(out, tagStart)

@@ -12,11 +12,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// conflictPause is the minimum interval between log lines about the same conflict. Every message
-// of either node reveals it again.
+// conflictPause is the minimum interval between log lines about the same conflict, which is
+// detected again on every message from either node.
 const conflictPause = time.Minute
 
-// record has the admitted state of one name.
+// record is the last accepted state of a member.
 type record struct {
 	meta    []byte // encoded tags that were accepted
 	id      string
@@ -33,12 +33,11 @@ type memberFilter struct {
 	id    string
 	max   int
 	check func(Member) error
-	// receivesReports reports whether the member with these tags receives reports of unanswered
-	// probes. Optional.
+	// receivesReports is Deps.ReceivesReports. It may be nil.
 	receivesReports func(tags map[string]string) bool
 	log             *zap.Logger
 	pace            *pace
-	// reannounce signals that the pool knows this node under an address of an earlier process.
+	// reannounce signals that the pool still has this node's address from before a restart.
 	reannounce chan struct{}
 	// at is the advertised address. It is set before memberlist starts.
 	at netip.AddrPort
@@ -46,7 +45,7 @@ type memberFilter struct {
 	mu     sync.Mutex
 	byName map[string]*record
 	byID   map[string]string // node ID to name
-	self   int64             // latest start of this node that any member knows
+	self   int64             // latest start time seen in gossip about this node
 	logged map[string]time.Time
 }
 
@@ -63,8 +62,8 @@ var (
 	_ memberlist.ConflictDelegate = (*memberFilter)(nil)
 )
 
-// NotifyAlive checks every message that describes a living node. memberlist ignores the message
-// if it returns an error.
+// NotifyAlive validates every alive message. If it returns an error, memberlist ignores the
+// message.
 func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,8 +85,8 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 		if m.ID == f.id {
 			f.self = max(f.self, start)
 		}
-		// memberlist answers a message about an earlier process at this address with the
-		// present state of this node.
+		// If the message is about an earlier process at this address, memberlist refutes it with
+		// this node's current state.
 		return nil
 	}
 	if old == nil && len(f.byName) >= f.max {
@@ -112,7 +111,7 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// put saves the record of a living member. The caller holds f.mu.
+// put stores the record of a live member. The caller holds f.mu.
 func (f *memberFilter) put(name string, r, old *record) {
 	if old != nil && f.byID[old.id] == name {
 		delete(f.byID, old.id)
@@ -143,8 +142,8 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 	return m, parseStart(tags), nil
 }
 
-// NotifyMerge checks the members of another pool before the two pools merge. An error prevents
-// that.
+// NotifyMerge validates another pool's members before the two pools merge. Returning an error
+// cancels the merge.
 func (f *memberFilter) NotifyMerge(nodes []*memberlist.Node) error {
 	for _, n := range nodes {
 		if n.State == memberlist.StateLeft || n.State == memberlist.StateDead {
@@ -167,10 +166,10 @@ func (f *memberFilter) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// NotifyConflict handles a message that gives the name of a living member another address. If it
-// is the same node, it has moved. memberlist would wait until the old address is declared dead, so
-// NotifyConflict replaces the address in existing, which is memberlist's own record; memberlist
-// holds its lock. Probes then reach the node, and its next message is accepted.
+// NotifyConflict handles a message that claims a live member's name for a different address. If
+// the node ID matches, the node has moved. Rather than wait for the old address to be declared
+// dead, NotifyConflict updates memberlist's own record (existing) while memberlist holds its lock.
+// Probes then reach the node, and its next message is accepted.
 func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,7 +193,7 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 		known = max(known, r.start)
 	}
 	if start <= known {
-		return // a delayed message of an earlier process
+		return // a delayed message from before the restart
 	}
 	f.log.Info(fmt.Sprintf("serf: %s (%s) has moved from %s to %s", existing.Name, m.ID,
 		netip.AddrPortFrom(toAddr(existing.Addr), existing.Port), m.AddrPort()))
@@ -211,7 +210,7 @@ func conflict(name, id string, at netip.AddrPort, m Member) error {
 		name, id, where, m.ID, m.AddrPort())
 }
 
-// logRejection logs an error, but not the same one again for a while. The caller holds f.mu.
+// logRejection logs err, at most once per conflictPause for each member. The caller holds f.mu.
 func (f *memberFilter) logRejection(m Member, err error) {
 	key := m.Name + " " + m.ID + " " + m.Addr.String()
 	now := time.Now()
@@ -234,7 +233,7 @@ func (f *memberFilter) setStatus(m Member) {
 	}
 }
 
-// forget removes a name.
+// forget deletes the named member's record.
 func (f *memberFilter) forget(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -250,7 +249,7 @@ func (f *memberFilter) drop(name string) {
 	}
 }
 
-// prune removes the names that are not in members, and updates the status of the others.
+// prune deletes the records of nodes missing from members and updates the status of the rest.
 func (f *memberFilter) prune(members map[string]Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -267,7 +266,7 @@ func (f *memberFilter) prune(members map[string]Status) {
 	}
 }
 
-// latest returns the latest start of this node that any member knows.
+// latest returns the latest start time seen in gossip about this node.
 func (f *memberFilter) latest() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -281,7 +280,7 @@ func (f *memberFilter) known(name string) bool {
 	return name == f.name || f.byName[name] != nil
 }
 
-// living reports whether the pool considers another member alive.
+// living reports whether the pool considers the named peer alive.
 func (f *memberFilter) living(name string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -289,7 +288,7 @@ func (f *memberFilter) living(name string) bool {
 	return r != nil && r.status == StatusAlive
 }
 
-// where returns the address of another member.
+// where returns the named peer's address.
 func (f *memberFilter) where(name string) (netip.AddrPort, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -300,7 +299,7 @@ func (f *memberFilter) where(name string) (netip.AddrPort, bool) {
 	return r.addr, true
 }
 
-// reportReceivers returns the other living members that receive reports of unanswered probes.
+// reportReceivers returns the live peers that receive reports of unanswered probes.
 func (f *memberFilter) reportReceivers() (out []peer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -312,7 +311,7 @@ func (f *memberFilter) reportReceivers() (out []peer) {
 	return out
 }
 
-// some returns up to n living members, without this one and except.
+// some returns up to n live peers, skipping the one with the given name.
 func (f *memberFilter) some(n int, except string) (out []peer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Join exchanges states with the agents at addrs, such as "10.0.0.1:8301", which merges the pools. It
-// returns how many of them answered, and an error only if none did. With ignoreOld, earlier user
-// events are not received.
+// Join exchanges state with the agents at addrs, such as "10.0.0.1:8301", merging their pool with
+// this one. It returns how many answered, and an error only if none did. If ignoreOld is set, user
+// events sent before the join are not delivered.
 func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, error) {
 	if err := p.usable(); err != nil {
 		return 0, err
@@ -53,8 +53,8 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	}
 }
 
-// serfJoin calls serf's Join. Concurrent calls wait here, where the end of the pool stops them,
-// because serf's own lock cannot be interrupted.
+// serfJoin serializes calls to serf's Join. Unlike a wait for serf's own lock, the wait here is
+// interrupted when the pool closes.
 func (p *Pool) serfJoin(addrs []string, ignoreOld bool) (int, error) {
 	select {
 	case p.joining <- struct{}{}:
@@ -65,13 +65,13 @@ func (p *Pool) serfJoin(addrs []string, ignoreOld bool) (int, error) {
 	return p.serf.Join(addrs, ignoreOld)
 }
 
-// othersWait is how long reachable waits for the other addresses after the first one has answered.
-// The kernel repeats a lost packet after a second.
+// othersWait is how long reachable waits for the remaining addresses once one has answered. It
+// allows for one lost packet, which the kernel retransmits after a second.
 const othersWait = 1500 * time.Millisecond
 
-// reachable returns the addresses that accept a connection, and an error for each of the others. It
-// tries all at once, while memberlist would try one after the other. The former addresses
-// of servers that have moved therefore do not delay the join until their timeout.
+// reachable returns the addresses that accept a connection, and an error for each that does not.
+// It dials them concurrently, whereas memberlist would dial them in turn, so the stale addresses
+// of servers that have moved do not each delay the join by a full timeout.
 func (p *prober) reachable(ctx context.Context, addrs []string, within time.Duration) (there []string, errs []error) {
 	if len(addrs) == 1 {
 		return addrs, nil
@@ -106,10 +106,10 @@ func (p *prober) reachable(ctx context.Context, addrs []string, within time.Dura
 	return there, errs
 }
 
-// closedByPeer explains a connection that the other agent has closed.
+// closedByPeer lists the likely reasons why the other agent closed the connection during a join.
 const closedByPeer = "the other agent closed the connection: the port belongs to another pool or protocol, the gossip keys differ, or the agent was refused; see the other agent's log"
 
-// joinError adds an explanation to an error of serf.
+// joinError annotates a serf join error with its likely cause.
 func joinError(err error) error {
 	if err == nil {
 		return nil
@@ -131,8 +131,8 @@ func joinError(err error) error {
 	return fault.With(fault.Unavailable, err)
 }
 
-// Leave announces that this member leaves, and waits until the message is sent or ctx ends. The pool
-// stays open and answers probes while the message spreads.
+// Leave announces that this member is leaving and waits until the message is sent or ctx is done.
+// The pool stays open and answers probes while the message spreads.
 func (p *Pool) Leave(ctx context.Context) error {
 	p.mu.Lock()
 	if p.closed || p.serf == nil {
@@ -156,7 +156,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 	}
 }
 
-// ForceLeave marks a failed member as left, or removes it completely with prune.
+// ForceLeave marks a failed member as left or, if prune is set, removes it entirely.
 func (p *Pool) ForceLeave(name string, prune bool) error {
 	if err := p.usable(); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 	return nil
 }
 
-// serfMembers returns all members in any order. Their tags must not be changed.
+// serfMembers returns all members, unordered. The caller must not modify their tags.
 func (p *Pool) serfMembers() []serf.Member {
 	if p.serf == nil {
 		return nil
@@ -183,11 +183,11 @@ func (p *Pool) serfMembers() []serf.Member {
 	return p.serf.Members()
 }
 
-// alone reports whether no other member is alive. It is called after each event, so it copies
-// nothing.
+// alone reports whether no other member is alive. Because it is called after every event, it
+// avoids copying the member list.
 func (p *Pool) alone() bool { return p.serf == nil || p.serf.Memberlist().NumMembers() <= 1 }
 
-// Size returns the number of members, including those that failed lately.
+// Size returns the number of members, including recently failed ones.
 func (p *Pool) Size() int {
 	if p.serf == nil {
 		return 0
@@ -195,7 +195,7 @@ func (p *Pool) Size() int {
 	return p.serf.NumNodes()
 }
 
-// Members returns all members, sorted by name. They can have any status.
+// Members returns all members regardless of status, sorted by name.
 func (p *Pool) Members() []Member {
 	known := p.serfMembers()
 	if known == nil {
@@ -209,7 +209,7 @@ func (p *Pool) Members() []Member {
 	return out
 }
 
-// Member returns the member with a name.
+// Member returns the named member and reports whether it exists.
 func (p *Pool) Member(name string) (Member, bool) {
 	for _, m := range p.serfMembers() {
 		if m.Name == name {
@@ -228,7 +228,7 @@ func (p *Pool) Local() Member {
 // Advertised returns the address that other members use.
 func (p *Pool) Advertised() netip.AddrPort { return p.transport.advertise }
 
-// Previous returns the addresses of the members that were in the snapshot file at the start.
+// Previous returns the member addresses that were read from the snapshot file at startup.
 func (p *Pool) Previous() []netip.AddrPort { return p.previous }
 
 // SetTags replaces this member's tags, and waits until the message is sent.
@@ -251,8 +251,8 @@ func (p *Pool) SetTags(tags map[string]string) error {
 	return nil
 }
 
-// Events returns the channel of events. A slow reader may miss changes, but not the last state of a
-// member.
+// Events returns the channel on which events are delivered. A slow reader may miss intermediate
+// changes, but never a member's latest state.
 func (p *Pool) Events() <-chan Event { return p.queue.out }
 
 // UserEvent sends an event to all members, including this one.
@@ -283,8 +283,8 @@ func (p *Pool) Stats() map[string]string {
 	return p.serf.Stats()
 }
 
-// Coordinate is a position in the network. The distance between two of them is the estimated
-// round-trip time (Vivaldi). All values are in seconds, except Error, which has no unit.
+// Coordinate is a Vivaldi network coordinate. The distance between two coordinates estimates the
+// round-trip time. All values are in seconds, except Error, which is dimensionless.
 type Coordinate struct {
 	Vec        []float64
 	Error      float64
@@ -301,7 +301,7 @@ func (c Coordinate) DistanceTo(other Coordinate) time.Duration {
 	return a.DistanceTo(&b)
 }
 
-// Coordinate returns this member's position.
+// Coordinate returns this member's network coordinate.
 func (p *Pool) Coordinate() (Coordinate, error) {
 	if err := p.usable(); err != nil {
 		return Coordinate{}, err
@@ -313,7 +313,7 @@ func (p *Pool) Coordinate() (Coordinate, error) {
 	return Coordinate(*c), nil
 }
 
-// CachedCoordinate returns the last known position of another member.
+// CachedCoordinate returns the named member's last known network coordinate.
 func (p *Pool) CachedCoordinate(name string) (Coordinate, bool) {
 	if p.usable() != nil {
 		return Coordinate{}, false

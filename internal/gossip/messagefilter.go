@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Types of serf's messages.
+// Message types from serf's wire protocol.
 const (
 	msgLeave       = 0
 	msgJoin        = 1
@@ -20,20 +20,20 @@ const (
 )
 
 const (
-	// maxIntent is the maximum size of a join or leave message: a name of 128 characters and a
-	// number.
+	// maxIntent is the maximum size of a join or leave message, which carries only a name of up
+	// to 128 characters and a Lamport time.
 	maxIntent = 512
-	// maxLeap is the maximum step of a Lamport clock. Each change advances a clock by one, so a
-	// larger step is corrupt. Accepting a few of them would overflow the clock, and serf would
-	// ignore all later messages.
+	// maxLeap is the largest accepted jump in a Lamport clock. Each change advances a clock by
+	// one, so a jump beyond this indicates corruption. A few such jumps could overflow the clock,
+	// after which serf would ignore all messages.
 	maxLeap = 1 << 32
-	// intentWindow is the time in which at most Config.MaxMembers messages about unknown members
-	// are accepted. Serf keeps them for minutes.
+	// intentWindow is the period in which at most Config.MaxMembers messages about unknown members
+	// are accepted. The limit is needed because serf buffers such messages (see intentTimeout).
 	intentWindow = time.Minute
 )
 
-// messageFilter wraps serf's delegate. It handles the messages of prober, and drops messages that
-// would damage serf's clocks or make it use too much memory.
+// messageFilter wraps serf's delegate. It routes probe messages to the prober, and drops messages
+// that would corrupt serf's clocks or make serf use too much memory.
 type messageFilter struct {
 	memberlist.Delegate
 	members *memberFilter
@@ -41,8 +41,8 @@ type messageFilter struct {
 	queried chan<- struct{} // signals queries, which may change the keys
 
 	mu      sync.Mutex
-	clock   [3]uint64 // highest time of members, events and queries
-	since   time.Time // start of the window
+	clock   [3]uint64 // highest Lamport time seen for members, events and queries
+	since   time.Time // start of the current intentWindow
 	unknown int       // messages about unknown members in the window
 }
 
@@ -54,7 +54,7 @@ func (f *messageFilter) NotifyMsg(buf []byte) {
 		f.members.pace.messagePending() // a member may be suspected
 		f.prober.receive(buf)
 	case f.valid(buf):
-		f.members.pace.messagePending() // serf passes most messages on
+		f.members.pace.messagePending() // serf rebroadcasts most messages
 		f.Delegate.NotifyMsg(buf)
 		if buf[0] == msgQuery {
 			signal(f.queried)
@@ -89,7 +89,7 @@ func (f *messageFilter) valid(buf []byte) bool {
 	case msgQuery:
 		clock = 2
 	case msgPushPull:
-		return false // sent by stream only
+		return false // valid only on a stream
 	default:
 		return true
 	}
@@ -101,7 +101,8 @@ func (f *messageFilter) valid(buf []byte) bool {
 	return f.advance(clock, head.LTime) && (clock > 0 || f.admitUnknown(head.Node))
 }
 
-// advance moves a clock to t and reports whether the step is small enough. The caller holds f.mu.
+// advance moves a clock forward to t, or returns false if the jump would exceed maxLeap. The
+// caller holds f.mu.
 func (f *messageFilter) advance(clock int, t uint64) bool {
 	if t > f.clock[clock] && t-f.clock[clock] > maxLeap {
 		return false
@@ -151,12 +152,12 @@ func (f *messageFilter) MergeRemoteState(buf []byte, join bool) {
 	}
 }
 
-// decode decodes a value with serf's encoding.
+// decode unmarshals buf as MessagePack, serf's encoding, and reports whether it succeeded.
 func decode(buf []byte, into any) bool {
 	return codec.NewDecoderBytes(buf, &codec.MsgpackHandle{}).Decode(into) == nil
 }
 
-// encode returns a message of a type with serf's encoding.
+// encode returns a message in serf's format: the kind byte followed by v in MessagePack.
 func encode(kind byte, v any) ([]byte, error) {
 	var out []byte
 	if err := codec.NewEncoderBytes(&out, &codec.MsgpackHandle{}).Encode(v); err != nil {

@@ -5,10 +5,11 @@ import (
 	"net"
 )
 
-// systemNetwork is the network of the operating system.
+// systemNetwork implements Network with real sockets.
 type systemNetwork struct{}
 
-// receiveBuffer has room for the packets that arrive while the process is not scheduled.
+// receiveBuffer is the UDP socket buffer size, enough to hold the packets that arrive while the
+// process is descheduled.
 const receiveBuffer = 2 << 20
 
 func (systemNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {

@@ -15,26 +15,26 @@ import (
 const (
 	// alonePause is the interval between rounds in a pool with one member.
 	alonePause = time.Hour
-	// quietFactor times the gossip interval is the interval between rounds with nothing to send.
+	// quietFactor multiplies the gossip interval while there is nothing to send.
 	quietFactor = 10
-	// busyTime is how long the rounds stay frequent after the last message or sign of one. Packet
-	// loss always causes some, so the rounds do not become rare then.
+	// busyTime is how long gossip stays at full rate after a message was last queued or expected.
+	// Packet loss keeps generating messages, so gossip never slows down on a lossy network.
 	busyTime = 30 * time.Second
 
-	// exchangeMembers is the size above which full exchanges of states become rarer in proportion
-	// to it, so that they cost each member the same. One transfers 224 bytes for each member in
-	// both directions.
+	// exchangeMembers is the pool size above which the interval between full state exchanges
+	// grows linearly, keeping the cost per member constant. An exchange transfers 224 bytes per
+	// member in both directions.
 	exchangeMembers = 100
-	// exchangeScale times the configured interval is memberlist's own interval at that size. It
-	// grows with the logarithm only, to 10 times at 10,000 members.
+	// exchangeScale is the factor by which memberlist itself scales the configured interval at
+	// exchangeMembers. Its factor grows only logarithmically, reaching 10 at 10,000 members.
 	exchangeScale = 3
-	// earlyExchanges is the number of exchanges that are not postponed after a start, and after
-	// others have suspected this member, because it may have missed messages.
+	// earlyExchanges is how many exchanges run without postponement after this member starts or
+	// is suspected, since it may have missed messages.
 	earlyExchanges = 3
 )
 
-// exchangeInterval returns the average time between the full exchanges that a member starts; 0
-// leaves it to memberlist.
+// exchangeInterval returns the average time between full state exchanges initiated by a member,
+// or 0 to leave the schedule to memberlist.
 func exchangeInterval(configured time.Duration, members int) time.Duration {
 	if members <= exchangeMembers {
 		return 0
@@ -52,13 +52,13 @@ const (
 )
 
 // pace makes memberlist gossip only while there is something to send, and probe only while
-// there is another member. Otherwise its timers would cause most of the wakeups of an idle
-// agent.
+// there is another member. Otherwise memberlist's timers would cause most of an idle agent's
+// wakeups.
 //
-// Messages are not delayed: those of this member, messages and events of others, and unanswered probes
-// restore the configured intervals at once. Other messages, such as a suspicion that was received,
-// are noticed with the next packet of this member. That is at the latest its next probe, which
-// carries waiting messages too.
+// Pacing does not delay messages. Local broadcasts, messages and events from peers, and unanswered
+// probes restore the configured intervals immediately. Anything else, such as a received suspicion,
+// is noticed when this member sends its next packet. At the latest that is its next probe, which
+// also piggybacks queued messages.
 type pace struct {
 	timers Timers
 	ticks  libraryTimers // set by control
@@ -68,11 +68,11 @@ type pace struct {
 	last  time.Time // when a message was last queued or expected
 
 	exchanged   time.Time // when the last full exchange was due
-	early       int       // number of exchanges that are not postponed
+	early       int       // remaining exchanges that must not be postponed
 	incarnation uint32    // as last read; it increases when others suspect this member
 }
 
-// libraryTimers has fields of a Memberlist that it does not export.
+// libraryTimers points to unexported fields of a Memberlist.
 type libraryTimers struct {
 	probe, gossip *time.Ticker
 	queue         *memberlist.TransmitLimitedQueue // messages about members
@@ -81,7 +81,7 @@ type libraryTimers struct {
 	incarnation, members *atomic.Uint32
 }
 
-// findTimers returns the fields of ml. Call it before ml is shut down.
+// findTimers extracts ml's unexported fields by reflection. Call it before ml is shut down.
 func findTimers(ml *memberlist.Memberlist) (t libraryTimers, err error) {
 	v := reflect.ValueOf(ml).Elem()
 	tickers, queue := v.FieldByName("tickers"), v.FieldByName("broadcasts")
@@ -103,33 +103,33 @@ func findTimers(ml *memberlist.Memberlist) (t libraryTimers, err error) {
 	return t, nil
 }
 
-// control takes over the timers of ml, which has no other member yet. labels are those of its
-// metrics.
+// control takes over the timers of ml, which must have no other members yet. The labels are
+// ml's metric labels.
 func (p *pace) control(ml *memberlist.Memberlist, labels []metrics.Label) (err error) {
 	if p.ticks, err = findTimers(ml); err == nil {
 		p.ticks.probe.Reset(alonePause)
 		p.ticks.gossip.Reset(alonePause)
-		// Dashboards expect this metric of memberlist's rounds from a single agent too.
+		// Dashboards expect memberlist's gossip metric even from a lone agent.
 		metrics.MeasureSinceWithLabels([]string{"memberlist", "gossip"}, time.Now(), labels)
 	}
 	return err
 }
 
-// stop stops the rounds, because there is no other member.
+// stop suspends gossip and probing. It is called when there are no other members.
 func (p *pace) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.set(alone)
 }
 
-// start starts the rounds, because there may be another member.
+// start resumes gossip and probing. It is called when another member may have appeared.
 func (p *pace) start() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.speedUp()
 }
 
-// messagePending makes the rounds frequent, because there is something to send or will be soon.
+// messagePending restores the full gossip rate because a message is queued or soon will be.
 func (p *pace) messagePending() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,8 +138,8 @@ func (p *pace) messagePending() {
 	}
 }
 
-// sending adapts the intervals to the messages that wait for the next packet. own is the number
-// of serf's messages among them.
+// sending adjusts the tempo according to whether messages are queued for the next packet. The
+// argument is the number of those messages that come from serf.
 func (p *pace) sending(own int) {
 	waiting := own > 0 || p.ticks.queue.NumQueued() > 0
 	p.mu.Lock()
@@ -163,19 +163,19 @@ func (p *pace) exchangeDue() bool {
 	return p.early > 0 || time.Since(p.exchanged) >= p.exchangeInterval()
 }
 
-// exchangeStarted plans the next exchange.
+// exchangeStarted schedules the next full state exchange.
 func (p *pace) exchangeStarted() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	interval, now := p.exchangeInterval(), time.Now()
 	if p.early > 0 {
 		p.early--
-		// A random part of the interval separates members that have started together.
+		// Add jitter to spread out members that started at the same time.
 		p.exchanged = now.Add(-time.Duration(rand.Float64() * float64(interval)))
 		return
 	}
-	// The interval counts from when this exchange was due, not from now. Its average is then right,
-	// although memberlist asks at fixed times only. Missed exchanges are not repeated.
+	// Count the interval from when this exchange was due, not from now. That keeps the average
+	// right even though memberlist only asks on fixed ticks. Missed exchanges are not made up.
 	p.exchanged = p.exchanged.Add(interval)
 	if oldest := now.Add(-interval); p.exchanged.Before(oldest) {
 		p.exchanged = oldest
@@ -186,13 +186,13 @@ func (p *pace) exchangeInterval() time.Duration {
 	return exchangeInterval(p.timers.PushPullInterval, int(p.ticks.members.Load()))
 }
 
-// speedUp makes the rounds frequent. The caller holds p.mu.
+// speedUp switches to full tempo and restarts the busyTime period. The caller holds p.mu.
 func (p *pace) speedUp() {
 	p.last = time.Now()
 	p.set(full)
 }
 
-// set changes the intervals. The caller holds p.mu.
+// set resets memberlist's tickers for the given tempo. The caller holds p.mu.
 func (p *pace) set(to tempo) {
 	if p.tempo == to || p.ticks.probe == nil {
 		return // a reset would postpone the next round

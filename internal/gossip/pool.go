@@ -22,19 +22,19 @@ const (
 	// reconcileInterval is how often the announced events are compared with serf's members. Serf
 	// drops events if thousands occur at once.
 	reconcileInterval = 30 * time.Second
-	// keyringInterval is how often the keys are saved after a query, which may change them. Until
-	// then they are only in serf's own file, which a power cut can damage.
+	// keyringInterval is how often the keys are saved after a query that may have changed them.
+	// Until saved, changes exist only in serf's own file, which a power cut can corrupt.
 	keyringInterval = 500 * time.Millisecond
 	// keyringChecks is how many times the keys are saved after each query.
 	keyringChecks = 10
 	// reannounceDelay is the delay before this node announces its new address to the pool.
 	reannounceDelay = 200 * time.Millisecond
-	// reannouncePeers is the number of members that it tells directly. Gossip informs the others.
+	// reannouncePeers is how many members are told the new address directly; gossip does the rest.
 	reannouncePeers = 3
 	// intentTimeout is how long serf keeps a join or leave message about an unknown member.
 	intentTimeout = time.Minute
-	// minQueueDepth is the smallest limit on serf's queues of messages. In a pool of more than
-	// 2,048 members it is twice the number of members.
+	// minQueueDepth is the lower bound for serf's message queue limit. Above 2,048 members, the
+	// limit is twice the pool size.
 	minQueueDepth = 4096
 )
 
@@ -49,7 +49,7 @@ type Pool struct {
 	queue   *queue
 
 	prober  *prober
-	changed chan struct{} // signals events of members to the Joiner
+	changed chan struct{} // wakes the Joiner on member events
 	queried chan struct{} // signals queries, which may change the keys
 
 	serf      *serf.Serf
@@ -69,7 +69,7 @@ type Pool struct {
 	tags    ownTags
 }
 
-// ownTags has the tags of this member.
+// ownTags guards the local member's tags.
 type ownTags struct {
 	mu sync.Mutex
 	m  map[string]string
@@ -105,8 +105,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	return p, nil
 }
 
-// Open binds the ports and starts to gossip. It also starts to join the members in the snapshot
-// file.
+// Open binds the ports, starts gossiping, and begins rejoining the members in the snapshot file.
 func (p *Pool) Open(ctx context.Context) (err error) {
 	p.mu.Lock()
 	if p.opened || p.closed {
@@ -175,7 +174,7 @@ func (p *Pool) serfConfig() *serf.Config {
 	ml.GossipVerifyIncoming, ml.GossipVerifyOutgoing = false, true // see verifier
 	// Messages are small. Compression would cost more than it saves.
 	ml.EnableCompression = false
-	// memberFilter checks each member that takes the name of a dead one, so memberlist does not wait.
+	// memberFilter checks any node that reclaims a dead member's name, so memberlist need not wait.
 	ml.DeadNodeReclaimTime = time.Nanosecond
 	ml.Alive, ml.Merge = p.filter, p.filter
 	if p.keys != nil {
@@ -203,8 +202,8 @@ func (p *Pool) serfConfig() *serf.Config {
 	return conf
 }
 
-// tagsWithStart returns this member's tags with its node ID and start time. The start time is later
-// than known, which is the latest one that the pool knows.
+// tagsWithStart returns this member's tags, including its node ID and start time. A positive
+// argument is the latest start time that the pool has seen; the tag is advanced past it.
 func (p *Pool) tagsWithStart(known int64) map[string]string {
 	p.tags.mu.Lock()
 	defer p.tags.mu.Unlock()
@@ -308,7 +307,7 @@ func (p *Pool) reconcile(announced map[string]Status) {
 	p.filter.prune(now)
 }
 
-// signal sends without blocking. One unread signal is enough.
+// signal does a non-blocking send on the channel. One pending signal is enough.
 func signal(to chan<- struct{}) {
 	select {
 	case to <- struct{}{}:
@@ -316,8 +315,8 @@ func signal(to chan<- struct{}) {
 	}
 }
 
-// reannounce announces this node's new address. The members still have the address of its previous
-// process, and would go on sending it to others.
+// reannounce announces this node's new address. Otherwise the other members would keep gossiping
+// the address it had before restarting.
 func (p *Pool) reannounce() {
 	select {
 	case <-time.After(reannounceDelay):
@@ -346,8 +345,8 @@ func (p *Pool) reannounce() {
 	}
 }
 
-// Close leaves the pool without notice, so the other members report a failure. Call Leave first to
-// prevent that.
+// Close shuts down without announcing a leave, so other members see this node as failed. Call
+// Leave first for a graceful exit.
 func (p *Pool) Close() error {
 	p.mu.Lock()
 	already := p.closed
@@ -361,9 +360,9 @@ func (p *Pool) Close() error {
 	var errs []error
 	if p.serf != nil {
 		errs = append(errs, p.serf.Shutdown())
-		// memberlist does not wait for a running probe, which can outlive it by a probe interval,
-		// or several if its health score is bad. The probe does no harm, so a process does not wait
-		// for it. Tests with another network do, because no goroutine may outlive a synctest bubble.
+		// Shutdown does not wait for an in-flight probe, which can last one probe interval, or
+		// several if the health score is bad. That is harmless in production, but tests on a fake
+		// network must wait, because no goroutine may outlive a synctest bubble.
 		if _, real := p.network.(systemNetwork); !real && p.serf.NumNodes() > 1 {
 			time.Sleep(time.Duration(p.serf.Memberlist().GetHealthScore()+1) * p.cfg.Timers.ProbeInterval)
 		}

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Types of this package's own messages, which serf does not use.
+// Message types defined by this package. Serf does not use these values.
 const (
 	msgReport = 0xE0 // Node has not answered a probe
 	msgProbe  = 0xE1 // request to probe Node and to send the result to From
@@ -21,26 +21,27 @@ const (
 const (
 	// maxProbeMessage is the maximum size of a message: two names of 128 characters and a number.
 	maxProbeMessage = 512
-	// probePause is the interval between probes of a suspected member. They are many, so that
-	// packet loss does not make a living member look dead: with 30 % loss each way, one in a
-	// million series of twenty is lost completely.
+	// probePause is the interval between probes of a suspected member. Many probes are sent so
+	// that packet loss does not make a live member look dead: with 30 % loss each way, the chance
+	// of losing twenty in a row is one in a million.
 	probePause = 50 * time.Millisecond
-	// probeCount is the number of unanswered probes that make a member unresponsive. With
-	// lastTimeout they take a second.
+	// probeCount is how many probes must go unanswered for a member to be unresponsive. The
+	// series takes one second, including lastTimeout.
 	probeCount = 17
-	// lastTimeout is the time limit for the answer to the last probe.
+	// lastTimeout is how long to wait for an answer after the last probe.
 	lastTimeout = 150 * time.Millisecond
-	// maxProbes limits a series in which probes are sent late. Such probes do not count, because
-	// this machine is overloaded and may also miss the answers.
+	// maxProbes caps the total number of probes in a series. Probes sent late do not count toward
+	// probeCount, because this machine is then overloaded and may also miss the answers.
 	maxProbes = 3 * probeCount
 	// probesBeforeDial is the number of probes before the first connection attempt. With packet
 	// loss, most suspicions end after one or two probes, and connections would be wasted.
 	probesBeforeDial = 3
-	// helpers is the number of other members that send every second probe too.
+	// helpers is how many other members are asked for an indirect probe on every second probe.
 	helpers = 3
-	// maxHelping is the maximum number of concurrent probes for other members.
+	// maxHelping is the maximum number of concurrent probes on behalf of other members.
 	maxHelping = 64
-	// maxSuspects is the maximum number of unread reports. The next probe repeats dropped ones.
+	// maxSuspects is the maximum number of unread reports. A dropped report is repeated after
+	// the next unanswered probe.
 	maxSuspects = 256
 )
 
@@ -50,9 +51,9 @@ type peer struct {
 	at   netip.AddrPort
 }
 
-// prober reports members that have not answered a probe to those that react to failures, and finds
-// out whether a member is unresponsive. memberlist takes some seconds longer to declare a death,
-// because the members must agree on it.
+// prober reports unanswered probes to the members that act on failures, and checks whether a
+// suspect is really unresponsive. It is a few seconds faster than memberlist, where the members
+// must agree before declaring a node dead.
 type prober struct {
 	name            string
 	filter          *memberFilter
@@ -67,7 +68,7 @@ type prober struct {
 	helping  chan struct{}
 
 	mu      sync.Mutex
-	waiting map[uint64]func() // called with the result of a probe by a helper
+	waiting map[uint64]func() // by sequence number; called when a helper's probe is answered
 }
 
 func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
@@ -77,13 +78,13 @@ func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
 	}
 }
 
-// Suspects returns a channel with the names of members that have not answered a probe of any
-// member. It is empty unless this member receives reports (Deps.ReceivesReports). Names are
-// repeated while the member does not answer.
+// Suspects returns a channel that receives the name of each member that fails to answer a probe,
+// whichever member sent it. A name is repeated for as long as the member stays silent. Nothing is
+// delivered unless this member receives reports (see Deps.ReceivesReports).
 func (p *Pool) Suspects() <-chan string { return p.prober.suspects }
 
-// Unresponsive probes a member for a second, directly and through other members, and also tries to
-// connect to it. It returns true if nothing was answered.
+// Unresponsive probes the named member for a second, directly and through other members, and also
+// tries to connect to it. It reports whether every attempt failed.
 func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 	if p.usable() != nil || name == p.cfg.Name {
 		return false
@@ -91,15 +92,16 @@ func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 	return p.prober.unresponsive(ctx, name)
 }
 
-// ConnectionLost has a member probed at once, because it has closed a connection and may have died.
+// ConnectionLost reports the named member as a suspect so that it is probed immediately. Call it
+// when the member drops a connection and may have died.
 func (p *Pool) ConnectionLost(name string) {
 	if p.usable() == nil && p.filter.living(name) {
 		p.prober.probeUnanswered(name)
 	}
 }
 
-// Ping probes a member until it answers or ctx ends, and returns the round-trip time. It also
-// probes failed members.
+// Ping probes the named member until it answers or ctx is done, and returns the round-trip time.
+// It works even for members that are marked as failed.
 func (p *Pool) Ping(ctx context.Context, name string) (time.Duration, error) {
 	if err := p.usable(); err != nil {
 		return 0, err
@@ -184,8 +186,8 @@ func (p *prober) unresponsive(ctx context.Context, name string) bool {
 	}
 }
 
-// connect tries to connect until that succeeds or ctx ends. The kernel also accepts connections for
-// a process that hangs. Such a member is left to the pool's failure detection.
+// connect dials until it succeeds or ctx is done. The kernel accepts connections even for a hung
+// process, so detecting one is left to memberlist.
 func (p *prober) connect(ctx context.Context, at netip.AddrPort, answered chan<- time.Duration) {
 	for ctx.Err() == nil {
 		c, err := p.network.Dial(ctx, at.String())
@@ -204,7 +206,8 @@ func (p *prober) connect(ctx context.Context, at netip.AddrPort, answered chan<-
 	}
 }
 
-// await returns a number with which other members report that a probe was answered.
+// await registers a new sequence number for indirect probes. Until forget is called, a helper's
+// result with that number is signaled on the channel.
 func (p *prober) await(answered chan<- time.Duration) (seq uint64, forget func()) {
 	seq = rand.Uint64() // hard to guess, so that others cannot forge a result
 	p.mu.Lock()
@@ -244,7 +247,7 @@ func (p *prober) askHelpers(name string, seq uint64) {
 	}
 }
 
-// probeUnanswered reports a member that has not answered a probe of this member.
+// probeUnanswered tells the report receivers that the named member did not answer a local probe.
 func (p *prober) probeUnanswered(name string) {
 	p.filter.pace.messagePending() // memberlist will suspect it
 	if p.receivesReports {
@@ -264,7 +267,7 @@ func (p *prober) suspect(name string) {
 	}
 }
 
-// receive handles a message of another member. It does not block.
+// receive handles a probe message from another member. It does not block.
 func (p *prober) receive(buf []byte) {
 	var m probeMessage
 	if len(buf) > maxProbeMessage || !decode(buf[1:], &m) {

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// providerPause is the minimum time between two requests to cloud providers, which limit
-	// the requests of a whole account.
+	// providerPause is the minimum interval between requests to cloud providers, whose rate
+	// limits apply to a whole account.
 	providerPause = 5 * time.Second
 	// providerRest replaces providerPause once the agent has joined.
 	providerRest = 10 * time.Minute
-	// providerWait is how long the other items of retry_join wait for the providers.
+	// providerWait is how long a join attempt waits for the providers before going on without them.
 	providerWait = 2 * time.Second
 )
 
@@ -29,12 +29,12 @@ type providers struct {
 
 	mu    sync.Mutex
 	busy  bool
-	at    time.Time // of the last result
+	at    time.Time // time of the last result
 	found []string
 	err   error
 }
 
-// hosts returns the last result, and asks for a new one if it is older than maxAge.
+// hosts returns the cached result, first starting a refresh if it is older than maxAge.
 func (p *providers) hosts(ctx context.Context, maxAge time.Duration) ([]string, error) {
 	if len(p.items) == 0 {
 		return nil, nil

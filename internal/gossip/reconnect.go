@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// TagReconnect is the tag with the time after which a failed member is forgotten, for example
-// "15m0s". It replaces the pool's ReconnectTimeout.
+// TagReconnect is the tag that says how long to remember a member after it fails, for example
+// "15m0s". It overrides Config.ReconnectTimeout.
 const TagReconnect = "rc_tm"
 
 // reconnectTimeouts tells serf when to forget each member.

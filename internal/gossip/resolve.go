@@ -51,12 +51,12 @@ func split(item string, port uint16) (string, uint16, error) {
 	return host, uint16(n), nil
 }
 
-// Resolver resolves the items of retry_join. It does so at each attempt, because names can get new
-// addresses.
+// Resolver resolves retry_join items to addresses. Results are not cached, because a name's
+// addresses can change between attempts.
 type Resolver struct {
-	Port   uint16 // port of items without one
+	Port   uint16 // default for items without a port
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	Expand func(text string) (string, error) // expands templates; without it they are an error
+	Expand func(text string) (string, error) // expands templates; if nil, templates are rejected
 }
 
 // SystemLookup returns the addresses of a host from the system's resolver.
@@ -64,8 +64,8 @@ func SystemLookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// all resolves the items at the same time. It returns the addresses that were found, and the errors
-// of the others.
+// all resolves items concurrently. It returns the distinct addresses found, along with the errors
+// for any items that failed.
 func (r Resolver) all(ctx context.Context, items []string) ([]netip.AddrPort, error) {
 	addrs := make([][]netip.AddrPort, len(items))
 	errs := make([]error, len(items))

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// maxSnapshot is the maximum size that is read. Serf rewrites the file at 256 bytes for each
-	// member, which is 2.5 MB for 10,000.
+	// maxSnapshot limits how much of the snapshot file is read. Serf compacts the file when it
+	// reaches 256 bytes per member, or 2.5 MB for 10,000 members.
 	maxSnapshot = 64 << 20
-	// maxLine is the maximum length of a line, which has a name and an address.
+	// maxLine is the maximum length of a snapshot line, which holds a name and an address.
 	maxLine = 4096
 )
 
@@ -53,7 +53,7 @@ func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]netip.AddrPort, error) 
 	for {
 		line, err := lines.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
-			continue // damaged
+			continue // an overlong line is corrupt
 		}
 		if err != nil {
 			if errors.Is(err, io.EOF) {

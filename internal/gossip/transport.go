@@ -18,11 +18,10 @@ import (
 const (
 	// maxPacket is the maximum size of an incoming packet. memberlist sends at most 1,400 bytes.
 	maxPacket = 4096
-	// maxStream limits what is read from one stream. The state of 10,000 members has 2.2 MB, and
-	// 8 MB if all names and tags are as long as possible.
+	// maxStream limits the bytes read from one stream. The state of 10,000 members takes 2.2 MB,
+	// or 8 MB if all names and tags have the maximum length.
 	maxStream = 8 << 20
-	// acceptPause is the delay after an error of the listener, for example for lack of file
-	// descriptors.
+	// acceptPause is the delay after an Accept error, such as running out of file descriptors.
 	acceptPause = 50 * time.Millisecond
 	// bindTries is the number of attempts to find a port that is free for both streams and packets.
 	bindTries = 10
@@ -32,7 +31,7 @@ const (
 // probe ends at once.
 var errEnded = errors.New("the gossip message was not sent: this agent is shutting down")
 
-// errPostponed is returned to memberlist for an exchange of states that is not due.
+// errPostponed is returned to memberlist when it starts a state exchange that is not yet due.
 var errPostponed = errors.New("this full exchange of gossip states is skipped to save traffic; a later one follows")
 
 // transport carries memberlist's messages over a Network. Until start is called, it neither accepts
@@ -43,12 +42,12 @@ type transport struct {
 	packets     net.PacketConn
 	advertise   netip.AddrPort
 	dialTimeout time.Duration
-	// probeUnanswered is called when memberlist opens a stream to a member because that has not
-	// answered a probe. These streams have a shorter timeout than others, which have streamTimeout.
+	// probeUnanswered is called when memberlist falls back to a stream after an unanswered probe.
+	// Such a dial is recognized by its timeout, which is shorter than the usual streamTimeout.
 	probeUnanswered func(name string)
 	streamTimeout   time.Duration
-	// living reports whether a member is alive. memberlist opens streams with streamTimeout to
-	// living members only for its regular exchange of states, which pace can postpone.
+	// living reports whether a member is alive. A dial to a live member with streamTimeout is
+	// always memberlist's periodic state exchange, which pace may postpone.
 	living   func(name string) bool
 	pace     *pace
 	verifier *verifier
@@ -66,7 +65,7 @@ type transport struct {
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-// newTransport opens the ports.
+// newTransport binds the gossip ports. The transport stays idle until start is called.
 func newTransport(ctx context.Context, network Network, cfg Config) (*transport, error) {
 	t := &transport{
 		network: network, dialTimeout: cfg.Timers.DialTimeout,
@@ -254,7 +253,7 @@ func (t *transport) Shutdown() error {
 	errs := []error{t.listener.Close(), t.packets.Close()}
 	t.mu.Lock()
 	for c := range t.conns {
-		_ = c.Close() // its reads and writes return an error
+		_ = c.Close() // unblocks pending reads and writes
 	}
 	t.conns = nil
 	t.mu.Unlock()
@@ -262,7 +261,7 @@ func (t *transport) Shutdown() error {
 	return errors.Join(errs...)
 }
 
-// track keeps a connection so that Shutdown can close it.
+// track registers c so that Shutdown can close it.
 func (t *transport) track(c net.Conn) net.Conn {
 	tc := &tracked{Conn: c, t: t}
 	t.mu.Lock()

@@ -11,19 +11,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// errPlainStream has memberlist's text, which joinError explains.
+// errPlainStream reuses memberlist's wording so that joinError recognizes it.
 var errPlainStream = errors.New("encryption is configured but remote state is not encrypted: set encrypt on the other agent")
 
-// verifier applies Encryption.VerifyIncoming and VerifyOutgoing in the transport. memberlist reads
-// its own two switches without a lock, so they cannot change while it runs. It is set to encrypt
-// everything and to accept everything; the verifier rejects incoming plain text, and decrypts
-// outgoing messages while they must be plain.
+// verifier enforces Encryption.VerifyIncoming and VerifyOutgoing in the transport. memberlist reads
+// its equivalent settings without a lock, so they cannot be changed at run time. Instead,
+// memberlist is configured to encrypt everything and accept everything, and the verifier rejects
+// incoming plain text and decrypts outgoing messages as required.
 //
-// A nil verifier, for a pool without keys, passes everything on.
+// A nil verifier, used for a pool without keys, passes everything through.
 type verifier struct {
 	keys   *keyring
 	label  string
-	header []byte // the label as it begins packets and streams
+	header []byte // encoded label that prefixes packets and streams
 	log    *log.Logger
 
 	incoming, outgoing atomic.Bool
@@ -64,7 +64,7 @@ func (v *verifier) received(packet []byte, from net.Addr) ([]byte, bool) {
 	return nil, false
 }
 
-// sending returns a packet of memberlist as it must be sent.
+// sending prepares an outgoing packet, decrypting it if VerifyOutgoing is off.
 func (v *verifier) sending(packet []byte) ([]byte, error) {
 	if v == nil || v.outgoing.Load() {
 		return packet, nil
@@ -100,12 +100,12 @@ func (v *verifier) dialed(c net.Conn) net.Conn {
 	return &verifiedConn{Conn: c, v: v}
 }
 
-// verifiedConn is a stream under a verifier. The type of the one incoming message decides, because
-// memberlist never accepts an encrypted frame that it cannot decrypt.
+// verifiedConn applies a verifier to a stream. Checking the type byte of the single incoming
+// message is enough, because memberlist never accepts an encrypted frame that it cannot decrypt.
 type verifiedConn struct {
 	net.Conn
 	v      *verifier
-	before int  // unread bytes before the type of the message; negative after it
+	before int  // bytes left before the message type byte; negative once it has been read
 	plain  bool // the message is not encrypted
 	denied bool
 }
@@ -124,7 +124,7 @@ func (c *verifiedConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if at > 0 {
-		return at, nil // after the header memberlist answers, so that the peer learns the reason
+		return at, nil // pass the header on, so that memberlist tells the peer why it was rejected
 	}
 	return 0, errPlainStream
 }

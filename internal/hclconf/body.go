@@ -11,14 +11,18 @@ import (
 	"strings"
 )
 
-// DecodeBody fills the struct that into points to from the JSON object of a request, by
-// the same `hcl` tags as for files. It differs from Decode: errors name a member by its
-// path as written, without a line; a duration may be a number of nanoseconds; null in a
-// map sets the key; and a repeated member is an error. Two names of one member (old
-// libraries send ID and CheckID) may both be set if one is empty or they agree. A
-// member whose field has the tag `absent:"..."` must be "" or "default". The error is
-// the first one in the text, io.EOF for an empty body, or io.ErrUnexpectedEOF for an
-// incomplete one.
+// DecodeBody decodes a JSON request body into a pointer to a struct, using the same `hcl` tags
+// as Decode. It differs from Decode as follows:
+//
+//   - Errors identify a field by its path as written, without a line number.
+//   - A duration may be a number of nanoseconds.
+//   - A null in a map sets the key to the zero value.
+//   - A repeated field is an error, but two aliases of a field (old clients send both ID and
+//     CheckID) may be set if they agree or one is empty.
+//   - A field tagged `absent:"..."` must be "" or "default".
+//
+// It returns the first error in the body, io.EOF if the body is empty, or io.ErrUnexpectedEOF
+// if it is truncated.
 func DecodeBody(body []byte, into any) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return io.EOF
@@ -56,8 +60,8 @@ func DecodeBody(body []byte, into any) error {
 	return nil
 }
 
-// synonym reports whether a member may be set again by another of its names: if one
-// value is empty or both agree. Otherwise it records an error.
+// synonym reports whether f should overwrite old, which sets the same field. It records an error
+// unless they use different aliases and their values agree or one is empty.
 func (d *decoder) synonym(full string, m *field, f, old Field) bool {
 	name := func(key string) string {
 		for _, n := range m.names {
@@ -84,7 +88,7 @@ func (d *decoder) synonym(full string, m *field, f, old Field) bool {
 	return false
 }
 
-// empty reports null, "" and an empty list.
+// empty reports whether n is null, "" or an empty list.
 func (n *Node) empty() bool {
 	return n.Kind == Null || n.Kind == String && n.Text == "" || n.Kind == List && len(n.Items) == 0
 }
@@ -95,7 +99,7 @@ func (n *Node) json() any {
 	case Number:
 		f, err := strconv.ParseFloat(n.Text, 64)
 		if err != nil {
-			return n.Text // beyond what a float64 holds
+			return n.Text // out of range for a float64
 		}
 		return f
 	case List:
@@ -114,7 +118,7 @@ func (n *Node) json() any {
 	return n.Any()
 }
 
-// bodyWord returns a type's name for errors about requests.
+// bodyWord describes the expected type in a DecodeBody error.
 func bodyWord(want string) string {
 	switch {
 	case want == "int":
@@ -133,7 +137,7 @@ func bodyWord(want string) string {
 	return "an object"
 }
 
-// bodyValue describes a value for errors.
+// bodyValue describes the actual value in a DecodeBody error.
 func bodyValue(n *Node) string {
 	switch n.Kind {
 	case Bool:

@@ -17,46 +17,47 @@ import (
 
 // Options configure Decode.
 type Options struct {
-	// Loose ignores case and underscores in keys, so that "EnableTagOverride" is
+	// Loose ignores case and underscores in keys, so that "EnableTagOverride" matches
 	// enable_tag_override.
 	Loose bool
-	// Warn makes a repeated key a warning, and the last value counts. If nil, it is an
-	// error.
+	// Warn is called for each repeated key, and the last value wins. If Warn is nil, a repeated
+	// key is an error.
 	Warn func(r hcl.Range, msg string)
-	// Seen is called for each key that is set, with its field.
+	// Seen, if non-nil, is called for each key in the input, with the struct field it matches.
 	Seen func(name string, field reflect.StructField, key Field)
 
 	types map[reflect.Type][]field // see Many
 }
 
-// Many returns options that cache the fields of types, for decoding many texts.
+// Many returns a copy of o that caches struct field information across calls to Decode.
 func (o Options) Many() Options {
 	o.types = map[reflect.Type][]field{}
 	return o
 }
 
-// Found has the position of each key that a text sets, by its full name ("ports.http").
-// It has lists, but not the keys inside their items.
+// Found maps the full name ("ports.http") of each key set in the input to its position.
+// It includes lists, but not the keys inside their items.
 type Found map[string]hcl.Range
 
-// Decode fills the struct that into points to from an Object. The `hcl` tag of a field
-// has the key's name and, separated by commas, its other spellings. A key without a
-// field is an error that names the nearest key. Fields without a key, or with null,
-// keep their values.
+// Decode decodes the Object n into a pointer to a struct. A field's `hcl` tag gives its key,
+// followed by any comma-separated aliases. An unknown key is an error that suggests the closest
+// valid key. Fields whose key is missing or null keep their values.
 //
-// Fields may have the basic types, time.Duration (written as "10s"), netip.Prefix,
-// pointers, slices, maps with string keys, structs, and any. An object is accepted for
-// a slice of one. Repeated blocks of a key make a slice, or are merged into one struct
-// or map. Two spellings of a key are an error, except for slices of structs or maps,
-// which are joined.
+// Supported field types are the basic types, time.Duration (written as "10s"), netip.Prefix,
+// pointers, slices, maps with string keys, structs, and any. A single object is accepted as
+// a one-element slice. Repeated blocks with the same key form a slice, or are merged into one
+// struct or map. Using two aliases of a key is an error, except for slices of structs or maps,
+// which are concatenated.
 //
-// Special tags and names: the fields of a struct with the tag ",inline" are keys of the
-// surrounding block; a field of type hcl.Range with the tag ",range" gets the position
-// of its object; a field with the tag `removed:"..."` makes its key an error with that
-// advice; a field named _ accepts its key with any value and ignores it.
+// Some tags and names are special:
 //
-// The error has the type Errors. Flags have no lines; errors about them name only the
-// flag.
+//   - The fields of a struct tagged ",inline" are keys of the enclosing block.
+//   - An hcl.Range field tagged ",range" receives the position of its object.
+//   - Setting a field tagged `removed:"..."` is an error that quotes the tag as advice.
+//   - A field named _ accepts any value for its key and ignores it.
+//
+// A non-nil error has type Errors. Errors about command-line flags name the flag instead of
+// a line.
 func Decode(n *Node, into any, opts Options) (Found, error) {
 	root := reflect.ValueOf(into).Elem()
 	d := &decoder{opts: opts, errs: &collector{warn: opts.Warn}, found: Found{}, root: root.Type(), types: opts.types}
@@ -82,8 +83,8 @@ type decoder struct {
 
 // field is a struct field with its key.
 type field struct {
-	names   []string // the first is the key's name
-	index   []int    // as reflect.Value.FieldByIndex takes it
+	names   []string // the canonical key, then its aliases
+	index   []int    // for reflect.Value.FieldByIndex
 	removed string
 	ignored bool // the field is called _: any value is accepted and dropped
 	absent  string
@@ -110,8 +111,8 @@ func (d *decoder) fields(t reflect.Type) []field {
 	return fs
 }
 
-// Fields returns the fields of a struct that have an `hcl` tag. Those of a field tagged
-// ",inline" take its place, with an Index that begins at t.
+// Fields returns the fields of struct type t that have an `hcl` tag. A field tagged ",inline" is
+// replaced by its own fields, whose Index is made relative to t.
 func Fields(t reflect.Type) []reflect.StructField {
 	var out []reflect.StructField
 	for i := range t.NumField() {
@@ -132,7 +133,7 @@ func Fields(t reflect.Type) []reflect.StructField {
 	return out
 }
 
-// match finds the field of a key.
+// match returns the field that key refers to, or nil.
 func (d *decoder) match(fs []field, key string) *field {
 	for i := range fs {
 		if slices.Contains(fs[i].names, key) {
@@ -191,7 +192,7 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 			continue
 		}
 		target := v.FieldByIndex(m.index)
-		joins := twice && isBlocks(target.Type()) // "service { }" beside "services = [ ]": one list
+		joins := twice && isBlocks(target.Type()) // "service { }" and "services = [ ]" form one list
 		if joins {
 			target = reflect.New(target.Type()).Elem()
 		} else if twice && !d.body {
@@ -214,13 +215,13 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 	}
 }
 
-// isBlocks reports whether a list is written as blocks.
+// isBlocks reports whether t is a slice whose elements can be written as blocks.
 func isBlocks(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && (t.Elem().Kind() == reflect.Struct || t.Elem().Kind() == reflect.Map)
 }
 
-// unknown reports a key without a field, and the nearest key: a sibling of similar
-// spelling, or the same name in another block.
+// unknown records an error for an unrecognized key. It suggests a similarly spelled key in the
+// same block, or the same key in another block.
 func (d *decoder) unknown(path string, f Field, fs []field) {
 	full := join(path, f.Key)
 	if d.body {
@@ -252,7 +253,7 @@ func (d *decoder) unknown(path string, f Field, fs []field) {
 
 // walk calls f for every key of nested structs.
 func (d *decoder) walk(path string, t reflect.Type, depth int, f func(string)) {
-	if depth > 8 { // recursive types
+	if depth > 8 { // guard against recursive types
 		return
 	}
 	for _, one := range d.fields(t) {
@@ -361,8 +362,8 @@ func (d *decoder) value(path string, n *Node, v reflect.Value) {
 	}
 }
 
-// single returns one object for a struct or map: an object, several merged blocks, or a
-// list of objects, as JSON files write blocks.
+// single reduces n to one object for decoding into a struct or map. It merges repeated blocks,
+// and also a list of objects, which is how JSON files represent blocks.
 func (d *decoder) single(n *Node) (obj *Node, ok bool) {
 	if n.Kind == Object {
 		return n, true
@@ -383,7 +384,7 @@ func (d *decoder) integer(path string, n *Node, v reflect.Value) {
 	}
 	i, err := strconv.ParseInt(n.Text, 0, 64)
 	if err != nil {
-		const exact = 1 << 53 // larger floats do not represent a single integer
+		const exact = 1 << 53 // above this, a float64 cannot represent every integer
 		f, ferr := strconv.ParseFloat(n.Text, 64)
 		if ferr != nil || f != math.Trunc(f) || math.Abs(f) > exact {
 			d.mismatch(path, n, "int")
@@ -403,7 +404,7 @@ func (d *decoder) integer(path string, n *Node, v reflect.Value) {
 	}
 }
 
-// network reads a network such as 10.0.0.0/8, or one address.
+// network decodes n into a netip.Prefix using ParseNetwork.
 func (d *decoder) network(path string, n *Node, v reflect.Value) {
 	if n.Kind != String {
 		d.mismatch(path, n, "string")
@@ -417,7 +418,7 @@ func (d *decoder) network(path string, n *Node, v reflect.Value) {
 	v.Set(reflect.ValueOf(p))
 }
 
-// ParseNetwork reads a network such as 10.0.0.0/8, or one address.
+// ParseNetwork parses a CIDR prefix such as 10.0.0.0/8, or a single IP address.
 func ParseNetwork(s string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
 		a = a.Unmap()
@@ -544,10 +545,10 @@ func typeName(t reflect.Type) string {
 	return t.Kind().String()
 }
 
-// TypeName returns a field's type for error messages and documentation.
+// TypeName returns the name used for t in error messages and documentation.
 func TypeName(t reflect.Type) string { return typeName(t) }
 
-// Sorted returns the keys by their positions.
+// Sorted returns the keys ordered by file name and position.
 func (f Found) Sorted() []string {
 	return slices.SortedFunc(maps.Keys(f), func(a, b string) int {
 		x, y := f[a], f[b]

@@ -1,12 +1,11 @@
 // Package hclconf parses configuration text into a tree and decodes the tree strictly
 // into Go structs.
 //
-// HCL and JSON give the same tree. The HCL parser reads the tokens of hcl/v2's lexer.
-// It accepts what files written for HCL 1 use and hcl/v2's own parser rejects: quoted
-// keys in blocks, commas or nothing between attributes, "k { }" for "k = { }", and "${"
-// and "%{" in strings, which stay unchanged. There are no variables, functions or
-// expressions.
+// HCL and JSON produce the same tree. The HCL parser is built on hcl/v2's lexer, but accepts
+// HCL 1 syntax that hcl/v2's own parser rejects: quoted keys in blocks, commas or no separator
+// between attributes, "k { }" for "k = { }", and literal "${" and "%{" in strings. There are
+// no variables, functions or expressions.
 //
-// Every error has a file, line and column, and all errors of a text are returned
-// together. The package opens no files and knows no configuration key.
+// Every error has a file, line and column, and all errors in an input are returned together.
+// The package does not open files and knows nothing about specific configuration keys.
 package hclconf

@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// maxErrors limits the errors of one text: more do not help, and a hostile text could
-// have millions.
+// maxErrors limits the errors reported for one input. More would not help, and malicious input
+// could produce millions.
 const maxErrors = 50
 
-// Error is one mistake with its position.
+// Error is a parsing or decoding error at a position in the input.
 type Error struct {
 	Range hcl.Range
 	Msg   string
@@ -23,10 +23,10 @@ type Error struct {
 // Error returns "file:line:column: message".
 func (e *Error) Error() string { return place(e.Range) + ": " + e.Msg }
 
-// Errors has all mistakes of one text in its order. It is never empty.
+// Errors lists the errors in one input, in source order. It is never empty.
 type Errors []*Error
 
-// Error returns one line for each mistake.
+// Error returns the messages, one per line.
 func (e Errors) Error() string {
 	lines := make([]string, len(e))
 	for i, one := range e {
@@ -35,8 +35,7 @@ func (e Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Place returns a position for messages: "file:line:column", or only the file's name
-// for flags.
+// Place formats r as "file:line:column", or as just the name if r has no line, as for a flag.
 func Place(r hcl.Range) string { return place(r) }
 
 func place(r hcl.Range) string {
@@ -51,10 +50,10 @@ type collector struct {
 	errs    Errors
 	dropped int
 	warn    func(hcl.Range, string) // see Options.Warn
-	flat    bool                    // objects keep each member as it came; see DecodeBody
+	flat    bool                    // keep repeated keys as separate fields; see DecodeBody
 }
 
-// repeated reports a repeated key. With Options.Warn the last one counts.
+// repeated records a duplicate key as an error, or as a warning if Options.Warn is set.
 func (c *collector) repeated(key string, r hcl.Range, first Field) {
 	as := ""
 	if first.Key != key && strconv.Quote(first.Key) != key {
@@ -75,7 +74,7 @@ func (c *collector) add(r hcl.Range, format string, args ...any) {
 	c.errs = append(c.errs, &Error{Range: r, Msg: fmt.Sprintf(format, args...)})
 }
 
-// err returns the errors in the order of the text, or nil.
+// err returns the errors in source order, or nil if there are none.
 func (c *collector) err() error {
 	if len(c.errs) == 0 {
 		return nil

@@ -1,7 +1,7 @@
 package hclconf
 
-// Graft sets a field's value at a path below n. It returns false if there is another
-// value.
+// Graft inserts f's value at path under n, creating objects as needed. It returns false if the
+// path already has a value, unless both are lists, which it concatenates.
 func (n *Node) Graft(path []string, f Field) bool {
 	name := path[0]
 	at := n.Get(name)
@@ -21,7 +21,7 @@ func (n *Node) Graft(path []string, f Field) bool {
 	case at == nil:
 		at = &Node{Kind: Object, Range: f.KeyRange}
 		n.Fields = append(n.Fields, Field{Key: name, KeyRange: f.KeyRange, Value: at})
-	case at.Kind == List: // the same block several times: any that says it, else the first
+	case at.Kind == List: // repeated block: use the one that has the next key, else the first
 		for _, item := range at.Items {
 			if item.Kind == Object && item.Get(path[1]) != nil {
 				return item.Graft(path[1:], f)

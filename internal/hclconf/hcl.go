@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// MaxInput is the largest text in bytes: JSON with 180,000 services. A wrong file,
-	// such as a disk image, must not exhaust memory.
+	// MaxInput is the maximum input size in bytes, enough for 180,000 services in JSON. It keeps
+	// a file passed by mistake, such as a disk image, from exhausting memory.
 	MaxInput = 64 << 20
-	// maxHCL is the limit for HCL, whose tokens take a hundred times the memory of the
-	// text.
+	// maxHCL is the lower size limit that applies to HCL, whose tokens take a hundred times as
+	// much memory as the source.
 	maxHCL = 16 << 20
 	// maxDepth limits the nesting of objects and lists, since the parsers recurse. Real
 	// configurations need fewer than ten levels.
 	maxDepth = 64
 )
 
-// Parse reads HCL. Text that begins with "{" is JSON, as HCL always allowed.
-// The result is an Object; an error is of type Errors.
+// Parse parses src as HCL or, if it begins with "{", as JSON, which HCL has always allowed.
+// The result is an Object. A non-nil error has type Errors.
 func Parse(name string, src []byte) (*Node, error) { return Options{}.Parse(name, src) }
 
-// Parse reads HCL as the function Parse does, with the options.
+// Parse is like the package-level Parse but applies the options in o.
 func (o Options) Parse(name string, src []byte) (*Node, error) {
 	errs := &collector{}
 	src, ok := checkText(name, src, errs)
@@ -43,10 +43,9 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB; divide it, or write JSON, which may have %d MiB", maxHCL>>20, MaxInput>>20)
 		return nil, errs.err()
 	}
-	// "${" and "%{" have no meaning here, but the lexer counts their nesting and would
-	// read past the end of a string with an unbalanced one. So they are hidden from it.
-	// Only quotes inside "${...}" need the nesting; a text that does not parse is tried
-	// with it.
+	// "${" and "%{" have no meaning here, but the lexer tracks their nesting and would run past
+	// the end of a string in which one is unbalanced, so mask them. Nesting matters only for
+	// quotes inside "${...}", so if parsing fails, retry with "${" unmasked.
 	node, err := o.parseTokens(name, src, blot(src, '$', '%'))
 	if err != nil && bytes.Contains(src, []byte("${")) {
 		if nested, err2 := o.parseTokens(name, src, blot(src, '%')); err2 == nil {
@@ -56,9 +55,9 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 	return node, err
 }
 
-// checkText rejects text that is too large or not text. It removes a byte order mark,
-// decodes the UTF-16 of PowerShell, and turns line ends of CR alone into LF: a comment
-// in the first line would otherwise hide all others.
+// checkText rejects input that is too large or is not text. It strips a byte order mark, decodes
+// UTF-16 (as written by PowerShell), and converts CR-only line endings to LF, since a comment on
+// the first line would otherwise swallow the whole file.
 func checkText(name string, src []byte, errs *collector) ([]byte, bool) {
 	if len(src) > MaxInput {
 		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB", MaxInput>>20)
@@ -109,14 +108,14 @@ func blot(src []byte, before ...byte) []byte {
 	return out
 }
 
-// parser reads the tokens of one text. Token bytes may be changed by blot; text always
-// comes from src.
+// parser builds a tree from the tokens of one input. Because blot may have altered the tokens'
+// bytes, text is always taken from src.
 type parser struct {
 	src   []byte
 	toks  hclsyntax.Tokens
 	pos   int
 	open  int  // brackets that are still open
-	ended bool // the unexpected end was reported
+	ended bool // an unexpected EOF has already been reported
 	depth int
 	errs  *collector
 }
@@ -145,7 +144,7 @@ func (o Options) parseTokens(name string, src, masked []byte) (*Node, error) {
 	if len(bad) > 0 {
 		p.errs.errs = slices.DeleteFunc(p.errs.errs, func(e *Error) bool {
 			if bad[e.Range.Start.Line] {
-				// keep the lexer's own (added first, once a line)
+				// Keep the line's first error, which is the lexer's.
 				bad[e.Range.Start.Line] = false
 				return false
 			}
@@ -219,8 +218,8 @@ func (p *parser) body(into *object) {
 	}
 }
 
-// recover skips to where the next field may begin: after a line end outside of the
-// brackets that the faulty field opened, or before the "}" of its block.
+// recover skips to where the next field may begin: the next line ending outside any brackets
+// that the bad field opened, or the "}" of the enclosing block.
 func (p *parser) recover(open int) {
 	for {
 		t := p.raw()
@@ -284,7 +283,7 @@ func (p *parser) field(into *object) bool {
 	}
 }
 
-// label turns a "b" "c" { } into a = { b = { c = { } } }.
+// label rewrites the labeled block `a "b" "c" { }` as `a = { b = { c = { } } }`.
 func label(keys []Field, v *Node) Field {
 	for i := len(keys) - 1; i > 0; i-- {
 		keys[i].Value = v
@@ -310,7 +309,7 @@ func (p *parser) unexpectedKey(t hclsyntax.Token, keys []Field) {
 	}
 }
 
-// show returns a token for messages.
+// show describes t for an error message.
 func (p *parser) show(t hclsyntax.Token) string {
 	switch t.Type {
 	case hclsyntax.TokenEOF:
@@ -353,7 +352,7 @@ func (p *parser) key() (Field, bool) {
 	return Field{Key: p.text(rng.Start.Byte, rng.End.Byte), KeyRange: rng}, true
 }
 
-// value reads one value.
+// value parses a string, heredoc, number, bool, null, list or object.
 func (p *parser) value() (*Node, bool) {
 	t := p.peek()
 	switch t.Type {
@@ -385,7 +384,7 @@ func (p *parser) value() (*Node, bool) {
 	return nil, false
 }
 
-// enter counts the nesting. Text that is too deep ends the parse.
+// enter increments the nesting depth. Beyond maxDepth it aborts the parse and returns false.
 func (p *parser) enter(rng hcl.Range) bool {
 	p.depth++
 	if p.depth > maxDepth {
@@ -396,7 +395,7 @@ func (p *parser) enter(rng hcl.Range) bool {
 	return true
 }
 
-// unclosed reports an open bracket; of several the innermost.
+// unclosed records an error for an unclosed bracket. Only the innermost one is reported.
 func (p *parser) unclosed(start hclsyntax.Token) {
 	if !p.ended {
 		p.errs.add(start.Range, "this %q is never closed", start.Bytes)

@@ -14,7 +14,7 @@ import (
 // ParseJSON reads one JSON object into the same tree as Parse.
 func ParseJSON(name string, src []byte) (*Node, error) { return Options{}.ParseJSON(name, src) }
 
-// ParseJSON reads JSON as the function ParseJSON does, with the options.
+// ParseJSON is like the package-level ParseJSON but applies the options in o.
 func (o Options) ParseJSON(name string, src []byte) (*Node, error) {
 	return parseJSON(name, src, &collector{warn: o.Warn})
 }
@@ -75,7 +75,7 @@ func (p *jsonParser) syntax(err error) {
 	p.errs.add(p.lines.span(at, at), "%s%s", strings.TrimPrefix(err.Error(), "json: "), jsonHint(p.src, at))
 }
 
-// jsonHint explains syntax that HCL has and JSON has not.
+// jsonHint returns advice if the syntax error at the given offset looks like HCL used in JSON.
 func jsonHint(src []byte, at int) string {
 	if at >= len(src) {
 		return ""
@@ -94,8 +94,8 @@ func jsonHint(src []byte, at int) string {
 	return ""
 }
 
-// start returns where the next token begins: the decoder's offset is the end of the
-// last one.
+// start returns the position of the next token. The decoder's own offset points to the end of
+// the previous token.
 func (p *jsonParser) start() hcl.Pos {
 	at := int(p.dec.InputOffset())
 	for at < len(p.src) && strings.IndexByte(" \t\r\n,:", p.src[at]) >= 0 {
@@ -146,7 +146,7 @@ func (p *jsonParser) object(depth int) (*Node, error) {
 		if err != nil {
 			return nil, err
 		}
-		key, _ := tok.(string) // the decoder lets nothing else stand here
+		key, _ := tok.(string) // the decoder only yields string keys
 		f := Field{Key: key, KeyRange: p.lines.from(start, int(p.dec.InputOffset()))}
 		if f.Value, err = p.value(depth + 1); err != nil {
 			return nil, err
@@ -169,8 +169,8 @@ func (p *jsonParser) list(n *Node, depth int) error {
 	return err
 }
 
-// lines turns byte offsets into positions. With ascending offsets it reads the text
-// once.
+// lines converts byte offsets to line and column positions. It scans the input only once if the
+// offsets are ascending.
 type lines struct {
 	name string
 	src  []byte

@@ -14,7 +14,7 @@ import (
 func (p *parser) quoted() (string, hcl.Range, bool) {
 	start := p.next()
 	rng := start.Range
-	level := 1 // quotes nest inside "${...}" if the lexer has seen it
+	level := 1 // quotes nest inside an unmasked "${...}"
 	for {
 		t := p.raw()
 		switch t.Type {
@@ -42,7 +42,7 @@ func (p *parser) quoted() (string, hcl.Range, bool) {
 
 var errEscape = errors.New("unknown escape in a string: known are \\n \\r \\t \\\" \\\\ \\xNN \\uNNNN \\UNNNNNNNN; write \\\\ for a backslash")
 
-// unescape replaces backslash escapes. Balanced "${...}" stay unchanged, as in HCL 1.
+// unescape interprets backslash escapes, except inside a balanced "${...}", as in HCL 1.
 func unescape(s string) (string, error) {
 	if !strings.ContainsRune(s, '\\') {
 		return s, nil
@@ -157,14 +157,14 @@ func (p *parser) number() (*Node, bool) {
 }
 
 func validNumber(s string) bool {
-	if strings.ContainsAny(s, "_pPnN") { // Go's own spellings, and not-a-number
+	if strings.ContainsAny(s, "_pPnN") { // reject Go-only syntax, NaN and Inf
 		return false
 	}
 	if _, err := strconv.ParseInt(s, 0, 64); err == nil {
 		return true
 	}
 	if digits := strings.TrimPrefix(s, "-"); len(digits) > 1 && digits[0] == '0' && digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E' {
-		return false // 08, 0x
+		return false // malformed octal or hex, such as 08 or 0x
 	}
 	_, err := strconv.ParseFloat(s, 64)
 	return err == nil

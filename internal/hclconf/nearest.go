@@ -2,8 +2,8 @@ package hclconf
 
 import "github.com/agext/levenshtein"
 
-// nearest returns the name closest to key, or "" if none is close enough to be a typing
-// error: one edit for each four letters, at least one and at most three.
+// nearest returns the name closest to key, or "" if none is close enough to be a typo. It allows
+// one edit, plus one for every four letters of key, up to three in total.
 func nearest(key string, names []string) string {
 	best, found := min(3, max(1, len(key)/4+1)), ""
 	for _, n := range names {

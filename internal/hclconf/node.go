@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// Range is a range of a text.
+// Range is a span of source text.
 type Range = hcl.Range
 
 // Kind is the type of a Node.
@@ -42,15 +42,15 @@ func (k Kind) String() string {
 // Node is one value of the tree with its position.
 type Node struct {
 	Kind     Kind
-	Text     string  // String: its value; Number: as it was written
-	Bool     bool    // Bool
-	Items    []*Node // List
-	Fields   []Field // Object, in the order of the text, keys distinct
-	Repeated bool    // List: blocks of the same key, not a list in the text
+	Text     string  // a String's value, or a Number as written
+	Bool     bool    // a Bool's value
+	Items    []*Node // a List's elements
+	Fields   []Field // an Object's fields, in source order, with distinct keys
+	Repeated bool    // the List was built from repeated blocks rather than a list literal
 	Range    hcl.Range
 }
 
-// Field is one key of an object.
+// Field is a key-value pair in an Object.
 type Field struct {
 	Key      string
 	KeyRange hcl.Range
@@ -76,7 +76,7 @@ func (n *Node) Any() any {
 		if i, err := strconv.ParseInt(n.Text, 0, 64); err == nil {
 			return i
 		}
-		f, _ := strconv.ParseFloat(n.Text, 64) // the parsers accept only numbers
+		f, _ := strconv.ParseFloat(n.Text, 64) // already validated by the parser
 		return f
 	case String:
 		return n.Text
@@ -96,7 +96,7 @@ func (n *Node) Any() any {
 	return nil
 }
 
-// object collects the fields of one object and joins blocks of the same key.
+// object builds an Object node, collecting blocks with the same key into a list.
 type object struct {
 	node  *Node
 	index map[string]int
@@ -107,8 +107,8 @@ func newObject(rng hcl.Range, errs *collector) *object {
 	return &object{node: &Node{Kind: Object, Range: rng}, index: map[string]int{}, errs: errs}
 }
 
-// add adds a field. Blocks of the same key are joined. Any other repeated key is an
-// error, or a warning with Options.Warn.
+// add appends f, collecting blocks with the same key into a list. Any other repeated key is an
+// error, or a warning if Options.Warn is set.
 func (o *object) add(f Field) {
 	at, seen := o.index[f.Key]
 	if !seen || o.errs.flat {

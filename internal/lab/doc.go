@@ -1,17 +1,16 @@
-// Package lab holds the cluster tests that run the real binary: agents as
-// processes in network namespaces of their own (package rig), harmed in the ways
-// that machines, disks, networks and strangers do.
+// Package lab contains the cluster tests that run the real binary. Agents run as processes in
+// their own network namespaces (see package rig) and are subjected to machine, disk and
+// network faults and to hostile clients.
 //
-// Without the flag -cluster every test is skipped and says so. With it they need
-// root, and end with status 3 and a reason where they cannot run:
+// The tests are skipped unless the -cluster flag is set. They require root, and exit with
+// status 3 and an explanation if they cannot run:
 //
 //	go test -count=1 -v -timeout 30m ./internal/lab -args -cluster
 //	go test -count=1 -v -timeout 180m ./internal/lab -args -cluster -full
 //
-// The short form judges medians with few rounds; the full form has the counts and
-// judges the worst cases too. Each test ends with one line of figures that begins
-// with "lab:".
+// The short form runs a few rounds and checks medians; -full runs all rounds and also checks
+// the worst cases. Each test ends by printing a line of measurements prefixed with "lab:".
 //
-// There is nothing to import here, and no test here stands in for one that can
-// run in fake time.
+// There is nothing to import here. These tests are no substitute for ones that can run with
+// a fake clock.
 package lab

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// core is a zap core that renders lines in the format that people and programs know.
+// core is a zapcore.Core that renders lines in Consul's log format.
 type core struct {
 	enabled zapcore.LevelEnabler
 	out     io.Writer
@@ -49,8 +49,7 @@ func (c *core) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	return err
 }
 
-// Sync does nothing: lines are written in the background, and callers must not wait for
-// that.
+// Sync is a no-op: lines are written in the background, and callers must never block on the log.
 func (c *core) Sync() error { return nil }
 
 const (
@@ -100,7 +99,7 @@ func jsonLine(e zapcore.Entry, fields []zapcore.Field) []byte {
 	return append(b, '\n')
 }
 
-// eachField visits the fields in order; those that expand into several, by name.
+// eachField visits fields in order. If a field expands to several keys, they are sorted by name.
 func eachField(fields []zapcore.Field, visit func(key string, value any)) {
 	for _, f := range fields {
 		enc := zapcore.NewMapObjectEncoder()
@@ -141,7 +140,7 @@ func jsonValue(v any) any {
 	return v
 }
 
-// oneLine escapes line breaks, so that text of clients cannot forge lines.
+// oneLine escapes control characters, so that client-supplied text cannot forge log lines.
 func oneLine(s string) string {
 	if !strings.ContainsFunc(s, unicode.IsControl) {
 		return s

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// HCLog adapts a zap logger to hclog. Names stay names and arguments become fields; the
-// zap logger's level decides.
+// HCLog adapts l to hclog. Logger names carry over, key-value arguments become zap fields, and
+// l's level controls what is logged.
 func HCLog(l *zap.Logger) hclog.Logger {
 	return &adapter{l: l.WithOptions(zap.AddStacktrace(zapcore.InvalidLevel))}
 }
@@ -94,10 +94,10 @@ func (a *adapter) Named(name string) hclog.Logger {
 	return &adapter{l: a.l.Named(name), implied: a.implied}
 }
 
-// ResetNamed implements hclog.Logger; zap names only grow, so it adds the name.
+// ResetNamed implements hclog.Logger. A zap name cannot be reset, so it behaves like Named.
 func (a *adapter) ResetNamed(name string) hclog.Logger { return a.Named(name) }
 
-// SetLevel implements hclog.Logger; the zap logger's level decides, so it does nothing.
+// SetLevel implements hclog.Logger. It is a no-op because the zap logger controls the level.
 func (a *adapter) SetLevel(hclog.Level) {}
 
 // GetLevel implements hclog.Logger.
@@ -116,7 +116,7 @@ func (a *adapter) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger { ret
 // StandardWriter implements hclog.Logger.
 func (a *adapter) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return stdWriter{a.l} }
 
-// fields converts hclog's alternating keys and values.
+// fields converts hclog's alternating keys and values to zap fields.
 func fields(args []any) []zap.Field {
 	out := make([]zap.Field, 0, len(args)/2+1)
 	for i := 0; i < len(args); i += 2 {

@@ -10,10 +10,10 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Trace is the level below zap's lowest, for the details of protocol libraries.
+// Trace is one level below zap's DebugLevel, for verbose output from protocol libraries.
 const Trace = zapcore.DebugLevel - 1
 
-// levels are the names of levels in configurations.
+// levels lists the level names accepted in the configuration.
 var levels = []struct {
 	name  string
 	level zapcore.Level
@@ -26,7 +26,7 @@ var levels = []struct {
 	{"ERR", zapcore.ErrorLevel},
 }
 
-// ParseLevel reads a level's name, in any case.
+// ParseLevel parses a level name, ignoring case.
 func ParseLevel(s string) (zapcore.Level, error) {
 	names := make([]string, 0, len(levels))
 	for _, l := range levels {
@@ -38,7 +38,7 @@ func ParseLevel(s string) (zapcore.Level, error) {
 	return 0, fmt.Errorf("unknown log level %q: use one of %s", s, strings.Join(names, ", "))
 }
 
-// levelName returns a level as log lines show it.
+// levelName returns the name of l as it appears in log lines.
 func levelName(l zapcore.Level) string {
 	switch {
 	case l <= Trace:
@@ -56,12 +56,12 @@ func levelName(l zapcore.Level) string {
 
 // Config configures a process's logger.
 type Config struct {
-	Level string // "" = INFO
+	Level string // defaults to INFO
 	JSON  bool
-	Name  string // the root of all names in lines, such as "agent"
+	Name  string // root logger name, such as "agent"
 }
 
-// Logger is a process's logger.
+// Logger is a process's root logger. It never blocks, and can stream its lines to listeners.
 type Logger struct {
 	*zap.Logger
 	Level zap.AtomicLevel // may be set at any time
@@ -69,7 +69,7 @@ type Logger struct {
 	taps  taps
 }
 
-// New returns a logger that writes to w in the background. Close writes the last lines.
+// New returns a logger that writes to w in the background. Call Close to flush it.
 func New(cfg Config, w io.Writer) (*Logger, error) {
 	level := zapcore.InfoLevel
 	if cfg.Level != "" {
@@ -91,13 +91,13 @@ func New(cfg Config, w io.Writer) (*Logger, error) {
 	return l, nil
 }
 
-// Dropped returns the number of lines that were dropped because w was too slow.
+// Dropped returns the number of lines dropped because the output was too slow.
 func (l *Logger) Dropped() uint64 { return l.sink.Dropped() }
 
-// Close writes the waiting lines within CloseTimeout, and stops.
+// Close flushes queued lines, waiting at most CloseTimeout, and stops the logger.
 func (l *Logger) Close() error { return l.sink.Close() }
 
-// SetLevel sets the level by its name.
+// SetLevel changes the log level. It accepts the same names as ParseLevel.
 func (l *Logger) SetLevel(name string) error {
 	level, err := ParseLevel(name)
 	if err == nil {

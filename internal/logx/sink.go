@@ -9,18 +9,17 @@ import (
 )
 
 const (
-	// maxQueued is how many lines may wait for a slow sink: some seconds of a busy
-	// server at DEBUG, about 1 MB; 64 MiB if every line has the greatest length.
+	// maxQueued is how many lines may wait for a slow writer. That is a few seconds of output from
+	// a busy server at DEBUG: about 1 MB, or 64 MiB if every line is maxLine long.
 	maxQueued = 4096
-	// maxLine limits a line in the queue; longer ones are cut.
+	// maxLine is the length in bytes beyond which a queued line is truncated.
 	maxLine = 16 << 10
 	// CloseTimeout is how long Close waits for a blocked sink.
 	CloseTimeout = time.Second
 )
 
-// Sink is a writer that never blocks its caller: a goroutine writes the lines, and what
-// a blocked sink cannot take is dropped and counted. A full pipe must not stop a
-// server.
+// Sink is a writer that never blocks its caller, so that a full pipe cannot stall a server.
+// A goroutine writes the queued lines; when the queue is full, lines are dropped and counted.
 type Sink struct {
 	w       io.Writer
 	report  func(dropped uint64) []byte
@@ -31,15 +30,15 @@ type Sink struct {
 	dropped atomic.Uint64
 }
 
-// NewSink returns a sink for w. report renders the line about dropped lines, written
-// once w takes lines again.
+// NewSink returns a Sink that writes to w. The report function renders a notice about dropped
+// lines, which is written once w has caught up.
 func NewSink(w io.Writer, report func(dropped uint64) []byte) *Sink {
 	s := &Sink{w: w, report: report, queue: make(chan []byte, maxQueued), quit: make(chan struct{}), done: make(chan struct{})}
-	go s.run() // ends at Close, which waits for CloseTimeout
+	go s.run() // stopped by Close, which waits up to CloseTimeout
 	return s
 }
 
-// Write queues a line. It keeps p.
+// Write queues p as one line. Unlike most writers it retains p, so the caller must not reuse it.
 func (s *Sink) Write(p []byte) (int, error) {
 	line := p
 	if len(line) > maxLine {
@@ -62,7 +61,7 @@ func (s *Sink) run() {
 	defer close(s.done)
 	var told uint64
 	write := func(line []byte) {
-		_, _ = s.w.Write(line) // errors of the log cannot be logged
+		_, _ = s.w.Write(line) // nowhere to report a failed log write
 		if n := s.dropped.Load(); n > told && len(s.queue) == 0 {
 			_, _ = s.w.Write(s.report(n - told))
 			told = n

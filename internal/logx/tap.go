@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// maxListeners limits the listeners: every line is rendered for each.
+	// maxListeners limits the number of listeners, since each line is rendered once per listener.
 	maxListeners = 16
 	// listenerQueue is how many lines may wait for a slow listener: about a second of a
 	// busy agent at DEBUG.
 	listenerQueue = 512
 )
 
-// taps has the listeners of a logger.
+// taps is the set of listeners attached to a logger.
 type taps struct {
-	mu   sync.Mutex // guards changes of list
+	mu   sync.Mutex // serializes updates to list
 	list atomic.Pointer[[]*Listener]
 	// least is the lowest level of all listeners plus offset; 0 if there are none.
 	least atomic.Int64
@@ -46,7 +46,7 @@ func (t *taps) write(e zapcore.Entry, fields []zapcore.Field) {
 	}
 }
 
-// change replaces the list by an edited copy.
+// change replaces the listener list with an edited copy. The caller holds t.mu.
 func (t *taps) change(edit func([]*Listener) []*Listener) {
 	var old []*Listener
 	if p := t.list.Load(); p != nil {
@@ -63,8 +63,8 @@ func (t *taps) change(edit func([]*Listener) []*Listener) {
 	t.least.Store(least)
 }
 
-// Listener receives a logger's lines from a level on, which may be below the logger's
-// own. A slow one loses lines and blocks nothing.
+// Listener receives a logger's lines at or above a given level, which may be lower than the
+// logger's own. A slow Listener loses lines rather than blocking the logger.
 type Listener struct {
 	level   zapcore.Level
 	form    func(zapcore.Entry, []zapcore.Field) []byte
@@ -74,7 +74,7 @@ type Listener struct {
 	close   func()
 }
 
-// Listen returns a new listener, which the caller closes.
+// Listen attaches a Listener for lines at or above level. The caller must close it.
 func (l *Logger) Listen(level zapcore.Level, json bool) (*Listener, error) {
 	n := &Listener{level: level, form: textLine, lines: make(chan []byte, listenerQueue)}
 	if json {
@@ -108,11 +108,11 @@ func (l *Listener) offer(line []byte) {
 	}
 }
 
-// Lines returns the channel of lines, with line breaks. It is never closed.
+// Lines returns a channel of newline-terminated log lines. The channel is never closed.
 func (l *Listener) Lines() <-chan []byte { return l.lines }
 
-// Missed returns a line about the lines dropped since the last call, or nil. Only one
-// goroutine may call it.
+// Missed returns a log line that says how many lines were dropped since the last call, or nil if
+// none were. It must be called from only one goroutine.
 func (l *Listener) Missed() []byte {
 	n := l.dropped.Load()
 	if n == l.told {
@@ -122,5 +122,5 @@ func (l *Listener) Missed() []byte {
 	return l.form(droppedEntry("agent.monitor"), droppedFields(n))
 }
 
-// Close ends the listener. It may be called more than once.
+// Close detaches the listener from its logger. It may be called more than once.
 func (l *Listener) Close() { l.close() }

@@ -13,16 +13,16 @@ import (
 const (
 	// firstEphemeral is Linux's first ephemeral port.
 	firstEphemeral = 32768
-	// synTries as Linux sends a SYN: at 0, 1, 3, 7, 15, 31 and 63 s, giving up
-	// at 127 s.
+	// synTries is how many SYNs a dial sends. As on Linux, they go out at 0, 1, 3, 7, 15, 31 and
+	// 63 s, and the dial gives up at 127 s.
 	synTries = 7
-	// synWait is the pause after the first SYN; each further one doubles.
+	// synWait is the delay after the first SYN. It doubles with each retry.
 	synWait = time.Second
-	// maxBacklog of connections that nobody has accepted; more are not answered.
+	// maxBacklog is the maximum number of connections awaiting Accept. Further SYNs are ignored.
 	maxBacklog = 128
 )
 
-// Host is one machine of the network.
+// Host is a simulated machine with one IP address.
 type Host struct {
 	net  *Net
 	addr netip.Addr
@@ -34,18 +34,18 @@ type Host struct {
 	packets   map[netip.AddrPort]*packetConn
 }
 
-// Addr is the host's address.
+// Addr returns the host's IP address.
 func (h *Host) Addr() netip.Addr { return h.addr }
 
 // Down makes the host behave as if its process had died: dials are refused, open
 // streams reset, packets lost. Its listeners work again after Up.
 func (h *Host) Down() { h.net.change(func() { h.down = true }) }
 
-// Up ends Down.
+// Up brings the host back after Down.
 func (h *Host) Up() { h.net.change(func() { h.down = false }) }
 
-// Listen takes streams at addr: "10.1.0.1:8300", ":8300" or "0.0.0.0:8300" for
-// all of the host's addresses, port 0 for any that is free.
+// Listen listens for streams on addr, such as "10.1.0.1:8300". An empty or unspecified host
+// (":8300", "0.0.0.0:8300") means all of h's addresses, and port 0 picks a free port.
 func (h *Host) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (h *Host) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// ListenPacket exchanges packets at addr, written as for Listen.
+// ListenPacket is like Listen, but for packets.
 func (h *Host) ListenPacket(ctx context.Context, addr string) (net.PacketConn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (h *Host) openPacket(addr string) (*packetConn, error) {
 	return c, nil
 }
 
-// local reads an address of this host and finds a free port if it names none.
+// local parses addr, which must belong to h, and picks a free port if the port is 0.
 func (h *Host) local(addr string, taken func(netip.AddrPort) bool) (netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -120,7 +120,7 @@ func (h *Host) local(addr string, taken func(netip.AddrPort) bool) (netip.AddrPo
 	return netip.AddrPort{}, syscall.EADDRINUSE
 }
 
-// port is the next ephemeral one.
+// port returns the next ephemeral port.
 func (h *Host) port() uint16 {
 	p := h.nextPort
 	h.nextPort++
@@ -130,7 +130,7 @@ func (h *Host) port() uint16 {
 	return p
 }
 
-// find returns the listener for an address of the host.
+// find returns the listener bound to the address, or to a wildcard address with the same port.
 func find[T any](doors map[netip.AddrPort]T, at netip.AddrPort) (T, bool) {
 	for _, ip := range []netip.Addr{at.Addr(), netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
 		if d, ok := doors[netip.AddrPortFrom(ip, at.Port())]; ok {
@@ -141,8 +141,7 @@ func find[T any](doors map[netip.AddrPort]T, at netip.AddrPort) (T, bool) {
 	return none, false
 }
 
-// route returns the two hosts of a connection from h to an address, and h's own address
-// for it.
+// route returns the host pair and the source address for traffic from h to a destination.
 func (h *Host) route(to netip.AddrPort) (pair, netip.Addr) {
 	if to.Addr().IsLoopback() {
 		return pair{h.addr, h.addr}, to.Addr()
@@ -155,7 +154,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.DialContext(ctx, "tcp", addr)
 }
 
-// DialContext is Dial in the form of a net.Dialer, for "udp" too.
+// DialContext is like Dial but has net.Dialer's signature and also supports "udp".
 func (h *Host) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -183,7 +182,7 @@ func (h *Host) DialContext(ctx context.Context, network, addr string) (net.Conn,
 	return nil, &net.OpError{Op: "dial", Net: network, Err: net.UnknownNetworkError(network)}
 }
 
-// dial does the handshake: a SYN and its answer, each tried again when lost.
+// dial simulates the TCP handshake, retrying with backoff if the SYN or its reply is lost.
 func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	way, ip := h.route(to)
 	n := h.net
@@ -223,7 +222,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	return nil, syscall.ETIMEDOUT
 }
 
-// handshake decides by chance whether a SYN and its reply pass, and how long they take.
+// handshake randomly decides whether a SYN and its reply get through, and how long each takes.
 func (n *Net) handshake(way pair) (there, back time.Duration, passes bool) {
 	if n.stalled(way) {
 		return 0, 0, false
@@ -238,7 +237,7 @@ func (n *Net) handshake(way pair) (there, back time.Duration, passes bool) {
 
 var errBacklog = errors.New("backlog full")
 
-// handleSYN handles an arriving SYN.
+// handleSYN queues a new connection at the destination's listener and returns the dialer's end.
 func (h *Host) handleSYN(way pair, from, to netip.AddrPort) (*conn, error) {
 	n := h.net
 	if n.refused(way) {
@@ -257,7 +256,7 @@ func (h *Host) handleSYN(way pair, from, to netip.AddrPort) (*conn, error) {
 	return mine, nil
 }
 
-// sleep releases the lock for d.
+// sleep waits for d with n.mu released. It fails if ctx is done or the network is closed.
 func (n *Net) sleep(ctx context.Context, d time.Duration) error {
 	for until := time.Now().Add(d); !n.shut && ctx.Err() == nil && until.After(time.Now()); {
 		await(&n.mu, &n.ended, ctx.Done(), until)

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Net is one network. Goroutines may share it.
+// Net is a simulated network. It is safe for concurrent use.
 type Net struct {
 	seed uint64
 
-	// One lock for everything is fast enough for tests. Nothing waits while it holds
-	// the lock.
+	// A single lock for the whole network is fast enough for tests. It is never held while
+	// blocking.
 	mu    sync.Mutex
 	base  Rule
 	rules map[pair]Rule
@@ -20,10 +20,10 @@ type Net struct {
 	pipes map[*pipe]struct{} // directions of streams that may still be read
 	order uint64             // packets sent so far
 	shut  bool
-	ended signal // of the whole network
+	ended signal // woken by Close
 }
 
-// New makes an empty network. In a bubble, call it inside the bubble.
+// New returns an empty network. When using testing/synctest, call it inside the bubble.
 func New(seed uint64) *Net {
 	return &Net{
 		seed: seed, rules: map[pair]Rule{}, links: map[pair]*link{},
@@ -31,8 +31,8 @@ func New(seed uint64) *Net {
 	}
 }
 
-// Host returns the host with the address ip, a new one if there was none. It
-// panics if ip is no address.
+// Host returns the host with address ip, creating it if necessary. It panics if ip is not a
+// valid IP address.
 func (n *Net) Host(ip string) *Host {
 	addr := parse(ip)
 	n.mu.Lock()
@@ -73,15 +73,15 @@ func (n *Net) Close() {
 	}
 }
 
-// SetDefault sets the rule between all hosts that have none of their own.
+// SetDefault sets the rule for every direction that has no rule of its own.
 func (n *Net) SetDefault(r Rule) { n.change(func() { n.base = r }) }
 
-// SetRule sets the rule of one direction.
+// SetRule sets the rule for traffic in one direction between two hosts.
 func (n *Net) SetRule(from, to string, r Rule) {
 	n.change(func() { n.rules[pair{parse(from), parse(to)}] = r })
 }
 
-// SetLink sets the rule of both directions.
+// SetLink sets the rule for both directions between a and b.
 func (n *Net) SetLink(a, b string, r Rule) {
 	n.change(func() {
 		p := pair{parse(a), parse(b)}
@@ -89,7 +89,7 @@ func (n *Net) SetLink(a, b string, r Rule) {
 	})
 }
 
-// Cut stops all traffic between a and b; their other rules stay.
+// Cut blocks all traffic between a and b, leaving the rest of their rules unchanged.
 func (n *Net) Cut(a, b string) {
 	n.change(func() {
 		p := pair{parse(a), parse(b)}
@@ -98,12 +98,12 @@ func (n *Net) Cut(a, b string) {
 	})
 }
 
-// CutOneWay stops all traffic from from to to.
+// CutOneWay is like Cut but blocks only traffic from the first host to the second.
 func (n *Net) CutOneWay(from, to string) {
 	n.change(func() { n.setCut(pair{parse(from), parse(to)}, true) })
 }
 
-// Heal ends the cuts between a and b, both ways.
+// Heal removes any cut between a and b, in both directions.
 func (n *Net) Heal(a, b string) {
 	n.change(func() {
 		p := pair{parse(a), parse(b)}
@@ -112,7 +112,7 @@ func (n *Net) Heal(a, b string) {
 	})
 }
 
-// Isolate cuts a host from all others that exist.
+// Isolate cuts a host off from all other existing hosts.
 func (n *Net) Isolate(ip string) {
 	n.change(func() {
 		a := parse(ip)
@@ -125,7 +125,7 @@ func (n *Net) Isolate(ip string) {
 	})
 }
 
-// Partition cuts hosts of different groups from one another.
+// Partition blocks all traffic between hosts in different groups.
 func (n *Net) Partition(groups ...[]string) {
 	n.change(func() {
 		for i, one := range groups {
@@ -142,7 +142,7 @@ func (n *Net) Partition(groups ...[]string) {
 	})
 }
 
-// HealAll ends every cut; delays and losses stay.
+// HealAll removes every cut, leaving delay and loss unchanged.
 func (n *Net) HealAll() {
 	n.change(func() {
 		n.base.Cut = false
@@ -152,21 +152,21 @@ func (n *Net) HealAll() {
 	})
 }
 
-// Rule returns the present rule of one direction.
+// Rule returns the rule in effect for one direction between two hosts.
 func (n *Net) Rule(from, to string) Rule {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.rule(pair{parse(from), parse(to)})
 }
 
-// Counters returns the traffic of one direction.
+// Counters returns the traffic statistics for one direction between two hosts.
 func (n *Net) Counters(from, to string) Counters {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.link(pair{parse(from), parse(to)}).count
 }
 
-// Total is the sum of all directions.
+// Total returns the traffic statistics for the whole network.
 func (n *Net) Total() Counters {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -187,7 +187,7 @@ func (n *Net) setCut(p pair, cut bool) {
 	n.rules[p] = r
 }
 
-// change changes rules and applies them to open streams.
+// change calls alter with n.mu held, then applies the new rules to open streams.
 func (n *Net) change(alter func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -195,7 +195,7 @@ func (n *Net) change(alter func()) {
 	n.settle()
 }
 
-// settle resets the streams that a rule now refuses, and sends what a cut had stalled.
+// settle resets the streams that are now refused and resumes those that are no longer cut.
 func (n *Net) settle() {
 	now := time.Now()
 	for p := range n.pipes {

@@ -12,8 +12,8 @@ import (
 const (
 	// maxPacket is the largest datagram that UDP over IPv4 carries.
 	maxPacket = 65507
-	// maxQueued packets wait at one address; more are dropped, as a kernel's
-	// receive buffer drops them.
+	// maxQueued is how many packets may wait at one address. Further packets are dropped, as
+	// when a kernel receive buffer overflows.
 	maxQueued = 1024
 )
 
@@ -21,16 +21,16 @@ type packet struct {
 	data  []byte
 	from  netip.AddrPort
 	at    time.Time
-	order uint64 // of those that arrive together
+	order uint64 // breaks ties between equal arrival times
 }
 
-// packetConn exchanges packets at one address.
+// packetConn is a simulated UDP socket.
 type packetConn struct {
 	host *Host
 	at   netip.AddrPort
 
 	// guarded by the net's lock
-	queue  []packet // by time of arrival
+	queue  []packet // sorted by arrival time
 	moved  signal
 	closed bool
 	readBy time.Time
@@ -124,7 +124,7 @@ func target(addr net.Addr) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(to.Addr().Unmap(), to.Port()), nil
 }
 
-// put keeps the queue in the order of arrival: jitter lets packets overtake each other.
+// put inserts p into the queue by arrival time, since jitter can reorder packets.
 func (c *packetConn) put(p packet) {
 	i, _ := slices.BinarySearchFunc(c.queue, p, func(a, b packet) int {
 		if d := a.at.Compare(b.at); d != 0 {

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Rule describes the traffic in one direction between two hosts.
+// Rule describes the network conditions in one direction between two hosts.
 type Rule struct {
-	Delay  time.Duration // one way
-	Jitter time.Duration // on top of Delay, evenly spread from 0 to Jitter
-	Loss   float64       // share of packets lost, 0 to 1; streams become late instead
+	Delay  time.Duration // one-way latency
+	Jitter time.Duration // extra delay, uniformly distributed from 0 to Jitter
+	Loss   float64       // probability of packet loss, 0 to 1; streams are delayed instead
 	Cut    bool          // packets vanish, streams stall, dials get no answer
-	Refuse bool          // dials are refused, open streams were reset, packets vanish
+	Refuse bool          // dials are refused, open streams are reset, packets vanish
 }
 
 const (
 	// minRTO is Linux's smallest retransmission timeout.
 	minRTO = 200 * time.Millisecond
-	// maxRTO is where Linux stops doubling it.
+	// maxRTO is Linux's largest retransmission timeout.
 	maxRTO = 120 * time.Second
-	// mostLosses limits the losses in a row of one segment: at 50 % loss eight in a row
-	// are rarer than one in 250, and cost 51 s already.
+	// mostLosses caps the consecutive losses of one segment. At 50 % loss, eight in a row happen
+	// less than once in 250 and already cost 51 s.
 	mostLosses = 8
 )
 
@@ -31,15 +31,15 @@ type pair struct{ from, to netip.Addr }
 
 func (p pair) back() pair { return pair{p.to, p.from} }
 
-// link has the state of one direction. A thousand hosts have a million of them, so it
-// is small.
+// link is the state of one direction between two hosts. It is kept small because a thousand
+// hosts have a million links.
 type link struct {
 	packets rand.PCG // random numbers for packets
-	streams rand.PCG // random numbers for streams, so that neither affects the other
+	streams rand.PCG // separate generator, so that streams and packets do not affect each other
 	count   Counters
 }
 
-// happens returns true with a probability.
+// happens returns true with the given probability.
 func happens(chance *rand.PCG, probability float64) bool {
 	return probability > 0 && rand.New(chance).Float64() < probability
 }
@@ -59,7 +59,7 @@ func (n *Net) link(p pair) *link {
 	return l
 }
 
-// rule returns the present rule of one direction. A host always reaches itself.
+// rule returns the rule in effect for p. A host can always reach itself.
 func (n *Net) rule(p pair) Rule {
 	if p.from == p.to {
 		return Rule{}
@@ -110,7 +110,8 @@ func (n *Net) lateness(p pair) time.Duration {
 	return d
 }
 
-// nextRetry returns when a sender without acknowledgement since sent tries again.
+// nextRetry returns the next retransmission time for an unacknowledged segment, given when it
+// was first sent.
 func nextRetry(sent, now time.Time) time.Time {
 	at, rto := sent, minRTO
 	for at.Before(now) {
@@ -120,15 +121,15 @@ func nextRetry(sent, now time.Time) time.Time {
 	return at
 }
 
-// Counters has the traffic in one direction between two hosts.
+// Counters holds traffic statistics for one direction between two hosts.
 type Counters struct {
-	Packets     int // sent
-	PacketsLost int // of them lost by chance
-	PacketsCut  int // of them lost to a cut, a refusal or an unknown host
-	PacketsLeft int // of them dropped because nobody listened or the queue was full
+	Packets     int // packets sent, including those dropped
+	PacketsLost int // dropped by Rule.Loss
+	PacketsCut  int // dropped because of a cut, a refusal or an unknown host
+	PacketsLeft int // dropped because there was no listener or its queue was full
 	PacketBytes int64
-	Dials       int // tried
-	Refused     int // of them refused
+	Dials       int // connection attempts
+	Refused     int // connection attempts refused
 	Resets      int // streams reset by a rule
 	Segments    int
 	Retransmits int

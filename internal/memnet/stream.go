@@ -13,27 +13,26 @@ const (
 	// window is how many unread bytes a stream holds, sender's and receiver's buffers
 	// together; small enough for a test to fill.
 	window = 256 << 10
-	// mss is what one packet of a stream carries on Ethernet: the unit that a
-	// lossy link loses.
+	// mss is the TCP maximum segment size on Ethernet, and the unit of loss for a stream.
 	mss = 1448
 )
 
-// ending is how a writer has ended a direction.
+// ending describes how a writer closed its direction of a stream.
 type ending uint8
 
 const (
 	open  ending = iota
-	fin          // writes no more
-	gone         // writes no more and reads no more
-	reset        // was cut off by force
+	fin          // closed for writing
+	gone         // closed for writing and reading
+	reset        // forcibly reset
 )
 
-// segment is a piece of a stream under way, or its end.
+// segment is a chunk of stream data in flight, or an end-of-stream marker.
 type segment struct {
 	data []byte
 	end  ending
 	sent time.Time
-	at   time.Time // of arrival; zero while it is stalled
+	at   time.Time // arrival time; zero while stalled
 }
 
 // pipe is one direction of a stream. Everything in it is guarded by Net.mu.
@@ -41,19 +40,19 @@ type pipe struct {
 	link  pair
 	queue []segment
 	size  int       // bytes in queue
-	last  time.Time // when the latest segment arrives: order is kept
-	deaf  bool      // the reader is gone: what is sent now is lost
-	// moved signals changes of this and the other direction: a writer waits for room
-	// here and for the end there.
+	last  time.Time // arrival time of the latest segment, to preserve order
+	deaf  bool      // the reader has closed, so further data is discarded
+	// moved is shared by both directions of the stream, because a blocked writer waits both for
+	// space in this pipe and for a close on the reverse pipe.
 	moved *signal
 }
 
-// ended reports whether the writer's end of this kind is queued or has arrived.
+// ended reports whether an ending at least as severe as kind is in flight or has arrived.
 func (p *pipe) ended(kind ending) bool {
 	return len(p.queue) > 0 && p.queue[len(p.queue)-1].end >= kind
 }
 
-// send puts a segment under way.
+// send queues s on p and schedules its arrival.
 func (n *Net) send(p *pipe, s segment) {
 	if p.deaf {
 		return
@@ -71,7 +70,7 @@ func (n *Net) send(p *pipe, s segment) {
 	p.moved.wake()
 }
 
-// arrival keeps segments in order.
+// arrival delays an arrival time as needed so that a segment cannot overtake the previous one.
 func (p *pipe) arrival(at time.Time) time.Time {
 	if at.Before(p.last) {
 		at = p.last
@@ -80,8 +79,8 @@ func (p *pipe) arrival(at time.Time) time.Time {
 	return at
 }
 
-// release resumes stalled segments after a cut, at the next retransmission of the
-// sender's doubled timer.
+// release resumes stalled segments after a cut heals, starting at the sender's next
+// retransmission.
 func (n *Net) release(p *pipe, now time.Time) {
 	var beat time.Time
 	for i := range p.queue {
@@ -99,7 +98,7 @@ func (n *Net) release(p *pipe, now time.Time) {
 	}
 }
 
-// sever resets a direction. Data that have arrived may still be read.
+// sever resets p. Data that has already arrived can still be read.
 func (n *Net) sever(p *pipe, now time.Time) {
 	kept := 0
 	for kept < len(p.queue) && arrived(p.queue[kept].at, now) && p.queue[kept].end == open {
@@ -144,7 +143,7 @@ func (c *conn) fault(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
-// Read waits for what the other end sent.
+// Read blocks until data arrives, the stream ends, or the read deadline passes.
 func (c *conn) Read(b []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -177,7 +176,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// take copies what has arrived, up to the end of the stream.
+// take moves data that has arrived into b and returns the number of bytes moved.
 func (p *pipe) take(b []byte, now time.Time) int {
 	n := 0
 	for n < len(b) && len(p.queue) > 0 {
@@ -199,7 +198,7 @@ func (p *pipe) take(b []byte, now time.Time) int {
 	return n
 }
 
-// Write waits for room.
+// Write sends b, blocking while the window is full.
 func (c *conn) Write(b []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -238,7 +237,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// CloseWrite ends this direction; the other goes on.
+// CloseWrite shuts down the writing side of the stream.
 func (c *conn) CloseWrite() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -248,12 +247,12 @@ func (c *conn) CloseWrite() error {
 	if !c.wroteEnd {
 		c.wroteEnd = true
 		c.net.send(c.out, segment{end: fin})
-		c.out.moved.wake() // also if nobody is there to read it
+		c.out.moved.wake() // wake blocked writers even if send discarded the segment
 	}
 	return nil
 }
 
-// CloseRead reads no more; the other direction goes on.
+// CloseRead shuts down the reading side of the stream.
 func (c *conn) CloseRead() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -265,7 +264,7 @@ func (c *conn) CloseRead() error {
 	return nil
 }
 
-// Close ends both directions. What was written before still arrives.
+// Close closes both directions. Data already written is still delivered.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -308,7 +307,7 @@ func (c *conn) setDeadline(one, other *time.Time, t time.Time) error {
 	return nil
 }
 
-// listener takes streams at one address.
+// listener is a simulated TCP listener.
 type listener struct {
 	host *Host
 	at   netip.AddrPort

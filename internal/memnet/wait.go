@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// signal wakes all waiting goroutines after a change under the lock.
+// signal is a broadcast condition variable that can be used in a select.
 type signal struct{ ch chan struct{} }
 
-// wake needs the lock.
+// wake unblocks all waiters. The caller holds Net.mu.
 func (s *signal) wake() {
 	if s.ch != nil {
 		close(s.ch)
@@ -16,8 +16,8 @@ func (s *signal) wake() {
 	}
 }
 
-// await releases the lock until the signal, stop or the earliest non-zero time, and
-// takes it again. It may return early.
+// await unlocks mu, blocks until s is woken, stop is closed or the earliest non-zero deadline
+// passes, and then relocks mu. Callers must recheck their condition.
 func await(mu *sync.Mutex, s *signal, stop <-chan struct{}, until ...time.Time) {
 	if s.ch == nil {
 		s.ch = make(chan struct{})
@@ -44,8 +44,8 @@ func await(mu *sync.Mutex, s *signal, stop <-chan struct{}, until ...time.Time) 
 	}
 }
 
-// passed: a deadline that is set and not ahead.
+// passed reports whether deadline is set and has been reached.
 func passed(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
 
-// arrived: what was scheduled (a stalled one was not) and is due.
+// arrived reports whether an arrival time has been reached. The zero time means stalled.
 func arrived(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }

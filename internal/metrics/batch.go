@@ -2,7 +2,7 @@ package metrics
 
 import "time"
 
-// ObserveN records n events that took d each, as one sample.
+// ObserveN records n events of duration d each. They count as a single sample for quantiles.
 func (t *Timer) ObserveN(d time.Duration, n int) {
 	s := (*series)(t)
 	if s == nil || n <= 0 || s.hidden.Load() {

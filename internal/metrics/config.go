@@ -5,45 +5,44 @@ import (
 	"time"
 )
 
-// Config of a registry.
+// Config configures a Registry.
 type Config struct {
-	// Prefix is the first part of every name.
+	// Prefix is prepended to every metric name.
 	Prefix string
-	// Retention is how long a library's gauge is shown after its last update; 0 turns
-	// Prometheus text off.
+	// Retention is how long a gauge set by a library is reported after its last update.
+	// Zero disables Prometheus output.
 	Retention time.Duration
 	Filter    Filter
-	// Hostname adds a second copy of each gauge to a Summary, with the host after the
-	// prefix; "" adds none.
+	// Hostname, if non-empty, adds a second copy of each gauge to a Summary, with the host name
+	// inserted after the prefix.
 	Hostname string
 }
 
-// Filter selects metrics by the beginning of their full names.
+// Filter selects metrics by a prefix of their full name.
 type Filter struct {
-	Prefixes []string // "+consul.raft" keeps, "-consul.raft" drops; the longest wins, dropping if equal
-	Default  bool     // whether names are kept that no prefix matches
+	Prefixes []string // "+consul.raft" keeps, "-consul.raft" drops; the longest match wins, and "-" wins a tie
+	Default  bool     // whether to keep metrics that match no prefix
 }
 
 const (
-	// Interval is the known length of the intervals in the JSON form.
+	// Interval is the aggregation period of the JSON output, the same as Consul's.
 	Interval = 10 * time.Second
-	// maxSeries limits the series, whatever libraries and clients report: far more than
-	// routes, query types and raft's names together, in at most some 10 MB.
+	// maxSeries caps the number of series, whatever libraries and clients report. It is far more
+	// than all routes, query types and raft metrics need, and bounds memory to about 10 MB.
 	maxSeries = 4096
-	// maxValues limits the values of one series and interval that are kept for
-	// quantiles.
+	// maxValues is how many samples are kept for quantiles, per series and interval.
 	maxValues = 256
 	// collectPause is the shortest interval between two runs of the collectors, so that
 	// frequent scraping is cheap.
 	collectPause = time.Second
 )
 
-// DefaultConfig returns the known defaults, with Prometheus text on.
+// DefaultConfig returns Consul's defaults, with Prometheus output enabled.
 func DefaultConfig() Config {
 	return Config{Prefix: "consul", Retention: time.Minute, Filter: Filter{Default: true}}
 }
 
-// keeps reports whether a full name is kept.
+// keeps reports whether the metric with the given full name passes the filter.
 func (f *Filter) keeps(name string) bool {
 	keep, longest := f.Default, -1
 	for _, p := range f.Prefixes {

@@ -8,9 +8,9 @@ import (
 // Overflow is the label value for all values beyond a set's limit.
 const Overflow = "_other"
 
-// CounterSet is a counter with a label whose values come from clients. The first values
-// have a series each and the rest share one, so that requests cannot make the registry
-// grow.
+// CounterSet is a family of counters with a label whose values come from clients. Each value
+// gets its own series up to a limit, after which new values share the Overflow series, so that
+// requests cannot grow the registry without bound.
 type CounterSet struct {
 	r           *Registry
 	name, label string
@@ -20,12 +20,12 @@ type CounterSet struct {
 	by map[string]*Counter
 }
 
-// CounterSet returns a set of at most limit values.
+// CounterSet returns a set that tracks at most limit distinct values of label.
 func (r *Registry) CounterSet(name, label string, limit int) *CounterSet {
 	return &CounterSet{r: r, name: name, label: label, limit: limit, by: map[string]*Counter{}}
 }
 
-// With returns the counter of a label value.
+// With returns the counter for the given label value.
 func (s *CounterSet) With(value string) *Counter {
 	s.mu.RLock()
 	c, ok := s.by[value]

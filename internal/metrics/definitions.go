@@ -2,10 +2,10 @@ package metrics
 
 import "slices"
 
-// Definition describes a metric. Labels are names of labels separated by commas.
+// Definition describes a metric. Labels is a comma-separated list of label names.
 type Definition struct{ Name, Kind, Unit, Labels, Help string }
 
-// Metrics about the replication to a secondary datacenter, see Replication.
+// Name suffixes of the metrics about replication to a secondary datacenter; see Replication.
 const (
 	ReplicationStatus = "status"
 	ReplicationIndex  = "index"
@@ -18,7 +18,7 @@ var replicated = []string{"config-entries", "acl-policies", "acl-roles", "acl-to
 // Replication returns the name of a metric about one kind of replicated data.
 func Replication(what, figure string) string { return "leader.replication." + what + "." + figure }
 
-// Replicated returns the kinds of replicated data as these names have them.
+// Replicated returns the kinds of replicated data, as spelled in metric names.
 func Replicated() []string { return slices.Clone(replicated) }
 
 func replications() (all []Definition) {
@@ -164,7 +164,7 @@ func Definitions() []Definition { return definitions }
 // OfProcess returns the metrics that Prometheus expects of every process.
 func OfProcess() []Definition { return processDefinitions }
 
-// helpOf returns the help text of a name without prefix.
+// helpOf returns the help text for an unprefixed metric name, or the name if it is unknown.
 func helpOf(name string) string {
 	if d, known := Defined(name); known {
 		return d.Help

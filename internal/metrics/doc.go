@@ -1,6 +1,6 @@
-// Package metrics records counters, gauges and timers. It shows them as JSON of the
-// last ten seconds, and as Prometheus text since the start.
+// Package metrics records counters, gauges and timers. It exposes them as a JSON summary of
+// the last ten seconds, and cumulatively in the Prometheus text format.
 //
-// A Registry is passed in; there is no global one. Libraries that use the global
-// registry of go-metrics reach it through Sink.
+// A Registry is passed in; there is no global one. Libraries that use the global go-metrics
+// registry report to a Registry through its Sink.
 package metrics

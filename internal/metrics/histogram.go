@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// latencies are the upper bounds of a Histogram's buckets in seconds: from answers out
-// of memory to those of other machines.
+// latencies are the upper bounds of a Histogram's buckets, in seconds. They range from
+// in-memory answers to remote calls.
 var latencies = [...]float64{
 	10e-6, 25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 500e-3, 1, 2.5,
 }
 
-// buckets count the values up to each bound; the last one counts the rest.
+// buckets holds a count for each bound in latencies, plus an overflow bucket.
 type buckets [len(latencies) + 1]uint64
 
-// Histogram counts durations by bounds. Only Prometheus text shows it, in seconds. A
-// nil Histogram counts nothing.
+// Histogram counts durations in fixed buckets. It appears only in Prometheus output, in
+// seconds. A nil Histogram records nothing.
 type Histogram series
 
-// Histogram returns the histogram of a name and labels.
+// Histogram returns the histogram with the given name and labels, creating it if necessary.
 func (r *Registry) Histogram(name string, labels ...Label) *Histogram {
 	return (*Histogram)(r.get(histogram, name, labels, true))
 }

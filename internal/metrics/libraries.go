@@ -6,8 +6,8 @@ import "strings"
 // A part of a name in angle brackets is variable.
 func Libraries() []Definition { return libraries }
 
-// libraries are all such names, sorted. Those of serf and memberlist have the pool as
-// the label network.
+// libraries lists the library metrics, sorted by name. For serf and memberlist, the "network"
+// label identifies the gossip pool.
 var libraries = []Definition{
 	{"memberlist.degraded.probe", "counter", "probes", "network", "Probes made at a longer interval because this agent's own health score is bad."},
 	{"memberlist.degraded.timeout", "counter", "members", "network", "Members declared dead at the suspicion timeout without enough confirmations by others."},
@@ -111,10 +111,10 @@ var libraries = []Definition{
 	{"serf.snapshot.compact", "timer", "ms", "network", "Duration of compacting the file of known members."},
 }
 
-// lasting reports whether a library sets a gauge once and it stays valid.
+// lasting reports whether name is a library gauge that is set only once and must not expire.
 func lasting(name string) bool { return name == "raft.fsm.lastRestoreDuration" }
 
-// Defined returns the definition of a name without prefix.
+// Defined looks up a metric's definition by its unprefixed name.
 func Defined(name string) (Definition, bool) {
 	for _, list := range [][]Definition{definitions, libraries} {
 		for _, d := range list {

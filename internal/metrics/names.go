@@ -1,6 +1,6 @@
 package metrics
 
-// Names of metrics without the prefix, as dashboards and alerts use them.
+// Metric names, without the prefix. Dashboards and alerts depend on them.
 const (
 	ACLResolve           = "acl.ResolveToken"
 	ACLMethodDelete      = "acl.authmethod.delete"
@@ -127,5 +127,5 @@ const (
 	Version              = "version"
 )
 
-// WAL returns the name of a metric of the log's files.
+// WAL returns the name of a write-ahead log metric.
 func WAL(figure string) string { return "raft.wal." + figure }

@@ -9,8 +9,7 @@ import (
 	"syscall"
 )
 
-// Metrics that Prometheus expects of every process. They have no prefix, and only
-// Prometheus text shows them.
+// Standard Prometheus process metrics. They have no prefix and appear only in Prometheus output.
 const (
 	ProcessCPU      = "process_cpu_seconds_total"
 	ProcessStart    = "process_start_time_seconds"
@@ -20,22 +19,22 @@ const (
 	ProcessMaxFiles = "process_max_fds"
 )
 
-// userHZ is the unit of times in /proc, the same on all machines that Go knows.
+// userHZ is the number of clock ticks per second in /proc, on every architecture Go supports.
 const userHZ = 100
 
-// process has the last values of the process's metrics by name.
+// process caches the latest process metrics by name.
 type process struct {
 	now atomic.Pointer[map[string]float64]
 }
 
-// look reads the values. It leaves out what the system does not report.
+// look refreshes the process metrics, omitting any that the system does not provide.
 func (p *process) look() {
 	v := map[string]float64{}
 	if text, err := os.ReadFile("/proc/self/stat"); err == nil {
 		p.stat(string(text), v)
 	}
 	if fds, err := os.ReadDir("/proc/self/fd"); err == nil {
-		v[ProcessFiles] = float64(len(fds) - 1) // one of them is open for this reading
+		v[ProcessFiles] = float64(len(fds) - 1) // exclude the descriptor opened by ReadDir
 	}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil {
@@ -44,11 +43,11 @@ func (p *process) look() {
 	p.now.Store(&v)
 }
 
-// stat reads a line of /proc/PID/stat, see proc(5).
+// stat parses the contents of /proc/PID/stat into v. See proc(5).
 func (p *process) stat(line string, v map[string]float64) {
 	// The program's name is in parentheses and may have any characters.
 	fields := strings.Fields(line[strings.LastIndexByte(line, ')')+1:])
-	number := func(n int) float64 { // by its number in proc(5), where the state is 3
+	number := func(n int) float64 { // n is the field number in proc(5); fields[0] is field 3, the state
 		if n -= 3; n >= len(fields) {
 			return 0
 		}
@@ -65,7 +64,7 @@ func (p *process) stat(line string, v map[string]float64) {
 	}
 }
 
-// bootTime returns when the machine started, in seconds since 1970; 0 = unknown.
+// bootTime returns the machine's boot time in Unix seconds, or 0 if it is unknown.
 func bootTime() float64 {
 	text, err := os.ReadFile("/proc/stat")
 	if err != nil {

@@ -8,19 +8,20 @@ import (
 	"time"
 )
 
-// ContentType is the media type of Prometheus text.
+// ContentType is the media type of the Prometheus text format.
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// quantiles are the quantiles of a summary, over the last ten to twenty seconds.
+// quantiles are reported for each Prometheus summary, over the last ten to twenty seconds.
 var quantiles = [...]struct {
 	q    float64
 	text string
 }{{0.5, "0.5"}, {0.9, "0.9"}, {0.99, "0.99"}}
 
-// Prometheus reports whether Prometheus text is on.
+// Prometheus reports whether Prometheus output is enabled.
 func (r *Registry) Prometheus() bool { return r != nil && r.retention > 0 }
 
-// PrometheusText returns everything since the start in Prometheus' text format.
+// PrometheusText returns the cumulative metrics in the Prometheus text format, or nil if that
+// output is disabled.
 func (r *Registry) PrometheusText() []byte {
 	var b bytes.Buffer
 	if !r.Prometheus() {
@@ -29,12 +30,12 @@ func (r *Registry) PrometheusText() []byte {
 	now := time.Now()
 	kinds := map[string]kind{}
 	for _, s := range r.visible() {
-		// A gauge without updates is outdated; sums since the start stay valid.
+		// Gauges go stale without updates, whereas cumulative values stay valid.
 		if s.kind == gauge && (s.expired(now, r.retention) || s.unset()) {
 			continue
 		}
 		name := promName(s.name)
-		// A name has one type: the first one counts.
+		// Prometheus allows one type per name; the first one wins.
 		if k, known := kinds[name]; !known {
 			kinds[name] = s.kind
 			help := helpOf(strings.TrimPrefix(s.name, r.prefix+"."))

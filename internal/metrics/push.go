@@ -17,43 +17,43 @@ import (
 	"go.uber.org/zap"
 )
 
-// Protocol of a collector.
+// Protocol is the wire protocol used to push metrics to a Collector.
 type Protocol string
 
-// Statsd and DogStatsD use UDP, Statsite uses TCP.
+// Supported protocols. StatsD and DogStatsD use UDP; Statsite uses TCP.
 const (
 	StatsD    Protocol = "statsd"
 	DogStatsD Protocol = "dogstatsd"
 	Statsite  Protocol = "statsite"
 )
 
-// Collector receives the metrics of each interval.
+// Collector describes an external server to which metrics are pushed after each interval.
 type Collector struct {
 	Protocol Protocol
-	Addr     string // host:port; the host is looked up each time
-	// Hostname is added to the names of gauges after the prefix, so that agents with a
-	// common collector do not overwrite each other's; "" adds none.
+	Addr     string // host:port; resolved on every push
+	// Hostname, if non-empty, is inserted after the prefix in gauge names, so that agents sharing
+	// a collector do not overwrite each other's gauges.
 	Hostname string
-	Tags     []string // added to every line, with DogStatsD
+	Tags     []string // added to every line; DogStatsD only
 }
 
 const (
 	// collectorPort is the default port of statsd.
 	collectorPort = "8125"
-	// packetSize passes all networks in one piece, as with other statsd clients.
+	// packetSize is small enough to avoid IP fragmentation, and matches other statsd clients.
 	packetSize = 1400
-	// maxPushed limits the values of a timer that are sent for one interval. If there
-	// are more, a part is sent with its sample rate.
+	// maxPushed limits the samples sent per timer and interval. If there are more, a subset is
+	// sent along with its sample rate.
 	maxPushed = 32
-	// burst is how many packets are sent at once, and burstPause the pause between two
-	// bursts: together less than the socket buffer of Linux.
+	// burst is how many packets are sent before pausing for burstPause. One burst fits in a
+	// Linux socket buffer.
 	burst      = 64
 	burstPause = 10 * time.Millisecond
-	// pushTimeout limits the sending of one interval, so that the next one is on time.
+	// pushTimeout bounds one push, so that the next one starts on time.
 	pushTimeout = Interval / 2
 )
 
-// Validate reports an error in the collector's settings.
+// Validate returns an error if c.Addr is not a valid address.
 func (c *Collector) Validate() error {
 	host, port, err := net.SplitHostPort(c.target())
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Collector) Validate() error {
 	return nil
 }
 
-// target returns the address with its port.
+// target returns c.Addr, adding the default port if it has none.
 func (c *Collector) target() string {
 	if _, _, err := net.SplitHostPort(c.Addr); err != nil && !strings.Contains(c.Addr, ":") {
 		return net.JoinHostPort(c.Addr, collectorPort)
@@ -84,7 +84,8 @@ func (c *Collector) dial(ctx context.Context) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, c.target())
 }
 
-// Try reports whether the collector can be reached, as far as its protocol shows it.
+// Try dials the collector and returns any error. Over UDP, success does not prove that the
+// collector is listening.
 func (c *Collector) Try(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
@@ -95,8 +96,8 @@ func (c *Collector) Try(ctx context.Context) error {
 	return conn.Close()
 }
 
-// Push sends the metrics of each interval to the collectors until ctx ends. A slow
-// collector loses intervals and does not delay the others.
+// Push sends each interval's metrics to the collectors until ctx is done. A slow collector
+// misses intervals but does not delay the other collectors.
 func (r *Registry) Push(ctx context.Context, log *zap.Logger, collectors ...Collector) {
 	if r == nil {
 		return
@@ -122,7 +123,8 @@ func (r *Registry) push(ctx context.Context, log *zap.Logger, c Collector) {
 	}
 }
 
-// tell sends interval n, and logs when sending begins to fail and when it works again.
+// tell pushes interval n and reports whether the push failed. It logs only when the outcome
+// differs from the previous push.
 func (r *Registry) tell(ctx context.Context, log *zap.Logger, c *Collector, n int64, failed bool) bool {
 	err := c.send(ctx, r.packets(n, c))
 	switch {
@@ -136,8 +138,8 @@ func (r *Registry) tell(ctx context.Context, log *zap.Logger, c *Collector, n in
 	return err != nil
 }
 
-// send sends packets within pushTimeout. Without a listener, UDP may report an error
-// for a packet; the others are sent all the same.
+// send writes packets within pushTimeout. A UDP write may fail if nothing is listening; the
+// remaining packets are still sent.
 func (c *Collector) send(ctx context.Context, packets [][]byte) error {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
@@ -197,7 +199,7 @@ func (r *Registry) lines(s *series, n int64, c *Collector) []string {
 		switch {
 		case s.touched.IsZero() || !s.own.Load() && time.Since(s.touched) > max(r.retention, 2*Interval):
 			return nil
-		case s.value < 0 && c.Protocol != DogStatsD: // a sign would mean a difference
+		case s.value < 0 && c.Protocol != DogStatsD: // statsd treats a signed value as a delta, so reset to 0 first
 			return []string{one(0, "g"), one(s.value, "g")}
 		}
 		return []string{one(s.value, "g")}
@@ -236,7 +238,7 @@ func timings(w window, one func(float64, string) string) []string {
 	return lines
 }
 
-// within returns interval n with its values. The series is locked.
+// within returns a copy of interval n, including its samples. The caller holds s.mu.
 func (s *series) within(n int64) window {
 	for _, w := range []window{s.now, s.last} {
 		if w.n == n {
@@ -248,12 +250,12 @@ func (s *series) within(n int64) window {
 }
 
 var (
-	// These characters have a meaning in the protocols.
+	// These replace the characters that are reserved in the statsd protocols.
 	nameClean = strings.NewReplacer(":", "_", "|", "_", "@", "_", " ", "_", "\n", "_", "#", "_")
 	tagClean  = strings.NewReplacer(",", "_", "|", "_", "\n", "_", "#", "_", "@", "_")
 )
 
-// pushed returns a series' name for the collector, and its tags.
+// pushed returns the name and tag suffix under which s is sent to c.
 func (r *Registry) pushed(s *series, c *Collector) (name, tags string) {
 	name = s.name
 	if c.Hostname != "" && s.kind == gauge {

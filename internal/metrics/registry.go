@@ -10,17 +10,17 @@ import (
 	gometrics "github.com/hashicorp/go-metrics"
 )
 
-// Label distinguishes series of one name.
+// Label distinguishes series that share a name.
 type Label = gometrics.Label
 
-// Registry has all series of an agent. Goroutines may share it. A nil Registry records
+// Registry holds an agent's metrics. It is safe for concurrent use. A nil Registry records
 // nothing.
 type Registry struct {
 	prefix    string
 	hostname  string
 	retention time.Duration
 	filter    atomic.Pointer[Filter]
-	refused   atomic.Uint64 // series beyond maxSeries
+	refused   atomic.Uint64 // attempts to create a series beyond maxSeries
 
 	mu     sync.RWMutex
 	series map[string]*series
@@ -39,12 +39,12 @@ func New(cfg Config) *Registry {
 	return r
 }
 
-// hosted returns the name of a gauge with the host after the prefix.
+// hosted inserts host after the prefix in a gauge's name.
 func (r *Registry) hosted(name, host string) string {
 	return strings.TrimPrefix(r.prefix+"."+host+"."+strings.TrimPrefix(strings.TrimPrefix(name, r.prefix), "."), ".")
 }
 
-// SetFilter replaces the filter, also for existing series.
+// SetFilter replaces the filter and applies it to existing series.
 func (r *Registry) SetFilter(f Filter) {
 	if r == nil {
 		return
@@ -57,7 +57,7 @@ func (r *Registry) SetFilter(f Filter) {
 	}
 }
 
-// OnCollect adds a function that updates gauges before they are shown.
+// OnCollect registers a callback that updates gauges just before metrics are reported.
 func (r *Registry) OnCollect(set func()) {
 	if r == nil {
 		return
@@ -67,7 +67,7 @@ func (r *Registry) OnCollect(set func()) {
 	r.collectors = append(r.collectors, set)
 }
 
-// refresh runs these functions, but not more often than collectPause.
+// refresh runs the OnCollect callbacks, at most once per collectPause.
 func (r *Registry) refresh() {
 	r.collect.Lock()
 	defer r.collect.Unlock()
@@ -82,18 +82,18 @@ func (r *Registry) refresh() {
 	}
 }
 
-// Counter returns the counter of a name and labels. Equal arguments return the same
-// one.
+// Counter returns the counter with the given name and labels, creating it if necessary.
 func (r *Registry) Counter(name string, labels ...Label) *Counter {
 	return (*Counter)(r.get(counter, name, labels, true))
 }
 
-// Gauge returns the gauge of a name and labels.
+// Gauge returns the gauge with the given name and labels, creating it if necessary.
 func (r *Registry) Gauge(name string, labels ...Label) *Gauge {
 	return (*Gauge)(r.get(gauge, name, labels, true))
 }
 
-// Timer returns the timer of a name and labels, in milliseconds.
+// Timer returns the timer with the given name and labels, creating it if necessary. Timers
+// report milliseconds.
 func (r *Registry) Timer(name string, labels ...Label) *Timer {
 	return (*Timer)(r.get(sample, name, labels, true))
 }
@@ -132,8 +132,8 @@ func (r *Registry) get(k kind, name string, labels []Label, own bool) *series {
 	return s
 }
 
-// prune removes series that libraries no longer update. It reads all series, so it runs
-// at most once an interval.
+// prune removes series that libraries no longer update and reports whether that made room. It
+// scans every series, so it runs at most once per Interval.
 func (r *Registry) prune() bool {
 	now := time.Now()
 	if now.Sub(r.pruned) < Interval {
@@ -148,7 +148,7 @@ func (r *Registry) prune() bool {
 	return len(r.series) < maxSeries
 }
 
-// identity returns a series' key in the map. Zero bytes separate the values.
+// identity returns the Registry.series key for a series. NUL bytes separate its parts.
 func identity(k kind, name string, labels []Label) string {
 	b := make([]byte, 0, len(name)+32*len(labels)+1)
 	b = append(append(b, byte('0'+k)), name...)

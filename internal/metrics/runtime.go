@@ -7,16 +7,16 @@ import (
 	"slices"
 )
 
-// pauses is how many pauses of garbage collections the runtime remembers.
+// pauses is the length of the runtime.MemStats.PauseNs ring buffer.
 const pauses = 256
 
-// CollectRuntime adds metrics of the Go runtime.
+// CollectRuntime registers the Go runtime and process metrics.
 func (r *Registry) CollectRuntime() {
 	if r == nil {
 		return
 	}
 	pause := (*series)(r.Timer(RuntimeGCPause))
-	var seen uint32 // collections that were recorded
+	var seen uint32 // GC cycles recorded so far
 	r.OnCollect(func() {
 		r.process.look()
 		r.Gauge(RuntimeGoroutines).Set(float64(runtime.NumGoroutine()))
@@ -41,21 +41,21 @@ func (r *Registry) CollectRuntime() {
 	})
 }
 
-// waits measures how long runnable goroutines waited for a processor since the last
-// reading. It shows when one kind of work delays all others.
+// waits measures scheduler latency: how long runnable goroutines have waited to run since the
+// last reading. It reveals when one kind of work starves the rest.
 type waits struct {
 	sample []goruntime.Sample
 	before []uint64 // counts at the last reading
 	counts []uint64
-	limits []float64 // bounds of the buckets in seconds, one more than there are counts
+	limits []float64 // bucket boundaries in seconds; len(counts)+1 entries
 	total  uint64
 }
 
-// read reads the new values and reports whether there are any.
+// read updates the counts and reports whether any waits occurred since the last call.
 func (w *waits) read() bool {
 	goruntime.Read(w.sample)
 	if w.sample[0].Value.Kind() != goruntime.KindFloat64Histogram {
-		return false // this runtime does not measure them
+		return false // metric not supported by this runtime
 	}
 	h := w.sample[0].Value.Float64Histogram()
 	if w.before == nil {
@@ -70,7 +70,7 @@ func (w *waits) read() bool {
 	return w.total > 0
 }
 
-// quantile returns the upper bound of the bucket with a share of all waits, in ns.
+// quantile returns the upper bound, in nanoseconds, of the bucket containing the given quantile.
 func (w *waits) quantile(share float64) float64 {
 	need := uint64(math.Ceil(share * float64(w.total)))
 	var sum uint64

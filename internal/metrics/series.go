@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// kind of a series.
+// kind is the metric type of a series.
 type kind uint8
 
 const (
@@ -22,30 +22,30 @@ func (k kind) String() string {
 	return [...]string{"gauge", "counter", "summary", "histogram"}[k]
 }
 
-// series is one name with one set of labels.
+// series holds the data for one combination of metric name and labels.
 type series struct {
 	kind   kind
 	name   string // with the prefix
 	labels []Label
-	own    atomic.Bool // from this program, never expires
+	own    atomic.Bool // created by this program rather than a library; never expires
 	hidden atomic.Bool // excluded by the filter
 
 	mu      sync.Mutex
-	value   float64 // of a gauge
-	total   float64 // of a counter or sample since the start
-	count   uint64  // of a sample since the start
+	value   float64 // current value of a gauge
+	total   float64 // cumulative sum of all recorded values
+	count   uint64  // cumulative number of recorded values
 	touched time.Time
 	now     window
-	last    window   // the previous interval, if it directly precedes now
-	buckets *buckets // of a histogram, once it has a value
+	last    window   // the interval immediately before s.now; empty if nothing was recorded in it
+	buckets *buckets // histograms only; allocated on first use
 }
 
-// window has the values of one interval.
+// window aggregates the values recorded during one interval.
 type window struct {
-	n                    int64 // intervals since 1970
+	n                    int64 // interval number, counted from the Unix epoch
 	count                int
 	sum, squares, lo, hi float64
-	values               []float32 // the newest, at most maxValues
+	values               []float32 // most recent samples, at most maxValues
 }
 
 func number(t time.Time) int64 { return t.UnixNano() / int64(Interval) }
@@ -95,7 +95,7 @@ func (s *series) addLocked(v float64) {
 	w.squares += v * v
 }
 
-// turn begins interval n if it is not the present one.
+// turn rotates the windows if interval n is newer than the current one.
 func (s *series) turn(n int64) {
 	if s.now.n >= n {
 		return
@@ -118,7 +118,7 @@ func (s *series) interval(n int64) (window, bool) {
 	return window{}, false
 }
 
-// recent returns the sorted values of the present and the previous interval.
+// recent returns the samples from the current and previous intervals, sorted.
 func (s *series) recent(now time.Time) []float32 {
 	var out []float32
 	for _, w := range []window{s.now, s.last} {
@@ -130,7 +130,7 @@ func (s *series) recent(now time.Time) []float32 {
 	return out
 }
 
-// expired reports whether a library has not updated the series for this long.
+// expired reports whether s belongs to a library and has gone without updates for the given time.
 func (s *series) expired(now time.Time, after time.Duration) bool {
 	if s.own.Load() {
 		return false
@@ -149,20 +149,20 @@ func (s *series) unset() bool {
 
 func finite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
 
-// Counter is a sum that only grows. A nil Counter records nothing.
+// Counter is a monotonically increasing value. A nil Counter records nothing.
 type Counter series
 
-// Add adds n.
+// Add increases the counter by n. Negative values are ignored.
 func (c *Counter) Add(n float64) {
 	if n >= 0 {
 		(*series)(c).add(n)
 	}
 }
 
-// Inc adds one.
+// Inc increments the counter by 1.
 func (c *Counter) Inc() { (*series)(c).add(1) }
 
-// Reach raises the counter to a total that is counted elsewhere.
+// Reach raises the counter to total, for mirroring a count that is maintained elsewhere.
 func (c *Counter) Reach(total uint64) {
 	s := (*series)(c)
 	if s == nil || s.hidden.Load() {
@@ -178,10 +178,10 @@ func (c *Counter) Reach(total uint64) {
 // Gauge is a value that can rise and fall. A nil Gauge records nothing.
 type Gauge series
 
-// Set replaces the value.
+// Set sets the gauge to v. NaN and infinite values are ignored.
 func (g *Gauge) Set(v float64) { (*series)(g).set(v) }
 
-// Unset removes the value until the next Set.
+// Unset omits the gauge from all output until the next Set.
 func (g *Gauge) Unset() {
 	s := (*series)(g)
 	if s == nil {

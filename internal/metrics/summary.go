@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Summary is the JSON form of one interval.
+// Summary is the JSON representation of one interval's metrics.
 type Summary struct {
 	Timestamp string // when the interval began
 	Gauges    []GaugeValue
@@ -15,14 +15,14 @@ type Summary struct {
 	Samples   []SampledValue
 }
 
-// GaugeValue is a gauge's present value.
+// GaugeValue is a gauge's current value.
 type GaugeValue struct {
 	Name   string
 	Value  float64
 	Labels map[string]string
 }
 
-// PointValue is a list of single values, always empty.
+// PointValue exists only for compatibility; Summary.Points is always empty.
 type PointValue struct {
 	Name   string
 	Points []float64
@@ -41,9 +41,9 @@ type SampledValue struct {
 	Labels map[string]string
 }
 
-// Summary summarizes the last complete interval, with the present values of gauges.
-// Series that began in the present interval are included, so that a new agent shows
-// something.
+// Summary summarizes the last complete interval, with the gauges' current values. If that
+// interval has no counters or samples, it uses the one in progress instead, so that a newly
+// started agent has something to show.
 func (r *Registry) Summary() Summary {
 	n := number(time.Now())
 	out := r.summary(n - 1)
@@ -88,7 +88,7 @@ func sampled(s *series, w *window) SampledValue {
 		Mean: w.sum / float64(w.count), Labels: labelMap(s.labels),
 	}
 	if n := float64(w.count); n > 1 {
-		// Rounding can make this negative for equal values.
+		// Rounding can make the variance slightly negative when all values are equal.
 		v.Stddev = math.Sqrt(max(0, (n*w.squares-w.sum*w.sum)/(n*(n-1))))
 	}
 	return v
@@ -102,8 +102,8 @@ func labelMap(labels []Label) map[string]string {
 	return m
 }
 
-// Stream calls emit with the summary of each interval until ctx ends or emit returns an
-// error, and returns that error.
+// Stream calls emit with a summary at the end of each interval. It returns emit's first error,
+// or nil when ctx is done.
 func (r *Registry) Stream(ctx context.Context, emit func(Summary) error) error {
 	for {
 		now := time.Now()

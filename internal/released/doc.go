@@ -1,3 +1,3 @@
-// Package released holds what releases stored and offered, and checks that the present
-// binary opens and offers all of it. It is for tests only.
+// Package released tests backward compatibility: the current binary must read the data that past
+// releases stored and still offer every interface they offered. It contains only tests.
 package released

@@ -20,29 +20,29 @@ import (
 )
 
 const (
-	// flushEvery is how long output is collected, since servers replicate every piece.
+	// flushEvery is how long output is buffered, since the servers replicate every write.
 	flushEvery = 500 * time.Millisecond
-	// pieceSize is the largest piece.
+	// pieceSize is the maximum number of output bytes stored in one key.
 	pieceSize = 4 << 10
 	// maxOutput is how much of a program's output is kept, to protect the servers.
 	maxOutput = 1 << 20
 	// maxJobs is how many jobs run at once; further ones are ignored.
 	maxJobs = 16
-	// failed is the exit code for programs that could not run, as in shells.
+	// failed is the exit code reported for a program that could not be run, as in shells.
 	failed = "255"
-	// stillWanted is how often the session of a silent program is checked.
+	// stillWanted is how often a job's session is checked, in case the program writes no output.
 	stillWanted = SessionTTL
 )
 
 // Agent runs jobs on this machine.
 type Agent struct {
 	Node   string
-	Client *api.Client // calls this agent with the token for jobs
+	Client *api.Client // client for the local agent, using the token for jobs
 	Log    *zap.Logger
 }
 
-// Run handles events until ctx ends, and returns when the jobs that it started have
-// ended. Earlier jobs are ignored.
+// Run handles job events until ctx is done, then waits for its jobs to finish. Jobs announced
+// before Run was called are ignored.
 func (a *Agent) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -71,10 +71,10 @@ func (a *Agent) Run(ctx context.Context) {
 			began = true
 			return nil
 		},
-	}) // it returns only when ctx ends
+	}) // Follow returns only when ctx is done
 }
 
-// take runs the job of an event.
+// take acknowledges and runs the job announced by an event payload, and stores its exit code.
 func (a *Agent) take(ctx context.Context, payload []byte) error {
 	var n notice
 	if err := json.Unmarshal(payload, &n); err != nil || !sessionID.MatchString(n.Session) {
@@ -94,7 +94,7 @@ func (a *Agent) take(ctx context.Context, payload []byte) error {
 	return w.put(ctx, exitName, []byte(code))
 }
 
-// job reads the job, from any server at first, since it has probably been replicated.
+// job fetches the job for n. It tries a stale read first, since the job has probably replicated.
 func (a *Agent) job(ctx context.Context, n *notice) (*Job, error) {
 	var pair *api.KVPair
 	for _, stale := range []bool{true, false} {
@@ -117,8 +117,8 @@ func (a *Agent) job(ctx context.Context, n *notice) (*Job, error) {
 	return &job, nil
 }
 
-// run runs the program and returns its exit code. It kills the program when its output
-// cannot be written, since then the command is gone.
+// run runs the job's program and returns its exit code. It kills the program if its output
+// cannot be stored, since that means "consul exec" has gone away.
 func (a *Agent) run(ctx context.Context, job *Job, w *writer) string {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -153,7 +153,7 @@ func (a *Agent) run(ctx context.Context, job *Job, w *writer) string {
 	return "0"
 }
 
-// refuse writes why a job was not run.
+// refuse reports err as the job's output and returns the failure exit code.
 func (a *Agent) refuse(ctx context.Context, w *writer, err error) string {
 	_, _ = w.Write([]byte(err.Error() + "\n")) // never fails
 	if err := w.flush(ctx); err != nil {
@@ -175,7 +175,7 @@ func scriptFile(text []byte) (string, error) {
 	return f.Name(), nil
 }
 
-// writer collects a program's output and writes it below the session.
+// writer buffers a program's output and stores it in keys held by the job's session.
 type writer struct {
 	agent           *Agent
 	session, prefix string
@@ -201,8 +201,8 @@ func (w *writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// keepFlushing writes the collected output until the program ends. It stops the program
-// if writing fails or the session is gone.
+// keepFlushing periodically flushes the output until the program exits. It stops the program
+// if a flush fails or the session is gone.
 func (w *writer) keepFlushing(ctx context.Context, stop context.CancelFunc, done <-chan struct{}) {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
@@ -230,8 +230,7 @@ func (w *writer) keepFlushing(ctx context.Context, stop context.CancelFunc, done
 	}
 }
 
-// wanted returns an error once the session is gone. It ignores servers that do not
-// answer.
+// wanted returns an error if the job's session no longer exists. Failed lookups are ignored.
 func (w *writer) wanted(ctx context.Context) error {
 	s, _, err := w.agent.Client.Session().Info(w.session, (&api.QueryOptions{}).WithContext(ctx))
 	if err == nil && s == nil {

@@ -1,8 +1,8 @@
-// Package remoteexec is the protocol between "consul exec" and agents. A job is a key
-// below a session, and an event announces it. Each agent acknowledges it below the same
-// session and writes the output and exit code there. All of it disappears with the
-// session.
+// Package remoteexec implements the protocol between "consul exec" and agents. A job is stored
+// in a key held by a session, and announced by an event. Each agent writes its acknowledgement,
+// output and exit code under the same session's prefix. All these keys are deleted when the
+// session ends.
 //
-// The type Agent runs the programs. A job needs the right to write its keys, and remote
-// execution must be enabled on the agent.
+// Agent runs the programs. It needs permission to write the job's keys, and remote execution
+// must be enabled in the agent's configuration.
 package remoteexec

@@ -14,36 +14,36 @@ import (
 const (
 	// EventName is the event that announces a job.
 	EventName = "_rexec"
-	// DefaultPrefix is the prefix of the keys of jobs.
+	// DefaultPrefix is the default KV prefix for jobs.
 	DefaultPrefix = "_rexec"
-	// SessionTTL is how long a job outlives a command that was killed.
+	// SessionTTL is how long a job survives after "consul exec" is killed.
 	SessionTTL = 15 * time.Second
 )
 
-// Job is a line for the shell, a program with arguments, or a script.
+// Job describes what to run: a shell command, a program with arguments, or a script.
 type Job struct {
 	Command string   `json:",omitempty"`
 	Args    []string `json:",omitempty"`
 	Script  []byte   `json:",omitempty"`
-	// Wait is how long the command waits for output; kept for other programs.
+	// Wait is how long "consul exec" waits for output. It is kept for compatibility.
 	Wait time.Duration `json:",omitempty"`
 }
 
-// notice is the payload of the event.
+// notice is the payload of the event that announces a job.
 type notice struct {
 	Prefix  string
 	Session string
 }
 
-// sessionID matches session IDs; nothing else is used in a key.
+// sessionID validates a session ID before it is used in a key.
 var sessionID = regexp.MustCompile(`^[0-9a-fA-F-]{36}$`)
 
-// Notice returns the event's payload for a job.
+// Notice returns the payload of the event that announces a job.
 func Notice(prefix, session string) ([]byte, error) {
 	return json.Marshal(notice{prefix, session})
 }
 
-// JobKey returns the key of a job.
+// JobKey returns the key under which a session's job is stored.
 func JobKey(prefix, session string) string { return path.Join(prefix, session, "job") }
 
 // NodePrefix returns the prefix below which a node writes its results.
@@ -56,20 +56,20 @@ const (
 	outDir   = "out/"
 )
 
-// outName returns the name of a piece of output; names sort in the order of the pieces.
+// outName returns the key name for the nth output chunk. The names sort in chunk order.
 func outName(n int) string { return fmt.Sprintf("%s%05x", outDir, n) }
 
-// News is one result of a node. One of its fields is set.
+// News is an update from a node: an acknowledgement, a chunk of output, or an exit code.
 type News struct {
 	Node string
-	// One of these.
+	// Only one of the following fields is set.
 	Ack    bool
 	Output []byte
 	Exit   string // the exit code
 }
 
-// Read parses a result's key, below prefix and session. It returns false for the job
-// itself and unknown keys.
+// Read converts a KV pair under the job's prefix and session to News. It returns false for the
+// job's own key and for unrecognized keys.
 func Read(prefix, session string, p *api.KVPair) (News, bool) {
 	rest, ok := strings.CutPrefix(p.Key, path.Join(prefix, session)+"/")
 	node, name, deeper := strings.Cut(rest, "/")

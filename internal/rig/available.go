@@ -14,7 +14,7 @@ import (
 // ErrUnavailable reports that this machine cannot run the rig.
 var ErrUnavailable = errors.New("the fault rig cannot run here")
 
-// Available returns nil, or why the rig cannot run here and what to do.
+// Available returns nil if the rig can run on this machine, or an error that says what is missing.
 func Available() error {
 	missing := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %w", ErrUnavailable, fmt.Errorf(format, args...))

@@ -9,18 +9,18 @@ import (
 	"path/filepath"
 )
 
-// Config of a Rig.
+// Config configures a Rig.
 type Config struct {
-	// Dir holds the rigs' folders: disks, their images, logs. It must be on a
-	// disk, not in memory.
+	// Dir is the parent of each rig's directory of disk images, mount points and logs. It must
+	// be on a real disk, not a memory file system.
 	Dir string
-	// Seed of the losses and the jitter.
+	// Seed seeds the random packet loss and jitter.
 	Seed uint64
-	// Base is the address before the first host's.
+	// Base is where address assignment starts: the first host gets Base.Next().
 	Base netip.Addr
-	// MTU of the hosts' devices in bytes.
+	// MTU is the MTU of each host's network device, in bytes.
 	MTU int
-	// Keep the folder with the logs after Close.
+	// Keep preserves the rig's directory, including the logs, after Close.
 	Keep bool
 }
 
@@ -29,11 +29,11 @@ func DefaultConfig() Config {
 	return Config{
 		Dir: filepath.Join(os.TempDir(), "fault-rig"), Seed: 1,
 		Base: netip.AddrFrom4([4]byte{10, 1, 0, 0}),
-		MTU:  1500, // Ethernet's: DNS answers and segments have the sizes of real life
+		MTU:  1500, // as on Ethernet, so that DNS answers and TCP segments have realistic sizes
 	}
 }
 
-// Validate reports mistakes in the configuration.
+// Validate returns the first error in the configuration, if any.
 func (c Config) Validate() error {
 	if !filepath.IsAbs(c.Dir) {
 		return fmt.Errorf("rig: Dir %q is not an absolute path", c.Dir)

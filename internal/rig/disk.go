@@ -15,28 +15,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Requests that x/sys/unix does not name (linux/fs.h, fs/ext4/ext4.h).
+// Ioctl constants that x/sys/unix lacks (from linux/fs.h and fs/ext4/ext4.h).
 const (
 	ioctlFreeze   = 0xc0045877 // FIFREEZE
 	ioctlThaw     = 0xc0045878 // FITHAW
 	ioctlShutdown = 0x8004587d // EXT4_IOC_SHUTDOWN
-	noLogFlush    = 2          // the journal is not written: as if the power went
+	noLogFlush    = 2          // shut down without flushing the journal, as in a power cut
 )
 
 const (
-	// loopTries is how often to look for a free loop device, which other processes may
-	// take.
+	// loopTries is how many times to try for a free loop device, since another process may claim
+	// it first.
 	loopTries = 20
-	// unmountTries and unmountPause: a killed process may take a moment to close its
-	// files.
+	// unmountTries and unmountPause control the retries of a busy unmount. A killed process may
+	// take a moment to close its files.
 	unmountTries = 100
 	unmountPause = 20 * time.Millisecond
-	// maxFrozen is when a frozen disk thaws by itself, so that a failed test leaves no
-	// processes that cannot be killed.
+	// maxFrozen is how long a disk stays frozen before it is thawed automatically, so that a
+	// failed test does not leave unkillable processes behind.
 	maxFrozen = 5 * time.Minute
 )
 
-// Disk is a file system of a host on a disk of its own.
+// Disk is a host's ext4 file system, backed by its own loop device.
 type Disk struct {
 	host  *Host
 	image string
@@ -44,11 +44,11 @@ type Disk struct {
 
 	mu      sync.Mutex
 	mounted bool
-	thawer  *exec.Cmd // ends a freeze that the test does not end
+	thawer  *exec.Cmd // thaws the disk after maxFrozen if the test does not
 }
 
-// Disk creates a disk of sizeMB MiB with an empty ext4. Raft logs allocate 64 MiB at
-// once, so use at least 256.
+// Disk creates and mounts an empty ext4 file system of sizeMB MiB. Raft logs allocate 64 MiB at
+// a time, so use at least 256.
 func (h *Host) Disk(sizeMB int) (*Disk, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -60,7 +60,7 @@ func (h *Host) Disk(sizeMB int) (*Disk, error) {
 	if err := os.Truncate(d.image, int64(sizeMB)<<20); err != nil {
 		return nil, err
 	}
-	// -m 0: root would otherwise find room on a full disk.
+	// -m 0 disables reserved blocks, which would let root write to a full disk.
 	out, err := exec.Command("mkfs.ext4", "-q", "-F", "-m", "0", d.image).CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("rig: mkfs.ext4: %w: %s", err, bytes.TrimSpace(out))
@@ -75,7 +75,7 @@ func (h *Host) Disk(sizeMB int) (*Disk, error) {
 	return d, nil
 }
 
-// Path is where the disk is mounted.
+// Path returns the disk's mount point.
 func (d *Disk) Path() string { return d.path }
 
 func (d *Disk) mount() error {
@@ -88,7 +88,7 @@ func (d *Disk) mount() error {
 	if err != nil {
 		return fmt.Errorf("rig: loop device for %s: %w", d.image, err)
 	}
-	// The device disappears with its last user, which is the mount from now on.
+	// The device is released with its last reference; from here on the mount keeps it alive.
 	defer loop.Close()
 	if err := unix.Mount(loop.Name(), d.path, "ext4", 0, ""); err != nil {
 		return fmt.Errorf("rig: mount %s: %w", d.image, err)
@@ -97,7 +97,7 @@ func (d *Disk) mount() error {
 	return nil
 }
 
-// attach makes a loop device of an image.
+// attach attaches the image file to a free loop device and returns the open device.
 func attach(image string) (*os.File, error) {
 	img, err := os.OpenFile(image, os.O_RDWR, 0)
 	if err != nil {
@@ -146,8 +146,8 @@ func (d *Disk) unmount() error {
 	return nil
 }
 
-// detach removes a mount even if it is busy. The mount namespace of another program may
-// have a copy of a disk, which keeps its image open until the mount point is deleted.
+// detach lazily unmounts path, even if it is busy. Another program's mount namespace may hold a
+// copy of the mount, which keeps the disk image open until the mount point is deleted.
 func detach(path string) error {
 	if err := unix.Unmount(path, unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("rig: unmount %s: %w", path, err)
@@ -170,7 +170,7 @@ func unmount(path string) error {
 	return fmt.Errorf("rig: unmount %s: %w: somebody holds a file there open", path, err)
 }
 
-// ioctl calls an ioctl of the file system through its top directory.
+// ioctl issues an ioctl on the file system mounted at path.
 func ioctl(path string, req uint, value int) error {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -188,11 +188,11 @@ func (d *Disk) Freeze() error {
 	if d.thawer != nil {
 		return errors.New("rig: the disk is frozen already")
 	}
-	// A separate process, which survives this one.
+	// The guard is a separate process so that it thaws the disk even if the test dies.
 	guard := exec.Command("sh", "-c", fmt.Sprintf("sleep %d; exec fsfreeze --unfreeze %s", int(maxFrozen.Seconds()), d.path))
 	d.host.rig.adopt(guard)
 	guard.SysProcAttr.Pdeathsig = 0
-	if err := d.host.Do(guard.Start); err != nil { // on the host, so that a sweep finds it
+	if err := d.host.Do(guard.Start); err != nil { // start it on the host so that sweep can find it
 		return err
 	}
 	if err := ioctl(d.path, ioctlFreeze, 0); err != nil {
@@ -202,7 +202,7 @@ func (d *Disk) Freeze() error {
 	return nil
 }
 
-// Thaw ends Freeze.
+// Thaw unblocks writes after Freeze. It does nothing if the disk is not frozen.
 func (d *Disk) Thaw() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -211,7 +211,7 @@ func (d *Disk) Thaw() error {
 	}
 	err := ioctl(d.path, ioctlThaw, 0)
 	if errors.Is(err, unix.EINVAL) {
-		err = nil // the guard was first
+		err = nil // the guard has already thawed the disk
 	}
 	guard := d.thawer
 	d.thawer = nil
@@ -226,18 +226,18 @@ func endGuard(guard *exec.Cmd) error {
 	return nil
 }
 
-// ballast is the file that fills the disk.
+// ballast returns the path of the file that Fill creates.
 func (d *Disk) ballast() string { return filepath.Join(d.path, ".ballast") }
 
-// Fill uses all space on the disk.
+// Fill consumes all free space on the disk.
 func (d *Disk) Fill() error {
 	f, err := os.OpenFile(d.ballast(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	// In halves: one reservation of all free space fails, since its own block list
-	// needs space.
+	// Allocate in chunks, halving the size on failure. Allocating all free space at once would
+	// fail, because the file's block list needs space too.
 	end := int64(0)
 	for step := int64(1) << 40; step >= 4096; {
 		switch err := unix.Fallocate(int(f.Fd()), 0, end, step); {
@@ -261,7 +261,7 @@ func (d *Disk) Free() error {
 	return nil
 }
 
-// shutdownDisks stops all writing at once; unsynced data are lost.
+// shutdownDisks stops all writes to h's disks immediately, discarding unsynced data.
 func (h *Host) shutdownDisks() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -19,18 +19,18 @@ import (
 type Kind uint8
 
 const (
-	Read  Kind = iota // reads the value; "" is a missing key
-	Write             // sets it; "" deletes
-	Swap              // sets it if it equals Expect
+	Read  Kind = iota // reads the value; "" means that the key is missing
+	Write             // sets the value; "" deletes the key
+	Swap              // sets the value if the current one equals Op.Expect
 )
 
-// Outcome is what the caller knows afterwards.
+// Outcome says whether an operation took effect, as far as its caller can tell.
 type Outcome uint8
 
 const (
-	Unknown Outcome = iota // it may have happened or may still happen: a timeout, an error after sending
-	OK                     // it happened (a Swap: it was decided, see Swapped)
-	Fail                   // it did not happen and never will
+	Unknown Outcome = iota // may have taken effect or may yet, as after a timeout or a lost reply
+	OK                     // completed; for a Swap, Op.Swapped holds the result
+	Fail                   // did not take effect and never will
 )
 
 func (o Outcome) String() string { return [...]string{"unknown", "ok", "fail"}[o] }
@@ -40,9 +40,9 @@ type Op struct {
 	Client     int
 	Kind       Kind
 	Key        string
-	Value      string // written, or read
-	Expect     string // of a Swap
-	Swapped    bool   // of a Swap that is OK
+	Value      string // value written or read
+	Expect     string // value that a Swap compares against
+	Swapped    bool   // result of a Swap whose Outcome is OK
 	Outcome    Outcome
 	Start, End time.Duration // since the history began
 }
@@ -69,17 +69,17 @@ type History struct {
 // NewHistory returns a history that begins now.
 func NewHistory() *History { return &History{began: time.Now()} }
 
-// Now is the time since the history began.
+// Now returns the time elapsed since the history began.
 func (h *History) Now() time.Duration { return time.Since(h.began) }
 
-// Call is an operation in progress. It is Unknown until its end.
+// Call is an operation in progress. Its outcome is Unknown until one of its methods is called.
 type Call struct {
 	h  *History
 	op *Op
 }
 
-// Begin records the start of an operation with Client, Kind and Key, and for changes
-// Value and Expect. Call it before anything is sent.
+// Begin records the start of op. The caller sets Client, Kind and Key, plus Value and Expect
+// where they apply. Call Begin before sending the request.
 func (h *History) Begin(op Op) Call {
 	op.Start, op.Outcome = h.Now(), Unknown
 	h.mu.Lock()
@@ -88,16 +88,16 @@ func (h *History) Begin(op Op) Call {
 	return Call{h, &op}
 }
 
-// Wrote ends a Write.
+// Wrote completes a Write with the given outcome.
 func (c Call) Wrote(o Outcome) { c.end(o, func(*Op) {}) }
 
-// Read ends a Read that returned a value.
+// Read completes a successful Read that returned value.
 func (c Call) Read(value string) { c.end(OK, func(op *Op) { op.Value = value }) }
 
-// Failed ends an operation of any kind without a result.
+// Failed completes an operation of any kind that produced no result.
 func (c Call) Failed(o Outcome) { c.end(o, func(*Op) {}) }
 
-// Swapped ends a Swap with a known result.
+// Swapped completes a Swap, recording whether the value was replaced.
 func (c Call) Swapped(did bool) { c.end(OK, func(op *Op) { op.Swapped = did }) }
 
 func (c Call) end(o Outcome, set func(*Op)) {
@@ -107,7 +107,7 @@ func (c Call) end(o Outcome, set func(*Op)) {
 	set(c.op)
 }
 
-// Ops are all operations so far.
+// Ops returns a copy of the operations recorded so far.
 func (h *History) Ops() []Op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,20 +129,20 @@ func (h *History) Latencies(kind Kind) []time.Duration {
 	return d
 }
 
-// Errors of Check.
+// Errors returned by CheckLinearizable.
 var (
-	// ErrNotLinearizable: no order of the operations explains the results.
+	// ErrNotLinearizable means that no ordering of the operations explains the results.
 	ErrNotLinearizable = errors.New("not linearizable")
-	// ErrUndecided: the time limit was too short.
+	// ErrUndecided means that the check timed out.
 	ErrUndecided = errors.New("not decided in time")
 )
 
-// maxShown is how many operations of a faulty key are shown.
+// maxShown is how many operations an error lists for a key that is not linearizable.
 const maxShown = 40
 
-// CheckLinearizable checks whether some order of the operations, each at one moment
-// between its start and its end, explains all results. Each key is a separate register
-// that does not exist at the beginning. It gives up on a key after limit.
+// CheckLinearizable checks whether the results can be explained by each operation taking effect
+// atomically at some point between its start and end. Each key is a separate register that is
+// initially absent. The time limit applies to each key.
 func CheckLinearizable(ops []Op, limit time.Duration) error {
 	keys := map[string][]porcupine.Operation{}
 	for _, op := range ops {
@@ -183,7 +183,7 @@ func show(ops []porcupine.Operation) string {
 	return b.String()
 }
 
-// register is one value, absent at first.
+// register returns the model of a single, initially absent value.
 func register() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return "" },

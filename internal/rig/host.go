@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Host is one machine of the rig.
+// Host is a simulated machine with its own network namespace, processes and disks.
 type Host struct {
 	rig  *Rig
 	name string
@@ -50,20 +50,20 @@ func (r *Rig) newHost(name string, addr netip.Addr) (*Host, error) {
 // Name returns the host's name.
 func (h *Host) Name() string { return h.name }
 
-// Addr is the host's address.
+// Addr returns the host's current IP address.
 func (h *Host) Addr() netip.Addr {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.addr
 }
 
-// At returns the host's address with a port.
+// At returns "ip:port" for the given port on the host.
 func (h *Host) At(port int) string {
 	return netip.AddrPortFrom(h.Addr(), uint16(port)).String()
 }
 
-// Readdress gives the host another address, like a machine that comes back with a new
-// one. Connections over the old one time out.
+// Readdress changes the host's IP address, as if the machine had come back with a new one.
+// Connections that use the old address time out.
 func (h *Host) Readdress(ip string) error {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -83,7 +83,7 @@ func (h *Host) Readdress(ip string) error {
 	})
 }
 
-// Also gives the host a second address without a name. Readdress removes it.
+// Also adds a secondary IP address, which is not listed in /etc/hosts. Readdress removes it.
 func (h *Host) Also(ip string) error {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -97,8 +97,8 @@ func (h *Host) Also(ip string) error {
 	})
 }
 
-// Do runs f on a thread in the host's network. Sockets that f opens are on the host;
-// goroutines that it starts are not.
+// Do runs f on a thread in the host's network namespace. Sockets opened by f belong to the host,
+// but goroutines started by f run outside the namespace.
 func (h *Host) Do(f func() error) error {
 	return onThread(h.rig.home, func() error {
 		if err := unix.Setns(h.ns, unix.CLONE_NEWNET); err != nil {
@@ -123,7 +123,7 @@ func (h *Host) DialContext(ctx context.Context, network, addr string) (net.Conn,
 	return c, err
 }
 
-// Listen takes connections on the host.
+// Listen is like net.Listen in the host's network namespace.
 func (h *Host) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	var l net.Listener
 	err := h.Do(func() (err error) {
@@ -134,7 +134,7 @@ func (h *Host) Listen(ctx context.Context, network, addr string) (net.Listener, 
 	return l, err
 }
 
-// ListenPacket exchanges packets on the host.
+// ListenPacket is like net.ListenPacket in the host's network namespace.
 func (h *Host) ListenPacket(ctx context.Context, network, addr string) (net.PacketConn, error) {
 	var c net.PacketConn
 	err := h.Do(func() (err error) {
@@ -145,12 +145,12 @@ func (h *Host) ListenPacket(ctx context.Context, network, addr string) (net.Pack
 	return c, err
 }
 
-// HTTPClient asks from the host. Close its idle connections when done.
+// HTTPClient returns a client that dials from the host. Close its idle connections when done.
 func (h *Host) HTTPClient(limit time.Duration) *http.Client {
 	return &http.Client{Timeout: limit, Transport: &http.Transport{DialContext: h.DialContext}}
 }
 
-// Run runs a command on the host to its end and returns what it wrote.
+// Run runs a command on the host, waits for it to exit, and returns its combined output.
 func (h *Host) Run(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	h.rig.adopt(cmd)

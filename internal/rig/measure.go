@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Summary describes a distribution.
+// Summary describes a distribution of durations.
 type Summary struct {
 	N                        int
 	Best, Median, P99, Worst time.Duration
 }
 
-// Summarize returns the summary of durations; it is zero for none.
+// Summarize computes the Summary of times. It returns the zero Summary for an empty slice.
 func Summarize(times []time.Duration) Summary {
 	if len(times) == 0 {
 		return Summary{}
@@ -29,14 +29,14 @@ func (s Summary) String() string {
 		s.Best.Round(time.Microsecond), s.Median.Round(time.Microsecond), s.P99.Round(time.Microsecond), s.Worst.Round(time.Microsecond))
 }
 
-// Gap is a period without a success.
+// Gap is a period during which no operation succeeded.
 type Gap struct{ From, To time.Duration }
 
-// Length of the gap.
+// Length returns the duration of the gap.
 func (g Gap) Length() time.Duration { return g.To - g.From }
 
-// LongestGap returns the longest period between from and to without a successful
-// operation; keep selects the operations that count (nil: all).
+// LongestGap returns the longest period within [from, to] in which no operation succeeded.
+// If keep is non-nil, only the operations it accepts are considered.
 func LongestGap(ops []Op, from, to time.Duration, keep func(Op) bool) Gap {
 	marks := []time.Duration{from}
 	for _, op := range ops {

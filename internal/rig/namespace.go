@@ -16,12 +16,12 @@ import (
 const (
 	// threadNamespace is the network namespace of the calling thread.
 	threadNamespace = "/proc/thread-self/ns/net"
-	// device is the name of each host's only link.
+	// device is the name of each host's TUN interface.
 	device = "rig0"
-	// hostBits: 10.0.0.0/8 goes to the switch.
+	// hostBits is the prefix length of a host's address, so that 10.0.0.0/8 routes to the switch.
 	hostBits = 8
-	// queueLen of the device, packets: enough that a burst does not lose any
-	// where no rule asks for loss.
+	// queueLen is the device's transmit queue length in packets, large enough that a burst causes
+	// no unintended loss.
 	queueLen = 10_000
 )
 
@@ -40,8 +40,8 @@ func closeFD(fd int) error {
 	return unix.Close(fd)
 }
 
-// onThread runs f on a thread of its own that enter has moved, and moves the
-// thread back. A thread that cannot be moved back ends.
+// onThread runs f on a locked OS thread after calling enter to switch its network namespace, then
+// restores the home namespace. If that fails, the thread is discarded.
 func onThread(home int, enter, f func() error) error {
 	var err error
 	var wg sync.WaitGroup
@@ -60,7 +60,7 @@ func onThread(home int, enter, f func() error) error {
 	return err
 }
 
-// makeNamespace makes a network namespace with the loopback and a TUN device.
+// makeNamespace creates a network namespace with a loopback interface and a TUN device.
 func makeNamespace(home, mtu int, addr netip.Addr) (ns int, tun *os.File, err error) {
 	ns = -1
 	err = onThread(home, func() error {
@@ -105,8 +105,8 @@ func joinClose(err error, fd int) error {
 	return err
 }
 
-// openTUN makes a TUN device in the calling thread's namespace. Packets are
-// routed by their addresses, so there is no ARP that a cut could confuse.
+// openTUN creates a TUN device in the calling thread's namespace. TUN works at the IP layer, so
+// there is no ARP state for a cut to disturb.
 func openTUN() (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -123,7 +123,7 @@ func openTUN() (*os.File, error) {
 	return os.NewFile(uintptr(fd), device), nil
 }
 
-// ifreq runs f with a socket and a request for one interface.
+// ifreq calls f with a control socket and an ioctl request for the named interface.
 func ifreq(name string, f func(fd int, ifr *unix.Ifreq) error) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -137,8 +137,8 @@ func ifreq(name string, f func(fd int, ifr *unix.Ifreq) error) error {
 	return f(fd, ifr)
 }
 
-// address gives the interface its only address, the route to the others with
-// it, and turns it on.
+// address sets the interface's address and netmask, which also adds the route to the other
+// hosts, and brings the interface up.
 func address(fd int, ifr *unix.Ifreq, addr netip.Addr) error {
 	if err := ifr.SetInet4Addr(addr.AsSlice()); err != nil {
 		return err

@@ -19,37 +19,37 @@ import (
 )
 
 const (
-	// maxFrame is the largest packet that IPv4 knows.
+	// maxFrame is the maximum size of an IPv4 packet.
 	maxFrame = 65535
-	// maxInFlight packets wait on their way to one host; more are dropped. At
-	// 200 ms delay that is 50,000 packets a second.
+	// maxInFlight is how many packets may be in transit to one host before more are dropped. With
+	// a 200 ms delay, that allows 50,000 packets per second.
 	maxInFlight = 10_000
 )
 
-// Link describes one direction between two hosts.
+// Link describes the network conditions in one direction between two hosts.
 type Link struct {
-	Delay  time.Duration // one way
-	Jitter time.Duration // on top of Delay, evenly spread from 0; packets keep their order
-	Loss   float64       // share of packets lost, 0 to 1
-	Cut    bool          // nothing passes
+	Delay  time.Duration // one-way latency
+	Jitter time.Duration // extra delay, uniformly distributed from 0 to Jitter; never reorders packets
+	Loss   float64       // probability of packet loss, 0 to 1
+	Cut    bool          // drop all packets
 }
 
-// Counters has the traffic of one direction.
+// Counters holds traffic statistics for one direction between two hosts.
 type Counters struct {
-	Packets int // sent
-	Lost    int // by chance
+	Packets int // packets sent, including those dropped
+	Lost    int // dropped by Link.Loss
 	Cut     int
-	Full    int // dropped because too many were under way
+	Full    int // dropped because too many packets were in flight
 	Bytes   int64
 }
 
 // way is one direction between two hosts.
 type way struct{ from, to *Host }
 
-// wire has the state of one direction.
+// wire is the switch's state for one direction between two hosts.
 type wire struct {
 	chance *rand.Rand
-	last   time.Time // when its latest packet arrives
+	last   time.Time // arrival time of the latest packet
 	count  Counters
 }
 
@@ -62,7 +62,7 @@ type Net struct {
 	links  map[way]Link
 	wires  map[way]*wire
 	hosts  map[netip.Addr]*Host
-	number map[*Host]uint64 // in the order of making, for the seeds
+	number map[*Host]uint64 // creation order, used to seed each wire
 	order  uint64
 }
 
@@ -73,21 +73,21 @@ func newNet(seed uint64) *Net {
 	}
 }
 
-// SetDefault sets the link between all hosts that have none of their own.
+// SetDefault sets the conditions for every direction that has no Link of its own.
 func (n *Net) SetDefault(l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.base = l
 }
 
-// Set sets the link of one direction.
+// Set sets the conditions for one direction between two hosts.
 func (n *Net) Set(from, to *Host, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.links[way{from, to}] = l
 }
 
-// Link returns the link of one direction.
+// Link returns the conditions in effect for one direction between two hosts.
 func (n *Net) Link(from, to *Host) Link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,7 +101,7 @@ func (n *Net) link(w way) Link {
 	return n.base
 }
 
-// alter changes both directions, or one.
+// alter applies change to the link from a to b, and optionally to the reverse link.
 func (n *Net) alter(a, b *Host, both bool, change func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,10 +123,10 @@ func (n *Net) alterLocked(a, b *Host, both bool, change func(*Link)) {
 // Cut stops all traffic between a and b.
 func (n *Net) Cut(a, b *Host) { n.alter(a, b, true, func(l *Link) { l.Cut = true }) }
 
-// CutOneWay stops all traffic from from to to.
+// CutOneWay is like Cut but blocks only traffic from the first host to the second.
 func (n *Net) CutOneWay(from, to *Host) { n.alter(from, to, false, func(l *Link) { l.Cut = true }) }
 
-// Heal ends the cuts between a and b, both ways; delay and loss stay.
+// Heal removes any cut between a and b, in both directions, leaving delay and loss unchanged.
 func (n *Net) Heal(a, b *Host) { n.alter(a, b, true, func(l *Link) { l.Cut = false }) }
 
 // Delay sets delay and jitter between a and b, each way.
@@ -134,12 +134,12 @@ func (n *Net) Delay(a, b *Host, delay, jitter time.Duration) {
 	n.alter(a, b, true, func(l *Link) { l.Delay, l.Jitter = delay, jitter })
 }
 
-// Loss sets the share of packets lost between a and b, each way.
+// Loss sets the fraction of packets lost between a and b, in each direction.
 func (n *Net) Loss(a, b *Host, share float64) {
 	n.alter(a, b, true, func(l *Link) { l.Loss = share })
 }
 
-// Isolate cuts a host from all others.
+// Isolate cuts a host off from all other hosts.
 func (n *Net) Isolate(a *Host) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -150,7 +150,7 @@ func (n *Net) Isolate(a *Host) {
 	}
 }
 
-// Partition cuts hosts of different groups from one another.
+// Partition blocks all traffic between hosts in different groups.
 func (n *Net) Partition(groups ...[]*Host) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -173,7 +173,7 @@ func (n *Net) Reset() {
 	clear(n.links)
 }
 
-// HealAll ends every cut; delays and losses stay.
+// HealAll removes every cut, leaving delay and loss unchanged.
 func (n *Net) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -184,7 +184,7 @@ func (n *Net) HealAll() {
 	}
 }
 
-// Counters returns the traffic of one direction.
+// Counters returns the traffic statistics for one direction between two hosts.
 func (n *Net) Counters(from, to *Host) Counters {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -200,7 +200,7 @@ func (n *Net) wire(w way) *wire {
 	return x
 }
 
-// names are the hosts as lines of /etc/hosts.
+// names returns the hosts' entries for /etc/hosts.
 func (n *Net) names() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -219,7 +219,7 @@ func (n *Net) taken(addr netip.Addr) bool {
 	return n.hosts[addr] != nil
 }
 
-// also gives a host one more address.
+// also routes an additional address to h.
 func (n *Net) also(h *Host, addr netip.Addr) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -230,7 +230,7 @@ func (n *Net) also(h *Host, addr netip.Addr) error {
 	return nil
 }
 
-// plug connects a host, or moves it to another address.
+// plug connects h to the switch at addr, replacing any previous addresses.
 func (n *Net) plug(h *Host, addr netip.Addr) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -276,7 +276,7 @@ func (q *queue) Pop() any {
 	return p
 }
 
-// port is a host's place at the switch.
+// port connects a host to the switch and queues its delayed incoming packets.
 type port struct {
 	tun  *os.File
 	wake chan struct{}
@@ -286,7 +286,7 @@ type port struct {
 	q  queue
 }
 
-// read takes what the host sends until the device is closed.
+// read forwards the packets that h sends until its device is closed.
 func (n *Net) read(h *Host) {
 	buf := make([]byte, maxFrame)
 	for {
@@ -301,7 +301,7 @@ func (n *Net) read(h *Host) {
 	}
 }
 
-// forward sends a packet on its way, or drops it.
+// forward routes a packet to its destination host, or drops it.
 func (n *Net) forward(from *Host, data []byte) {
 	if len(data) < 20 || data[0]>>4 != 4 { // mostly IPv6 neighbour discovery
 		return
@@ -327,7 +327,7 @@ func (n *Net) forward(from *Host, data []byte) {
 	}
 }
 
-// fate decides by chance what happens to a packet.
+// fate applies the link's conditions to a packet and returns whether and when it arrives.
 func (n *Net) fate(w way, size int, now time.Time) (at time.Time, order uint64, passes bool) {
 	l, x := n.link(w), n.wire(w)
 	x.count.Packets++
@@ -352,7 +352,8 @@ func (n *Net) fate(w way, size int, now time.Time) (at time.Time, order uint64, 
 	return at, n.order, true
 }
 
-// put delivers at once what is due and nothing waits before.
+// put delivers a packet immediately if it is due and the queue is empty, and queues it otherwise.
+// It reports whether the packet was dropped because the queue is full.
 func (p *port) put(data []byte, at time.Time, order uint64, now time.Time) (full bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -373,8 +374,8 @@ func (p *port) put(data []byte, at time.Time, order uint64, now time.Time) (full
 	return false
 }
 
-// deliver passes a packet to the host. A closed or full device loses it, like a network
-// card.
+// deliver writes a packet to the host's device. Like a real network card, a closed or full
+// device silently drops it.
 func (p *port) deliver(data []byte) { _, _ = p.tun.Write(data) }
 
 // run delivers delayed packets.
@@ -386,7 +387,7 @@ func (p *port) run() {
 		for len(p.q) > 0 && !p.q[0].at.After(time.Now()) {
 			p.deliver(heap.Pop(&p.q).(packet).data)
 		}
-		wait := time.Hour // until a new packet wakes it
+		wait := time.Hour // idle until put signals p.wake
 		if len(p.q) > 0 {
 			wait = time.Until(p.q[0].at)
 		}

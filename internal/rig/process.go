@@ -21,34 +21,34 @@ import (
 )
 
 const (
-	// marker is the environment variable with a process's rig, by which the next rig
-	// finds the processes of a dead one.
+	// marker is the environment variable that records which rig started a process. The next rig
+	// uses it to find processes left behind by a dead one.
 	marker = "FAULT_RIG_DIR"
-	// maxTail bytes of a process's output are shown when a test fails.
+	// maxTail is how many bytes of a process's output are shown when a test fails.
 	maxTail = 8 << 10
 )
 
-// Process is a process on a host, with all that it starts.
+// Process is a command running on a host, together with its child processes.
 type Process struct {
 	host *Host
 	cmd  *exec.Cmd
-	args []string // as they were given
+	args []string // original arguments, before withNames wrapped them
 	log  string
 	done chan struct{}
-	err  error // of Wait, once done is closed
+	err  error // result of cmd.Wait; valid once done is closed
 
 	mu     sync.Mutex
-	reaped bool // its number may belong to another process by now
+	reaped bool // if set, the PID may have been reused
 }
 
-// Start runs a command on the host until it ends or the rig does. Its output goes to a
-// file, see Log. Its /etc/hosts has the names of all hosts; it resolves other names at
-// its own 127.0.0.1:53.
+// Start starts a command on the host, where it runs until it exits or the rig is closed. Output
+// goes to the file named by Process.Log. The command sees all hosts in /etc/hosts and resolves
+// other names through the host's 127.0.0.1:53.
 func (h *Host) Start(args ...string) (*Process, error) {
 	return h.StartCmd(exec.Command(args[0], args[1:]...))
 }
 
-// StartCmd is Start for a command with its own folder and environment.
+// StartCmd is like Start but lets the caller set the working directory and environment.
 func (h *Host) StartCmd(cmd *exec.Cmd) (*Process, error) {
 	if cmd.Err != nil {
 		return nil, fmt.Errorf("rig: start on %s: %w", h.name, cmd.Err)
@@ -84,8 +84,8 @@ func (h *Host) StartCmd(cmd *exec.Cmd) (*Process, error) {
 	return p, nil
 }
 
-// await waits for the end, and then ends what the process started. Its number, which is
-// also the group's, is not reused before it is reaped.
+// await waits for the process to exit, then kills the rest of its process group. It reaps the
+// process last, so that the PID, which is also the group ID, cannot be reused in between.
 func (p *Process) await() {
 	for errors.Is(unix.Waitid(unix.P_PID, p.Pid(), nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
@@ -106,15 +106,14 @@ func (p *Process) signalGroup(s syscall.Signal) error {
 	return nil
 }
 
-// adopt puts a command into a group of its own that dies with this process.
+// adopt configures cmd to run in its own process group and to be killed when this process dies.
 func (r *Rig) adopt(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Env = append(cmd.Environ(), marker+"="+r.dir)
 }
 
-// withNames gives the command a mount table in which /etc/hosts has the hosts' names
-// and the host itself is the only DNS server. The helper programs replace themselves by
-// the command, so that its number stays the same.
+// withNames wraps cmd in a mount namespace where /etc/hosts lists the rig's hosts and the host
+// itself is the only DNS server. The wrappers exec the command, so the PID does not change.
 func (r *Rig) withNames(cmd *exec.Cmd) error {
 	unshare, err := exec.LookPath("unshare")
 	if err != nil {
@@ -128,8 +127,7 @@ func (r *Rig) withNames(cmd *exec.Cmd) error {
 	return nil
 }
 
-// SlowSync returns a command whose every fsync and fdatasync takes longer, as on a slow
-// disk.
+// SlowSync wraps a command line so that every fsync and fdatasync is delayed, as on a slow disk.
 func SlowSync(delay time.Duration, args ...string) []string {
 	return inject(fmt.Sprintf("delay_enter=%d", delay.Microseconds()), args)
 }
@@ -139,8 +137,8 @@ func FailSync(nth int, args ...string) []string {
 	return inject(fmt.Sprintf("error=EIO:when=%d", nth), args)
 }
 
-// inject runs a command under strace. -D keeps the command as our child; --seccomp-bpf
-// lets all other system calls run at full speed.
+// inject wraps a command line in strace. -D keeps the command as our child; --seccomp-bpf
+// lets untraced system calls run at full speed.
 func inject(what string, args []string) []string {
 	return append([]string{
 		"strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null",
@@ -148,16 +146,15 @@ func inject(what string, args []string) []string {
 	}, args...)
 }
 
-// String returns the command for messages.
+// String returns the command line and PID.
 func (p *Process) String() string {
 	return fmt.Sprintf("%s (pid %d)", strings.Join(p.args, " "), p.Pid())
 }
 
-// Pid is the process's number.
+// Pid returns the process ID.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Signal sends a signal to the process and all that it started. It does nothing if the
-// process has ended.
+// Signal sends s to the whole process group. It does nothing if the process has exited.
 func (p *Process) Signal(s syscall.Signal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,8 +164,8 @@ func (p *Process) Signal(s syscall.Signal) error {
 	return p.signalGroup(s)
 }
 
-// Kill ends the process at once (SIGKILL) and waits for its end. A process that waits
-// for a frozen disk ends when the disk thaws.
+// Kill sends SIGKILL and waits for the process to exit. A process blocked on a frozen disk does
+// not exit until the disk thaws.
 func (p *Process) Kill() error {
 	if err := p.Signal(unix.SIGKILL); err != nil {
 		return err
@@ -180,13 +177,13 @@ func (p *Process) Kill() error {
 // Stop pauses the process (SIGSTOP).
 func (p *Process) Stop() error { return p.Signal(unix.SIGSTOP) }
 
-// Cont continues a stopped process.
+// Cont resumes a stopped process (SIGCONT).
 func (p *Process) Cont() error { return p.Signal(unix.SIGCONT) }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Alive reports whether the process has not ended; a stopped one is alive.
+// Alive reports whether the process has not yet exited. A stopped process counts as alive.
 func (p *Process) Alive() bool {
 	select {
 	case <-p.done:
@@ -196,8 +193,8 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// Wait waits for the end and returns its error (nil, *exec.ExitError), or that of the
-// context.
+// Wait waits for the process to exit and returns nil or an *exec.ExitError. If ctx is done
+// first, it returns the context's cause.
 func (p *Process) Wait(ctx context.Context) error {
 	select {
 	case <-p.done:
@@ -207,7 +204,7 @@ func (p *Process) Wait(ctx context.Context) error {
 	}
 }
 
-// RSS is the memory that the process holds, bytes.
+// RSS returns the process's resident set size in bytes.
 func (p *Process) RSS() (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 	if err != nil {
@@ -228,7 +225,7 @@ func (p *Process) FDs() (int, error) {
 	return len(entries), err
 }
 
-// Log returns the path of the process's output.
+// Log returns the path of the file that captures the process's output.
 func (p *Process) Log() string { return p.log }
 
 // Tail returns the last lines of the output, at most max bytes.

@@ -22,9 +22,9 @@ type Rig struct {
 	net  *Net
 	home int // this process's own network namespace
 
-	tasks sync.WaitGroup // of the switch, and for waiting processes
+	tasks sync.WaitGroup // goroutines that run the switch or wait for processes
 
-	names sync.Mutex // held while the file of names is written
+	names sync.Mutex // serializes writes to the hosts file
 
 	mu    sync.Mutex
 	dir   string
@@ -34,7 +34,7 @@ type Rig struct {
 	open  bool
 }
 
-// New returns a rig that is not open yet.
+// New validates cfg and returns a Rig. Call Open before using it.
 func New(cfg Config, log *zap.Logger) (*Rig, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func New(cfg Config, log *zap.Logger) (*Rig, error) {
 	return &Rig{cfg: cfg, log: log, next: cfg.Base, home: -1, net: newNet(cfg.Seed)}, nil
 }
 
-// Open removes the leftovers of dead rigs and creates this one's directory.
+// Open cleans up after dead rigs and creates r's directory.
 func (r *Rig) Open(ctx context.Context) error {
 	if err := Available(); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (r *Rig) Open(ctx context.Context) error {
 	return nil
 }
 
-// furnish prepares the directory.
+// furnish makes r.dir a shared mount and writes its resolv.conf and hosts files.
 func (r *Rig) furnish() error {
 	if err := shareMounts(r.dir); err != nil {
 		return err
@@ -75,8 +75,8 @@ func (r *Rig) furnish() error {
 	return errors.Join(os.WriteFile(filepath.Join(r.dir, "resolv.conf"), []byte(resolvConf), 0o644), r.writeNames())
 }
 
-// shareMounts propagates mounts below dir into the processes' mount tables: a copy that
-// stayed there would keep a disk in use.
+// shareMounts makes mounts and unmounts under dir propagate to the processes' mount namespaces.
+// Otherwise a stale copy of a mount would keep its disk busy.
 func shareMounts(dir string) error {
 	if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("rig: bind %s: %w", dir, err)
@@ -91,8 +91,8 @@ func shareMounts(dir string) error {
 // at once.
 const resolvConf = "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n"
 
-// writeNames writes the processes' /etc/hosts in place, since it is mounted, and in one
-// write, since it may be read at the same time.
+// writeNames updates the processes' /etc/hosts. It writes in place because the file is
+// bind-mounted, and in a single call because processes may be reading it.
 func (r *Rig) writeNames() error {
 	r.names.Lock()
 	defer r.names.Unlock()
@@ -108,7 +108,7 @@ func (r *Rig) writeNames() error {
 	return f.Truncate(int64(len(text)))
 }
 
-// Close ends all faults and processes, and unmounts the disks.
+// Close clears all faults, kills all processes, and unmounts the disks.
 func (r *Rig) Close() error {
 	r.mu.Lock()
 	if !r.open {
@@ -137,13 +137,13 @@ func (r *Rig) Close() error {
 	return errors.Join(errs...)
 }
 
-// Dir is the rig's own folder, removed by Close.
+// Dir returns the rig's directory, which Close removes unless Config.Keep is set.
 func (r *Rig) Dir() string { return r.dir }
 
-// Net is the network between the hosts.
+// Net returns the network that connects the hosts.
 func (r *Rig) Net() *Net { return r.net }
 
-// Host makes a host with the next free address.
+// Host creates a host with the next free address.
 func (r *Rig) Host(name string) (*Host, error) {
 	r.mu.Lock()
 	for r.next = r.next.Next(); r.net.taken(r.next); {
@@ -154,7 +154,7 @@ func (r *Rig) Host(name string) (*Host, error) {
 	return r.HostAt(name, addr.String())
 }
 
-// HostAt makes a host with an address of 10.0.0.0/8.
+// HostAt creates a host with the given address, which must be in 10.0.0.0/8.
 func (r *Rig) HostAt(name, ip string) (*Host, error) {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -188,8 +188,8 @@ func (r *Rig) Hosts() []*Host {
 	return append([]*Host(nil), r.hosts...)
 }
 
-// PowerCut cuts the power of all hosts at once and restores it: processes and unsynced
-// data are lost. Disks are mounted again; nothing is started.
+// PowerCut simulates a simultaneous power failure on the given hosts: processes are killed and
+// unsynced data is lost. The disks are then remounted, but no process is restarted.
 func (r *Rig) PowerCut(hosts ...*Host) error {
 	var errs []error
 	for _, h := range hosts {

@@ -20,23 +20,23 @@ import (
 )
 
 const (
-	// shortly is how long a test watches that something does not happen.
+	// shortly is how long a test waits to confirm that something does not happen.
 	shortly = 300 * time.Millisecond
-	// surely is how long a test waits for what must happen, on a busy machine too.
+	// surely is how long a test waits for an expected event, allowing for a busy machine.
 	surely = 20 * time.Second
-	// pollEvery is how often we look.
+	// pollEvery is how often an awaited condition is rechecked.
 	pollEvery = 5 * time.Millisecond
-	// echoPort of the self-test's servers.
+	// echoPort is the port on which the self-test's echo servers listen.
 	echoPort = 7
-	// lossSample packets measure a loss of 30 % to about 1.5 %.
+	// lossSample is the number of packets needed to measure 30 % loss to within about 1.5 points.
 	lossSample = 1000
 )
 
-// Finding is the result for one of the rig's faults.
+// Finding is the self-test result for one kind of fault.
 type Finding struct {
 	Name   string
 	Detail string
-	Err    error // nil if the fault works
+	Err    error // nil if the fault was injected successfully
 }
 
 func (f Finding) String() string {
@@ -46,15 +46,15 @@ func (f Finding) String() string {
 	return fmt.Sprintf("ok     %s: %s", f.Name, f.Detail)
 }
 
-// bench is a pair of hosts for trying the faults.
+// bench is the self-test fixture: two hosts and a disk.
 type bench struct {
 	rig  *Rig
 	a, b *Host
 	disk *Disk
 }
 
-// SelfTest tries every fault on two hosts. Measurements with a rig that fails it are
-// worthless.
+// SelfTest injects each kind of fault on two hosts and checks that it takes effect. If it fails,
+// measurements made with the rig cannot be trusted.
 func SelfTest(ctx context.Context, cfg Config, log *zap.Logger) (findings []Finding, err error) {
 	r, err := New(cfg, log)
 	if err != nil {
@@ -106,7 +106,7 @@ func (t *bench) serve(ctx context.Context) (stop func(), err error) {
 	var closers []io.Closer
 	stop = func() {
 		for _, c := range closers {
-			_ = c.Close() // it ends with the test
+			_ = c.Close() // the test is over
 		}
 		servers.Wait()
 	}
@@ -119,11 +119,11 @@ func (t *bench) serve(ctx context.Context) (stop func(), err error) {
 		srv := &http.Server{
 			ReadHeaderTimeout: surely,
 			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				_, _ = io.WriteString(w, h.Name()) // the client sees what is missing
+				_, _ = io.WriteString(w, h.Name()) // the client detects a short body
 			}),
 		}
 		closers = append(closers, srv)
-		servers.Go(func() { _ = srv.Serve(l) }) // ends with "closed"
+		servers.Go(func() { _ = srv.Serve(l) }) // always returns an error once closed
 		pc, err := h.ListenPacket(ctx, "udp", fmt.Sprintf(":%d", echoPort))
 		if err != nil {
 			stop()
@@ -197,7 +197,7 @@ func (t *bench) cut(ctx context.Context) (string, error) {
 	return fmt.Sprintf("nothing passed; an open connection went on %v after the end", time.Since(begin).Round(time.Millisecond)), nil
 }
 
-// echo returns the round-trip time of one packet, 0 if it is lost.
+// echo returns the round-trip time of one packet, or 0 if the packet is lost.
 func (t *bench) echo(conn net.Conn, limit time.Duration) (time.Duration, error) {
 	begin := time.Now()
 	if _, err := conn.Write([]byte("x")); err != nil {
@@ -295,7 +295,7 @@ func (t *bench) delay(ctx context.Context) (string, error) {
 		times = append(times, d)
 	}
 	s := Summarize(times)
-	// Use the best value: a busy machine may be late, but not always.
+	// Use the fastest sample: a busy machine delays some packets, but not all.
 	if s.Best < 200*time.Millisecond || s.Best > 250*time.Millisecond {
 		return s.String(), fmt.Errorf("measured %v", s)
 	}
@@ -313,8 +313,8 @@ func (t *bench) readdress(context.Context) (string, error) {
 	return old + " became " + t.b.Addr().String(), t.b.Readdress(old)
 }
 
-// ticker starts a process that appends to a file, and returns a function for the file's
-// length.
+// ticker starts a process that keeps appending to its log, and also returns a function that
+// reports the log's size.
 func (t *bench) ticker() (*Process, func() int64, error) {
 	p, err := t.b.Start("sh", "-c", "(while :; do echo tick; sleep 0.01; done) & wait")
 	if err != nil {
@@ -352,7 +352,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// still reports whether a size does not change for a while.
+// still reports whether the result of size stays constant for a short while.
 func still(ctx context.Context, size func() int64) (bool, error) {
 	if err := pause(ctx, shortly); err != nil { // let pending writes finish
 		return false, err
@@ -454,8 +454,8 @@ func (t *bench) frozen(ctx context.Context) (string, error) {
 	}
 }
 
-// power checks that synced data survive a power cut and unsynced data do not. ext4
-// writes by itself after 5 s, so the cut must come soon.
+// power checks that synced data survives a power cut and unsynced data does not. ext4 flushes on
+// its own after 5 s, so the cut must come before then.
 func (t *bench) power(ctx context.Context) (string, error) {
 	p, err := t.b.Start("sh", "-c", fmt.Sprintf(
 		"cd %s && exec 3>held && echo kept >synced && sync synced && echo gone >unsynced && echo ready && sleep 1000", t.disk.Path()))

@@ -17,13 +17,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockSuffix is the suffix of the file beside a rig's directory that its process keeps
-// locked. A process ID could be reused.
+// lockSuffix is appended to a rig's directory name to form the file that the rig keeps locked
+// while it is alive. A PID would be unreliable for this, because PIDs are reused.
 const lockSuffix = ".lock"
 
 // claim creates and locks a directory for a new rig.
 func claim(base string) (string, *os.File, error) {
-	// Nothing may sweep while the directory has no lock yet.
+	// Block sweeps until the new directory is locked.
 	gate, err := lockGate(base)
 	if err != nil {
 		return "", nil, err
@@ -93,7 +93,7 @@ func sweepOne(dir string, log *zap.Logger) error {
 		return err
 	}
 	for _, m := range mounts {
-		// It fails if the disk is not frozen, which does not matter.
+		// This fails harmlessly if the disk is not frozen.
 		_ = ioctl(m, ioctlThaw, 0)
 	}
 	if err := killMarked(dir); err != nil {
@@ -109,7 +109,7 @@ func sweepOne(dir string, log *zap.Logger) error {
 	return errors.Join(os.RemoveAll(dir), os.Remove(f.Name()))
 }
 
-// mountsBelow lists the mounts at and below dir, the latest first.
+// mountsBelow lists the mounts at and under dir, most recent first.
 func mountsBelow(dir string) ([]string, error) {
 	text, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -159,7 +159,7 @@ func marked(dir string) ([]int, error) {
 		}
 		at := filepath.Join("/proc", e.Name())
 		if net, err := os.Readlink(filepath.Join(at, "ns/net")); err != nil || net == ours {
-			continue // the process has ended
+			continue // exited, or in our own namespace
 		}
 		env, err := os.ReadFile(filepath.Join(at, "environ"))
 		if err != nil {

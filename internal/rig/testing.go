@@ -8,9 +8,8 @@ import (
 	"go.uber.org/zap/zaptest"
 )
 
-// ForTest opens a rig for one test and closes it at its end. If the rig cannot run
-// here, it skips the test and says why. If the test fails, it shows the last output of
-// each process.
+// ForTest opens a rig that is closed when the test ends, or skips the test if the rig cannot run
+// on this machine. If the test fails, the tail of each process's output is logged.
 func ForTest(t testing.TB, cfg Config) *Rig {
 	t.Helper()
 	if err := Available(); err != nil {

@@ -1,5 +1,5 @@
-// Package rotate writes log files that are rotated by age and size. The current file
-// keeps its name; old ones have the time of their rotation in theirs.
+// Package rotate writes log files that are rotated by age and size. The active file keeps
+// its name; rotated files get a timestamp added to their names.
 package rotate
 
 import (
@@ -15,16 +15,16 @@ import (
 	"time"
 )
 
-// Config of a File.
+// Config sets a File's path and rotation policy.
 type Config struct {
 	Path     string
-	Mode     fs.FileMode   // of the files; 0 = 0600, since logs may name the owners of tokens
-	MaxAge   time.Duration // 0 = none
-	MaxBytes int64         // 0 = none
-	Keep     int           // old files kept; 0 = all, below 0 = none
+	Mode     fs.FileMode   // defaults to 0600, since logs may identify token owners
+	MaxAge   time.Duration // 0 disables rotation by age
+	MaxBytes int64         // 0 disables rotation by size
+	Keep     int           // number of rotated files to keep; 0 keeps all, negative keeps none
 }
 
-// File is a rotated file. Goroutines may share it.
+// File is a log file that rotates itself. It is safe for concurrent use.
 type File struct {
 	cfg Config
 
@@ -61,7 +61,7 @@ func (l *File) open() error {
 	return nil
 }
 
-// Write appends a line, after a rotation if one is due.
+// Write appends p to the file, rotating first if necessary.
 func (l *File) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,7 +77,7 @@ func (l *File) Write(p []byte) (int, error) {
 	old := l.cfg.MaxAge > 0 && time.Since(l.started) >= l.cfg.MaxAge && l.size > 0
 	if full || old {
 		if err := l.rotate(); err != nil && l.f == nil {
-			return 0, err // the file is usable: only the removal of old ones failed
+			return 0, err // other rotation errors leave a usable file and are ignored
 		}
 	}
 	n, err := l.f.Write(p)
@@ -87,12 +87,12 @@ func (l *File) Write(p []byte) (int, error) {
 
 func (l *File) rotate() error {
 	f := l.f
-	l.f = nil // closed in any case
+	l.f = nil // unusable even if Close fails
 	if err := f.Close(); err != nil {
 		return errors.Join(err, l.open())
 	}
 	ext := filepath.Ext(l.cfg.Path)
-	// Nanoseconds separate two rotations in one second, and sort by age.
+	// Nanosecond timestamps keep the names unique within a second and sortable by age.
 	name := fmt.Sprintf("%s-%d%s", strings.TrimSuffix(l.cfg.Path, ext), time.Now().UnixNano(), ext)
 	if err := os.Rename(l.cfg.Path, name); err != nil {
 		return errors.Join(err, l.open())

@@ -1,3 +1,3 @@
-// Package scale measures what thousands of agents cost the servers of a datacenter. One process
-// plays the agents: each has a real view.Mirror over a real connection to real servers.
+// Package scale measures the load that thousands of agents put on a datacenter's servers. One
+// process simulates the agents, each with a real view.Mirror and connection to real servers.
 package scale

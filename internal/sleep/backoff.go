@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Backoff returns the pause after a number of failures in a row. It doubles from first to
-// longest, and up to half of it is taken off at random.
+// Backoff returns the delay after the given number of consecutive failures. The delay starts at
+// first and doubles with each failure, capped at longest. Random jitter subtracts up to half.
 func Backoff(failures int, first, longest time.Duration) time.Duration {
 	pause := first
 	for ; failures > 1 && pause < longest; failures-- {

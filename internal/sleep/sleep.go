@@ -1,4 +1,4 @@
-// Package sleep has a pause that a context can end.
+// Package sleep provides cancelable sleeps and exponential backoff.
 package sleep
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for d. It returns false if ctx ended first.
+// For sleeps for d. It returns false if ctx is done first.
 func For(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

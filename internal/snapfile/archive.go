@@ -19,17 +19,17 @@ import (
 
 // Meta describes a snapshot.
 type Meta struct {
-	Version int    // of the archive's format
-	ID      string // only distinguishes snapshots
-	Index   uint64 // of the last log entry in the state
-	Term    uint64 // of that entry
-	Size    int64  // of the state, bytes
+	Version int    // archive format version
+	ID      string // opaque identifier
+	Index   uint64 // index of the last log entry included in the state
+	Term    uint64 // term of that log entry
+	Size    int64  // size of the state in bytes
 }
 
-// Version is the format that Write writes.
+// Version is the archive format version that Write produces.
 const Version = 1
 
-// Files in an archive, in their order.
+// Names of the files in an archive, in the order they appear.
 const (
 	metaName  = "meta.json"
 	stateName = "state.bin"
@@ -37,18 +37,18 @@ const (
 )
 
 const (
-	// MaxState limits the state in an archive: several times what a server has in
-	// memory, so that a malicious archive fills no disk.
+	// MaxState is the maximum size of the state in an archive. It is several times what a server
+	// holds in memory, and keeps a malicious archive from filling the disk.
 	MaxState = 16 << 30
-	// maxSmall limits the two other files, which need a few hundred bytes.
+	// maxSmall limits the size of meta.json and SHA256SUMS, which need a few hundred bytes.
 	maxSmall = 1 << 20
 	// maxPadding limits the bytes after the last file: tar pads to 10 KiB.
 	maxPadding = 64 << 10
-	// fileMode of files with snapshots, which contain secrets.
+	// fileMode is owner-only because snapshots contain secrets.
 	fileMode = 0o600
 )
 
-// Write writes an archive. state must have meta.Size bytes.
+// Write writes an archive to w. The state reader must yield exactly meta.Size bytes.
 func Write(w io.Writer, meta Meta, state io.Reader) error {
 	meta.Version = Version
 	raw, err := json.Marshal(meta)
@@ -92,21 +92,21 @@ func add(t *tar.Writer, name string, size int64, content io.Reader) error {
 // Verify reads a whole archive and checks every file in it.
 func Verify(r io.Reader) (Meta, error) { return unpack(r, io.Discard, MaxState) }
 
-// Snapshot is a verified archive. It reads the state.
+// Snapshot is a verified archive. Reading from it yields the uncompressed state.
 type Snapshot struct {
 	Meta Meta
 	file *os.File
 }
 
-// Open reads and verifies an archive. The state is in a deleted file below dir ("" =
-// the system's temporary directory) until Close.
+// Open reads and verifies an archive. Until Close, the state is kept in an unlinked temporary
+// file in dir, or in the system's temporary directory if dir is empty.
 func Open(r io.Reader, dir string) (*Snapshot, error) {
 	f, err := os.CreateTemp(dir, ".snapshot.tmp-*") // mode 0600
 	if err != nil {
 		return nil, fmt.Errorf("could not create a temporary file for the snapshot: %w", err)
 	}
 	s := &Snapshot{file: f}
-	err = os.Remove(f.Name()) // the open file remains
+	err = os.Remove(f.Name()) // the data stays accessible through f
 	if err == nil {
 		s.Meta, err = unpack(r, f, MaxState)
 	}
@@ -119,18 +119,18 @@ func Open(r io.Reader, dir string) (*Snapshot, error) {
 	return s, nil
 }
 
-// Read reads the state.
+// Read reads from the uncompressed state.
 func (s *Snapshot) Read(p []byte) (int, error) { return s.file.Read(p) }
 
-// Close gives the state's file up.
+// Close releases the temporary file.
 func (s *Snapshot) Close() error { return s.file.Close() }
 
-// damaged returns an error about the archive's content.
+// damaged returns a fault.Invalid error for a corrupt archive.
 func damaged(format string, args ...any) error {
 	return fault.Newf(fault.Invalid, format, args...)
 }
 
-// unpack writes an archive's state to w and verifies everything.
+// unpack copies an archive's state to w and verifies the archive's structure and checksums.
 func unpack(r io.Reader, w io.Writer, limit int64) (Meta, error) {
 	in := bufio.NewReader(r)
 	z, err := gzip.NewReader(in)
@@ -158,7 +158,7 @@ func unpack(r io.Reader, w io.Writer, limit int64) (Meta, error) {
 		}
 		return Meta{}, damaged("failed reading snapshot: unexpected file %q", h.Name)
 	}
-	// gzip verifies its checksum at the end.
+	// Read to the end so that gzip verifies its checksum.
 	if n, err := io.Copy(io.Discard, io.LimitReader(z, maxPadding)); err != nil || n == maxPadding {
 		return Meta{}, damaged("failed to decompress snapshot: %w", or(short(err), errTail))
 	}
@@ -225,7 +225,7 @@ func (u *unpacker) file(name string, size int64, r io.Reader) error {
 	return nil
 }
 
-// check compares the checksums in an archive with those of its files.
+// check compares text, the content of SHA256SUMS, with the computed checksums.
 func (u *unpacker) check(text string) error {
 	want := u.sums[metaName] + "  " + metaName + "\n" + u.sums[stateName] + "  " + stateName + "\n"
 	if text != want {
@@ -234,7 +234,7 @@ func (u *unpacker) check(text string) error {
 	return nil
 }
 
-// sink separates errors of writing from those of reading.
+// sink records write errors, so that they can be told apart from read errors after io.Copy.
 type sink struct {
 	w   io.Writer
 	err error
@@ -246,7 +246,7 @@ func (s *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// short makes an early end of the archive a clear error.
+// short converts io.EOF to io.ErrUnexpectedEOF, for reporting a truncated archive.
 func short(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

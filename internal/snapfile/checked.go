@@ -6,25 +6,24 @@ import (
 	"sync"
 )
 
-// checkedPiece is how much of an archive Checked holds back.
+// checkedPiece is the size of the pieces that Checked reads and holds back.
 const checkedPiece = 64 << 10
 
-// Checked reads an archive and verifies it on the way. It returns the last bytes
-// only after the whole archive has passed Verify, so that a damaged archive never
-// reaches its reader complete.
+// Checked is a reader that verifies an archive as it streams through. It withholds the last bytes
+// until the whole archive has passed Verify, so a corrupt archive is never delivered in full.
 type Checked struct {
 	src    io.Reader
-	copies *io.PipeWriter // passes what was read to Verify
+	copies *io.PipeWriter // feeds Verify a copy of everything read from src
 	verify sync.WaitGroup
-	result error // of Verify; read it after verify.Wait
+	result error // Verify's error; valid after verify.Wait
 
-	ready []byte // verified as far as possible, returned by Read
-	at    int    // how much of ready has been returned
+	ready []byte // bytes released for Read to return
+	at    int    // read offset in ready
 	held  []byte // the piece after ready, held back until more follows or the archive is verified
-	end   error  // returned after ready
+	end   error  // returned once ready is drained
 }
 
-// NewChecked verifies the archive that src gives. Close must be called.
+// NewChecked returns a reader that verifies the archive in src. The caller must close it.
 func NewChecked(src io.Reader) *Checked {
 	in, copies := io.Pipe()
 	c := &Checked{src: src, copies: copies}
@@ -35,7 +34,7 @@ func NewChecked(src io.Reader) *Checked {
 	return c
 }
 
-// Read returns the archive's next bytes, or the reason why it is damaged.
+// Read implements io.Reader. If the archive is corrupt, it returns the verification error.
 func (c *Checked) Read(p []byte) (int, error) {
 	for c.at == len(c.ready) {
 		if c.end != nil {
@@ -48,8 +47,7 @@ func (c *Checked) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill reads the next piece into the buffer that Read has emptied, and releases the
-// piece before it.
+// fill releases the held piece to Read and reads the next one, reusing the drained buffer.
 func (c *Checked) fill() {
 	next := c.ready
 	if next == nil {

@@ -13,27 +13,26 @@ import (
 )
 
 const (
-	chunkSize = 64 << 10 // large enough that the CRC is cheap, small enough for memory
-	maxChunk  = 1 << 20  // larger ones are rejected before they are allocated
+	chunkSize = 64 << 10 // large enough to amortize the CRC, small enough to buffer
+	maxChunk  = 1 << 20  // larger chunks are rejected before allocating a buffer
 )
 
-// castagnoli is the CRC32C of RFC 3720, which processors compute.
+// castagnoli is the table for CRC32C (RFC 3720), which is hardware-accelerated.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ChunkWriter writes bytes as chunks
+// ChunkWriter frames a byte stream as little-endian chunks:
 //
 //	length uint32, CRC32C of the payload uint32, payload
 //
-// in little-endian order, ended by a chunk of length 0 and the SHA-256 of all
-// payloads, so that whoever reads them checks each before he looks at a byte of it,
-// and knows whether he has all.
+// The stream ends with a zero-length chunk followed by the SHA-256 of all payloads. A reader can
+// therefore verify each chunk before using it, and can detect truncation.
 type ChunkWriter struct {
-	out *bufio.Writer // of whole chunks
+	out *bufio.Writer // batches small writes into full chunks
 	w   io.Writer
 	sum hash.Hash
 }
 
-// NewChunkWriter returns a writer of chunks to w.
+// NewChunkWriter returns a ChunkWriter that writes to w. Call Close to complete the stream.
 func NewChunkWriter(w io.Writer) *ChunkWriter {
 	c := &ChunkWriter{w: w, sum: sha256.New()}
 	c.out = bufio.NewWriterSize(chunksTo{c}, chunkSize)
@@ -82,23 +81,23 @@ func (t chunksTo) chunk(p []byte) error {
 	return err
 }
 
-// ChunkReader reads the output of a ChunkWriter. It returns io.EOF only if the data are
-// complete and nothing follows them.
+// ChunkReader reads the output of a ChunkWriter. It returns io.EOF only if the stream is complete
+// and has no trailing bytes.
 type ChunkReader struct {
 	r    io.Reader
-	sum  hash.Hash // nil if the whole has been verified already
-	room []byte    // buffer for the present chunk
+	sum  hash.Hash // nil if the SHA-256 has already been verified
+	room []byte    // buffer for the current chunk
 	left []byte    // unread part of room
 	done bool
 }
 
-// NewChunkReader returns a reader of chunks from r.
+// NewChunkReader returns a ChunkReader that verifies each chunk of r and the final SHA-256.
 func NewChunkReader(r io.Reader) *ChunkReader {
 	return &ChunkReader{r: bufio.NewReaderSize(r, chunkSize), sum: sha256.New()}
 }
 
-// NewCheckedChunkReader reads data whose SHA-256 has just been verified: it checks each
-// chunk, but not the sum of all, which saves a quarter of the work.
+// NewCheckedChunkReader is like NewChunkReader for data whose SHA-256 has just been verified.
+// It checks each chunk's CRC but skips the SHA-256, which saves a quarter of the work.
 func NewCheckedChunkReader(r io.Reader) *ChunkReader {
 	return &ChunkReader{r: bufio.NewReaderSize(r, chunkSize)}
 }
@@ -162,7 +161,7 @@ func (c *ChunkReader) end(crc uint32) error {
 	return nil
 }
 
-// cut makes an early end an error of its own: decoders take io.EOF for success.
+// cut converts an early EOF to a truncation error, since decoders treat io.EOF as success.
 func cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("the snapshot is cut short (use another one): %w", io.ErrUnexpectedEOF)

@@ -7,17 +7,17 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// typeHeader is the type of the first value from Decode.
+// typeHeader is the kind under which Decode reports the snapshot's Meta.
 const typeHeader = "SnapshotHeader"
 
-// Decode verifies a file as Inspect does, and calls visit with its content in a form
-// for encoding/json: the meta first, then each record with its type.
+// Decode verifies f as Inspect does and passes its contents to visit as values suitable for
+// encoding/json: first the Meta, then each record with its type name.
 func Decode(f *os.File, visit func(kind string, data any) error) error {
 	meta, state, done, err := read(f)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = done() }() // temporary
+	defer func() { _ = done() }() // only closes a temporary file
 	opts := cbor.DecOptions{DefaultMapType: reflect.TypeFor[map[string]any]()}
 	mode, err := opts.DecMode()
 	if err != nil {

@@ -16,12 +16,12 @@ import (
 // Tally counts one kind of record.
 type Tally struct {
 	Name  string
-	Sum   int // bytes
+	Sum   int // total size in bytes
 	Count int
 }
 
-// Inspection is the content of a snapshot: records by type and, if requested, keys by
-// group, the largest first.
+// Inspection summarizes a snapshot. It tallies records by type and, if requested, keys by
+// prefix, with the largest totals first.
 type Inspection struct {
 	Meta        Meta
 	Stats       []Tally
@@ -30,16 +30,16 @@ type Inspection struct {
 	TotalSizeKV int `json:",omitempty"`
 }
 
-// Keys selects and groups keys of the key-value store.
+// Keys controls how Inspect selects and groups KV entries.
 type Keys struct {
-	Depth  int    // how many parts of a key, separated by slashes, form a group
-	Prefix string // of the keys that count
+	Depth  int    // number of leading slash-separated segments to group by
+	Prefix string // count only keys with this prefix
 }
 
-// typeKV is the type of entries of the key-value store.
+// typeKV is the record type of KV entries.
 const typeKV = "KVS"
 
-// recordType returns the known name of a table's records, or the table's own name.
+// recordType returns Consul's type name for a table's records, falling back to the table name.
 func recordType(table string) string {
 	switch table {
 	case "nodes", "services", "checks", "names":
@@ -60,7 +60,7 @@ func recordType(table string) string {
 	return table
 }
 
-// read opens an archive, or a state.bin with its meta.json beside it.
+// read opens an archive, or an extracted state.bin with meta.json in the same directory.
 func read(f *os.File) (meta Meta, state io.Reader, done func() error, err error) {
 	if filepath.Base(f.Name()) == stateName {
 		raw, err := os.ReadFile(filepath.Join(filepath.Dir(f.Name()), metaName))
@@ -79,14 +79,14 @@ func read(f *os.File) (meta Meta, state io.Reader, done func() error, err error)
 	return snap.Meta, snap, snap.Close, nil
 }
 
-// Inspect verifies a file and returns its content. A file named state.bin is one from
-// an archive, with its meta.json beside it. keys is optional.
+// Inspect verifies and summarizes the snapshot in f, which is either an archive or an extracted
+// state.bin with meta.json in the same directory. If keys is nil, StatsKV is left empty.
 func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
 	meta, state, done, err := read(f)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = done() }() // temporary
+	defer func() { _ = done() }() // only closes a temporary file
 	in := &Inspection{Meta: meta}
 	types, groups := tallies{}, tallies{}
 	_, err = Records(state, func(r Record) error {
@@ -112,7 +112,7 @@ func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
 	return in, nil
 }
 
-// group returns the first parts of a key.
+// group truncates key to at most depth slash-separated segments, keeping at least one.
 func group(key string, depth int) string {
 	parts := strings.Split(key, "/")
 	return strings.Join(parts[:min(max(depth, 1), len(parts))], "/")

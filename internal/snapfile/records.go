@@ -10,37 +10,37 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// A state is a sequence of chunks (see ChunkWriter). Their joined payloads are a CBOR
-// sequence (RFC 8742): a header, the records table by table, and a trailer with the
-// number of records of each table.
+// A snapshot's state is a sequence of chunks (see ChunkWriter). Their concatenated payloads form
+// a CBOR sequence (RFC 8742): a header, the records grouped by table, and a trailer with each
+// table's record count.
 
-// Header is the first value of a state.
+// Header is the first CBOR value in a snapshot's state.
 type Header struct {
 	Magic     string
 	Format    int
 	Level     uint16
 	ClusterID string
 	Epoch     uint64
-	Index     uint64 // of the last entry applied
+	Index     uint64 // index of the last applied log entry
 }
 
-// Record is one record of a state.
+// Record is an encoded table row in a snapshot's state, or the state's trailer.
 type Record struct {
 	Table string          `cbor:"t,omitempty"`
 	Raw   cbor.RawMessage `cbor:"r,omitempty"`
-	// Counts is the number of records by table, in the last record only, which has no
-	// table.
+	// Counts is the number of records in each table. It is set only in the trailer, whose Table
+	// is empty.
 	Counts map[string]uint64 `cbor:"n,omitempty"`
 }
 
 const (
-	// StateMagic and StateFormat are in the header of new states.
+	// StateMagic and StateFormat identify the current state encoding in a Header.
 	StateMagic  = "consul-state"
 	StateFormat = 1
 )
 
-// Records reads and verifies a state, and calls visit with each record after its bytes
-// were checked.
+// Records reads and verifies a snapshot's state, calling visit for each record once its bytes
+// have passed their checksum.
 func Records(state io.Reader, visit func(Record) error) (head Header, err error) {
 	c := NewChunkReader(state)
 	dec := cbor.NewDecoder(c)

@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// Stream passes the state of an archive to read, without a temporary file. What read has
-// seen is verified only once Stream has returned without an error.
+// Stream passes an archive's state to the callback without using a temporary file. The data must
+// not be trusted until Stream has returned a nil error.
 func Stream(archive io.Reader, read func(state io.Reader) error) (Meta, error) {
 	r, w := io.Pipe()
 	var wg sync.WaitGroup
 	var readErr error
 	wg.Go(func() {
 		readErr = read(r)
-		_, _ = io.Copy(io.Discard, r) // lets unpack finish, whose error says more
+		_, _ = io.Copy(io.Discard, r) // let unpack finish; its error is more informative
 	})
 	meta, err := unpack(archive, w, MaxState)
 	_ = w.CloseWithError(err) // always nil
@@ -21,7 +21,7 @@ func Stream(archive io.Reader, read func(state io.Reader) error) (Meta, error) {
 	return meta, or(err, readErr)
 }
 
-// Summary has the size of an archive's state.
+// Summary identifies a snapshot and counts its records.
 type Summary struct {
 	Index     uint64
 	ClusterID string

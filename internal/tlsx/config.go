@@ -8,13 +8,12 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Config has the TLS configuration of all protocols.
+// Config is an agent's TLS configuration for all protocols.
 type Config struct {
-	// Datacenter and Domain make the name in the certificates of servers:
-	// server.DATACENTER.DOMAIN.
+	// Datacenter and Domain form the name in server certificates: server.DATACENTER.DOMAIN.
 	Datacenter string
 	Domain     string
-	// Server is true on servers, whose own certificate needs that name for raft.
+	// Server is true if this agent is a server, whose certificate needs the server name for raft.
 	Server bool
 
 	InternalRPC Part
@@ -24,26 +23,26 @@ type Config struct {
 	Mesh Mesh
 }
 
-// Part is one protocol's block of tls, merged with the defaults block.
+// Part is one protocol's section of the tls block, merged with tls.defaults.
 type Part struct {
-	CAFile   string // file with authorities
-	CAPath   string // directory with more authorities
-	CertFile string // certificate and its intermediate ones
-	KeyFile  string // key of the certificate
-	// UseAutoCert prefers the certificate of Mesh to CertFile.
+	CAFile   string // PEM file of CA certificates
+	CAPath   string // directory of additional CA certificates
+	CertFile string // certificate, followed by any intermediates
+	KeyFile  string // private key for CertFile
+	// UseAutoCert prefers Mesh.Certificate over CertFile.
 	UseAutoCert bool
 
-	MinVersion   string // TLSv1_0 to TLSv1_3; "" = TLSv1_2
-	CipherSuites string // names separated by commas; "" = the safe ones
+	MinVersion   string // TLSv1_0 to TLSv1_3; defaults to TLSv1_2
+	CipherSuites string // comma-separated names; defaults to Go's secure suites
 
 	VerifyIncoming bool // require a client certificate
 	VerifyOutgoing bool // use TLS for outgoing connections and verify the peer
-	// VerifyServerHostname requires the name server.DATACENTER.DOMAIN of servers. It
-	// implies VerifyOutgoing, without which no name is verified. For InternalRPC only.
+	// VerifyServerHostname requires server certificates to be valid for server.DATACENTER.DOMAIN.
+	// It implies VerifyOutgoing, without which no name is verified. For InternalRPC only.
 	VerifyServerHostname bool
 }
 
-// version returns the TLS version of a name; short forms are the older ones.
+// version parses a TLS version name. Short forms such as "tls12" are legacy spellings.
 func version(name string) (uint16, error) {
 	switch name {
 	case "TLSv1_0", "tls10":
@@ -58,7 +57,8 @@ func version(name string) (uint16, error) {
 	return 0, fault.Newf(fault.Invalid, "tls_min_version %q is unknown; use TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", name)
 }
 
-// suites returns the cipher suites of a list; weak are the unsafe ones among them.
+// suites parses a comma-separated list of cipher suites. It also returns the names of those that
+// are insecure.
 func suites(list string) (ids []uint16, weak []string, err error) {
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)

@@ -18,20 +18,20 @@ type Peer struct {
 	Server bool                 // the peer of an incoming TLS connection must pass RequireServer
 }
 
-// Conn is a connection, below TLS if it has any, that CloseRefused can close.
+// Conn is a tracked connection that CloseRefused can close. It sits beneath any TLS layer.
 type Conn struct {
 	net.Conn
 	owner   atomic.Pointer[Protocol]
 	checked atomic.Pointer[current] // the last settings that permitted the connection
 	closed  atomic.Bool
-	spared  atomic.Int32 // calls of Spare that are not released yet
+	spared  atomic.Int32 // number of outstanding Spare calls
 
 	peer   Peer
 	opened time.Time
 }
 
-// Track wraps a new connection. Call it before the settings are consulted for the
-// connection, and Admit when they have permitted it.
+// Track wraps a new connection. Call it before checking the connection against the settings, and
+// call Admit once the check has passed.
 func (d *Protocol) Track(c net.Conn) *Conn {
 	out := &Conn{Conn: c}
 	out.begin(d, d.load())
@@ -43,8 +43,8 @@ func (c *Conn) begin(d *Protocol, l *current) {
 	c.checked.Store(l)
 }
 
-// Admit subjects the connection to CloseRefused until it is closed. It returns an error
-// if a Reload since Track refuses the peer.
+// Admit registers the connection for CloseRefused until it is closed. It returns an error if the
+// settings have been reloaded since Track and now reject the peer.
 func (c *Conn) Admit(peer Peer) error {
 	d := c.owner.Load()
 	if d == nil {
@@ -62,7 +62,7 @@ func (c *Conn) Admit(peer Peer) error {
 	return c.check()
 }
 
-// NetConn returns the connection below.
+// NetConn returns the underlying connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
 // Close closes the connection. Further calls do nothing.
@@ -78,8 +78,8 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseRefused closes the connections that the present settings would neither accept nor
-// open. It returns their number by reason.
+// CloseRefused closes the connections, incoming or outgoing, that the current settings no longer
+// allow. It returns how many it closed for each reason.
 func (s *Settings) CloseRefused() map[string]int {
 	closed := map[string]int{}
 	for _, d := range []*Protocol{s.InternalRPC, s.HTTPS, s.GRPC} {
@@ -88,7 +88,7 @@ func (s *Settings) CloseRefused() map[string]int {
 		d.mu.Unlock()
 		for _, c := range conns {
 			if err := c.check(); err != nil && c.spared.Load() == 0 {
-				_ = c.Close() // its user gets an error from the next read or write
+				_ = c.Close() // the next read or write fails
 				closed[d.kind.block+": "+err.Error()]++
 			}
 		}
@@ -96,12 +96,12 @@ func (s *Settings) CloseRefused() map[string]int {
 	return closed
 }
 
-// answerDelay is the time for sending a last answer over a spared connection.
+// answerDelay is how long a spared connection stays open to send its final response.
 const answerDelay = 2 * time.Second
 
-// Spare exempts a connection of NewListener from CloseRefused, so that the request for a
-// reload gets its answer. If the settings refuse the connection at release, it is closed
-// shortly afterwards. Other connections are ignored.
+// Spare exempts a connection from CloseRefused until release is called, so that a reload request
+// can be answered. If the settings then reject the connection, it is closed shortly afterwards.
+// Spare ignores connections that did not come from NewListener.
 func Spare(secure net.Conn) (release func()) {
 	var c *conn
 	if t, ok := secure.(*tls.Conn); ok {
@@ -118,14 +118,14 @@ func Spare(secure net.Conn) (release func()) {
 	}
 }
 
-// check returns why the present settings refuse the connection.
+// check returns an error if the current settings reject the connection.
 func (c *Conn) check() error {
 	d := c.owner.Load()
 	l := d.load()
 	// Most reloads change no rule, and verifying thousands of certificates takes seconds.
 	if !l.sameRules(c.checked.Load()) {
-		// A certificate that has expired since the handshake is no reason: a reload must
-		// not cut the connections on which a cluster with expired certificates still runs.
+		// Ignore expiry since the handshake: a reload must not close the connections that keep a
+		// cluster with expired certificates running.
 		if err := l.permit(d.kind, c.peer, c.opened); err != nil && l.permit(d.kind, c.peer, time.Now()) != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (c *Conn) check() error {
 	return nil
 }
 
-// sameRules reports whether two settings permit the same peers.
+// sameRules reports whether l and o permit the same peers.
 func (l *current) sameRules(o *current) bool {
 	return l == o || l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
 		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&

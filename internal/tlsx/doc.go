@@ -1,10 +1,10 @@
 // Package tlsx turns the files and settings of a tls block into TLS configurations that
-// can be replaced while connections are open, and creates certificates for them.
+// can be replaced while connections are open. It also creates CAs and certificates.
 //
-// Each protocol (calls between agents, HTTPS, gRPC) has settings of its own. New loads
-// and checks them all. Reload does so too, and then uses them for new handshakes;
-// CloseRefused closes the open connections that they do not permit.
+// Each protocol (internal RPC, HTTPS, gRPC) has its own settings. New loads and validates
+// them all. Reload does the same and applies the result to new handshakes; CloseRefused then
+// closes the open connections that are no longer permitted.
 //
-// The package neither listens nor dials, and does not watch files: its owner calls
-// Reload.
+// The package neither listens nor dials, and does not watch files: the caller decides when
+// to Reload.
 package tlsx

@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// refusalDelay is how long a connection stays open after a refused handshake, at most.
-// net/http waits as long before it closes a connection that the client still writes to.
+// refusalDelay is the longest a connection stays open after a refused handshake. It matches
+// net/http's delay before closing a connection that the client is still writing to.
 const refusalDelay = 500 * time.Millisecond
 
 // requestPause is how long a client may pause between the parts of its first request.
 const requestPause = 50 * time.Millisecond
 
-// What a record begins with. While a server judges a client, it sends handshake records,
-// and an alert if it refuses the client: as such, or encrypted with TLS 1.3.
+// TLS record content types. While verifying a client, a server sends only handshake records
+// unless it refuses the client. It then sends an alert, which TLS 1.3 wraps in an encrypted record.
 const (
 	alert     = 21
 	encrypted = 23
 )
 
-// NewListener is tls.NewListener, except that a client learns why its handshake was
-// refused. With TLS 1.3 a client sends its request before the server has judged its
-// certificate. If the connection were closed at once, the request would be answered by
-// a reset, and many clients would report that instead of the alert.
+// NewListener is like tls.NewListener, but ensures that a client learns why its handshake was
+// refused. With TLS 1.3, a client sends its request before the server has verified the client's
+// certificate. If the server closed the connection immediately, the request would trigger a TCP
+// reset, and many clients would report the reset instead of the alert.
 //
-// With a configuration of Protocol.Server, the connections are subject to CloseRefused.
+// If cfg comes from Protocol.Server, the connections are subject to CloseRefused.
 func NewListener(l net.Listener, cfg *tls.Config) net.Listener {
 	return &listener{Listener: l, cfg: watched(cfg)}
 }
@@ -77,15 +77,15 @@ func watched(cfg *tls.Config) *tls.Config {
 	return out
 }
 
-// conn is a connection below TLS.
+// conn sits beneath TLS on an accepted connection and makes sure that a refusal reaches the client.
 type conn struct {
 	*Conn
 	judging atomic.Bool // the handshake has begun, and the client is not accepted yet
-	refused atomic.Bool // the client was sent an alert instead
+	refused atomic.Bool // an alert refusing the client has been sent
 }
 
-// Write holds a refusal back until the client has sent its first request, where it may do
-// so. HTTP/2 clients drop the reason of a connection that ends before.
+// Write delays a TLS 1.3 refusal until the client has sent its first request. HTTP/2 clients
+// discard the alert if the connection ends before then.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.judging.Load() && len(p) > 0 && (p[0] == alert || p[0] == encrypted) {
 		c.refused.Store(true)
@@ -96,7 +96,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Close closes the connection, after a refusal when the client has done so.
+// Close closes the connection. After a refusal, it first waits briefly for the client to close.
 func (c *conn) Close() error {
 	if c.refused.Swap(false) {
 		drain(c.Conn, refusalDelay)
@@ -111,7 +111,7 @@ func Drain(c net.Conn) {
 	_ = c.Close() // the client is gone
 }
 
-// drain reads what a client sends, until it ends or pauses.
+// drain discards input until the client closes or is silent for pause, for at most refusalDelay.
 func drain(c net.Conn, pause time.Duration) {
 	buf := make([]byte, 4<<10)
 	for end := time.Now().Add(refusalDelay); ; {

@@ -14,23 +14,23 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// kind has what differs between the protocols.
+// kind describes protocol-specific TLS behaviour.
 type kind struct {
-	block string // the block of the configuration
-	// anyName accepts certificates of any name: between agents only the authority
-	// counts, unless verify_server_hostname is on.
+	block string // name of the configuration block, such as "tls.https"
+	// anyName skips hostname verification. Between agents only the CA matters, unless
+	// verify_server_hostname is on.
 	anyName bool
-	// asks requests a client certificate even if none is required: raft needs it. For
-	// HTTPS it would make browsers ask their users.
+	// asks requests a client certificate even when none is required, because raft needs one. It
+	// is off for HTTPS, where it would make browsers prompt the user.
 	asks bool
 }
 
-// loaded has one protocol's settings, read and checked. It never changes.
+// loaded holds one protocol's parsed and validated settings. It is immutable.
 type loaded struct {
 	part     Part
 	min      uint16
 	suites   []uint16
-	roots    *x509.CertPool   // nil without authorities
+	roots    *x509.CertPool   // nil if no CA is configured
 	cert     *tls.Certificate // nil without a certificate
 	warnings []string
 }
@@ -59,7 +59,7 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 	return l, nil
 }
 
-// switches refuses settings that cannot take effect.
+// switches rejects verify_* settings that lack the CA or certificate they need.
 func (l *loaded) switches() error {
 	switch {
 	case l.part.VerifyIncoming && l.roots == nil:
@@ -76,8 +76,8 @@ func (l *loaded) switches() error {
 	return nil
 }
 
-// ParseAuthorities returns the certificates of a PEM text; nil, which means the
-// system's authorities, if it is empty.
+// ParseAuthorities parses PEM-encoded CA certificates. For empty text it returns nil, which
+// crypto/tls takes to mean the system roots.
 func ParseAuthorities(text string) (*x509.CertPool, error) {
 	if text == "" {
 		return nil, nil
@@ -89,8 +89,8 @@ func ParseAuthorities(text string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// authorities reads ca_file and ca_path. A bundle may have expired authorities beside
-// valid ones; it is refused if none is valid.
+// authorities loads the CA certificates from ca_file and ca_path. Expired ones are tolerated as
+// long as at least one is still valid.
 func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 	var files []string
 	if part.CAFile != "" {
@@ -142,7 +142,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 }
 
 func isFile(path string) bool {
-	info, err := os.Stat(path) // such directories are full of links
+	info, err := os.Stat(path) // follow symlinks, which are common in CA directories
 	return err == nil && info.Mode().IsRegular()
 }
 
@@ -192,7 +192,7 @@ func certificate(part Part) (*tls.Certificate, error) {
 	return &pair, nil
 }
 
-// warn collects settings that work, but probably not as intended.
+// warn records warnings for settings that work but are probably unintended.
 func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 	say := func(format string, args ...any) {
 		l.warnings = append(l.warnings, k.block+": "+fmt.Sprintf(format, args...))
@@ -231,8 +231,8 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 	}
 }
 
-// verify checks a peer's certificate chain against the authorities; name "" accepts any
-// name.
+// verify checks a peer's certificate chain against the configured CAs. An empty name skips
+// hostname verification.
 func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
 	if len(chain) == 0 {
 		return fault.Newf(fault.Denied, "the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")

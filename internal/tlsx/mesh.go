@@ -18,10 +18,11 @@ const EnrollProtocol = "consul-enroll"
 type Mesh struct {
 	// Certificate returns the agent's certificate for Part.UseAutoCert, or nil.
 	Certificate func() *tls.Certificate
-	// Issued reports whether a certificate has an identity of the mesh. Between agents such a
+	// Issued reports whether a certificate carries a mesh identity. Between agents such a
 	// certificate is never verified against ca_file, which may contain the mesh's root too.
 	Issued func(*x509.Certificate) bool
-	// VerifyAgent verifies a client's mesh certificate. nil rejects them all and disables EnrollProtocol.
+	// VerifyAgent verifies a client's mesh certificate. If it is nil, all mesh certificates are
+	// rejected and EnrollProtocol is disabled.
 	VerifyAgent func(chain []*x509.Certificate, now time.Time) error
 }
 
@@ -35,7 +36,7 @@ func (l *current) own() *tls.Certificate {
 	return l.cert
 }
 
-// ofMesh reports whether the peer has a certificate of the mesh.
+// ofMesh reports whether the peer presented a mesh certificate.
 func (l *current) ofMesh(cs tls.ConnectionState) bool {
 	return l.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && l.cfg.Mesh.Issued(cs.PeerCertificates[0])
 }
@@ -53,9 +54,9 @@ func (l *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) er
 	return fault.With(fault.Denied, l.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
 }
 
-// requireAgent makes a handshake on the server port demand a certificate that verifyClient accepts.
+// requireAgent configures c, for the server port, to require a certificate that verifyClient accepts.
 func (l *current) requireAgent(c *tls.Config, k kind) {
-	c.ClientAuth = tls.RequireAndVerifyClientCert // its alerts tell the peer the reason
+	c.ClientAuth = tls.RequireAndVerifyClientCert // in this mode the TLS alert tells the peer the reason
 	if l.cfg.Mesh.VerifyAgent != nil {
 		c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, nil
 	}

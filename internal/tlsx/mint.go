@@ -23,7 +23,7 @@ import (
 // Pair is a certificate and its key, both in PEM form.
 type Pair struct{ Cert, Key []byte }
 
-// Authority signs certificates.
+// Authority is a CA certificate and key that can sign certificates.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
@@ -31,12 +31,12 @@ type Authority struct {
 
 // AuthorityRequest describes an authority to create.
 type AuthorityRequest struct {
-	CommonName string // "" = "Consul Agent CA" and a number
+	CommonName string // defaults to "Consul Agent CA" followed by the serial number
 	Domain     string
-	ClusterID  string // of the SPIFFE ID; "" = none
+	ClusterID  string // if set, adds the SPIFFE ID spiffe://ClusterID.Domain
 	NotBefore  time.Time
 	NotAfter   time.Time
-	// Constrain limits the names that it may sign: localhost, Domain and Permitted.
+	// Constrain adds name constraints that restrict the CA to localhost, Domain and Permitted.
 	Constrain bool
 	Permitted []string
 }
@@ -97,7 +97,7 @@ func ReadAuthority(p Pair) (*Authority, error) {
 	return &Authority{cert: cert, key: key}, nil
 }
 
-// ParseKey returns the first private key of a PEM text.
+// ParseKey returns the first private key in the PEM-encoded data.
 func ParseKey(data []byte) (crypto.Signer, error) {
 	data = bytes.TrimLeft(data, "\ufeff \t\r\n")
 	for {
@@ -195,8 +195,8 @@ func (a *Authority) Mint(r Request) (Pair, error) {
 	return p, a.check(p, r.NotBefore)
 }
 
-// check verifies a new certificate, so that a name which the authority may not sign is
-// refused here and not by each peer.
+// check verifies a newly minted certificate, so that a name constraint violation is reported now
+// rather than later by every peer.
 func (a *Authority) check(p Pair, notBefore time.Time) error {
 	b, _ := pem.Decode(p.Cert)
 	c, err := x509.ParseCertificate(b.Bytes)
@@ -230,7 +230,8 @@ func sign(t, parent *x509.Certificate, key *ecdsa.PrivateKey, signer crypto.Sign
 	}, nil
 }
 
-// SerialNumber returns a random serial number of 127 bits, so that two authorities of one name never collide.
+// SerialNumber returns a random 127-bit serial number, so that even CAs with the same name never
+// issue duplicates.
 func SerialNumber() (*big.Int, error) {
 	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)) // RFC 5280, 4.1.2.2: at most 20 octets
 }

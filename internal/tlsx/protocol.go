@@ -12,14 +12,14 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Settings has the TLS settings of all protocols of one agent.
+// Settings holds an agent's reloadable TLS state for each protocol.
 type Settings struct {
 	InternalRPC *Protocol
 	HTTPS       *Protocol
 	GRPC        *Protocol
 }
 
-// New loads and checks the files of cfg. Errors name the wrong file or key.
+// New loads and validates the files named in cfg. Errors identify the offending file or setting.
 func New(cfg Config) (*Settings, error) {
 	s := &Settings{
 		InternalRPC: &Protocol{kind: kind{block: "tls.internal_rpc", anyName: true, asks: true}},
@@ -32,8 +32,8 @@ func New(cfg Config) (*Settings, error) {
 	return s, nil
 }
 
-// Reload loads cfg and its files for new handshakes. After an error nothing has
-// changed.
+// Reload loads cfg and its files and applies them to new handshakes. On error, the previous
+// settings stay in effect.
 func (s *Settings) Reload(cfg Config) error {
 	cfg.Domain = strings.ToLower(strings.Trim(cfg.Domain, "."))
 	now := time.Now()
@@ -61,7 +61,7 @@ func (s *Settings) Warnings() []string {
 	return all
 }
 
-// Protocol has the TLS settings of one protocol. A nil Protocol has no TLS.
+// Protocol provides the TLS configurations for one protocol. A nil Protocol means TLS is disabled.
 type Protocol struct {
 	kind kind
 	now  atomic.Pointer[current]
@@ -91,7 +91,7 @@ func (d *Protocol) VerifyIncoming() bool { return d.load().part.VerifyIncoming }
 // Outgoing reports whether outgoing connections use TLS.
 func (d *Protocol) Outgoing() bool { return d.load().part.VerifyOutgoing }
 
-// Expiry returns when the certificate in cert_file ends; false without one.
+// Expiry returns the expiry time of the certificate in cert_file, or false if there is none.
 func (d *Protocol) Expiry() (time.Time, bool) {
 	l := d.load()
 	if l.cert == nil {
@@ -100,8 +100,8 @@ func (d *Protocol) Expiry() (time.Time, bool) {
 	return l.cert.Leaf.NotAfter, true
 }
 
-// ServerName returns the name in the certificates of a datacenter's servers; "" is this
-// agent's datacenter.
+// ServerName returns the name that a datacenter's server certificates must carry. An empty
+// argument means the local datacenter.
 func (d *Protocol) ServerName(datacenter string) string {
 	l := d.load()
 	if datacenter == "" {
@@ -114,11 +114,11 @@ func (c *Config) serverName(datacenter string) string {
 	return "server." + strings.ToLower(datacenter) + "." + c.Domain
 }
 
-// Server returns a configuration for incoming connections that follows every Reload.
-// protocols are offered by ALPN.
+// Server returns a configuration for incoming connections that picks up every Reload. The given
+// protocols are offered through ALPN.
 func (d *Protocol) Server(protocols ...string) *tls.Config {
 	return &tls.Config{
-		// GetConfigForClient returns the configuration that is used.
+		// The effective settings come from GetConfigForClient.
 		MinVersion: tls.VersionTLS12,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			l := d.load()
@@ -135,7 +135,7 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 				CipherSuites: l.suites,
 				ClientCAs:    l.roots,
 				NextProtos:   protocols,
-				// A resumed session would keep what was verified before a Reload.
+				// A resumed session would skip verification against reloaded settings.
 				SessionTicketsDisabled: true,
 			}
 			autoEncrypt := d.kind.anyName && l.cfg.Mesh.VerifyAgent != nil
@@ -158,10 +158,10 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 	}
 }
 
-// Client returns a configuration for an outgoing connection. The name is verified,
-// except between agents while verify_server_hostname is off. Without ca_file and
-// ca_path every peer is refused. The configuration follows Reload, except for the
-// lowest version and the suites.
+// Client returns a configuration for an outgoing connection. It verifies serverName, except
+// between agents when verify_server_hostname is off. If neither ca_file nor ca_path is set,
+// every peer is rejected. The configuration picks up each Reload, except for the minimum version
+// and the cipher suites.
 func (d *Protocol) Client(serverName string) *tls.Config {
 	l := d.load()
 	return &tls.Config{
@@ -174,8 +174,8 @@ func (d *Protocol) Client(serverName string) *tls.Config {
 			}
 			return new(tls.Certificate), nil
 		},
-		// VerifyConnection verifies instead, so that the authorities follow Reload and
-		// the name is optional.
+		// Verification is done in VerifyConnection instead, so that it uses reloaded CAs and can
+		// skip the hostname check.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			return d.load().verifyDialed(d.kind, cs, serverName, time.Now())
@@ -183,14 +183,13 @@ func (d *Protocol) Client(serverName string) *tls.Config {
 	}
 }
 
-// Service returns a configuration for a connection to a service that is not an agent.
-// It presents this agent's certificate. The service's certificate must come from the
-// protocol's authorities, or from the system's if there are none. The configuration
-// does not follow Reload, so call Service for each connection. The caller adds the name
-// and may change it.
+// Service returns a configuration for connecting to a service other than an agent. It presents
+// this agent's certificate and verifies the service against the protocol's CAs, or the system
+// roots if there are none. The configuration does not pick up Reload, so call Service for each
+// connection. The caller sets ServerName and may modify the result.
 func (d *Protocol) Service() *tls.Config { return d.load().service() }
 
-// ForService reads the files of a part, and returns what Protocol.Service would for them.
+// ForService is like Protocol.Service but loads the CAs and certificate from the files in part.
 func ForService(part Part) (*tls.Config, error) {
 	roots, err := authorities(part, time.Now())
 	if err != nil {
@@ -203,17 +202,17 @@ func ForService(part Part) (*tls.Config, error) {
 func (l *current) service() *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: l.roots}
 	if cert := l.own(); cert != nil {
-		// Present it also to services that do not list its authority: they decide whom
-		// they accept, and report it.
+		// Present the certificate even if the service does not list its CA as acceptable, so that
+		// the service makes the decision and reports it.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
 	}
 	return c
 }
 
-// RequireServer returns an error if the peer of an incoming connection is not a server
-// of this datacenter: its certificate must come from an authority and have the name
-// server.DATACENTER.DOMAIN. Clients have certificates of the same authority, and must
-// not speak raft.
+// RequireServer returns an error unless the peer of an incoming connection is a server in the
+// local datacenter: its certificate must be signed by a trusted CA and be valid for
+// server.DATACENTER.DOMAIN. The name matters because client agents have certificates from the
+// same CA but must not speak raft.
 func (d *Protocol) RequireServer(cs tls.ConnectionState) error {
 	return d.load().verifyServer(cs, time.Now())
 }

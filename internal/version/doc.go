@@ -1,3 +1,2 @@
-// Package version has the version of this binary, which the linker sets (see the
-// Makefile).
+// Package version reports the binary's version, which is set at link time (see the Makefile).
 package version

@@ -5,19 +5,19 @@ import "strings"
 // Set by -ldflags -X. They are variables because the linker cannot set constants;
 // nothing else may write them.
 var (
-	// Version is a semantic version. Clients take its major and minor number for the
-	// version of the API, so they follow the compatible reference.
+	// Version is the semantic version. Clients treat its major and minor numbers as the API
+	// version, so they match the Consul release that this program is compatible with.
 	Version = "1.21.0"
-	// Prerelease is "dev" or "rc1"; "" for a release.
+	// Prerelease is a suffix such as "dev" or "rc1", or empty for a release.
 	Prerelease = "dev"
-	// Revision is the commit of the build, or "".
+	// Revision is the commit that the binary was built from, or empty if unknown.
 	Revision = ""
-	// BuildDate is the time of that commit in RFC 3339, so that builds of one commit
-	// are identical; the zero time if it is unknown.
+	// BuildDate is the commit time of Revision in RFC 3339 format, which keeps builds
+	// reproducible. If unknown, it is a placeholder date in 1970.
 	BuildDate = "1970-01-01T00:00:01Z"
 )
 
-// Human returns the version for people, 1.21.0-dev.
+// Human returns the version for display, such as "1.21.0-dev".
 func Human() string {
 	if Prerelease == "" {
 		return Version
@@ -25,8 +25,8 @@ func Human() string {
 	return Version + "-" + Prerelease
 }
 
-// Build returns the version with its revision, 1.21.0:0a1b2c3d, as in gossip tags and
-// /v1/agent/self.
+// Build returns the version and short revision, such as "1.21.0:0a1b2c3d", as used in gossip tags
+// and /v1/agent/self.
 func Build() string { return Human() + ":" + shortRevision() }
 
 func shortRevision() string {

@@ -1,4 +1,4 @@
-// Package watch polls a query of the HTTP API by blocking queries, and calls a handler
-// when the result changes: a program that reads it as JSON, or a URL. The watch command
-// and the watches of an agent's configuration use it.
+// Package watch follows an HTTP API endpoint with blocking queries and calls a handler when
+// the result changes. The handler is a program or a URL, which receives the result as JSON.
+// The package backs both the watch command and the watches in an agent's configuration.
 package watch

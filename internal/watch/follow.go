@@ -13,36 +13,37 @@ import (
 )
 
 const (
-	// firstRetry is the pause after the first failure: an election is over by then.
+	// firstRetry is the initial backoff after a failure, long enough for a leader election.
 	firstRetry = time.Second
-	// lastRetry is the longest pause, so that a watch works again soon after an outage.
+	// lastRetry is the maximum backoff, so that a watch recovers soon after an outage.
 	lastRetry = 30 * time.Second
 )
 
-// Calls are the callbacks of Follow. They never run at the same time.
+// Calls holds the callbacks for Follow. They are never called concurrently.
 type Calls struct {
-	// Changed receives the first result and each one that differs from the one before.
-	// An error ends the watch.
+	// Changed is called with the first result and whenever the result changes. Returning an
+	// error stops the watch.
 	Changed func(ctx context.Context, index uint64, value any) error
-	// Failed receives the error of a query and the pause before the next attempt. An
-	// error ends the watch; optional.
+	// Failed is called with a query's error and the delay before the retry. Returning an error
+	// stops the watch. Optional.
 	Failed func(err error, again time.Duration) error
-	// CheckRights passes a CutError to Failed instead of an answer that ACLs have cut to Changed.
+	// CheckRights withholds a result from Changed if ACLs have removed items from it, and reports
+	// a CutError to Failed instead.
 	CheckRights bool
-	// Token returns a context that ends when the client's token changes; optional. The query
-	// is then repeated at once.
+	// Token returns a context that is canceled when the client's token changes, which restarts
+	// the query immediately. Optional.
 	Token func() context.Context
 }
 
-// NoEvents reports whether value is an empty list of events. Handlers are not called
-// for it: an event watch starts with one.
+// NoEvents reports whether value is an empty event list. An event watch starts with such a
+// result, and handlers should not be run for it.
 func NoEvents(value any) bool {
 	events, ok := value.([]*api.UserEvent)
 	return ok && len(events) == 0
 }
 
-// Follow repeats the query until ctx ends, or a callback returns an error, which it
-// returns.
+// Follow runs q repeatedly as a blocking query. It returns the first error from a callback, or
+// nil when ctx is done.
 func Follow(ctx context.Context, client *api.Client, q Query, calls Calls) error {
 	f := &follower{client: client, query: q, calls: calls, retry: firstRetry, token: context.Background()}
 	for ctx.Err() == nil {
@@ -61,20 +62,20 @@ type follower struct {
 
 	token  context.Context // see Calls.Token
 	index  uint64
-	last   any  // the last value for Changed
-	called bool // Changed was called
-	cut    bool // the last answer was cut by ACLs
+	last   any  // last value passed to Changed
+	called bool // Changed has been called at least once
+	cut    bool // the last result caused a CutError
 	retry  time.Duration
 }
 
 // step performs one query, and calls Changed or waits after a failure.
 func (f *follower) step(life context.Context) error {
-	events := f.query.Type == "event" // their indexes are in no order, and 0 would repeat them
+	events := f.query.Type == "event" // event indexes are unordered, and resetting to 0 would replay events
 	if f.calls.Token != nil {
 		if token := f.calls.Token(); token != f.token {
 			f.token, f.retry = token, firstRetry
 			if !events {
-				f.index = 0 // another token may see other items at the same index
+				f.index = 0 // the new token may see different items at the same index
 			}
 		}
 	}
@@ -92,18 +93,18 @@ func (f *follower) step(life context.Context) error {
 		return nil
 	}
 	if _, cut := errors.AsType[*CutError](err); cut && !events {
-		f.cut, f.index = true, 0 // rights may return without a new index
+		f.cut, f.index = true, 0 // permissions can be restored without the index changing
 	}
 	if err != nil {
 		return f.fail(ctx, err)
 	}
 	if f.cut {
 		f.cut = false
-		return nil // the rights may have returned only after the answer was read
+		return nil // query again: this result may predate the restored permissions
 	}
 	f.retry = firstRetry
 	if f.index = max(now, 1); now < before && !events {
-		f.index = 0 // the servers' state is another one: ask for all of it
+		f.index = 0 // the index went backwards, so the servers' state was replaced; start over
 	}
 	if unchanged {
 		return nil

@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	// IndexVariable is the environment variable in which a program finds the index.
+	// IndexVariable is the environment variable that passes the index to a Program.
 	IndexVariable = "CONSUL_INDEX"
-	// indexHeader is where a URL finds it.
+	// indexHeader is the request header that passes the index to a URL handler.
 	indexHeader = "X-Consul-Index"
-	// DefaultTimeout is the known limit for a URL to answer in.
+	// DefaultTimeout is the default timeout for a URL handler, the same as Consul's.
 	DefaultTimeout = 10 * time.Second
-	// grace is how long a program's output is still read after it has ended or was
-	// killed: children of it may hold the pipe open for ever.
+	// grace is how long to keep reading a program's output after it exits or is killed. Its
+	// children could otherwise hold the pipe open forever.
 	grace = time.Second
-	// maxAnswer is how much of a URL's answer is read: enough to say what is wrong.
+	// maxAnswer is how much of a URL handler's response is read, enough for an error message.
 	maxAnswer = 64 << 10
-	// shell runs commands that are one line of text, unless SHELL names another one.
+	// shell is the shell to use if $SHELL is not set.
 	shell = "/bin/sh"
 )
 
-// Shell is the command that has a shell run a line of text.
+// Shell returns the arguments that run line in the user's shell.
 func Shell(line string) []string {
 	path := os.Getenv("SHELL")
 	if path == "" {
@@ -41,9 +41,9 @@ func Shell(line string) []string {
 	return []string{path, "-c", line}
 }
 
-// Command makes a command of at least one argument that is killed when ctx ends,
-// with all that it has started. What it leaves behind keeps nobody waiting: Run
-// returns exec.ErrWaitDelay then.
+// Command returns a command for args, which must not be empty. Its whole process group is killed
+// when ctx is done. If leftover children keep its output open, Run returns exec.ErrWaitDelay
+// rather than waiting for them.
 func Command(ctx context.Context, args []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -52,15 +52,15 @@ func Command(ctx context.Context, args []string) *exec.Cmd {
 	return cmd
 }
 
-// Program is a handler that is started for each change, and gets the answer as
-// JSON on its standard input.
+// Program is a handler that runs a command for each change, with the result as JSON on its
+// standard input.
 type Program struct {
 	Args     []string
 	Out, Err io.Writer
 }
 
-// Run waits until the program has ended. When ctx ends it is killed, with all
-// that it has started.
+// Run runs the program and waits for it to exit. If ctx is done first, the program and its
+// children are killed.
 func (p *Program) Run(ctx context.Context, index uint64, value any) error {
 	if len(p.Args) == 0 {
 		return errors.New("the watch handler has no program to run: set args")
@@ -72,24 +72,24 @@ func (p *Program) Run(ctx context.Context, index uint64, value any) error {
 	cmd := Command(ctx, p.Args)
 	cmd.Env = append(os.Environ(), IndexVariable+"="+strconv.FormatUint(index, 10))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(text), p.Out, p.Err
-	// A background child that holds the pipe is no fault of a program that ended well.
+	// It is not an error if the program succeeded but a background child still holds the pipe.
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return err
 	}
 	return nil
 }
 
-// URL is a handler that the answer is sent to as JSON.
+// URL is a handler that sends each result as JSON in an HTTP request.
 type URL struct {
 	Path          string
-	Method        string // "" = POST
+	Method        string // defaults to POST
 	Header        map[string][]string
-	Timeout       time.Duration // 0 = DefaultTimeout
+	Timeout       time.Duration // defaults to DefaultTimeout
 	TLSSkipVerify bool
-	Out           io.Writer // gets what the URL answers
+	Out           io.Writer // optional; receives the response body
 }
 
-// Run sends the answer once. An answer that is no success is an error.
+// Run sends value once, without retrying. A status of 300 or above is an error.
 func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 	text, err := encode(value)
 	if err != nil {

@@ -9,28 +9,28 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// Query says what to follow. Which fields count depends on Type.
+// Query describes what to watch. Type determines which of the other fields apply.
 type Query struct {
 	Type        string // one of Types
-	Datacenter  string // "" = the agent's own
-	Token       string // "" = the client's
+	Datacenter  string // defaults to the local datacenter
+	Token       string // defaults to the client's token
 	Stale       bool   // any server may answer
 	Key         string
 	Prefix      string
 	Service     string
 	Tags        []string // an instance must have all of them
 	PassingOnly bool
-	State       string // of checks: passing, warning, critical or any
-	Name        string // of events; "" = all
-	Filter      string // an expression over what is answered
+	State       string // check status: passing, warning, critical or any
+	Name        string // event name; empty matches all events
+	Filter      string // filter expression applied to the results
 }
 
-// Types are all there are, in the order in which they are documented.
+// Types returns the supported watch types, in documentation order.
 func Types() []string {
 	return []string{"key", "keyprefix", "services", "nodes", "service", "checks", "event", "connect_roots", "connect_leaf"}
 }
 
-// Check says what is missing or contradicts itself.
+// Check returns an error if q has missing, conflicting or inapplicable parameters.
 func (q *Query) Check() error {
 	switch q.Type {
 	case "":
@@ -77,7 +77,7 @@ func (q *Query) Check() error {
 
 func (q *Query) certificates() bool { return q.Type == "connect_roots" || q.Type == "connect_leaf" }
 
-// fetch asks once, and waits at the server until the answer is newer than after.
+// fetch performs one blocking query with the given wait index and returns the result and its index.
 func (q *Query) fetch(ctx context.Context, client *api.Client, after uint64) (any, uint64, error) {
 	opts := (&api.QueryOptions{
 		Datacenter: q.Datacenter, Token: q.Token, AllowStale: q.Stale, Filter: q.Filter, WaitIndex: after,
@@ -111,7 +111,7 @@ func (q *Query) fetch(ctx context.Context, client *api.Client, after uint64) (an
 	events, meta, err := client.Event().List(q.Name, opts)
 	for i, e := range events {
 		if client.Event().IDToIndex(e.ID) == after {
-			events = events[i+1:] // the others were told before
+			events = events[i+1:] // earlier events have already been delivered
 			break
 		}
 	}

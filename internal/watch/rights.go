@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// CutError reports an answer that is incomplete because of the token's rights.
+// CutError reports that a result is incomplete because the token lacks a permission.
 type CutError struct{ Lacks acl.Permission }
 
 func (e *CutError) Error() string {
@@ -21,11 +21,11 @@ func (e *CutError) Error() string {
 		"Give the watch a token with this permission (its own, or the agent's default token), or restart the watch to accept fewer items", e.Lacks)
 }
 
-// checkRights returns a CutError if the token may no longer read an item of the last answer, or
-// may read nothing that the query asks for.
+// checkRights returns a CutError if the token can no longer read an item in the previous result,
+// or cannot read anything that the query asks for.
 //
-// The header X-Consul-Results-Filtered-By-ACLs cannot decide this: the anonymous token does not
-// get it, and a token that is meant to see only a part always does.
+// The X-Consul-Results-Filtered-By-ACLs header is no use here: it is never sent for the anonymous
+// token, and always sent for a token that is deliberately limited to some of the items.
 func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value any) error {
 	if events, _ := value.([]*api.UserEvent); len(events) > 0 {
 		return nil // new events do not replace earlier ones
@@ -56,8 +56,9 @@ func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value
 	return nil
 }
 
-// unsupported reports whether asking again cannot help: agent or server are of an earlier
-// release, or the endpoint is blocked. The watch must go on working then.
+// unsupported reports whether err means that the permission check is permanently unavailable,
+// because the agent or server is an older release or the endpoint is blocked. The watch must then
+// continue without the check.
 func unsupported(err error) bool {
 	status, ok := errors.AsType[api.StatusError](err)
 	return ok && status.Code < http.StatusInternalServerError && status.Code != http.StatusTooManyRequests && !strings.Contains(status.Body, "ACL not found")
@@ -71,7 +72,7 @@ func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
 func (q *Query) needs() []acl.Permission {
 	anyNode := read(acl.Node, "", acl.AnyName)
 	switch {
-	case q.Type == "key", q.certificates(): // refused, not filtered
+	case q.Type == "key", q.certificates(): // these are denied outright rather than filtered
 		return nil
 	case q.Type == "keyprefix":
 		return []acl.Permission{read(acl.Key, strings.TrimPrefix(q.Prefix, "/"), acl.AnyName)}
@@ -87,7 +88,7 @@ func (q *Query) needs() []acl.Permission {
 	return []acl.Permission{anyNode}
 }
 
-// shown returns the permissions that the items of an answer have required.
+// shown returns the permissions needed to read the items in a result.
 func shown(value any) map[acl.Permission]bool {
 	out := map[acl.Permission]bool{}
 	add := func(r acl.Resource, name string) {

@@ -1,3 +1,3 @@
-// Package api names what the tests of the official Go client need that the agent does
-// not have. scripts/interop-api.sh runs those tests.
+// Package api lists, in expected.txt, the official Go client's tests that fail because they need
+// features the agent lacks. scripts/interop-api.sh runs the client's test suite.
 package api

@@ -1,6 +1,5 @@
-// Package dns holds the agent against the DNS programs that people have: what asks it,
-// what forwards to it, and what takes its zone. Each test runs the real program from
-// the machine beside a real agent on loopback, and is skipped where there is none. It is
-// a module of its own so that the tests of everything do not run other people's
-// programs. It is for tests only.
+// Package dns tests the agent against common DNS software: clients, forwarders and
+// secondaries. Each test runs the installed program against a real agent on loopback, and
+// is skipped if the program is missing. The package is a separate module so that the main
+// test suite does not run third-party programs. It contains only tests.
 package dns

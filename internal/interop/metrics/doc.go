@@ -1,6 +1,6 @@
-// Package metrics holds the agent against the Prometheus that people install: promtool
-// judges the alerts and what the agent shows, and prometheus scrapes an agent, follows
-// its catalog and evaluates the alerts. The tests are skipped where there is none. It is
-// a module of its own so that the tests of everything do not run other people's
-// programs. It is for tests only.
+// Package metrics tests the agent against an installed Prometheus: promtool checks the alert
+// rules and the agent's metrics, and prometheus scrapes an agent, discovers targets from its
+// catalog and evaluates the alerts. The tests are skipped if Prometheus is missing. The package
+// is a separate module so that the main test suite does not run third-party programs. It
+// contains only tests.
 package metrics

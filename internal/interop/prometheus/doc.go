@@ -1,4 +1,4 @@
-// Package prometheus holds the agent against the service discovery of the real
-// Prometheus, its own Go package. It is a module of its own so that what
-// Prometheus needs stays out of the agent's go.mod. It is for tests only.
+// Package prometheus tests the agent against Prometheus's own service discovery package.
+// It is a separate module to keep Prometheus's dependencies out of the agent's go.mod.
+// It contains only tests.
 package prometheus

@@ -1,7 +1,7 @@
-// Package ui opens the web pages in a real browser, against a federation of two
-// datacenters made of the real binary.
+// Package ui tests the web UI in a real browser, against two federated datacenters that run
+// the real binary.
 //
-// It is a module of its own since it needs Chromium and its driver, which are
-// installed by `make interop-ui`; without them each test is skipped and says so.
-// Screenshots are left in build/ui at the top of the tree.
+// It is a separate module because it needs Chromium and its driver, which `make interop-ui`
+// installs; without them each test reports a skip. Screenshots are saved in build/ui at the
+// repository root.
 package ui
