@@ -9,11 +9,11 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Admit validates a user's change before the leader proposes it: put is the prepared entry, or
-// nil if the entry is deleted.
+// Admit validates a user's change before the leader proposes it. The put argument is the
+// prepared entry, or nil if the entry is being deleted.
 //
-// These rules are not part of Prepare and Check. Earlier releases stored entries that break
-// them, and such entries must still be replayed and replicated.
+// These rules are separate from Prepare and Check because earlier releases stored entries that
+// violate them, and such entries must still be replayed and replicated.
 func Admit(s Set, kind, name string, put *Entry) error {
 	if kind == KindServiceDefaults && put != nil {
 		if err := checkUpstreamRates(put.Meta); err != nil {
@@ -60,7 +60,7 @@ func checkLayer7(s Set, e *Entry) error {
 	return nil
 }
 
-// DropIDs removes the IDs and times that the older endpoints gave to the sources.
+// DropIDs clears the IDs and timestamps that the legacy intention endpoints set on the sources.
 func (s *ServiceIntentions) DropIDs() {
 	for _, src := range s.Sources {
 		if src != nil {

@@ -14,8 +14,8 @@ const (
 	suffixOfGate = "-gateway"
 )
 
-// Central reports whether proxy-defaults and service-defaults apply to an instance, and
-// returns the service whose defaults apply. For a proxy that is its destination.
+// Central reports whether proxy-defaults and service-defaults apply to svc, and returns the
+// name of the service whose defaults apply: a proxy's destination, or the gateway itself.
 func Central(svc *catalog.Service) (of string, is bool) {
 	switch {
 	case svc.Kind == kindProxy:
@@ -26,9 +26,9 @@ func Central(svc *catalog.Service) (of string, is bool) {
 	return "", false
 }
 
-// Merge returns a proxy or gateway with the settings of service-defaults and
-// proxy-defaults. Its own settings have precedence, then those of the service. Other
-// services are returned unchanged. svc is not modified.
+// Merge returns a copy of the proxy or gateway svc with the central defaults applied. Settings
+// in svc take precedence over service-defaults, which take precedence over proxy-defaults.
+// Services of other kinds are returned unchanged.
 func Merge(svc *catalog.Service, get func(kind, name string) *Entry) *catalog.Service {
 	of, is := Central(svc)
 	if !is {
@@ -64,7 +64,7 @@ func Merge(svc *catalog.Service, get func(kind, name string) *Entry) *catalog.Se
 	return &out
 }
 
-// mergedConfig merges the Config of a proxy.
+// mergedConfig returns a proxy's Config map with the service and proxy defaults filled in.
 func mergedConfig(given map[string]any, own *ServiceDefaults, all *ProxyDefaults) map[string]any {
 	out := maps.Clone(all.Config)
 	if out == nil {
@@ -140,7 +140,7 @@ func mergedUpstream(given any, own *ServiceDefaults, all *ProxyDefaults, get fun
 	return out
 }
 
-// config returns the upstream settings that belong into the Config of an upstream.
+// config returns u's settings as entries for the free-form Config map of a proxy upstream.
 func (u *Upstream) config() map[string]any {
 	out := map[string]any{}
 	for key, v := range map[string]string{
@@ -172,8 +172,8 @@ func first(texts ...string) string {
 	return ""
 }
 
-// overlay merges objects; earlier ones have precedence. If all are empty, it returns the
-// first one.
+// overlay merges maps, with earlier maps taking precedence. If all are empty, it returns the
+// first.
 func overlay(objects ...map[string]any) map[string]any {
 	out := map[string]any{}
 	for i := len(objects) - 1; i >= 0; i-- {
@@ -185,11 +185,11 @@ func overlay(objects ...map[string]any) map[string]any {
 	return out
 }
 
-// toMap converts a part of an entry to its JSON form, without null values.
+// toMap converts part of an entry to a generic JSON object, omitting top-level null values.
 func toMap(v any) map[string]any {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return nil // parts of entries came as JSON
+		return nil // not expected: entries contain only JSON-compatible values
 	}
 	var out map[string]any
 	if json.Unmarshal(text, &out) != nil {

@@ -10,8 +10,8 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Duration is encoded as a string such as "15s". Other fields use time.Duration, which is
-// encoded in nanoseconds, as in Consul.
+// Duration is a time.Duration that is encoded in JSON as a string such as "15s". Fields of type
+// time.Duration are encoded as nanoseconds instead, as in Consul.
 type Duration time.Duration
 
 // MarshalJSON implements json.Marshaler.
@@ -39,18 +39,18 @@ type ServiceResolver struct {
 	LoadBalancer         *LoadBalancer       `json:",omitempty"`
 }
 
-// Parts of router, splitter and resolver.
+// Types nested in router, splitter and resolver entries.
 type (
-	// Route is a rule of a router.
+	// Route sends the requests selected by Match to Destination.
 	Route struct {
 		Match       *RouteMatch       `json:",omitempty"`
 		Destination *RouteDestination `json:",omitempty"`
 	}
-	// RouteMatch selects requests.
+	// RouteMatch selects the requests that a Route applies to.
 	RouteMatch struct {
 		HTTP *RouteHTTP `json:",omitempty"`
 	}
-	// RouteHTTP selects HTTP requests.
+	// RouteHTTP matches HTTP requests by path, header, query parameter and method.
 	RouteHTTP struct {
 		PathExact       string       `json:",omitempty"`
 		PathPrefix      string       `json:",omitempty"`
@@ -77,7 +77,7 @@ type (
 		Exact   string `json:",omitempty"`
 		Regex   string `json:",omitempty"`
 	}
-	// RouteDestination is the destination of a route.
+	// RouteDestination specifies where matching requests are sent, and their timeouts and retries.
 	RouteDestination struct {
 		Service               string         `json:",omitempty"`
 		ServiceSubset         string         `json:",omitempty"`
@@ -93,13 +93,13 @@ type (
 		RequestHeaders        *HeaderChanges `json:",omitempty"`
 		ResponseHeaders       *HeaderChanges `json:",omitempty"`
 	}
-	// HeaderChanges modify headers.
+	// HeaderChanges lists the HTTP headers to add, set or remove.
 	HeaderChanges struct {
 		Add    map[string]string `json:",omitempty"`
 		Set    map[string]string `json:",omitempty"`
 		Remove []string          `json:",omitempty"`
 	}
-	// Split is the share of one destination.
+	// Split assigns a percentage of the traffic to one service or subset.
 	Split struct {
 		Weight          float32
 		Service         string         `json:",omitempty"`
@@ -114,7 +114,7 @@ type (
 		Filter      string `json:",omitempty"`
 		OnlyPassing bool   `json:",omitempty"`
 	}
-	// Redirect replaces the service by another one.
+	// Redirect resolves a service to a different service, subset, datacenter or peer.
 	Redirect struct {
 		Service       string `json:",omitempty"`
 		ServiceSubset string `json:",omitempty"`
@@ -124,7 +124,7 @@ type (
 		Peer          string `json:",omitempty"`
 		SamenessGroup string `json:",omitempty"`
 	}
-	// Failover lists the alternatives if no instance is healthy.
+	// Failover specifies where to send traffic when a service has no healthy instances.
 	Failover struct {
 		Service       string           `json:",omitempty"`
 		ServiceSubset string           `json:",omitempty"`
@@ -134,7 +134,7 @@ type (
 		Policy        *FailoverPolicy  `json:",omitempty"`
 		SamenessGroup string           `json:",omitempty"`
 	}
-	// FailoverTarget is one alternative.
+	// FailoverTarget identifies one destination to fail over to.
 	FailoverTarget struct {
 		Service       string `json:",omitempty"`
 		ServiceSubset string `json:",omitempty"`
@@ -143,7 +143,7 @@ type (
 		Datacenter    string `json:",omitempty"`
 		Peer          string `json:",omitempty"`
 	}
-	// FailoverPolicy sets the order of the alternatives.
+	// FailoverPolicy determines the order in which failover targets are tried.
 	FailoverPolicy struct {
 		Mode    string   `json:",omitempty"`
 		Regions []string `json:",omitempty"`
@@ -159,16 +159,16 @@ type (
 		LeastRequestConfig *LeastRequestConfig `json:",omitempty"`
 		HashPolicies       []HashPolicy        `json:",omitempty"`
 	}
-	// RingHashConfig configures the policy ring_hash.
+	// RingHashConfig configures the ring_hash load balancing policy.
 	RingHashConfig struct {
 		MinimumRingSize uint64 `json:",omitempty"`
 		MaximumRingSize uint64 `json:",omitempty"`
 	}
-	// LeastRequestConfig configures the policy least_request.
+	// LeastRequestConfig configures the least_request load balancing policy.
 	LeastRequestConfig struct {
 		ChoiceCount uint32 `json:",omitempty"`
 	}
-	// HashPolicy selects what is hashed.
+	// HashPolicy selects the request attribute used for hash-based load balancing.
 	HashPolicy struct {
 		Field        string        `json:",omitempty"`
 		FieldValue   string        `json:",omitempty"`
@@ -176,7 +176,7 @@ type (
 		SourceIP     bool          `json:",omitempty"`
 		Terminal     bool          `json:",omitempty"`
 	}
-	// CookieConfig configures a generated cookie.
+	// CookieConfig configures the cookie that a proxy generates for session affinity.
 	CookieConfig struct {
 		Session bool          `json:",omitempty"`
 		TTL     time.Duration `json:",omitempty"`
@@ -282,7 +282,7 @@ func countBool(b bool) int {
 	return 0
 }
 
-// weightScale is 100 because weights have two decimals.
+// weightScale converts split weights, which have two decimal places, to integers.
 const weightScale = 100
 
 func (s *ServiceSplitter) normalize() {

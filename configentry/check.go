@@ -30,8 +30,8 @@ func Protocol(s Set, service string) string {
 	return "tcp"
 }
 
-// Check validates a set after an entry was written or deleted. The discovery chains that
-// use the entry, and all ingress gateways, must be consistent.
+// Check validates s after the named entry has been written or deleted. The discovery chains
+// that use the entry, and all ingress gateways, must remain consistent.
 func Check(s Set, kind, name string) error {
 	switch kind {
 	case KindIngressGateway:
@@ -86,10 +86,10 @@ type chain struct {
 	name     string
 	protocol string
 	visited  map[string]bool  // services in the chain
-	splits   map[string]visit // state of each splitter
+	splits   map[string]visit // traversal state of each splitter, by service name
 }
 
-// visit is the state of a splitter during the traversal. Each is followed once.
+// visit is a splitter's traversal state, used to detect cycles and visit each splitter once.
 type visit uint8
 
 const (
@@ -123,8 +123,8 @@ func (c *chain) walk() error {
 	return nil
 }
 
-// follow continues with a service: with its splitter if subset is "", and then with its
-// resolver.
+// follow validates the chain from service onward: first the service's splitter, unless a subset
+// is given, and then the resolvers it leads to.
 func (c *chain) follow(service, subset string) error {
 	c.visited[service] = true
 	if p := Protocol(c.set, service); p != c.protocol {

@@ -99,7 +99,7 @@ func (d *decoder) err() error {
 // foldKey returns the same string for a key in CamelCase and in snake_case.
 func foldKey(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
 
-// fieldsOf returns the indexes of a struct's fields by folded name and by the tag alias.
+// fieldsOf maps each field's folded name, and its alias tag if any, to the field's index in t.
 func fieldsOf(t reflect.Type) map[string]int {
 	out := make(map[string]int, t.NumField())
 	for i := range t.NumField() {
@@ -111,14 +111,14 @@ func fieldsOf(t reflect.Type) map[string]int {
 	return out
 }
 
-// into sets to to the value v. It accepts the forms that Consul accepts, such as a number
-// as a string, or one item instead of a list.
+// into decodes v into the destination value. Like Consul, it accepts loosely typed input, such
+// as a quoted number or a single item in place of a list.
 func (d *decoder) into(to reflect.Value, v any, path string) {
 	if v == nil {
 		return
 	}
 	if l, ok := v.([]any); ok && len(l) == 1 && to.Kind() != reflect.Slice && to.Kind() != reflect.Interface {
-		v = l[0] // a block of HCL
+		v = l[0] // an HCL block arrives as a one-element list
 	}
 	switch to.Type() {
 	case reflect.TypeFor[time.Duration](), reflect.TypeFor[Duration]():
@@ -259,7 +259,8 @@ func (d *decoder) scalar(to reflect.Value, v any, path string) {
 	}
 }
 
-// whole removes the fraction or exponent of a whole number such as 5.0 or 1e3.
+// whole rewrites an integral value such as 5.0 or 1e3 as a plain integer. Other text is
+// returned unchanged.
 func whole(text string) string {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, ".eE") && f == float64(int64(f)) {
 		return strconv.FormatInt(int64(f), 10)

@@ -41,9 +41,10 @@ type ProxyDefaults struct {
 	PrioritizeByLocality *ByLocality      `json:",omitempty"`
 }
 
-// Parts of the defaults. docs/mesh.md lists those that the built-in proxy obeys.
+// Types nested in service-defaults and proxy-defaults entries. See docs/mesh.md for the
+// settings that the built-in proxy honors.
 type (
-	// TransparentProxy configures transparent proxies.
+	// TransparentProxy configures proxies that intercept a service's outbound traffic.
 	TransparentProxy struct {
 		OutboundListenerPort int  `json:",omitempty"`
 		DialedDirectly       bool `json:",omitempty"`
@@ -57,7 +58,7 @@ type (
 		Checks bool         `json:",omitempty"`
 		Paths  []ExposePath `json:",omitempty"`
 	}
-	// ExposePath is an exposed path.
+	// ExposePath describes an HTTP path that a proxy serves without requiring mutual TLS.
 	ExposePath struct {
 		ListenerPort    int    `json:",omitempty"`
 		Path            string `json:",omitempty"`
@@ -87,7 +88,7 @@ type (
 		Overrides []*Upstream `json:",omitempty"`
 		Defaults  *Upstream   `json:",omitempty"`
 	}
-	// Upstream is a service that another service uses.
+	// Upstream configures a proxy's connections to an upstream service.
 	Upstream struct {
 		Name                       string              `json:",omitempty"`
 		Partition                  string              `json:",omitempty"`
@@ -107,7 +108,7 @@ type (
 		Addresses []string `json:",omitempty"`
 		Port      int      `json:",omitempty"`
 	}
-	// PassiveHealthCheck evaluates real traffic.
+	// PassiveHealthCheck configures the ejection of upstream instances that fail live requests.
 	PassiveHealthCheck struct {
 		Interval                           time.Duration `json:",omitempty"`
 		MaxFailures                        uint32
@@ -118,22 +119,22 @@ type (
 		MaxEjectionPercent                 *uint32        `json:",omitempty"`
 		BaseEjectionTime                   *time.Duration `json:",omitempty"`
 	}
-	// UpstreamLimits limit connections and requests.
+	// UpstreamLimits caps the concurrent connections and requests to an upstream.
 	UpstreamLimits struct {
 		MaxConnections        *int
 		MaxPendingRequests    *int
 		MaxConcurrentRequests *int
 		PassiveHealthCheck    *PassiveHealthCheck `json:",omitempty"`
 	}
-	// RateLimits limit requests.
+	// RateLimits configures rate limiting of a service's inbound requests.
 	RateLimits struct{ InstanceLevel InstanceLimits }
-	// InstanceLimits limit the requests to an instance.
+	// InstanceLimits sets the maximum request rate for each service instance.
 	InstanceLimits struct {
 		RequestsPerSecond int
 		RequestsMaxBurst  int
 		Routes            []RouteLimits
 	}
-	// RouteLimits limit the requests to some paths.
+	// RouteLimits sets the maximum request rate for matching paths.
 	RouteLimits struct {
 		PathExact, PathPrefix, PathRegex    string
 		RequestsPerSecond, RequestsMaxBurst int

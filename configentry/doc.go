@@ -1,7 +1,7 @@
-// Package configentry has the types of config entries, which are settings for all
-// instances of a service or for all services.
+// Package configentry defines config entries, which are settings that apply to all
+// instances of a service or to all services.
 //
-// It decodes entries in JSON and HCL, validates each one (Entry.Prepare), and validates
-// that they are consistent with each other (Check). Settings for the service mesh are
-// stored and returned but have no effect.
+// It decodes entries from JSON and HCL, validates each one (Entry.Prepare), and verifies
+// that they are consistent with each other (Check). Many service mesh settings are stored
+// and returned but have no effect; see docs/mesh.md.
 package configentry

@@ -34,20 +34,20 @@ const (
 	KindRequestLimit       = "control-plane-request-limit"
 )
 
-// Names of the entries of kinds with a single entry.
+// Fixed entry names for the kinds that allow only one entry.
 const (
 	ProxyDefaultsName    = "global"
 	MeshName             = "mesh"
 	ExportedServicesName = "default"
 )
 
-// Entry is one config entry.
+// Entry is a config entry of any kind, identified by its Kind and Name.
 type Entry struct {
 	Kind string
 	Name string
 	Body Body
 	Meta map[string]string `json:",omitempty"`
-	// Hash of all that users set.
+	// Hash is a digest of all user-settable fields, computed by Prepare.
 	Hash        uint64 `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -76,14 +76,14 @@ type Body struct {
 
 // definition is implemented by the bodies of all kinds.
 type definition interface {
-	// normalize converts equivalent values to one form.
+	// normalize converts the body's values to canonical form.
 	normalize()
 	// validate returns an error if a normalized body is invalid.
 	validate(e *Entry) error
 }
 
-// kind has functions to get and create the body of a kind. get returns nil if it is not
-// set.
+// kind provides access to the Body field for one kind of entry. Its get function returns nil
+// if that field is unset.
 type kind struct {
 	get  func(*Body) definition
 	make func(*Body) definition
@@ -142,7 +142,7 @@ func Kinds() []string { return slices.Sorted(maps.Keys(kinds())) }
 // enterpriseOnly reports whether a kind exists only in Consul Enterprise.
 func enterpriseOnly(kind string) bool { return kind == KindSamenessGroup || kind == KindRequestLimit }
 
-// CheckKind returns an error if a kind does not exist.
+// CheckKind returns an error if name is not a known config entry kind.
 func CheckKind(name string) error {
 	if _, ok := kinds()[name]; !ok && !enterpriseOnly(name) {
 		return fault.Newf(fault.Invalid, "invalid config entry kind: %s", name)
@@ -158,7 +158,7 @@ func (e *Entry) definition() definition {
 	return k.get(&e.Body)
 }
 
-// The methods of api.ConfigEntry, with which the official client can write an entry.
+// These getters implement api.ConfigEntry, so that the official client can write an Entry.
 func (e *Entry) GetKind() string            { return e.Kind }
 func (e *Entry) GetName() string            { return e.Name }
 func (e *Entry) GetPartition() string       { return "" }
@@ -167,7 +167,7 @@ func (e *Entry) GetMeta() map[string]string { return e.Meta }
 func (e *Entry) GetCreateIndex() uint64     { return e.CreateIndex }
 func (e *Entry) GetModifyIndex() uint64     { return e.ModifyIndex }
 
-// header has the fields that all kinds share, in the order of the API.
+// header holds the fields common to all kinds, in the order the API emits them.
 type header struct {
 	Kind        string
 	Name        string            `json:",omitempty"`
@@ -177,12 +177,12 @@ type header struct {
 	ModifyIndex uint64
 }
 
-// MarshalJSON encodes an entry as in the API: the fields of its kind and the common
-// fields in one object.
+// MarshalJSON encodes e in the API format: a single object containing both the kind-specific
+// and the common fields.
 func (e *Entry) MarshalJSON() ([]byte, error) {
 	h := header{e.Kind, e.Name, e.Meta, e.Hash, e.CreateIndex, e.ModifyIndex}
 	if e.Kind == KindMesh {
-		h.Name = "" // the API omits the name of the only entry
+		h.Name = "" // the API omits the name of the singleton mesh entry
 	}
 	front, err := json.Marshal(h)
 	if err != nil {
@@ -266,7 +266,7 @@ func (e *Entry) Prepare() error {
 const (
 	// maxName is twice the length limit of DNS names.
 	maxName = 512
-	// Bounds of metadata, as those of nodes and services.
+	// Metadata limits, the same as for nodes and services.
 	maxMetaPairs = 64
 	maxMetaKey   = 128
 	maxMetaValue = 512

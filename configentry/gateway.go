@@ -39,15 +39,15 @@ type BoundAPIGateway struct {
 	}
 }
 
-// Certificate has a certificate and key in PEM form, or their file names.
+// Certificate holds a certificate and its private key, either as PEM text or as file names.
 type Certificate struct {
 	Certificate string
 	PrivateKey  string
 }
 
-// Parts of the gateways.
+// Types nested in gateway entries.
 type (
-	// GatewayTLS configures TLS of a gateway.
+	// GatewayTLS configures TLS for a gateway or one of its listeners.
 	GatewayTLS struct {
 		Enabled       bool
 		SDS           *SDS     `json:",omitempty"`
@@ -55,7 +55,7 @@ type (
 		TLSMaxVersion string   `json:",omitempty"`
 		CipherSuites  []string `json:",omitempty"`
 	}
-	// SDS is a source of certificates.
+	// SDS identifies a certificate provided by an Envoy secret discovery service.
 	SDS struct {
 		ClusterName  string `json:",omitempty"`
 		CertResource string `json:",omitempty"`
@@ -64,14 +64,14 @@ type (
 	ServiceTLS struct {
 		SDS *SDS `json:",omitempty"`
 	}
-	// IngressLimits limit connections and requests.
+	// IngressLimits caps an ingress gateway's upstream connections and requests.
 	IngressLimits struct {
 		MaxConnections        *uint32
 		MaxPendingRequests    *uint32
 		MaxConcurrentRequests *uint32
 		PassiveHealthCheck    *PassiveHealthCheck `json:",omitempty"`
 	}
-	// IngressListener is a port of an ingress gateway.
+	// IngressListener configures a port on which an ingress gateway listens.
 	IngressListener struct {
 		Port     int
 		Protocol string
@@ -102,7 +102,7 @@ type (
 		KeyFile                string `json:",omitempty"`
 		SNI                    string `json:",omitempty"`
 	}
-	// APIListener is a port of an API gateway.
+	// APIListener configures a port on which an API gateway listens.
 	APIListener struct {
 		Name                string
 		Hostname            string
@@ -113,7 +113,7 @@ type (
 		Default             *APIPolicy `json:",omitempty"`
 		MaxRequestHeadersKB *uint32    `json:",omitempty"`
 	}
-	// APIListenerTLS configures TLS of an APIListener.
+	// APIListenerTLS configures TLS for an APIListener.
 	APIListenerTLS struct {
 		Certificates []Reference
 		SDS          *SDS     `json:",omitempty"`
@@ -121,13 +121,13 @@ type (
 		MinVersion   string   `json:",omitempty" alias:"tlsminversion"`
 		CipherSuites []string `json:",omitempty"`
 	}
-	// APIPolicy has requirements for requests.
+	// APIPolicy specifies the JWT requirements for requests to a listener.
 	APIPolicy struct {
 		JWT *JWTRequirement `json:",omitempty"`
 	}
 	// ExtAuthz enables external authorization.
 	ExtAuthz struct{ Enabled bool }
-	// Reference refers to another entry.
+	// Reference identifies another config entry, or a section of one.
 	Reference struct {
 		Kind        string
 		Name        string
@@ -135,9 +135,9 @@ type (
 		Partition   string `json:",omitempty"`
 		Namespace   string `json:",omitempty"`
 	}
-	// Status is the status of an entry.
+	// Status lists the conditions of a gateway or route. Clients cannot set it.
 	Status struct{ Conditions []Condition }
-	// Condition is a part of a status.
+	// Condition describes one aspect of a gateway's or route's state.
 	Condition struct {
 		Type, Status, Reason, Message string
 		Resource                      *Reference
@@ -227,7 +227,7 @@ func (g *APIGateway) normalize() {
 			}
 		}
 	}
-	g.Status = Status{} // read-only
+	g.Status = Status{} // clients cannot set the status
 }
 
 func (g *APIGateway) validate(*Entry) error {

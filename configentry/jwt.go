@@ -19,19 +19,19 @@ type JWTProvider struct {
 	CacheConfig      *JWTCache      `json:",omitempty"`
 }
 
-// Parts of a provider, and of what asks for one.
+// Types nested in jwt-provider entries and in the JWT requirements that refer to them.
 type (
-	// JSONWebKeySet has the keys of a provider: either Local or Remote.
+	// JSONWebKeySet specifies the source of a provider's keys. Exactly one field must be set.
 	JSONWebKeySet struct {
 		Local  *LocalKeys  `json:",omitempty"`
 		Remote *RemoteKeys `json:",omitempty"`
 	}
-	// LocalKeys are in the entry or in a file.
+	// LocalKeys is a key set supplied either inline or in a file.
 	LocalKeys struct {
 		JWKS     string `json:",omitempty"`
 		Filename string `json:",omitempty"`
 	}
-	// RemoteKeys are fetched from a URI.
+	// RemoteKeys is a key set fetched from a URI.
 	RemoteKeys struct {
 		URI                 string        `json:",omitempty"`
 		RequestTimeoutMs    int           `json:",omitempty"`
@@ -41,52 +41,52 @@ type (
 		RetryPolicy         *KeysRetry    `json:",omitempty"`
 		JWKSCluster         *KeysCluster  `json:",omitempty"`
 	}
-	// KeysRetry configures retries.
+	// KeysRetry configures how failed key set fetches are retried.
 	KeysRetry struct {
 		NumRetries         int          `json:",omitempty"`
 		RetryPolicyBackOff *KeysBackOff `json:",omitempty"`
 	}
-	// KeysBackOff configures the pause between retries.
+	// KeysBackOff configures the delay between attempts to fetch a key set.
 	KeysBackOff struct {
 		BaseInterval time.Duration `json:",omitempty"`
 		MaxInterval  time.Duration `json:",omitempty"`
 	}
-	// KeysCluster configures how the server with the keys is found.
+	// KeysCluster configures how proxies discover and connect to the JWKS server.
 	KeysCluster struct {
 		DiscoveryType   string        `json:",omitempty"`
 		TLSCertificates *KeysTLS      `json:",omitempty"`
 		ConnectTimeout  time.Duration `json:",omitempty"`
 	}
-	// KeysTLS configures its trusted authorities.
+	// KeysTLS specifies the CA certificates used to verify the JWKS server.
 	KeysTLS struct {
 		CaCertificateProviderInstance *KeysTLSProvider `json:",omitempty"`
 		TrustedCA                     *KeysTLSCA       `json:",omitempty"`
 	}
-	// KeysTLSProvider is a provider of certificates.
+	// KeysTLSProvider names the certificate provider instance that supplies CA certificates.
 	KeysTLSProvider struct {
 		InstanceName    string `json:",omitempty"`
 		CertificateName string `json:",omitempty"`
 	}
-	// KeysTLSCA is a certificate authority.
+	// KeysTLSCA supplies CA certificates inline, from a file or from an environment variable.
 	KeysTLSCA struct {
 		Filename            string `json:",omitempty"`
 		EnvironmentVariable string `json:",omitempty"`
 		InlineString        string `json:",omitempty"`
 		InlineBytes         []byte `json:",omitempty"`
 	}
-	// JWTLocation is where requests have the token. One field must be set.
+	// JWTLocation specifies where a request carries its token. Exactly one field must be set.
 	JWTLocation struct {
 		Header     *JWTHeader `json:",omitempty"`
 		QueryParam *JWTParam  `json:",omitempty"`
 		Cookie     *JWTParam  `json:",omitempty"`
 	}
-	// JWTHeader is a header.
+	// JWTHeader identifies the HTTP header that carries the token.
 	JWTHeader struct {
 		Name        string `json:",omitempty"`
 		ValuePrefix string `json:",omitempty"`
 		Forward     bool   `json:",omitempty"`
 	}
-	// JWTParam is a parameter or a cookie.
+	// JWTParam names the query parameter or cookie that carries the token.
 	JWTParam struct {
 		Name string `json:",omitempty"`
 	}
@@ -95,20 +95,20 @@ type (
 		HeaderName              string `json:",omitempty"`
 		PadForwardPayloadHeader bool   `json:",omitempty"`
 	}
-	// JWTCache configures the cache of tokens.
+	// JWTCache configures the cache of validated tokens.
 	JWTCache struct {
 		Size int `json:",omitempty"`
 	}
-	// JWTRequirement lists the providers whose tokens a request must have.
+	// JWTRequirement lists the providers against which a request's token is verified.
 	JWTRequirement struct {
 		Providers []*JWTRequired `json:",omitempty"`
 	}
-	// JWTRequired is a provider with the required claims.
+	// JWTRequired names a provider and the claims that its tokens must contain.
 	JWTRequired struct {
 		Name         string      `json:",omitempty"`
 		VerifyClaims []*JWTClaim `json:",omitempty"`
 	}
-	// JWTClaim is a required claim.
+	// JWTClaim requires the claim at Path to match Value.
 	JWTClaim struct {
 		Path  []string `json:",omitempty"`
 		Value string   `json:",omitempty"`

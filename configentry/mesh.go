@@ -8,7 +8,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Mesh has settings for the whole mesh.
+// Mesh holds the settings that apply to the entire service mesh.
 type Mesh struct {
 	TransparentProxy struct {
 		MeshDestinationsOnly bool `json:",omitempty"`
@@ -20,7 +20,7 @@ type Mesh struct {
 	Peering                          *MeshPeering `json:",omitempty"`
 }
 
-// ServiceIntentions lists the services that may connect to a service.
+// ServiceIntentions lists the sources that are allowed or denied access to a service.
 type ServiceIntentions struct {
 	Sources []*Source       `json:",omitempty"`
 	JWT     *JWTRequirement `json:",omitempty"`
@@ -31,14 +31,14 @@ type ExportedServices struct {
 	Services []ExportedService `json:",omitempty"`
 }
 
-// Parts of these.
+// Types nested in mesh, service-intentions and exported-services entries.
 type (
 	// MeshTLS configures TLS in proxies.
 	MeshTLS struct {
 		Incoming *MeshTLSWay `json:",omitempty"`
 		Outgoing *MeshTLSWay `json:",omitempty"`
 	}
-	// MeshTLSWay configures TLS for one direction.
+	// MeshTLSWay configures TLS for either incoming or outgoing connections.
 	MeshTLSWay struct {
 		TLSMinVersion string   `json:",omitempty"`
 		TLSMaxVersion string   `json:",omitempty"`
@@ -49,7 +49,7 @@ type (
 		SanitizeXForwardedClientCert bool
 		Incoming                     *MeshHTTPWay `json:",omitempty"`
 	}
-	// MeshHTTPWay configures HTTP for one direction.
+	// MeshHTTPWay configures HTTP handling for one direction of traffic.
 	MeshHTTPWay struct {
 		RequestNormalization *RequestNormalization `json:",omitempty"`
 	}
@@ -64,7 +64,7 @@ type (
 	MeshPeering struct {
 		PeerThroughMeshGateways bool `json:",omitempty"`
 	}
-	// Source is a service that is allowed or denied.
+	// Source allows or denies traffic from one source service to the entry's service.
 	Source struct {
 		Name             string
 		Peer             string        `json:",omitempty"`
@@ -81,13 +81,13 @@ type (
 		LegacyCreateTime *time.Time        `json:",omitempty"`
 		LegacyUpdateTime *time.Time        `json:",omitempty"`
 	}
-	// Permission allows or denies some requests.
+	// Permission allows or denies the HTTP requests that match its criteria.
 	Permission struct {
 		Action string
 		HTTP   *PermissionHTTP `json:",omitempty"`
 		JWT    *JWTRequirement `json:",omitempty"`
 	}
-	// PermissionHTTP selects HTTP requests.
+	// PermissionHTTP matches HTTP requests by path, header and method.
 	PermissionHTTP struct {
 		PathExact  string            `json:",omitempty"`
 		PathPrefix string            `json:",omitempty"`
@@ -107,7 +107,7 @@ type (
 		Invert     bool   `json:",omitempty"`
 		IgnoreCase bool   `json:",omitempty"`
 	}
-	// ExportedService is a service with its consumers.
+	// ExportedService names a service and the peers it is exported to.
 	ExportedService struct {
 		Name      string
 		Namespace string     `json:",omitempty"`
@@ -143,7 +143,8 @@ func (m *Mesh) validate(*Entry) error {
 	return nil
 }
 
-// tlsVersion returns a number that orders TLS versions; 0 is any version.
+// tlsVersion returns the rank of a TLS version name and whether the name is valid. Rank 0 means
+// any version.
 func tlsVersion(s string) (int, bool) {
 	if s == "" {
 		return 0, true
@@ -161,8 +162,8 @@ func (s *ServiceIntentions) normalize() {
 	}
 }
 
-// Precedences of intentions, as documented: the exact before the wildcard, the
-// destination before the source.
+// Documented intention precedence values. An exact name outranks a wildcard, and an exact
+// destination outranks an exact source.
 const (
 	precedenceExact      = 9
 	precedenceAnySource  = 8

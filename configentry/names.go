@@ -2,8 +2,8 @@ package configentry
 
 import "consul.internal/catalog"
 
-// Names returns the settings of a resolver for DNS, or nil if it has none. It omits
-// targets in peers, which are not supported.
+// Names returns the settings of a service-resolver entry that affect DNS, or nil if there are
+// none. Targets in peered clusters are unsupported and omitted.
 func (e *Entry) Names() *catalog.Resolver {
 	r := e.Body.ServiceResolver
 	if e.Kind != KindServiceResolver || r == nil {
@@ -33,7 +33,7 @@ func (e *Entry) Names() *catalog.Resolver {
 	return out
 }
 
-// targets returns the targets of a failover in order.
+// targets returns the failover targets in the order they are tried, omitting peers.
 func (f *Failover) targets() []catalog.Target {
 	var out []catalog.Target
 	for _, t := range f.Targets {

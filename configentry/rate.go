@@ -8,9 +8,9 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// MetaUpstreamRate is the key in the Meta of service-defaults that limits the new connections per
-// second to each upstream, and with the suffix -NAME to one. Consul has no field for this limit,
-// and its clients would drop a new field when they edit the entry.
+// MetaUpstreamRate is the service-defaults Meta key that limits new connections per second to
+// each upstream. Appending "-NAME" sets the limit for a single upstream. The limit is kept in
+// Meta because Consul has no such field, and its clients drop unknown fields when editing an entry.
 const MetaUpstreamRate = "upstream-rate"
 
 // UpstreamRate returns the limit of new connections per second to an upstream, or 0 for none.

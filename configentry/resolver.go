@@ -144,8 +144,7 @@ func checkHashPolicy(i int, h HashPolicy) error {
 	return nil
 }
 
-// subsetName reports whether s is a valid name of a subset, which becomes a part of DNS
-// names.
+// subsetName reports whether s is a valid subset name. Subset names are used as DNS labels.
 func subsetName(s string) bool {
 	if len(s) > 63 || strings.HasPrefix(s, "-") || strings.HasSuffix(s, "-") {
 		return false

@@ -22,7 +22,7 @@ type TCPRoute struct {
 	Status   Status
 }
 
-// Parts of the routes.
+// Types nested in http-route and tcp-route entries.
 type (
 	// TCPService is the destination of a TCP route.
 	TCPService struct {
@@ -32,14 +32,14 @@ type (
 		Partition string          `json:",omitempty"`
 		Namespace string          `json:",omitempty"`
 	}
-	// HTTPRule is a rule of an HTTP route.
+	// HTTPRule applies filters to matching requests and routes them to services.
 	HTTPRule struct {
 		Filters         HTTPFilters
 		ResponseFilters HTTPResponseFilters
 		Matches         []HTTPMatch
 		Services        []HTTPService
 	}
-	// HTTPMatch selects requests.
+	// HTTPMatch selects requests by header, method, path and query parameter.
 	HTTPMatch struct {
 		Headers []HTTPHeaderMatch
 		Method  string
@@ -55,7 +55,7 @@ type (
 	HTTPPathMatch struct{ Match, Value string }
 	// HTTPQueryMatch selects requests by a query parameter.
 	HTTPQueryMatch struct{ Match, Name, Value string }
-	// HTTPFilters modify requests.
+	// HTTPFilters lists the filters applied to a request before it is forwarded.
 	HTTPFilters struct {
 		Headers       []HTTPHeaderFilter
 		URLRewrite    *URLRewrite
@@ -65,24 +65,24 @@ type (
 		ExtProc       []ExtProc
 		ExtAuthz      *ExtAuthz
 	}
-	// HTTPResponseFilters modify responses.
+	// HTTPResponseFilters lists the header changes applied to a response.
 	HTTPResponseFilters struct{ Headers []HTTPHeaderFilter }
-	// HTTPHeaderFilter modifies headers.
+	// HTTPHeaderFilter adds, removes or sets HTTP headers.
 	HTTPHeaderFilter struct {
 		Add    map[string]string
 		Remove []string
 		Set    map[string]string
 	}
-	// URLRewrite replaces the path.
+	// URLRewrite replaces the request path.
 	URLRewrite struct{ Path string }
-	// RetryFilter configures retries.
+	// RetryFilter specifies which failed requests are retried, and how many times.
 	RetryFilter struct {
 		NumRetries            uint32
 		RetryOn               []string
 		RetryOnStatusCodes    []uint32
 		RetryOnConnectFailure bool
 	}
-	// TimeoutFilter configures timeouts.
+	// TimeoutFilter sets a route's request and idle timeouts.
 	TimeoutFilter struct{ RequestTimeout, IdleTimeout time.Duration }
 	// ExtProc sends requests to an external processor.
 	ExtProc struct {
@@ -99,14 +99,14 @@ type (
 		Request  *ExtProcWay `json:",omitempty"`
 		Response *ExtProcWay `json:",omitempty"`
 	}
-	// ExtProcWay configures the processing of one direction.
+	// ExtProcWay configures external processing for either requests or responses.
 	ExtProcWay struct {
 		HeadersMode  string `json:",omitempty"`
 		BodyMode     string `json:",omitempty"`
 		TrailersMode string `json:",omitempty"`
 		MaxBodyBytes int64  `json:",omitempty"`
 	}
-	// HTTPService is the destination of a rule.
+	// HTTPService is a weighted destination of an HTTPRule.
 	HTTPService struct {
 		Name            string
 		Weight          int
