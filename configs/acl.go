@@ -53,7 +53,7 @@ type managedProvider struct {
 	SecretID   *string `hcl:"secret_id" doc:"secret"`
 }
 
-// ACL has the settings of access control.
+// ACL holds the resolved access control settings.
 type ACL struct {
 	Enabled          bool
 	DefaultPolicy    string // allow or deny
@@ -67,7 +67,7 @@ type ACL struct {
 	Tokens           Tokens
 }
 
-// Tokens are this agent's own secrets; "" = none.
+// Tokens holds the secrets of the agent's own ACL tokens. An empty string means no token.
 type Tokens struct {
 	InitialManagement string
 	AgentRecovery     string

@@ -14,14 +14,13 @@ type locator struct {
 	hostAddrs []named // read on first use
 }
 
-// named is an address of this machine and the interface that has it.
+// named pairs a local IP address with the name of its interface.
 type named struct {
 	iface string
 	addr  netip.Addr
 }
 
-// local lists the addresses of this machine, without link-local ones, which need a
-// zone.
+// local returns this machine's addresses, excluding link-local ones, which require a zone.
 func (r *locator) local() []named {
 	if r.hostAddrs == nil {
 		ifaces, err := r.host.Interfaces()
@@ -51,7 +50,7 @@ func choices(list []named) string {
 	return strings.Join(out, ", ")
 }
 
-// expand replaces go-sockaddr templates.
+// expand evaluates any go-sockaddr templates in text.
 func (r *locator) expand(key, text string) string {
 	if !strings.Contains(text, "{{") {
 		return strings.TrimSpace(text)
@@ -76,13 +75,13 @@ func parseAddr(s string) (netip.Addr, error) {
 	return a.Unmap(), err
 }
 
-// unbraced reports a go-sockaddr template that lacks its braces.
+// unbraced reports whether text looks like a go-sockaddr template with the braces missing.
 func unbraced(text string) bool {
 	return strings.HasPrefix(text, "Get") && !strings.ContainsAny(text, ".:") || strings.Contains(text, "|")
 }
 
-// one reads a key with a single address. The result is invalid if the key is empty or
-// wrong.
+// one parses a setting that takes a single address. It returns the zero Addr if the value is
+// empty or invalid.
 func (r *locator) one(key string, text *string) netip.Addr {
 	if text == nil || *text == "" {
 		return netip.Addr{}
@@ -109,8 +108,8 @@ func (r *locator) one(key string, text *string) netip.Addr {
 	return a
 }
 
-// many reads a key with addresses separated by spaces, and unix sockets if they are
-// allowed.
+// many parses a space-separated list of addresses. If sockets is non-nil, Unix socket paths
+// are also accepted and are appended to it.
 func (r *locator) many(key string, text *string, sockets *[]string) []netip.Addr {
 	if text == nil {
 		return nil
@@ -136,8 +135,8 @@ func (r *locator) many(key string, text *string, sockets *[]string) []netip.Addr
 	return out
 }
 
-// exists reports an error for an address that no interface has. All of 127.0.0.0/8
-// exists.
+// exists records an error if the address is not assigned to a local interface. Any address in
+// 127.0.0.0/8 is accepted.
 func (r *locator) exists(key string, a netip.Addr) {
 	if !a.IsValid() || a.IsUnspecified() || a.IsLoopback() || a.IsLinkLocalUnicast() {
 		return
@@ -150,8 +149,8 @@ func (r *locator) exists(key string, a netip.Addr) {
 	r.network(key, "%s: no network interface of this machine has the address %s; it has %s", key, a, choices(r.local()))
 }
 
-// listenable warns consul validate of listeners at addresses that no interface has. At the
-// start the kernel decides, which may permit them (ip_nonlocal_bind).
+// listenable warns about non-local listen addresses during "consul validate". At startup the
+// check is left to the kernel, which may allow such addresses (ip_nonlocal_bind).
 func (r *locator) listenable(key string, addrs []netip.AddrPort) {
 	if !r.checkOnly {
 		return
@@ -245,7 +244,7 @@ func (r *locator) addresses(p Ports) Addresses {
 
 func named4or6(text *string) bool { return text != nil && *text != "" }
 
-// family fills the address of a family from the general one.
+// family uses the given address as the default for *v4 or *v6, depending on its family.
 func family(a netip.Addr, v4, v6 *netip.Addr) {
 	switch {
 	case a.Is4() && !v4.IsValid():
@@ -282,7 +281,7 @@ func (r *locator) serf(key string, text *string, bind netip.Addr, port int) neti
 	return netip.AddrPortFrom(a, uint16(port))
 }
 
-// orClient reads one of the addresses keys; the default is client_addr.
+// orClient parses a key of the addresses block, falling back to client_addr if it is unset.
 func (r *locator) orClient(key string, text *string, client []netip.Addr, sockets *[]string) []netip.Addr {
 	if text == nil || *text == "" {
 		return client
@@ -301,8 +300,8 @@ func withPort(addrs []netip.Addr, port int) []netip.AddrPort {
 	return out
 }
 
-// distinct reports an error for addresses that two listeners use. A single address
-// conflicts with the unspecified one on the same port.
+// distinct records an error if two listeners would bind the same address and port. A wildcard
+// address conflicts with every other address on the same port.
 func (r *locator) distinct(a *Addresses, server bool, p Ports) {
 	type use struct {
 		who string
@@ -347,7 +346,7 @@ func portKey(who string) string {
 	return "ports." + strings.ReplaceAll(strings.ToLower(who), " ", "_")
 }
 
-// tagged returns the addresses by which the node is advertised, by their tags.
+// tagged returns the node's advertised addresses, keyed by tag (such as "lan" or "wan_ipv4").
 func (a *Addresses) tagged() map[string]string {
 	tagged := map[string]string{"lan": a.AdvertiseLAN.String(), "wan": a.AdvertiseWAN.String()}
 	for tag, addr := range map[string]netip.Addr{
@@ -407,18 +406,18 @@ type unixSocketFile struct {
 	Mode  *string `hcl:"mode" doc:"mode in octal, such as 0700"`
 }
 
-// Addresses has all addresses, with templates expanded.
+// Addresses holds the agent's listen and advertise addresses, with templates expanded.
 type Addresses struct {
 	Bind             netip.Addr
 	Client           []netip.Addr
 	AdvertiseLAN     netip.Addr
-	AdvertiseLANIPv4 netip.Addr // invalid = none
+	AdvertiseLANIPv4 netip.Addr // zero if there is none
 	AdvertiseLANIPv6 netip.Addr
 	AdvertiseWAN     netip.Addr
 	AdvertiseWANIPv4 netip.Addr
 	AdvertiseWANIPv6 netip.Addr
-	SerfLAN          netip.AddrPort // bind address of gossip
-	SerfWAN          netip.AddrPort // port 0 = off
+	SerfLAN          netip.AddrPort // bind address for LAN gossip
+	SerfWAN          netip.AddrPort // zero if WAN gossip is disabled
 	DNS              []netip.AddrPort
 	HTTP             []netip.AddrPort
 	DNSTLS           []netip.AddrPort
@@ -429,10 +428,10 @@ type Addresses struct {
 	SocketMode       string // octal
 }
 
-// Ports are port numbers; -1 is off.
+// Ports holds the agent's port numbers. A port of -1 disables the listener.
 type Ports struct {
 	DNS     int
-	DNSTLS  int // 0 is off too
+	DNSTLS  int // 0 also disables DNS over TLS
 	HTTP    int
 	HTTPS   int
 	GRPC    int

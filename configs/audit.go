@@ -23,24 +23,24 @@ type auditSinkFile struct {
 	RotateMaxFiles    *int           `hcl:"rotate_max_files" doc:"old files kept; 0 keeps all"`
 }
 
-// Audit has the settings of the audit log.
+// Audit configures the audit log of HTTP requests.
 type Audit struct {
 	Enabled bool
-	Sinks   []AuditSink // in the order of their names
+	Sinks   []AuditSink // sorted by name
 }
 
-// AuditSink is one file of the audit log.
+// AuditSink configures one audit log file and its rotation.
 type AuditSink struct {
 	Name           string
 	Path           string
 	Mode           uint32
-	RotateDuration time.Duration // 0 = not by age
-	RotateBytes    int           // 0 = not by size
-	RotateMaxFiles int           // 0 = all are kept
+	RotateDuration time.Duration // 0 disables rotation by age
+	RotateBytes    int           // 0 disables rotation by size
+	RotateMaxFiles int           // 0 keeps all rotated files
 }
 
-// audit reads the audit block. Every mistake is an error, since a missing audit log
-// would be noticed too late.
+// audit resolves the audit block. Every problem is an error rather than a warning, because a
+// missing audit log would be noticed too late.
 func (r *resolver) audit() Audit {
 	f := r.f.Audit
 	a := Audit{Enabled: value(f.Enabled)}

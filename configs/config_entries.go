@@ -6,8 +6,8 @@ import (
 	"consul.internal/configentry"
 )
 
-// configEntries decodes and checks config_entries.bootstrap. Only the servers of
-// the primary datacenter write them.
+// configEntries decodes and validates the entries in config_entries.bootstrap. Only servers in
+// the primary datacenter store these entries.
 func (r *resolver) configEntries(used bool) []*configentry.Entry {
 	const key = "config_entries.bootstrap"
 	list := r.f.ConfigEntries.Bootstrap

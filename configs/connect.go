@@ -30,13 +30,13 @@ type autoEncryptFile struct {
 	AllowTLS *bool    `hcl:"allow_tls" doc:"server: sign and accept such certificates; needs cert_file, implies verify_server_hostname"`
 }
 
-// Connect has the settings of the service mesh.
+// Connect configures the service mesh.
 type Connect struct {
 	Enabled bool
 	Proxy   *proxy.Config // nil unless the built-in proxy is on
 }
 
-// AutoEncrypt has the settings for certificates that servers give to client agents.
+// AutoEncrypt configures the TLS certificates that servers issue to client agents.
 type AutoEncrypt struct {
 	TLS, AllowTLS bool
 	DNSSAN        []string
@@ -53,7 +53,7 @@ func (a *AutoEncrypt) hostNames() (names []string) {
 	return names
 }
 
-// mesh resolves the blocks connect and auto_encrypt. It needs the settings of TLS.
+// mesh resolves the connect and auto_encrypt blocks. s.TLS must already be resolved.
 func (r *resolver) mesh(s *Settings) {
 	s.AutoEncrypt = r.autoEncrypt(s)
 	s.Connect.Enabled = or(r.f.Connect.Enabled, true)
@@ -118,7 +118,7 @@ func (r *resolver) authority(s *Settings) authority.Config {
 	_, err := c.File.Settings()
 	switch {
 	case err == nil:
-	case c.File.Provider == "aws-pca", c.File.Provider == ca.Vault: // these may be valid for Consul, and DNS must start
+	case c.File.Provider == "aws-pca", c.File.Provider == ca.Vault: // only warn: Consul may accept these settings, and DNS must still start
 		r.warnf(key, "connect: no certificate authority can be created from the files: %v", err)
 		return c
 	default:

@@ -8,9 +8,8 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Diff compares two configurations of a running agent. changed has the keys with
-// another value. needRestart has those of them that apply only after a restart; it has
-// no keys without effect.
+// Diff returns the keys whose values differ between two configurations, and the subset of those
+// keys that require a restart. Unimplemented keys never require a restart.
 func Diff(old, new *Settings) (changed, needRestart []string) {
 	keys := map[string]Key{}
 	for _, k := range Keys() {
@@ -40,7 +39,7 @@ func Diff(old, new *Settings) (changed, needRestart []string) {
 	return changed, needRestart
 }
 
-// Applied returns the keys with another value that take effect by a reload.
+// Applied returns the changed keys that take effect on reload.
 func Applied(old, new *Settings) []string {
 	changed, _ := Diff(old, new)
 	var applied []string
@@ -52,8 +51,8 @@ func Applied(old, new *Settings) []string {
 	return applied
 }
 
-// compare calls add for every key with another value. It skips services, checks and
-// watches, whose positions in files may differ.
+// compare calls add for each key whose value differs between a and b. It skips services, checks
+// and watches, which may differ only in their file positions.
 func compare(path string, a, b reflect.Value, add func(string)) {
 	for _, f := range hclconf.Fields(a.Type()) {
 		name, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")

@@ -13,7 +13,7 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// dns reads dns_config and the other keys about DNS.
+// dns resolves dns_config and the other DNS-related keys.
 func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	d := r.f.DNS.Config
 	d.Addrs, d.TLSAddrs, d.Limits = texts(a.DNS), texts(a.DNSTLS), dnsserver.DefaultConfig().Limits
@@ -37,9 +37,9 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	return d
 }
 
-// validateDNS reports what the DNS server would reject, with its position in a file.
+// validateDNS records the DNS server's configuration errors along with their file positions.
 func (r *resolver) validateDNS(d dnsserver.Config) {
-	if len(d.Addrs) == 0 { // DNS is off, but its keys are checked
+	if len(d.Addrs) == 0 { // validate the settings even when DNS is disabled
 		d.Addrs = dnsserver.DefaultConfig().Addrs
 	}
 	err := d.Validate()
@@ -49,13 +49,13 @@ func (r *resolver) validateDNS(d dnsserver.Config) {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		key, _, _ := strings.Cut(line, " ")
 		key, _, _ = strings.Cut(strings.TrimSuffix(key, ":"), "[")
-		if key != "datacenter" { // reported with the names of the node
+		if key != "datacenter" { // resolver.node already reports datacenter errors
 			r.errorf(key, "%s", line)
 		}
 	}
 }
 
-// dotted returns a domain name with a final dot.
+// dotted adds a trailing dot to a non-empty domain name that lacks one.
 func dotted(s string) string {
 	if s == "" || strings.HasSuffix(s, ".") {
 		return s

@@ -16,8 +16,8 @@ var devText []byte
 //go:embed samples
 var samples embed.FS
 
-// Samples returns the sample files: consul.d/agent.hcl, a single server on loopback,
-// and consul.d/services.hcl.
+// Samples returns the sample configuration files consul.d/agent.hcl (a single server on
+// loopback) and consul.d/services.hcl.
 func Samples() fs.FS {
 	sub, err := fs.Sub(samples, "samples")
 	if err != nil {
@@ -32,8 +32,8 @@ func defaultFile() file {
 	return f
 }
 
-// builtin decodes an embedded text. A test decodes them all, so that the panic
-// cannot reach a user.
+// builtin decodes an embedded configuration file and panics if it is invalid. A test decodes
+// every such file, so users never see the panic.
 func builtin(name string, text []byte) (f file, set hclconf.Found) {
 	root, err := hclconf.Parse(name, text)
 	if err == nil {

@@ -8,13 +8,14 @@ import (
 	"consul.internal/definition"
 )
 
-// file is what one source says. A nil field was not named. The tags of a field:
+// file is the decoded form of one configuration source. A nil field means that the source
+// does not set the key. Fields use these struct tags:
 //
-//	hcl     the key's name, and other spellings of it
-//	doc     one line for people
-//	reload  "yes": a running agent takes a change of it
-//	later   the part that will use the key; until then it is accepted with a
-//	        warning. On a block it holds for all keys inside.
+//	hcl     the key's name, followed by any aliases
+//	doc     a one-line description for users
+//	reload  "yes" if a change takes effect without a restart
+//	later   the unimplemented feature that the key belongs to; the key is accepted
+//	        with a warning. On a block, the tag applies to all nested keys.
 type file struct {
 	// Identity and role.
 	Datacenter            *string           `hcl:"datacenter" doc:"name of this datacenter: lower case letters, digits, - and _"`

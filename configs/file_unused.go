@@ -2,8 +2,8 @@ package configs
 
 import "time"
 
-// Blocks of parts that do not exist. They are decoded as strictly as all others, so
-// that mistakes show.
+// These blocks configure unimplemented features. They are still decoded strictly, so that
+// typos are reported.
 
 type raftLogStoreFile struct {
 	Backend         *string `hcl:"backend" doc:"name of the log store"`

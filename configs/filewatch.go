@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// watchInterval is how often the files are checked. It takes a few system calls.
+// watchInterval is how often the files are polled. Each poll costs a few system calls.
 const watchInterval = time.Second
 
-// WatchFiles sends to out when files, or files in directories, have changed and stay
-// unchanged for one interval, since editors write in several steps.
+// WatchFiles polls the given files and directories and sends on out after a change. Because
+// editors write in several steps, it waits until the files have been stable for one interval.
 func WatchFiles(ctx context.Context, paths []string, out chan<- struct{}) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -36,7 +36,7 @@ func WatchFiles(ctx context.Context, paths []string, out chan<- struct{}) {
 	}
 }
 
-// fileStates returns the names, sizes and times of the files.
+// fileStates returns a fingerprint of the files' names, sizes and modification times.
 func fileStates(paths []string) string {
 	var seen []byte
 	add := func(path string, info fs.FileInfo) {
@@ -47,7 +47,7 @@ func fileStates(paths []string) string {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
-			continue // a removed file is a change, too
+			continue // omitting a removed file changes the fingerprint
 		}
 		if !info.IsDir() {
 			add(path, info)
@@ -59,7 +59,7 @@ func fileStates(paths []string) string {
 		}
 		for _, e := range entries {
 			full := filepath.Join(path, e.Name())
-			if info, err := os.Stat(full); err == nil && !info.IsDir() { // follows links
+			if info, err := os.Stat(full); err == nil && !info.IsDir() { // follows symlinks
 				add(full, info)
 			}
 		}

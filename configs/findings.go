@@ -25,7 +25,7 @@ func (f *findings) fresh(msg string) bool {
 	return !again
 }
 
-// at returns the position of a key as the prefix of a message, "" for defaults.
+// at returns key's source position formatted as a message prefix, or "" if no source sets key.
 func (f *findings) at(key string) string {
 	if rng, ok := f.where[key]; ok {
 		return hclconf.Place(rng) + ": "
@@ -33,7 +33,7 @@ func (f *findings) at(key string) string {
 	return ""
 }
 
-// first returns the first of the keys that a source sets.
+// first returns the first of keys that is explicitly set, or keys[0] if none is.
 func (f *findings) first(keys ...string) string {
 	for _, key := range keys {
 		if _, ok := f.where[key]; ok {
@@ -57,8 +57,8 @@ func (f *findings) warnf(key, format string, args ...any) {
 	}
 }
 
-// network reports a problem with this machine's network: an error, or a warning for
-// CheckOnly.
+// network records a problem with this machine's network setup. The problem is a warning in
+// CheckOnly mode and an error otherwise.
 func (f *findings) network(key, format string, args ...any) {
 	if f.checkOnly {
 		f.warnf(key, "%s", fmt.Sprintf(format, args...)+" (checked on this machine)")

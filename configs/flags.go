@@ -13,12 +13,12 @@ import (
 // Input names the sources of a configuration.
 type Input struct {
 	Files     []string // files and directories, in order
-	Format    string   // "hcl" or "json" for files of other extensions; "" refuses those
+	Format    string   // "hcl" or "json" for all files; if empty, each file's extension decides
 	Dev       bool
-	Fragments []string // HCL texts, named flags-0.hcl and so on in messages
+	Fragments []string // inline HCL, named flags-0.hcl and so on in messages
 
-	// CheckOnly turns problems with this machine's network into warnings, since the
-	// configuration may be meant for another one.
+	// CheckOnly downgrades problems with this machine's network to warnings, since the
+	// configuration may be intended for a different machine.
 	CheckOnly bool
 
 	values []*flagValue
@@ -173,7 +173,7 @@ func (in *Input) FlagSet() *flag.FlagSet {
 	return fs
 }
 
-// Extra returns an error for arguments after the flags.
+// Extra returns an error if any arguments remain after flag parsing.
 func Extra(args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -181,7 +181,7 @@ func Extra(args []string) error {
 	return fault.Newf(fault.Invalid, "Unexpected extra arguments: %v", args)
 }
 
-// flagTree returns the flags as the tree of a file.
+// flagTree converts the flags to the syntax tree of an equivalent configuration file.
 func (in *Input) flagTree() *hclconf.Node {
 	root := &hclconf.Node{Kind: hclconf.Object, Range: hclconf.Range{Filename: "flags"}}
 	for _, v := range in.values {

@@ -11,17 +11,18 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
-// maxFollowed limits the datacenter blocks, which share the concurrent requests to one address.
+// maxFollowed limits the number of followed datacenters, because datacenters reached through
+// the same address share a budget of concurrent requests.
 const maxFollowed = 32
 
-// followed reads the datacenter blocks of the federation block.
+// followed resolves the federation.datacenter blocks.
 func (r *resolver) followed(s *Settings) (out []bridge.Config) {
 	const all = "federation.datacenter"
 	blocks := r.f.Federation.Datacenters
 	if len(blocks) > maxFollowed {
 		r.errorf(all, "%s: %d datacenters are followed; the maximum is %d", all, len(blocks), maxFollowed)
 	}
-	users := map[string]int{} // by address
+	users := map[string]int{} // number of datacenters using each address
 	for _, name := range slices.Sorted(maps.Keys(blocks)) {
 		cfg := bridge.Config{Source: blocks[name], Datacenter: name, Own: s.Node.Datacenter}
 		key := all + "." + name
@@ -65,7 +66,7 @@ func (r *resolver) followed(s *Settings) (out []bridge.Config) {
 	return out
 }
 
-// isOwnAPI reports whether a URL certainly leads to this agent.
+// isOwnAPI reports whether the URL addr is known to point to this agent's own HTTP API.
 func isOwnAPI(s *Settings, addr string) bool {
 	u, err := url.Parse(addr)
 	if err != nil {

@@ -22,12 +22,12 @@ func (r *resolver) gossip() Gossip {
 		AdvertiseReconnect: value(f.AdvertiseReconnect),
 	}
 	for _, text := range f.SerfLANCIDRs {
-		if p, err := netip.ParsePrefix(text); err == nil { // words reports invalid ones
+		if p, err := netip.ParsePrefix(text); err == nil { // resolver.words reports invalid prefixes
 			g.AllowedCIDRs = append(g.AllowedCIDRs, p)
 		}
 	}
 	for _, text := range f.SerfWANCIDRs {
-		if p, err := netip.ParsePrefix(text); err == nil { // as above
+		if p, err := netip.ParsePrefix(text); err == nil { // resolver.words reports invalid prefixes
 			g.AllowedWAN = append(g.AllowedWAN, p)
 		}
 	}
@@ -43,7 +43,7 @@ func (r *resolver) gossip() Gossip {
 	return g
 }
 
-// targets checks the agents to join.
+// targets validates a list of join targets and returns it unchanged.
 func (r *resolver) targets(key string, items []string) []string {
 	for _, item := range items {
 		if err := gossip.CheckTarget(item); err != nil {
@@ -67,8 +67,8 @@ func (r *resolver) federation(s *Settings) Federation {
 	return Federation{Prefetch: r.f.Federation.Prefetch, Followed: r.followed(s)}
 }
 
-// minReconnect is the known lower bound: a machine that is repaired within a working
-// day keeps its place.
+// minReconnect is the smallest allowed reconnect timeout. It lets a machine that is repaired
+// within a working day keep its membership.
 const minReconnect = 8 * time.Hour
 
 func (r *resolver) timing(key string, f *gossipFile) GossipTiming {
@@ -150,36 +150,36 @@ type autopilotFile struct {
 	UpgradeVersionTag       *string        `hcl:"upgrade_version_tag" later:"enterprise" doc:"node metadata key that names a version"`
 }
 
-// Joining has the agents to join and how often to try.
+// Joining lists the agents to join and controls how failed joins are retried.
 type Joining struct {
 	LAN         []string
 	WAN         []string
 	Interval    time.Duration
 	IntervalWAN time.Duration
-	Max         int // 0 = forever
+	Max         int // maximum number of attempts; 0 means unlimited
 	MaxWAN      int
 }
 
-// Gossip has the settings of the pools. Zero means the pool's own default.
+// Gossip configures the LAN and WAN gossip pools. Zero values select the pool's defaults.
 type Gossip struct {
 	LAN              GossipTiming
 	WAN              GossipTiming
 	RejoinAfterLeave bool
 	ReconnectTimeout time.Duration // how long a failed member is remembered
-	// AdvertiseReconnect is how long other agents remember this client after it failed;
-	// 0 = their ReconnectTimeout.
+	// AdvertiseReconnect is how long other agents remember this client after it fails.
+	// If it is zero, they use their own ReconnectTimeout.
 	AdvertiseReconnect time.Duration
-	AllowedCIDRs       []netip.Prefix // who may be a member; none = everyone
-	ReconnectWAN       time.Duration  // how long a failed server of another datacenter is remembered
-	AllowedWAN         []netip.Prefix // which servers of other datacenters may be members; none = all
-	Key                string         // base64, "" = the keys of the keyring file
+	AllowedCIDRs       []netip.Prefix // networks allowed in the LAN pool; empty allows all
+	ReconnectWAN       time.Duration  // how long a failed server in a remote datacenter is remembered
+	AllowedWAN         []netip.Prefix // networks allowed in the WAN pool; empty allows all
+	Key                string         // base64 encryption key; if empty, the keyring file is used
 	VerifyIncoming     bool
 	VerifyOutgoing     bool
 	NoKeyringFile      bool
 	NoCoordinates      bool
 }
 
-// GossipTiming has the timers of a pool.
+// GossipTiming tunes message propagation and failure detection in a gossip pool.
 type GossipTiming struct {
 	GossipNodes    int
 	GossipInterval time.Duration
@@ -189,8 +189,8 @@ type GossipTiming struct {
 	RetransmitMult int
 }
 
-// Federation has the settings about other datacenters.
+// Federation configures access to remote datacenters.
 type Federation struct {
-	Prefetch []string        // services to subscribe to before anyone asks for them
-	Followed []bridge.Config // by name; on servers only
+	Prefetch []string        // services to subscribe to before they are first queried
+	Followed []bridge.Config // sorted by datacenter name; set only on servers
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/hashicorp/go-sockaddr/template"
 )
 
-// Host is what the configuration reads from this machine.
+// Host provides the information about the local machine needed to resolve a configuration.
 type Host struct {
 	Hostname   func() (string, error)
 	Interfaces func() ([]Interface, error)
-	Expand     func(text string) (string, error) // go-sockaddr templates
+	Expand     func(text string) (string, error) // evaluates go-sockaddr templates
 	Lookup     func(host string) ([]netip.Addr, error)
 	Systemd    checks.Systemd // for os_service checks
 }
@@ -26,13 +26,13 @@ type Interface struct {
 	Addrs []netip.Addr
 }
 
-// SystemHost returns the machine that the program runs on.
+// SystemHost returns a Host backed by the operating system.
 func SystemHost() Host {
 	return Host{Hostname: os.Hostname, Interfaces: interfaces, Expand: template.Parse, Lookup: lookup}
 }
 
-// lookupTimeout limits the lookup of a recursor's address: the system's resolver may be
-// this agent, which does not answer yet.
+// lookupTimeout bounds the lookup of a recursor's host name. The system resolver may point to
+// this agent, which is not serving DNS yet.
 const lookupTimeout = 2 * time.Second
 
 func lookup(host string) ([]netip.Addr, error) {

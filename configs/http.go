@@ -9,7 +9,7 @@ import (
 	"consul.internal/httpapi"
 )
 
-// http collects what the HTTP API needs from http_config and the other blocks of s.
+// http builds the HTTP API configuration from http_config and the settings already in s.
 func (r *resolver) http(s *Settings) httpapi.Config {
 	f := r.f
 	h := httpapi.DefaultConfig()
@@ -32,7 +32,7 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	h.DefaultIntention = s.Operations.DefaultIntention
 	r.webPages(&h)
 	for _, text := range f.HTTP.AllowWriteHTTPFrom {
-		if p, err := netip.ParsePrefix(text); err == nil { // words reports invalid ones
+		if p, err := netip.ParsePrefix(text); err == nil { // resolver.words reports invalid prefixes
 			h.WriteFrom = append(h.WriteFrom, p)
 		}
 	}

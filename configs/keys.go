@@ -13,16 +13,16 @@ import (
 // Key describes one configuration key for documentation and messages.
 type Key struct {
 	Name    string   // full name, such as "ports.http"; keys of list items are "services[].name"
-	Other   []string // other spellings of its last part
+	Other   []string // aliases for the last component of Name
 	Type    string   // "string", "duration", "list of object", ...
-	Default string   // as it would be written, "" if there is none
-	Doc     string   // one line
-	Reload  bool     // a running agent accepts a change
-	Built   bool     // the key has an effect
-	Part    string   // if not Built: the part that will use it; "never" if none will
+	Default string   // in HCL syntax; "" if there is no default
+	Doc     string   // one-line description
+	Reload  bool     // changes take effect without a restart
+	Built   bool     // the key is implemented
+	Part    string   // if not Built, the feature the key belongs to, or "never" if none is planned
 }
 
-// Keys lists all keys in the order of their names.
+// Keys returns all configuration keys, sorted by name.
 func Keys() []Key {
 	var out []Key
 	defaults := reflect.ValueOf(defaultFile())
@@ -31,7 +31,8 @@ func Keys() []Key {
 	return out
 }
 
-// walkKeys adds the keys of a struct type. v holds defaults and may be invalid.
+// walkKeys appends the keys of struct type t to out. Defaults are taken from v, which may be
+// the zero Value.
 func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Key) {
 	for _, sf := range hclconf.Fields(t) {
 		names := strings.Split(sf.Tag.Get("hcl"), ",")
@@ -73,13 +74,13 @@ func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Ke
 			k.Default = written(fv)
 		}
 		*out = append(*out, k)
-		if isBlock && names[0] != "sidecar_service" { // it has the keys of its service again
+		if isBlock && names[0] != "sidecar_service" { // sidecar_service repeats the service keys recursively
 			walkKeys(k.Name+suffix, inner, fv, k, out)
 		}
 	}
 }
 
-// written returns a default as a file would write it.
+// written formats a default value as it would appear in a configuration file.
 func written(v reflect.Value) string {
 	switch {
 	case v.Kind() == reflect.String && v.String() == "":

@@ -10,7 +10,7 @@ type requestLimitsFile struct {
 	SourceWriteRate *float64 `hcl:"source_write_rate" doc:"writes a second from one address; -1 is no limit"`
 }
 
-// RequestLimits limits the requests to a server; rates below 0 mean no limit.
+// RequestLimits configures a server's request rate limits. A negative rate means no limit.
 type RequestLimits struct {
 	Mode            string // disabled, permissive or enforcing
 	ReadRate        float64
@@ -56,15 +56,15 @@ type limitsFile struct {
 	RequestLimits         requestLimitsFile `hcl:"request_limits" reload:"yes" doc:"limits of a server on requests, in all and of each source"`
 }
 
-// Limits of clients and of this agent's own requests.
+// Limits holds the limits on incoming connections and requests, and on the agent's own RPCs.
 type Limits struct {
 	HTTPMaxConnsPerClient int
 	HTTPSHandshakeTimeout time.Duration
 	RPCMaxConnsPerClient  int
 	RPCHandshakeTimeout   time.Duration
 	RPCClientTimeout      time.Duration // for calls that are not blocking queries
-	RPCRate               float64       // calls a second of this agent; below 0 = no limit
-	RPCMaxBurst           int           // calls at once
+	RPCRate               float64       // outgoing RPCs per second; negative means no limit
+	RPCMaxBurst           int           // burst size for RPCRate
 	Requests              RequestLimits
 	KVMaxValueSize        int // bytes
 	TxnMaxReqLen          int // bytes

@@ -20,9 +20,9 @@ import (
 // that the parser reports the error.
 const maxFileSize = hclconf.MaxInput + 1
 
-// Load reads the arguments of the agent command and all that they name. The warnings
-// are for the log; the error lists all mistakes. Environment variables do not configure
-// an agent.
+// Load parses the agent command's arguments and loads the configuration sources they name. It
+// returns the settings and any warnings to log, or an error listing every problem found.
+// Environment variables are not consulted.
 func Load(args []string, host Host) (*Settings, []string, error) {
 	in := &Input{}
 	fs := in.FlagSet()
@@ -36,8 +36,8 @@ func Load(args []string, host Host) (*Settings, []string, error) {
 	return Resolve(in, host)
 }
 
-// Validate checks files and directories for consul validate. Problems with this
-// machine's network are warnings, since the files may be meant for another one.
+// Validate checks files and directories for "consul validate". Problems with the local network
+// are only warnings, since the files may be intended for a different machine.
 func Validate(paths []string, format string, host Host) (*Settings, []string, error) {
 	return Resolve(&Input{Files: paths, Format: format, CheckOnly: true}, host)
 }
@@ -76,7 +76,7 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	return s, r.warnings, nil
 }
 
-// loader merges sources into one file.
+// loader merges configuration sources into a single file struct.
 type loader struct {
 	in       *Input
 	opts     hclconf.Options
@@ -84,11 +84,11 @@ type loader struct {
 	where    hclconf.Found // the source that set each key
 	warnings []string
 	errs     []error
-	// Older keys that switched something on that has a key of its own today.
+	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
 }
 
-// implied applies the older keys where today's keys are not set.
+// implied enables the features that legacy keys imply, unless the current keys are set explicitly.
 func (l *loader) implied() {
 	on := true
 	if _, said := l.where["acl.enabled"]; l.olderACL && !said {
@@ -103,7 +103,7 @@ func (l *loader) fail(format string, args ...any) {
 	l.errs = append(l.errs, fmt.Errorf(format, args...))
 }
 
-// path reads a file or the files of a directory.
+// path loads a configuration file, or all configuration files in a directory.
 func (l *loader) path(path string) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -126,7 +126,7 @@ func (l *loader) path(path string) {
 	}
 	for _, e := range entries {
 		full := filepath.Join(path, e.Name())
-		info, err := os.Stat(full) // follows links
+		info, err := os.Stat(full) // follows symlinks
 		if err != nil {
 			l.fail("config: Open failed on %s. %w", full, opened(err))
 			continue
@@ -143,7 +143,7 @@ func (l *loader) path(path string) {
 	}
 }
 
-// opened turns an error of stat into the known one of open.
+// opened rewrites an os.Stat error as the more familiar os.Open error.
 func opened(err error) error {
 	if pe, ok := errors.AsType[*os.PathError](err); ok {
 		return &os.PathError{Op: "open", Path: pe.Path, Err: pe.Err}
@@ -151,7 +151,7 @@ func opened(err error) error {
 	return err
 }
 
-// format returns the format of a file, "" to skip it.
+// format returns the format of the file at path, or "" if it is unknown.
 func (l *loader) format(path string) string {
 	if l.in.Format != "" {
 		return l.in.Format
@@ -199,8 +199,8 @@ func (l *loader) text(name string, text []byte, format string) {
 	l.errs = append(l.errs, &parseError{name: name, err: err})
 }
 
-// take decodes a tree and merges it. It records errors of flags and returns those of
-// texts.
+// take decodes root and merges it into l.merged. If root comes from the flags, a decoding error
+// is recorded in l.errs as well as returned.
 func (l *loader) take(root *hclconf.Node, flags bool) error {
 	l.olderACL = l.olderACL || root.Get("acl_datacenter") != nil
 	l.olderReplication = l.olderReplication || root.Get("acl_replication_token") != nil
@@ -218,7 +218,7 @@ func (l *loader) take(root *hclconf.Node, flags bool) error {
 	return nil
 }
 
-// parseError lists all mistakes of one file.
+// parseError lists all errors found in one file.
 type parseError struct {
 	name string
 	err  error
@@ -230,7 +230,7 @@ func (e *parseError) Error() string {
 	return fmt.Sprintf("failed to parse %s: %s", e.name, counted(strings.Split(e.err.Error(), "\n")))
 }
 
-// counted lists messages below their number.
+// counted formats lines as a bulleted list under an "N errors occurred" heading.
 func counted(lines []string) string {
 	if len(lines) == 1 {
 		return "1 error occurred:\n\t* " + lines[0] + "\n"
@@ -243,8 +243,8 @@ func (l *loader) warn(at hclconf.Range, msg string) {
 	l.warnings = append(l.warnings, hclconf.Place(at)+": "+msg)
 }
 
-// idle warns about a key without effect, unless its value only turns things off (false,
-// "") or is what this version does anyway: the tag always has that value.
+// idle warns about a key that has no effect. It stays silent if the value merely disables
+// something (false, "") or matches the fixed behavior given by the field's "always" tag.
 func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field) {
 	why, none := strings.CutPrefix(field.Tag.Get("doc"), "no effect")
 	why = strings.TrimLeft(why, ":, ")
@@ -263,8 +263,8 @@ func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field)
 	l.warn(key.KeyRange, name+" has no effect: "+why)
 }
 
-// asksNothing reports whether a value only turns things off. An empty block means the
-// defaults.
+// asksNothing reports whether n merely disables features. An empty block does not count,
+// because it requests the defaults.
 func asksNothing(n *hclconf.Node) bool {
 	switch n.Kind {
 	case hclconf.Null:

@@ -29,13 +29,13 @@ func (r *resolver) log() Log {
 	return l
 }
 
-// syslogFacilities are the names that syslog_facility may have.
+// syslogFacilities lists the valid values of syslog_facility.
 var syslogFacilities = []string{
 	"KERN", "USER", "MAIL", "DAEMON", "AUTH", "SYSLOG", "LPR", "NEWS", "UUCP", "CRON", "AUTHPRIV", "FTP",
 	"LOCAL0", "LOCAL1", "LOCAL2", "LOCAL3", "LOCAL4", "LOCAL5", "LOCAL6", "LOCAL7",
 }
 
-// Log has the settings of the log.
+// Log configures the agent's log level, format and destinations.
 type Log struct {
 	Level          string // TRACE, DEBUG, INFO, WARN or ERROR
 	JSON           bool
@@ -44,5 +44,5 @@ type Log struct {
 	RotateBytes    int
 	RotateMaxFiles int
 	Syslog         bool
-	SyslogFacility string // LOCAL0 and so on, in capitals
+	SyslogFacility string // upper-case name, such as LOCAL0
 }

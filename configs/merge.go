@@ -7,15 +7,15 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// merger merges a later source into earlier ones.
+// merger merges one configuration source into the result of the preceding sources.
 type merger struct {
 	set hclconf.Found // the keys that the later source sets
-	// listsFirst puts the lists of the later source first, as documented for flags.
+	// listsFirst prepends the new source's list items instead of appending, as documented for flags.
 	listsFirst bool
 }
 
-// merge joins src, which is later, into dst; both are of type file or a block of it. A
-// scalar that src sets replaces the one of dst, maps and blocks join, lists append.
+// merge merges src into dst, both of which are a file struct or the same field of one. Scalars
+// set in src override those in dst, maps and blocks are merged, and lists are concatenated.
 func (m *merger) merge(path string, dst, src reflect.Value) {
 	switch dst.Kind() {
 	case reflect.Struct:
@@ -27,7 +27,7 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 			key, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")
 			if path != "" && key != "" {
 				key = path + "." + key
-			} else if key == "" { // inline
+			} else if key == "" { // an inlined struct shares its parent's path
 				key = path
 			}
 			m.merge(key, dst.Field(i), src.Field(i))
@@ -38,7 +38,7 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 		case dst.IsNil() || dst.Elem().Kind() != reflect.Struct:
 			dst.Set(src)
 		default:
-			joined := reflect.New(dst.Type().Elem()) // src and dst stay unchanged
+			joined := reflect.New(dst.Type().Elem()) // merge into a copy, leaving both original structs unmodified
 			joined.Elem().Set(dst.Elem())
 			m.merge(path, joined.Elem(), src.Elem())
 			dst.Set(joined)
@@ -49,7 +49,7 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 		case m.listsFirst:
 			out := reflect.MakeSlice(dst.Type(), 0, dst.Len()+src.Len())
 			dst.Set(reflect.AppendSlice(reflect.AppendSlice(out, src), dst))
-		default: // in place, so that ten thousand files do not copy each other's services
+		default: // append in place to avoid quadratic copying with ten thousand service files
 			dst.Set(reflect.AppendSlice(dst, src))
 		}
 	case reflect.Map:

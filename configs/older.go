@@ -7,8 +7,8 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Names maps the names of keys in earlier releases to today's. An empty name is
-// accepted without effect.
+// Names returns a map from deprecated key names to their replacements. A key that maps to ""
+// is accepted but ignored.
 func Names() map[string]string {
 	return map[string]string{
 		"dc":                     "datacenter",
@@ -64,9 +64,9 @@ func Names() map[string]string {
 	}
 }
 
-// Renew moves values from older names to today's before the tree is decoded, with one
-// warning for each name. If both names are set, lists are joined and today's name wins
-// for other values.
+// Renew renames the deprecated keys in root before it is decoded, and returns a warning for
+// each. If both the old and the new key are set, lists are concatenated; for other values the
+// new key wins.
 func Renew(root *hclconf.Node) []string {
 	names := Names()
 	var warnings []string
@@ -94,7 +94,7 @@ func Renew(root *hclconf.Node) []string {
 	return warnings
 }
 
-// wrapped makes a list of the single recursor in old files.
+// wrapped converts the string value of the legacy "recursor" key to a one-element list.
 func wrapped(f hclconf.Field) hclconf.Field {
 	if f.Key == "recursor" && f.Value.Kind == hclconf.String {
 		f.Value = &hclconf.Node{Kind: hclconf.List, Items: []*hclconf.Node{f.Value}, Range: f.Value.Range}

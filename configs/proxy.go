@@ -9,8 +9,7 @@ import (
 	"consul.internal/mesh/proxy"
 )
 
-// builtinProxy resolves the settings of sidecars and of the built-in proxy. It needs those of the
-// agent.
+// builtinProxy resolves the sidecar and built-in proxy settings. s.Agent must already be resolved.
 func (r *resolver) builtinProxy(s *Settings) {
 	f := r.f
 	s.Agent.SidecarPorts = agent.PortRange{Min: value(f.Ports.SidecarMinPort), Max: value(f.Ports.SidecarMaxPort)}

@@ -10,7 +10,7 @@ import (
 	"consul.internal/dnsserver/recurse"
 )
 
-// recursors expands templates and reads the addresses, without duplicates.
+// recursors returns the recursor addresses, with templates expanded and duplicates removed.
 func (r *resolver) recursors() []netip.AddrPort {
 	var out []netip.AddrPort
 	for _, text := range r.f.Recursors {
@@ -31,7 +31,7 @@ func (r *resolver) recursors() []netip.AddrPort {
 	return out
 }
 
-// hostName splits a recursor that is a host name.
+// hostName parses text as a host name with an optional port, which defaults to 53.
 func hostName(text string) (host string, port uint16, ok bool) {
 	host, number, found := strings.Cut(text, ":")
 	if !found {
@@ -39,7 +39,7 @@ func hostName(text string) (host string, port uint16, ok bool) {
 	}
 	n, err := strconv.ParseUint(number, 10, 16)
 	for label := range strings.SplitSeq(strings.TrimSuffix(host, "."), ".") {
-		ok = catalog.ValidDNSLabel(label) && strings.Trim(label, "0123456789") != "" // only digits would be a mistyped address
+		ok = catalog.ValidDNSLabel(label) && strings.Trim(label, "0123456789") != "" // an all-digit label suggests a mistyped IP address
 		if !ok {
 			break
 		}

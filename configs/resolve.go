@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// resolver turns a merged file into Settings and collects all mistakes.
+// resolver converts the merged configuration to Settings, collecting errors and warnings.
 type resolver struct {
 	*findings
 	f    *file
@@ -92,11 +92,11 @@ func (r *resolver) settings() *Settings {
 	return s
 }
 
-// minRejoinAge is the known lower bound: an update or a repair must never keep a server
-// away.
+// minRejoinAge is the smallest allowed server_rejoin_age_max. Downtime for an upgrade or a
+// repair must never prevent a server from rejoining.
 const minRejoinAge = 6 * time.Hour
 
-// server decides the role. "-bootstrap-expect=1" means the same as "-bootstrap".
+// server resolves the server and bootstrap settings, treating -bootstrap-expect=1 as -bootstrap.
 func (r *resolver) server() Server {
 	f := r.f
 	s := Server{Enabled: value(f.Server), Bootstrap: value(f.Bootstrap), BootstrapExpect: value(f.BootstrapExpect), ReadReplica: value(f.ReadReplica), RejoinAgeMax: value(f.ServerRejoinAgeMax)}
@@ -133,7 +133,7 @@ func (r *resolver) server() Server {
 	return s
 }
 
-// nameFormat matches names of datacenters, which become DNS labels.
+// nameFormat matches valid datacenter names, which are used as DNS labels.
 var nameFormat = regexp.MustCompile(`^[a-z0-9_-]+$`)
 
 func (r *resolver) node() Node {
@@ -183,7 +183,7 @@ func (r *resolver) nodeName() string {
 	return name
 }
 
-// expandName allows templates in the node name, as for addresses.
+// expandName evaluates any go-sockaddr templates in the node name.
 func (r *resolver) expandName(s string) string {
 	if !strings.Contains(s, "{{") {
 		return s
@@ -191,7 +191,7 @@ func (r *resolver) expandName(s string) string {
 	return r.loc.expand("node_name", s)
 }
 
-// nodeMeta checks the metadata of the node.
+// nodeMeta validates node_meta.
 func (r *resolver) nodeMeta() {
 	const key = "node_meta"
 	for _, m := range definition.CheckMeta(r.f.NodeMeta, "consul-") {
@@ -257,7 +257,7 @@ func (r *resolver) raft(s *Settings) store.Config {
 	return c
 }
 
-// operations collects what a server needs to perform operations.
+// operations builds the configuration for a server's RPC handlers.
 func (r *resolver) operations(s *Settings) server.Config {
 	f := r.f
 	c := server.Config{
@@ -277,7 +277,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 	return c
 }
 
-// agent collects what the agent needs for its own services and checks.
+// agent builds the configuration for managing the agent's local services and checks.
 func (r *resolver) agent(s *Settings) agent.Config {
 	f := r.f
 	c := agent.DefaultConfig()
@@ -290,7 +290,7 @@ func (r *resolver) agent(s *Settings) agent.Config {
 		Services: s.Definitions.Services, Checks: s.Definitions.Checks, NodeMeta: s.Node.Meta, DiscardCheckOutput: value(f.DiscardCheckOutput),
 	}
 	if c.Set.NodeMeta == nil {
-		c.Set.NodeMeta = map[string]string{} // none, where nil would leave it as it is
+		c.Set.NodeMeta = map[string]string{} // an empty map clears the metadata; nil would leave it unchanged
 	}
 	return c
 }

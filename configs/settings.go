@@ -16,15 +16,15 @@ import (
 	"consul.internal/store"
 )
 
-// Settings is the whole configuration of one agent, checked and resolved. Parts of the
-// agent take their own Config out of it; only what is known after the start, such as the
-// node ID, is added by package daemon.
+// Settings is an agent's complete configuration, validated and resolved. Each component takes
+// its own Config from it. Package daemon adds only the values that are not known until startup,
+// such as the node ID.
 type Settings struct {
 	Dev         bool
 	Node        Node
 	Server      Server
 	Raft        store.Config
-	Operations  server.Config // what servers perform
+	Operations  server.Config // configures a server's RPC handlers
 	Agent       agent.Config
 	Paths       Paths
 	Addresses   Addresses
@@ -44,14 +44,14 @@ type Settings struct {
 	Log         Log
 	Telemetry   Telemetry
 	Definitions Definitions
-	RemoteExec  bool // run jobs of consul exec
+	RemoteExec  bool // whether to run "consul exec" jobs
 
-	effective file          // for Diff
-	where     hclconf.Found // for Place
+	effective file          // merged sources, compared by Diff
+	where     hclconf.Found // source position of each key, used by Place
 }
 
-// Place adds file and line to each line of an error that begins with a key, such as
-// "tls.https: cert_file ...".
+// Place annotates err with source positions. Each message line that begins with a configuration
+// key, such as "tls.https: cert_file ...", is prefixed with the file and line that set the key.
 func (s *Settings) Place(err error) error {
 	if err == nil {
 		return nil
@@ -77,7 +77,7 @@ func (s *Settings) Place(err error) error {
 
 // Node identifies this agent.
 type Node struct {
-	ID                string // "" = the one in the data directory, or a new one
+	ID                string // if empty, the ID is read from the data directory or generated
 	Name              string
 	Locality          *catalog.Locality
 	Meta              map[string]string
@@ -87,31 +87,31 @@ type Node struct {
 	TranslateWANAddrs bool
 }
 
-// Server has the settings of a server's role.
+// Server specifies whether the agent runs as a server, and how it bootstraps the cluster.
 type Server struct {
 	Enabled         bool
 	Bootstrap       bool          // also set for bootstrap_expect = 1
-	BootstrapExpect int           // 0 or 2 and more
-	ReadReplica     bool          // has no vote
-	RejoinAgeMax    time.Duration // longest absence after which it may come back
+	BootstrapExpect int           // either 0 or at least 2
+	ReadReplica     bool          // run as a non-voter
+	RejoinAgeMax    time.Duration // maximum downtime after which the server may still rejoin
 }
 
-// Paths has files and directories.
+// Paths lists the files and directories that the agent uses.
 type Paths struct {
-	DataDir    string // "" only with Dev
+	DataDir    string // may be empty only in dev mode
 	PIDFile    string
-	Config     []string // sources of the configuration
+	Config     []string // configuration files and directories
 	AutoReload bool     // reload when a source changes
 }
 
-// Leaving has the settings for the end of the process.
+// Leaving controls whether and how the agent leaves the cluster on shutdown.
 type Leaving struct {
 	OnTerminate     bool
 	SkipOnInterrupt bool
 	DrainTime       time.Duration
 }
 
-// Definitions has the services, checks and watches of the configuration.
+// Definitions holds the services, checks and watches defined in the configuration.
 type Definitions struct {
 	definition.Set
 	Watches []Watch

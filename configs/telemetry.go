@@ -31,17 +31,17 @@ type telemetryFile struct {
 	StatsiteAddr           *string        `hcl:"statsite_address,statsite_addr" doc:"host:port of a statsite that receives the metrics over TCP every ten seconds"`
 }
 
-// Telemetry has the settings of metrics.
+// Telemetry configures how metrics are named, filtered and exported.
 type Telemetry struct {
 	Prefix              string
 	DisableHostname     bool
 	FilterDefault       bool
 	PrefixFilter        []string
-	PrometheusRetention time.Duration // 0 = off
-	Statsd              string        // host:port of collectors, "" = none; the port may be left out
+	PrometheusRetention time.Duration // 0 disables the Prometheus format
+	Statsd              string        // collector address as host[:port]; empty disables the collector
 	Statsite            string
 	Dogstatsd           string
 	DogstatsdTags       []string
 	RetryFailed         bool // start even if a collector cannot be reached
-	HostMetrics         bool // publish metrics of the machine
+	HostMetrics         bool // publish host CPU, memory and disk metrics
 }

@@ -15,7 +15,7 @@ func (r *resolver) tls() TLS {
 	}
 	t.InternalRPC.VerifyServerHostname = or(f.InternalRPC.VerifyServerHostname, value(f.Defaults.VerifyServerHostname))
 	if t.InternalRPC.VerifyServerHostname {
-		t.InternalRPC.VerifyOutgoing = true // it says nothing otherwise
+		t.InternalRPC.VerifyOutgoing = true // host name verification requires outgoing TLS
 	}
 	if p := t.InternalRPC; t.Checks && p.CertFile+p.CAFile+p.CAPath == "" {
 		r.warnf("", "enable_agent_tls_for_checks changes nothing: this agent has no certificate and no authorities; set cert_file, key_file and ca_file in tls.defaults or tls.internal_rpc")
@@ -23,7 +23,7 @@ func (r *resolver) tls() TLS {
 	return t
 }
 
-// tlsVersions are the versions that tls_min_version may name.
+// tlsVersions returns the valid values of tls_min_version.
 func tlsVersions() []string { return []string{"TLSv1_0", "TLSv1_1", "TLSv1_2", "TLSv1_3"} }
 
 func (r *resolver) tlsPart(key string, defaults, own *tlsPartFile) TLSPart {
@@ -82,22 +82,22 @@ type tlsPartFile struct {
 	UseAutoCert          *bool   `hcl:"use_auto_cert" doc:"use the certificate of auto_encrypt; by default it is used if there is no cert_file"`
 }
 
-// TLS has the TLS settings of each protocol.
+// TLS configures TLS for internal RPC, HTTPS and health checks.
 type TLS struct {
 	InternalRPC TLSPart
 	HTTPS       TLSPart
-	ServerName  string // expected by checks without a name of their own if Checks is set; "" = the host of the check
-	Checks      bool   // checks present the certificate of InternalRPC and trust its authorities
+	ServerName  string // default server name for checks if Checks is set; "" means the check's host
+	Checks      bool   // health checks use InternalRPC's certificate and CAs
 }
 
-// TLSPart has the TLS settings of one protocol.
+// TLSPart configures TLS for one protocol.
 type TLSPart struct {
 	CAFile               string
 	CAPath               string
 	CertFile             string
 	KeyFile              string
 	MinVersion           string   // such as TLSv1_2
-	CipherSuites         []string // none = Go's own choice
+	CipherSuites         []string // empty selects Go's defaults
 	VerifyIncoming       bool
 	VerifyOutgoing       bool
 	VerifyServerHostname bool

@@ -11,7 +11,7 @@ import (
 	"consul.internal/kv"
 )
 
-// words checks keys that accept only certain words.
+// words validates the keys that take an enumerated value or a list of CIDR prefixes.
 func (r *resolver) words() {
 	f := r.f
 	for _, one := range []struct {

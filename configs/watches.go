@@ -9,15 +9,15 @@ import (
 	"consul.internal/internal/watch"
 )
 
-// Watch is a query with a handler, a program or URL, that is called when the result
-// changes.
+// Watch pairs a query with a handler (a command or a URL) that is invoked whenever the query's
+// result changes.
 type Watch struct {
 	Query watch.Query
-	Args  []string // the program
+	Args  []string // handler command and its arguments
 	URL   *watch.URL
 }
 
-// watchFile is a watches block.
+// watchFile is the decoded form of a "watches" block.
 type watchFile struct {
 	Pos         hclconf.Range `hcl:",range"`
 	Type        string        `hcl:"type" doc:"key, keyprefix, services, nodes, service, checks, event, connect_roots or connect_leaf"`
@@ -38,7 +38,7 @@ type watchFile struct {
 	HTTP        *watchURLFile `hcl:"http_handler_config" doc:"URL to send to, for handler_type http"`
 }
 
-// watchURLFile is a handler's URL.
+// watchURLFile is the decoded form of a watch's http_handler_config block.
 type watchURLFile struct {
 	Path          string              `hcl:"path" doc:"the URL"`
 	Method        string              `hcl:"method" doc:"method; default is POST"`
@@ -47,7 +47,7 @@ type watchURLFile struct {
 	TLSSkipVerify bool                `hcl:"tls_skip_verify" doc:"take any certificate"`
 }
 
-// watches reads the watches.
+// watches validates and returns the configured watches.
 func (r *resolver) watches() []Watch {
 	var out []Watch
 	for i := range r.f.Watches {
@@ -103,7 +103,7 @@ func watchOf(f *watchFile) (Watch, error) {
 	return w, nil
 }
 
-// tagList returns one tag or a list of them as a list.
+// tagList converts v, a string or a list of strings, to a slice of tags.
 func tagList(v any) ([]string, error) {
 	wrong := errors.New("the tag of a watch must be a string or a list of strings")
 	switch v := v.(type) {

@@ -27,8 +27,8 @@ type uiMetricsFile struct {
 	} `hcl:"add_headers" doc:"headers added to each of them"`
 }
 
-// dashboard returns the template of links to a service's dashboard. Templates with
-// other names are checked too, since their author expects them to work.
+// dashboard returns the URL template for service dashboards. It also validates the other,
+// unused templates, since the user expects them to work.
 func (r *resolver) dashboard() string {
 	const key = "ui_config.dashboard_url_templates"
 	all := r.f.UI.DashboardURLTemplates
@@ -43,7 +43,7 @@ func (r *resolver) dashboard() string {
 	return all["service"]
 }
 
-// metricsProxy reads where requests for metrics are forwarded to.
+// metricsProxy resolves the ui_config.metrics_proxy block.
 func (r *resolver) metricsProxy() metricsproxy.Config {
 	const key = "ui_config.metrics_proxy"
 	f := r.f.UI.MetricsProxy
