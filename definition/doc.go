@@ -1,3 +1,3 @@
-// Package definition decodes and validates the services and checks of a node, from
-// configuration files and from the HTTP API. Package checks validates the kinds of checks.
+// Package definition decodes and validates service and check definitions from configuration
+// files and the HTTP API. Validation specific to each check type is in package checks.
 package definition

@@ -12,21 +12,21 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Types of upstreams.
+// Upstream destination types.
 const (
 	UpstreamService = "service"
 	UpstreamQuery   = "prepared_query"
 )
 
-// Upstream is a destination that a proxy offers at a local address.
+// Upstream is a destination that a proxy makes available on a local address.
 type Upstream struct {
 	Type, Name, Datacenter, Peer string
-	Network, Address             string // to listen on
-	Mode                         string // of a Unix socket, in octal
+	Network, Address             string // where the proxy listens
+	Mode                         string // Unix socket permissions, in octal
 	port                         int
 }
 
-// Upstreams returns the upstreams of a proxy, in their order.
+// Upstreams returns p's upstreams in the order they were defined.
 func Upstreams(p *catalog.Proxy) (all []Upstream) {
 	for _, o := range catalog.Objects(p.Upstreams) {
 		u := Upstream{
@@ -41,7 +41,8 @@ func Upstreams(p *catalog.Proxy) (all []Upstream) {
 	return all
 }
 
-// completeProxy gives upstreams and paths the members and types that Consul's catalog shows.
+// completeProxy fills in defaults and converts field types in p's upstreams and exposed paths,
+// so that they match what Consul's catalog returns.
 func completeProxy(p *catalog.Proxy) {
 	numbers := func(o catalog.Object, keys ...string) {
 		for _, key := range keys {
@@ -72,8 +73,8 @@ func completeProxy(p *catalog.Proxy) {
 	}
 }
 
-// ValidateMesh returns the first error in the blocks proxy and connect. It is separate from
-// Validate because saved registrations of earlier releases may have such errors.
+// ValidateMesh returns the first error in the proxy and connect blocks. It is separate from
+// Validate because registrations saved by earlier releases may contain such errors.
 func (s *Service) ValidateMesh() error {
 	var wrong mistakes
 	c := &s.Connect

@@ -13,9 +13,9 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Service is a service of this node, as a file or a request defines it.
+// Service is a local service definition from a configuration file or a registration request.
 type Service struct {
-	Pos               hclconf.Range                     `hcl:",range"` // position in a file; cleared by the validation
+	Pos               hclconf.Range                     `hcl:",range"` // source position; cleared during validation
 	Kind              string                            `hcl:"kind" doc:"kind of proxy; empty for a service"`
 	ID                string                            `hcl:"id" doc:"ID on this machine; default is the name"`
 	Name              string                            `hcl:"name,service" doc:"name that clients ask for"`
@@ -47,19 +47,18 @@ type Weights struct {
 	Warning *int `hcl:"warning" doc:"weight while warning"`
 }
 
-// MaxBody limits the body of a registration. Even proxies with their configuration only
-// need a few dozen KiB.
+// MaxBody is the maximum size in bytes of a registration request body. Even a fully configured
+// proxy needs only a few dozen KiB.
 const MaxBody = 1 << 20
 
-// DecodeService decodes the body of a service registration. Unknown or duplicate members
-// and wrong types are errors of kind Invalid. Errors of the reader are returned
-// unchanged.
+// DecodeService decodes the body of a service registration. Unknown fields, duplicate fields and
+// type mismatches yield fault.Invalid errors. Errors from r are returned unchanged.
 func DecodeService(r io.Reader) (*Service, error) {
 	s := new(Service)
 	if err := decode(r, s); err != nil {
 		return nil, err
 	}
-	if s.Weights != nil { // unlike in a file, the default of each weight is 0
+	if s.Weights != nil { // unlike in configuration files, an omitted weight defaults to 0
 		for _, w := range []**int{&s.Weights.Passing, &s.Weights.Warning} {
 			*w = cmp.Or(*w, new(0))
 		}
@@ -81,23 +80,23 @@ func DecodeCheck(r io.Reader) (*checks.Definition, error) {
 	return d, nil
 }
 
-// CheckUpdate is the body of an update of a TTL check.
+// CheckUpdate is the request body for updating a TTL check.
 type CheckUpdate struct {
 	Status catalog.Status `hcl:"status"`
 	Output string         `hcl:"output"`
 }
 
-// DecodeCheckUpdate decodes the body of an update of a TTL check.
+// DecodeCheckUpdate decodes the body of a TTL check update.
 func DecodeCheckUpdate(r io.Reader) (*CheckUpdate, error) {
 	u := new(CheckUpdate)
 	return u, decode(r, u)
 }
 
-// decode decodes a request body into the struct that into points to, by its `hcl` tags.
+// decode reads a request body from r and fills the given struct according to its hcl tags.
 func decode(r io.Reader, into any) error {
 	body, err := io.ReadAll(io.LimitReader(r, MaxBody+1))
 	if err != nil {
-		return err // the reader's own, such as *http.MaxBytesError
+		return err // pass read errors such as *http.MaxBytesError through unchanged
 	}
 	if len(body) > MaxBody {
 		return fault.Newf(fault.Invalid, "the request body with the service or check is larger than %d bytes: shorten the definition", MaxBody)
@@ -105,8 +104,7 @@ func decode(r io.Reader, into any) error {
 	return fault.With(fault.Invalid, hclconf.DecodeBody(body, into))
 }
 
-// clearPositions removes the positions in files, so that equal definitions compare as
-// equal.
+// clearPositions zeroes the source positions, so that identical definitions compare equal.
 func (s *Service) clearPositions() {
 	s.Pos = hclconf.Range{}
 	if car := s.Connect.SidecarService; car != nil {
@@ -117,8 +115,8 @@ func (s *Service) clearPositions() {
 	}
 }
 
-// normalize moves all checks to Checks, sets Port to the default port, and writes the
-// keys of proxy settings as the HTTP API does.
+// normalize moves all checks to Checks, fills in Port from Ports, and converts the keys of
+// proxy settings to the HTTP API's CamelCase form.
 func (s *Service) normalize() error {
 	all := make([]checks.Definition, 0, len(s.Check)+len(s.Checks))
 	for _, c := range s.Check {
@@ -143,10 +141,10 @@ func (s *Service) normalize() error {
 	s.Port = cmp.Or(s.Port, s.Ports.Default())
 	completeProxy(p)
 	if s.Kind == KindProxy {
-		s.Connect.SidecarService = nil // a proxy needs none, and earlier releases have accepted the block
+		s.Connect.SidecarService = nil // a proxy needs no sidecar, but earlier releases accepted the block
 	}
 	if car := s.Connect.SidecarService; car != nil {
-		s.Connect.SidecarService = new(*car) // copies of s share the original
+		s.Connect.SidecarService = new(*car) // copy first: other copies of s share this pointer
 		return s.Connect.SidecarService.normalize()
 	}
 	return nil
@@ -163,7 +161,7 @@ func isEmpty(c checks.Definition) bool {
 	return reflect.DeepEqual(c, checks.Definition{})
 }
 
-// CheckIDs returns the IDs of the service's checks, with their defaults.
+// CheckIDs returns the IDs of the service's checks, generating a default for each unset ID.
 func (s *Service) CheckIDs() []string {
 	ids := make([]string, len(s.Checks))
 	for i := range s.Checks {
@@ -189,7 +187,7 @@ func (s *Service) OwnChecks() []checks.Definition {
 	return out
 }
 
-// SRVWeights returns the weights with their defaults.
+// SRVWeights returns the service's SRV weights, using the default for any that is unset.
 func (s *Service) SRVWeights() catalog.Weights {
 	out := catalog.DefaultWeights
 	if w := s.Weights; w != nil && w.Passing != nil {
@@ -201,8 +199,8 @@ func (s *Service) SRVWeights() catalog.Weights {
 	return out
 }
 
-// camelKeys converts keys such as destination_name to DestinationName, as in the HTTP
-// API. The values of "config" and "arguments" stay, because they belong to the proxy.
+// camelKeys converts keys such as destination_name to the HTTP API's form, DestinationName.
+// Values under "config" and "arguments" are left unchanged, because the proxy interprets them.
 func camelKeys(m map[string]any) map[string]any {
 	if m == nil {
 		return nil

@@ -11,22 +11,22 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Set has the services and checks in configuration files.
+// Set holds the services and checks defined in configuration files.
 type Set struct {
 	Services []Service
 	Checks   []checks.Definition
 }
 
-// Rules are settings of the agent that the validation depends on.
+// Rules holds the agent settings that affect validation.
 type Rules struct {
 	Scripts bool // checks may run commands
-	// Elsewhere is set if the files may be for another machine or incomplete. Errors
-	// that depend on the machine are then warnings.
+	// Elsewhere indicates that the files may be incomplete or intended for another machine.
+	// It downgrades machine-dependent errors to warnings.
 	Elsewhere bool
 	Systemd   checks.Systemd // for os_service checks
 }
 
-// Findings are the errors and warnings of a validation, with their positions.
+// Findings holds validation errors and warnings, each prefixed with its source position.
 type Findings struct {
 	Errors, Warnings []string
 }
@@ -57,8 +57,8 @@ func (s *Set) Examine(r Rules) *Findings {
 type examiner struct {
 	Findings
 	rules    Rules
-	services map[string]hclconf.Range // by ID
-	checks   map[string]hclconf.Range // by ID
+	services map[string]hclconf.Range // position of each service definition, by ID
+	checks   map[string]hclconf.Range // position of each check definition, by ID
 }
 
 func (e *examiner) failf(at hclconf.Range, format string, args ...any) {
@@ -111,7 +111,7 @@ func (e *examiner) service(s *Service) {
 		s.Checks[i].Status = lower(s.Checks[i].Status)
 		e.check(fmt.Sprintf("service %q: ", s.Name), &own[i])
 	}
-	if car := s.SidecarService("", 1); car != nil && s.Name != "" { // any port: the agent assigns it
+	if car := s.SidecarService("", 1); car != nil && s.Name != "" { // placeholder port; the agent assigns the real one
 		e.service(car)
 		for i := range s.Connect.SidecarService.Checks {
 			s.Connect.SidecarService.Checks[i].Status = car.Checks[i].Status
@@ -120,11 +120,11 @@ func (e *examiner) service(s *Service) {
 	s.clearPositions()
 }
 
-// lower makes the status of a file lower case, because files may contain "Passing".
+// lower converts s to lower case, since configuration files may use spellings like "Passing".
 func lower(s catalog.Status) catalog.Status { return catalog.Status(strings.ToLower(string(s))) }
 
-// check validates a check whose ID is set. owner is a prefix for messages about a
-// service's check.
+// check validates d, whose ID must be set. For a service check, owner is a message prefix that
+// names the service.
 func (e *examiner) check(owner string, d *checks.Definition) {
 	d.Status = lower(d.Status)
 	if first, twice := e.checks[d.ID]; twice {

@@ -13,7 +13,7 @@ import (
 	"consul.internal/checks"
 )
 
-// Connect has the mesh settings of a service.
+// Connect configures how a service participates in the mesh.
 type Connect struct {
 	Native         bool     `hcl:"native" doc:"the program does mutual TLS itself, without a proxy"`
 	SidecarService *Service `hcl:"sidecar_service" doc:"proxy to register with the service; takes the keys of a service, except id, kind and connect"`
@@ -22,21 +22,21 @@ type Connect struct {
 	_              struct{} `hcl:"peer_meta" later:"mesh" doc:"metadata for peered clusters"`
 }
 
-// Sidecar has the settings of a sidecar that stay on its machine.
+// Sidecar holds the sidecar settings that are known only to the local agent.
 type Sidecar struct {
 	Unit, User string    `json:"-"`
 	Checks     []Exposed `json:",omitempty"`
 }
 
 const (
-	// SidecarSuffix is appended to a service's ID and name to form those of its sidecar.
+	// SidecarSuffix is appended to a service's ID and name to form its sidecar's ID and name.
 	SidecarSuffix = "-sidecar-proxy"
-	// Loopback is the default address of programs and upstreams.
+	// Loopback is the default address of local applications and upstream listeners.
 	Loopback = "127.0.0.1"
 )
 
-// SidecarService returns the service's sidecar with its defaults, or nil. port is the default
-// for its port, and host for the address of its TCP check.
+// SidecarService returns s's sidecar definition with defaults applied, or nil if s has none.
+// The arguments give the default host for the sidecar's TCP check and the sidecar's default port.
 func (s *Service) SidecarService(host string, port int) *Service {
 	if s.Connect.SidecarService == nil {
 		return nil
@@ -79,13 +79,13 @@ func ProxyAddress(host string, port int, p *catalog.Proxy) (string, int) {
 	return cmp.Or(config.Text("bind_address"), host), cmp.Or(config.Int("bind_port"), port)
 }
 
-// Exposed is a path of a program that its proxy offers without TLS.
+// Exposed is an application's HTTP path that its proxy serves without TLS.
 type Exposed struct {
 	Path         string
 	ListenerPort int
-	Target       string // host:port of the program
+	Target       string // host:port of the application
 	HTTP2        bool
-	Check        bool // it is the path of a check
+	Check        bool // the path belongs to a health check
 }
 
 // ExposedPaths returns the paths in a proxy's expose block.
@@ -97,7 +97,8 @@ func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
 	return all
 }
 
-// ExposedCheck returns the path of an HTTP or gRPC check without TLS. Its listener has no port yet.
+// ExposedCheck returns the path to expose for d, with ListenerPort unset. It reports false
+// unless d is a plaintext HTTP or gRPC check.
 func ExposedCheck(d *checks.Definition) (Exposed, bool) {
 	if u, err := url.Parse(d.HTTP); err == nil && u.Scheme == "http" {
 		return Exposed{Path: cmp.Or(u.Path, "/"), Target: u.Host, Check: true}, true

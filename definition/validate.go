@@ -14,8 +14,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Limits for metadata of nodes and services. Each agent that answers DNS keeps it in
-// memory.
+// Limits on node and service metadata, which every agent that serves DNS keeps in memory.
 const (
 	maxMetaPairs = 64
 	maxMetaKey   = 128 // bytes
@@ -25,11 +24,11 @@ const (
 // maxWeight is the largest weight of an SRV record (RFC 2782).
 const maxWeight = 65535
 
-// KindProxy is the kind of sidecar proxies.
+// KindProxy is the service kind of a sidecar proxy.
 const KindProxy = "connect-proxy"
 
-// Validate returns the first error in the service, or nil. ValidateCheck validates its
-// checks.
+// Validate returns the first error in the service definition, or nil. The service's checks must
+// be validated separately with ValidateCheck.
 func (s *Service) Validate() error {
 	if wrong := s.errors(); len(wrong) > 0 {
 		return fault.With(fault.Invalid, wrong[0])
@@ -37,9 +36,9 @@ func (s *Service) Validate() error {
 	return nil
 }
 
-// ValidateNames rejects control characters, with which a name could forge log lines or
-// control a terminal. It is separate from Validate because saved registrations of earlier
-// releases may contain them.
+// ValidateNames rejects control characters in the service's name, tags and ID, since they could
+// forge log lines or manipulate a terminal. It is separate from Validate because registrations
+// saved by earlier releases may contain such characters.
 func (s *Service) ValidateNames() error {
 	if err := printable("service name", s.Name); err != nil {
 		return err
@@ -64,7 +63,7 @@ func printable(what, name string) error {
 	return fault.Newf(fault.Invalid, "Invalid %s %q: it contains a control character", what, name)
 }
 
-// errors returns all errors in the service.
+// errors returns every validation error in s, of which Validate reports the first.
 func (s *Service) errors() (wrong []error) {
 	fail := func(is bool, format string, args ...any) {
 		if is {
@@ -93,7 +92,7 @@ func (s *Service) errors() (wrong []error) {
 	return wrong
 }
 
-// ValidateCheck validates a check whose ID is set.
+// ValidateCheck returns the first error in a check definition. d.ID must already be set.
 func ValidateCheck(d *checks.Definition) error {
 	if d.Name == "" {
 		return fault.Newf(fault.Invalid, "Missing check name")
@@ -110,7 +109,7 @@ func ValidateCheck(d *checks.Definition) error {
 	return nil
 }
 
-// IsMaintenance reports whether a check ID is that of a maintenance check.
+// IsMaintenance reports whether id identifies a node or service maintenance check.
 func IsMaintenance(id string) bool {
 	return id == catalog.NodeMaintenance || strings.HasPrefix(id, catalog.ServiceMaintenancePrefix)
 }
@@ -122,17 +121,17 @@ func isUnspecified(addr string) bool {
 	return err == nil && ip.IsUnspecified()
 }
 
-// metaKey matches valid metadata keys, which filters can name.
+// metaKey matches valid metadata keys, which must be usable in filter expressions.
 var metaKey = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
-// MetaMistake is an error in metadata.
+// MetaMistake describes a validation error in node or service metadata.
 type MetaMistake struct {
 	Key  string // "" for the metadata as a whole
 	Text string
 }
 
-// CheckMeta returns the errors in metadata, sorted by key. Keys with the prefix reserved
-// are rejected, unless it is "".
+// CheckMeta returns the errors in meta, sorted by key. If reserved is non-empty, keys with that
+// prefix are rejected.
 func CheckMeta(meta map[string]string, reserved string) (wrong []MetaMistake) {
 	if len(meta) > maxMetaPairs {
 		wrong = append(wrong, MetaMistake{"", fmt.Sprintf("it cannot contain more than %d key/value pairs", maxMetaPairs)})
@@ -158,8 +157,8 @@ func CheckMeta(meta map[string]string, reserved string) (wrong []MetaMistake) {
 	return wrong
 }
 
-// Undiscoverable reports whether the name of a service is invalid in DNS, and returns its
-// invalid tags.
+// Undiscoverable reports whether a service name is invalid as a DNS label, and returns the tags
+// that are not valid DNS names.
 func Undiscoverable(name string, tags []string) (bad bool, badTags []string) {
 	for _, tag := range tags {
 		if !catalog.ValidDNSName(tag) {
