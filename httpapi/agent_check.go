@@ -23,7 +23,7 @@ func (s agentAPI) checkRegister(_ http.ResponseWriter, r *http.Request) (any, er
 		return nil, edge.DecodeFailed(err)
 	}
 	if def.Token == "" {
-		def.Token = edge.OwnToken(r) // without one, the agent's default token of the moment applies
+		def.Token = edge.OwnToken(r) // if empty, the agent's default token is looked up at the time of use
 	}
 	if err := s.guard().needCheckWriteFor(r, def.ServiceID); err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s agentAPI) checkDeregister(_ http.ResponseWriter, r *http.Request) (any, 
 	return nil, remoteError(s.deps.Local.DeregisterCheck(r.Context(), id))
 }
 
-// checkTTL answers /v1/agent/check/pass, warn and fail.
+// checkTTL returns the handler for /v1/agent/check/{pass,warn,fail}, which sets the given status.
 func (s agentAPI) checkTTL(status catalog.Status) edge.Handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		id := r.PathValue("item")

@@ -10,7 +10,7 @@ import (
 	"consul.internal/httpapi/edge"
 )
 
-// agentGuard authorizes requests for the agent's own endpoints, which no server sees.
+// agentGuard authorizes requests to the agent's local endpoints, which never reach a server.
 type agentGuard struct{ *Server }
 
 func (s agentAPI) guard() agentGuard { return agentGuard(s) }
@@ -35,8 +35,8 @@ func (s agentGuard) operatorWrite(next edge.Handler) edge.Handler {
 	return s.need(acl.Operator, acl.Write, next)
 }
 
-// need calls next if the token has access to the resource. The resource is that of this
-// node, except for operator rights, which have no name.
+// need wraps next so that it requires the given access to a resource. Permissions are checked
+// against this node's name, except for the operator resource, which is unnamed.
 func (s agentGuard) need(what acl.Resource, want acl.Access, next edge.Handler) edge.Handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		name := s.config().NodeName
@@ -50,8 +50,8 @@ func (s agentGuard) need(what acl.Resource, want acl.Access, next edge.Handler) 
 	}
 }
 
-// needRegister returns an error unless the token may register a service and its sidecar. A proxy
-// acts in the name of its destination, and needs the right for that too.
+// needRegister returns an error unless the token may register def and its sidecar. A proxy acts
+// on behalf of its destination service, so it also requires write access to that service.
 func (s agentGuard) needRegister(r *http.Request, def *definition.Service) error {
 	for ; def != nil; def = def.SidecarService("", 0) {
 		if err := s.needServiceWrite(r, cmp.Or(def.ID, def.Name), def.Name); err != nil {
@@ -62,7 +62,7 @@ func (s agentGuard) needRegister(r *http.Request, def *definition.Service) error
 				return err
 			}
 		}
-		for _, id := range def.CheckIDs() { // the IDs may belong to another service or to the node now
+		for _, id := range def.CheckIDs() { // these IDs may currently belong to another service or to the node
 			if err := s.needCheckWrite(r, id); err != nil {
 				return err
 			}
@@ -71,8 +71,8 @@ func (s agentGuard) needRegister(r *http.Request, def *definition.Service) error
 	return nil
 }
 
-// needServiceWrite returns an error unless the token may write the named service, and the
-// service that has the ID now.
+// needServiceWrite returns an error unless the token may write both the named service and any
+// service currently registered under id.
 func (s agentGuard) needServiceWrite(r *http.Request, id, name string) error {
 	if err := s.Need(r, acl.Service, name, acl.Write); err != nil {
 		return err
@@ -83,8 +83,8 @@ func (s agentGuard) needServiceWrite(r *http.Request, id, name string) error {
 	return nil
 }
 
-// needServiceIDWrite returns an error unless the token may write the service with an ID.
-// It does not report a missing service; the operation does.
+// needServiceIDWrite returns an error unless the token may write the service with the given ID.
+// An unknown ID is left for the subsequent operation to report.
 func (s agentGuard) needServiceIDWrite(r *http.Request, id string) error {
 	if have, ok := s.deps.Local.NameOf(id); ok {
 		return s.Need(r, acl.Service, have, acl.Write)
@@ -98,8 +98,8 @@ func (s agentGuard) needKnownToken(r *http.Request) error {
 	return err
 }
 
-// needCheckWrite returns an error unless the token may write the check with an ID, if it
-// exists. Checks of a service need service:write, all others node:write.
+// needCheckWrite returns an error unless the token may write the check with the given ID, if
+// one exists. Service checks require service:write; node checks require node:write.
 func (s agentGuard) needCheckWrite(r *http.Request, id string) error {
 	c, ok := s.deps.Local.Check(id)
 	if !ok {
@@ -117,8 +117,8 @@ func (s agentGuard) needCheckWriteFor(r *http.Request, serviceID string) error {
 	return s.needServiceIDWrite(r, serviceID)
 }
 
-// keepReadable deletes the items that see rejects, and tells the client that items are
-// missing.
+// keepReadable deletes the items for which see(item) is false. If it deletes any, it marks the
+// response as filtered by ACLs.
 func keepReadable[T any](w http.ResponseWriter, who *acl.Principal, items map[string]T, see func(T) bool) map[string]T {
 	hidden := false
 	for id, v := range items {
@@ -142,8 +142,8 @@ func (s agentGuard) canReadCheck(who *acl.Principal) func(*catalog.Check) bool {
 	}
 }
 
-// needServiceRead returns an error unless the token may read the service with an ID, if
-// it exists.
+// needServiceRead returns an error unless the token may read the service with the given ID, if
+// one exists.
 func (s agentGuard) needServiceRead(r *http.Request, id string) error {
 	if have, ok := s.deps.Local.NameOf(id); ok {
 		return s.Need(r, acl.Service, have, acl.Read)

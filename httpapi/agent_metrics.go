@@ -12,7 +12,8 @@ import (
 // noPrometheus is Consul's error text if the Prometheus format is disabled.
 const noPrometheus = "Prometheus is not enabled since its retention time is not positive"
 
-// metrics answers /v1/agent/metrics: the last interval as JSON, or the Prometheus format.
+// metrics serves /v1/agent/metrics, either as a JSON summary of the last interval or in the
+// Prometheus format.
 func (s agentAPI) metrics(w http.ResponseWriter, r *http.Request) (any, error) {
 	if !wantsPrometheus(r) {
 		return s.deps.Metrics.Summary(), nil
@@ -24,8 +25,8 @@ func (s agentAPI) metrics(w http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.Raw(s.deps.Metrics.PrometheusText()), nil
 }
 
-// wantsPrometheus reports whether a request wants the Prometheus format, by ?format or
-// else by the Accept header.
+// wantsPrometheus reports whether r asks for the Prometheus format. The ?format parameter takes
+// precedence over the Accept header.
 func wantsPrometheus(r *http.Request) bool {
 	if format := r.URL.Query().Get("format"); format != "" {
 		return format == "prometheus"
@@ -38,8 +39,7 @@ func wantsPrometheus(r *http.Request) bool {
 	return false
 }
 
-// metricsStream answers /v1/agent/metrics/stream: a line of JSON at the end of each
-// interval.
+// metricsStream serves /v1/agent/metrics/stream, writing one line of JSON after each interval.
 func (s agentAPI) metricsStream(w http.ResponseWriter, r *http.Request) (any, error) {
 	out := newStream(w, "application/json")
 	if err := out.flush(); err != nil {

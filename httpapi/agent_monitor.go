@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Monitor returns a listener to the agent's log.
+// Monitor subscribes to the agent's log output at the given level.
 type Monitor func(level zapcore.Level, json bool) (*logx.Listener, error)
 
-// monitor answers /v1/agent/monitor: new log lines until the client disconnects.
+// monitor serves /v1/agent/monitor, streaming log lines until the client disconnects.
 func (s agentAPI) monitor(w http.ResponseWriter, r *http.Request) (any, error) {
 	name := r.URL.Query().Get("loglevel")
 	if name == "" {
@@ -41,8 +41,8 @@ func (s agentAPI) monitor(w http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.Sent{}, nil
 }
 
-// follow sends lines until the client disconnects or the agent closes. Lines that arrive
-// together are sent together.
+// follow streams log lines until the client disconnects or the agent shuts down. Queued lines
+// are batched into a single write.
 func follow(r *http.Request, out *stream, lines *logx.Listener) {
 	if out.flush() != nil {
 		return

@@ -11,16 +11,16 @@ import (
 	"consul.internal/rpc"
 )
 
-// Pool has the operations of the HTTP API on the agent's gossip pools.
+// Pool gives the HTTP API access to the agent's gossip pools.
 type Pool interface {
-	// Members returns the members of the LAN pool, or of the WAN pool.
+	// Members returns the members of the LAN pool, or of the WAN pool if wan is true.
 	Members(wan bool) []Member
-	// Join contacts members by address and returns how many answered. It fails if none
-	// does.
+	// Join contacts the agents at addrs and returns how many responded. It returns an error
+	// if none did.
 	Join(ctx context.Context, addrs []string, wan bool) (int, error)
 }
 
-// Member is a member of a gossip pool.
+// Member describes a gossip pool member, as returned by /v1/agent/members.
 type Member struct {
 	Name        string
 	Addr        string
@@ -61,7 +61,7 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.List(members), nil
 }
 
-// join answers /v1/agent/join/: this agent joins a pool.
+// join serves /v1/agent/join/, which makes this agent join a gossip pool.
 func (s agentAPI) join(_ http.ResponseWriter, r *http.Request) (any, error) {
 	addr, err := edge.Item(r, "Missing address to join")
 	if err != nil {
@@ -77,8 +77,8 @@ func (s agentAPI) join(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// forceLeave answers /v1/agent/force-leave/. A server performs it, so that it works
-// through every agent.
+// forceLeave serves /v1/agent/force-leave/. It forwards the request to a server, so that the
+// endpoint works on any agent.
 func (s agentAPI) forceLeave(_ http.ResponseWriter, r *http.Request) (any, error) {
 	node, err := edge.Item(r, "Missing node name")
 	if err != nil {

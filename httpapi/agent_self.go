@@ -11,23 +11,23 @@ import (
 	"consul.internal/internal/version"
 )
 
-// Process has the operations of the HTTP API on the agent's process.
+// Process lets the HTTP API inspect and control the agent process.
 type Process interface {
-	// Self returns the answer of /v1/agent/self.
+	// Self returns the agent's configuration and state for /v1/agent/self.
 	Self() Self
 	// Reload reads the configuration again and applies it.
 	Reload(ctx context.Context) (Reloaded, error)
-	// Leave makes the agent leave the cluster and ends the process.
+	// Leave makes the agent leave the cluster and shut down.
 	Leave(ctx context.Context) error
 }
 
-// Reloaded is the answer of /v1/agent/reload.
+// Reloaded is the response body of /v1/agent/reload.
 type Reloaded struct {
 	Changed     []string // configuration keys whose new values have taken effect
 	NeedRestart []string // keys whose new values take effect at the next start
 }
 
-// Self is the answer of /v1/agent/self.
+// Self is the response body of /v1/agent/self.
 type Self struct {
 	Config      map[string]any
 	DebugConfig map[string]any
@@ -37,7 +37,7 @@ type Self struct {
 	Meta        map[string]string
 }
 
-// agentAPI answers /v1/agent.
+// agentAPI serves /v1/agent.
 type agentAPI struct{ *Server }
 
 func (s agentAPI) self(http.ResponseWriter, *http.Request) (any, error) {
@@ -48,7 +48,8 @@ func (s agentAPI) version(http.ResponseWriter, *http.Request) (any, error) {
 	return struct{ SHA, BuildDate, HumanVersion, FIPS string }{version.Revision, version.BuildDate, version.Version, ""}, nil
 }
 
-// reload has an empty answer, as in Consul, unless the client asks for JSON.
+// reload reloads the configuration. The response is empty, as in Consul, unless the client asks
+// for JSON.
 func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if k := trackedConnOf(r); k != nil {
 		defer tlsx.Spare(k.conn)()

@@ -32,8 +32,8 @@ func filtered[T any](r *http.Request, items map[string]T) (map[string]T, error) 
 	return items, nil
 }
 
-// remoteError gives an error of the servers the status and text that it has in other
-// endpoints.
+// remoteError unwraps a rejection by the servers, so that it gets the same HTTP status and
+// message as on other endpoints.
 func remoteError(err error) error {
 	if refused, ok := errors.AsType[*agent.RefusedError](err); ok {
 		return edge.Remote(refused.Err)
@@ -70,7 +70,7 @@ func (s agentAPI) serviceRead(w http.ResponseWriter, r *http.Request) (any, erro
 		info, err = s.deps.Local.Service(id)
 	}
 	if err == nil {
-		err = s.Need(r, acl.Service, info.Service, acl.Read) // another service may have got the ID during the wait
+		err = s.Need(r, acl.Service, info.Service, acl.Read) // the ID may have been reassigned to another service during the wait
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (s agentAPI) serviceRegister(_ http.ResponseWriter, r *http.Request) (any, 
 		return nil, err
 	}
 	if def.Token == "" {
-		def.Token = edge.OwnToken(r) // the agent's default is looked up when it is needed
+		def.Token = edge.OwnToken(r) // if empty, the agent's default token is looked up at the time of use
 	}
 	if err := s.guard().needRegister(r, def); err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (s agentAPI) serviceDeregister(_ http.ResponseWriter, r *http.Request) (any
 	return nil, remoteError(s.deps.Local.DeregisterService(r.Context(), id))
 }
 
-// maintenance returns the required parameter ?enable, and ?reason.
+// maintenance parses the required ?enable and optional ?reason parameters.
 func maintenance(r *http.Request) (enable bool, reason string, err error) {
 	q := r.URL.Query()
 	if !q.Has("enable") {
@@ -150,7 +150,7 @@ func (s agentAPI) maintenance(_ http.ResponseWriter, r *http.Request) (any, erro
 	return nil, remoteError(s.deps.Local.DisableNodeMaintenance(r.Context()))
 }
 
-// statusOfHealth maps health to the HTTP status that load balancers evaluate.
+// statusOfHealth maps a health status to the HTTP status code reported to load balancers.
 var statusOfHealth = map[catalog.Status]int{
 	catalog.Passing:     http.StatusOK,
 	catalog.Warning:     http.StatusTooManyRequests,
@@ -158,8 +158,8 @@ var statusOfHealth = map[catalog.Status]int{
 	catalog.Maintenance: http.StatusServiceUnavailable,
 }
 
-// health returns v, or with ?format=text the health as text, with the HTTP status for the
-// health.
+// health returns a response whose HTTP status code reflects the health status. The body is v,
+// or just the status name if the request has ?format=text.
 func health(w http.ResponseWriter, r *http.Request, status catalog.Status, v any) any {
 	w.Header().Set("X-Consul-Reason", string(status))
 	if r.URL.Query().Get("format") == "text" {

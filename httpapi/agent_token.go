@@ -11,7 +11,7 @@ import (
 // aclOff is Consul's error text if ACLs are disabled.
 const aclOff = "ACL support disabled"
 
-// olderTokens maps the names of the agent's tokens in earlier releases of Consul.
+// olderTokens maps the token names used by earlier Consul releases to token kinds.
 var olderTokens = map[string]tokens.Kind{
 	"acl_token":              tokens.Default,
 	"acl_agent_token":        tokens.Agent,
@@ -20,7 +20,7 @@ var olderTokens = map[string]tokens.Kind{
 	"acl_replication_token":  tokens.Replication,
 }
 
-// token answers /v1/agent/token/, which sets one of the agent's own tokens.
+// token serves /v1/agent/token/, which sets one of the agent's own tokens.
 func (s agentAPI) token(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if !s.config().ACLs || s.deps.Tokens == nil {
 		return nil, edge.Failed(http.StatusUnauthorized, aclOff)
@@ -40,6 +40,6 @@ func (s agentAPI) token(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.deps.Tokens.Set(kind, in.Token); err != nil {
 		return nil, err
 	}
-	s.deps.Local.SyncNow() // retry what the servers refused with the old token
+	s.deps.Local.SyncNow() // retry any updates that the servers rejected under the old token
 	return nil, nil
 }

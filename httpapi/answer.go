@@ -14,10 +14,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// fail sends the status and text of an error.
+// fail writes err as a plain-text response with the matching HTTP status.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status, text := edge.StatusOf(err), edge.TextOf(r, err)
-	if status == http.StatusInternalServerError && r.Context().Err() == nil { // otherwise the client has disconnected or the agent shuts down
+	if status == http.StatusInternalServerError && r.Context().Err() == nil { // don't log errors caused by a client disconnect or by shutdown
 		s.log.Error("Request error", zap.String("method", r.Method), zap.String("url", audit.Path(r.URL.Path, edge.Token(r))),
 			zap.String("from", r.RemoteAddr), zap.String("error", audit.Text(r.URL.Path, text)))
 	}
@@ -57,7 +57,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	_, _ = w.Write(body)
 }
 
-// compress writes a body with gzip. Writers are reused, because each needs 0.8 MB.
+// compress writes body to w, gzipped. Gzip writers are pooled because each takes 0.8 MB.
 func (s *Server) compress(w io.Writer, body []byte) {
 	z, ok := s.zips.Get().(*gzip.Writer)
 	if !ok {

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// maxBody is the limit for request bodies without a configured limit. A registration
-	// with a thousand tags is smaller.
+	// maxBody is the maximum request body size for endpoints with no configurable limit. It is
+	// enough for a registration with a thousand tags.
 	maxBody = 1 << 20
-	// maxBodies is the limit for all request bodies in memory together. A hundred of the
-	// largest fit.
+	// maxBodies limits the combined size of all request bodies held in memory. It allows for
+	// a hundred KV values of the default maximum size.
 	maxBodies = 64 << 20
 	// initialBuffer is the largest buffer that is allocated before data arrives, because
 	// Content-Length cannot be trusted.
 	initialBuffer = 64 << 10
-	// bodyTimeout bounds the time in which a client must send the body.
+	// bodyTimeout is how long a client has to send the request body.
 	bodyTimeout = 60 * time.Second
 )
 
 // bodies counts the bytes of all request bodies in memory.
 type bodies struct {
 	held    atomic.Int64
-	refused atomic.Pointer[[]byte] // buffer of the last rejected body, reused so that many of them cause no garbage
+	refused atomic.Pointer[[]byte] // buffer of the last rejected body, reused so that repeated rejections create no garbage
 }
 
-// bodyLimit is the largest length of a request body.
+// bodyLimit is the maximum size of a request body.
 type bodyLimit struct {
 	bytes   int64
 	setting string // configuration key of the limit; "" if it is fixed
@@ -49,13 +49,13 @@ func limitOf(cfg *Config, r *http.Request) bodyLimit {
 	case r.URL.Path == "/v1/txn":
 		return bodyLimit{max(cfg.TxnMaxReqLen, cfg.KVMaxValueSize), "txn_max_req_len"}
 	case cfg.UI && strings.HasPrefix(r.URL.Path, cfg.Pages.At()) && strings.HasSuffix(r.URL.Path, "/kv/"):
-		return bodyLimit{bytes: maxBody + 6*cfg.KVMaxValueSize} // a form sends a line end as %0D%0A
+		return bodyLimit{bytes: maxBody + 6*cfg.KVMaxValueSize} // a form encodes each newline as six bytes, %0D%0A
 	default:
 		return bodyLimit{bytes: maxBody}
 	}
 }
 
-// exceeded returns the error for a longer body. size is -1 if it is unknown.
+// exceeded returns the error for a body that is over the limit. A size of -1 means unknown.
 func (l bodyLimit) exceeded(size int64) error {
 	if l.setting == "" {
 		return &http.MaxBytesError{Limit: l.bytes}
@@ -68,8 +68,8 @@ func (l bodyLimit) exceeded(size int64) error {
 		"Request body%s too large, max size: %d bytes. See https://developer.hashicorp.com/docs/agent/config/config-files#%s.", about, l.bytes, l.setting))
 }
 
-// read reads the whole body of a request, so that a truncated, slow or large body changes
-// nothing. done releases its memory.
+// read buffers the entire request body, so that a truncated, slow or oversized body is rejected
+// before any handler runs. The caller must call done to release the reserved memory.
 func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (done func(), err error) {
 	if r.ContentLength > limit.bytes {
 		return func() {}, limit.exceeded(r.ContentLength)
@@ -82,8 +82,8 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (
 		return func() {}, edge.BadRequest("a body with Content-Encoding " + strconv.Quote(enc) + " is not accepted; send it uncompressed")
 	}
 	rc := http.NewResponseController(w)
-	// The deadline is reset after the body, because it would end a blocking query.
-	// The recorders of tests do not support deadlines.
+	// Clear the deadline once the body is read, or it would abort a blocking query.
+	// Errors are ignored because test recorders do not support deadlines.
 	_ = rc.SetReadDeadline(time.Now().Add(bodyTimeout))
 	defer func() { _ = rc.SetReadDeadline(time.Time{}) }()
 	in := &countingReader{r: http.MaxBytesReader(w, r.Body, limit.bytes), all: &b.held}
@@ -109,7 +109,7 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (
 	return done, nil
 }
 
-// readAll reads a body into room, which doubles as needed up to limit+1 bytes.
+// readAll reads r to EOF into the given buffer, doubling it as needed up to limit+1 bytes.
 func readAll(r io.Reader, room []byte, limit int64) ([]byte, error) {
 	room = room[:0]
 	for {
@@ -129,13 +129,13 @@ func readAll(r io.Reader, room []byte, limit int64) ([]byte, error) {
 	}
 }
 
-// bufferedBody is a body in memory. edge.Body returns it without a copy.
+// bufferedBody is an in-memory request body, which edge.Body returns without copying.
 type bufferedBody struct{ *bytes.Buffer }
 
 func (bufferedBody) Close() error { return nil }
 
-// countingReader adds the bytes that it reads to a sum, and fails when the sum exceeds
-// maxBodies.
+// countingReader adds the number of bytes it reads to a shared total, and fails once that total
+// exceeds maxBodies.
 type countingReader struct {
 	r   io.Reader
 	all *atomic.Int64

@@ -20,9 +20,9 @@ type hostNames struct {
 	Allowed []string // http_config.allowed_hosts: a name, "*.zone", or "*"
 }
 
-// Check rejects requests that a foreign web page makes through a browser: requests under
-// a host name of another DNS zone (DNS rebinding), and writes from another site. Other
-// clients need no special headers.
+// Check rejects requests that a third-party web page could make through a browser: those with an
+// unrecognized Host header (DNS rebinding), and cross-site writes. Non-browser clients need no
+// special headers.
 func (n *hostNames) Check(r *http.Request) error {
 	if overTCP(r) && !n.knowsHost(r.Host) {
 		return edge.Failed(http.StatusForbidden, fmt.Sprintf(
@@ -47,8 +47,8 @@ func (n *hostNames) Check(r *http.Request) error {
 	return nil
 }
 
-// overTCP reports whether a request came over TCP. Browsers cannot use Unix sockets or
-// in-process handlers, and clients of these send any host name.
+// overTCP reports whether r arrived over TCP. Unix sockets and in-process handlers are out of
+// reach of browsers, and their clients send arbitrary Host headers.
 func overTCP(r *http.Request) bool {
 	switch r.Context().Value(http.LocalAddrContextKey).(type) {
 	case nil, *net.UnixAddr:
@@ -57,7 +57,7 @@ func overTCP(r *http.Request) bool {
 	return true
 }
 
-// maxShownName bounds how much of a name from the request an error repeats.
+// maxShownName limits how many bytes of a client-supplied name are echoed in an error.
 const maxShownName = 100
 
 func shortened(s string) string {
@@ -93,7 +93,7 @@ func (n *hostNames) knowsHost(hostport string) bool {
 	return slices.Contains(n.Allowed, "*") || n.allows(host)
 }
 
-// allows reports whether allowed_hosts contains a host.
+// allows reports whether host matches an entry in allowed_hosts.
 func (n *hostNames) allows(host string) bool {
 	return slices.ContainsFunc(n.Allowed, func(name string) bool {
 		if zone, below := strings.CutPrefix(name, "*."); below {
@@ -103,13 +103,13 @@ func (n *hostNames) allows(host string) bool {
 	})
 }
 
-// inDomain reports whether host is domain or a name below it.
+// inDomain reports whether host equals domain or is a subdomain of it.
 func inDomain(host, domain string) bool {
 	return host == domain || strings.HasSuffix(host, "."+domain)
 }
 
-// hostOf returns the host in a Host header, in lower case and without brackets, zone,
-// port and final dot, or "".
+// hostOf returns the lower-cased host from a Host header, stripped of any port, brackets,
+// IPv6 zone and trailing dot.
 func hostOf(hostport string) string {
 	host := hostport
 	if h, _, err := net.SplitHostPort(hostport); err == nil {
@@ -120,9 +120,9 @@ func hostOf(hostport string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// ownOrigin reports whether a page was served by this agent: it has the host and port of
-// the request, or a host in allowed_hosts. Another port of the same machine is another
-// site.
+// ownOrigin reports whether origin belongs to this agent, that is, whether it matches the
+// request's host and port or an entry in allowed_hosts. A different port on the same machine
+// counts as a different site.
 func (n *hostNames) ownOrigin(origin, host string) bool {
 	u, err := url.Parse(strings.TrimSpace(origin))
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

@@ -10,7 +10,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// catalogAPI answers /v1/catalog.
+// catalogAPI serves /v1/catalog.
 type catalogAPI struct{ *Server }
 
 // registration is the body of /v1/catalog/register.
@@ -134,10 +134,10 @@ func (s catalogAPI) services(w http.ResponseWriter, r *http.Request) (any, error
 	return out.Services, nil
 }
 
-// mergeCentral is the parameter that merges config entries into the returned proxies.
+// mergeCentral is the query parameter that merges config entry defaults into returned proxies.
 const mergeCentral = "merge-central-config"
 
-// serviceRequest returns the parameters that all reads of one service have.
+// serviceRequest parses the parameters common to all endpoints that read a single service.
 func (s *Server) serviceRequest(r *http.Request) (*rpc.ServiceRequest, error) {
 	name, err := edge.Item(r, "Missing service name")
 	if err != nil {
@@ -174,13 +174,13 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 	for i, inst := range out.Instances {
 		flat[i] = s.Translator().Instance(inst).Flat()
 		if flat[i].ServiceMeta == nil {
-			flat[i].ServiceMeta = map[string]string{} // as in Consul
+			flat[i].ServiceMeta = map[string]string{} // encode as {} rather than null, as Consul does
 		}
 	}
 	return flat, nil
 }
 
-// gatewayServices answers /v1/catalog/gateway-services/. The list is always empty,
+// gatewayServices serves /v1/catalog/gateway-services/. The list is always empty,
 // because gateways are not supported.
 func (s catalogAPI) gatewayServices(w http.ResponseWriter, r *http.Request) (any, error) {
 	in, err := s.serviceRequest(r)

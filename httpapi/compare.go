@@ -7,18 +7,18 @@ import (
 	"consul.internal/rpc"
 )
 
-// stateReply is the state of one server in the answer of /v1/operator/raft/compare.
+// stateReply describes one server's state in the /v1/operator/raft/compare response.
 type stateReply struct {
 	ID, Node      string
 	Voter, Leader bool
-	// Hash is "" if the server did not answer or has not reached the index.
+	// Hash is empty if the server did not respond or has not reached the compared index.
 	Hash    string
 	Tables  map[string]string
 	Version string
 }
 
-// raftCompare answers PUT /v1/operator/raft/compare. The leader compares the states of
-// all servers, as it also does periodically.
+// raftCompare serves PUT /v1/operator/raft/compare. It makes the leader run its periodic
+// comparison of all servers' state immediately.
 func (s operatorAPI) raftCompare(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.RaftCompare, &rpc.RaftCompareRequest{Target: edge.Target(r)})
 	if err != nil {

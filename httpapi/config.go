@@ -11,24 +11,24 @@ import (
 	"consul.internal/httpapi/ui"
 )
 
-// Config of the HTTP API.
+// Config configures the HTTP API server.
 type Config struct {
 	edge.Settings
-	// Addrs to listen on, as "host:port".
+	// Addrs lists the "host:port" addresses on which to serve plain HTTP.
 	Addrs []string
-	// SecureAddrs to listen on with TLS.
+	// SecureAddrs lists the "host:port" addresses on which to serve HTTPS.
 	SecureAddrs []string
 	// HandshakeTimeout bounds a TLS handshake together with the first request header; 0
 	// means headerTimeout.
 	HandshakeTimeout time.Duration
-	// WriteFrom are the networks that may send writes; empty allows all.
+	// WriteFrom lists the networks allowed to make write requests. An empty list allows all.
 	WriteFrom []netip.Prefix
-	// AllowedHosts are additional host names for requests, besides NodeName and Domains:
-	// a name, "*.zone", or "*" for all.
+	// AllowedHosts lists the Host header values accepted in addition to NodeName and Domains.
+	// Each entry is a host name, a "*.zone" wildcard, or "*" to accept any host.
 	AllowedHosts []string
 	// Domains are the DNS zones of the agent.
 	Domains []string
-	// NoCache ignores ?cached.
+	// NoCache makes the server ignore the ?cached parameter.
 	NoCache bool
 	// Sockets are Unix sockets to listen on.
 	Sockets []Socket
@@ -38,12 +38,12 @@ type Config struct {
 	BlockEndpoints []string
 	// MaxConnsPerClient limits the connections from one address; 0 disables the limit.
 	MaxConnsPerClient int
-	// MaxHeaderBytes limits a request header; 0 means maxHeader.
+	// MaxHeaderBytes is the maximum size of a request's headers; 0 means maxHeader.
 	MaxHeaderBytes int
-	// EnableDebug serves /debug/pprof without ACLs. With ACLs it is always served, to
-	// operators.
+	// EnableDebug serves /debug/pprof even when ACLs are disabled. When ACLs are enabled,
+	// the endpoint is always served and requires operator:read.
 	EnableDebug bool
-	// UI enables the web pages, which Pages configures.
+	// UI enables the web interface, which is configured by Pages.
 	UI    bool
 	Pages ui.Config
 	// Metrics configures the proxy to the metrics database.
@@ -51,29 +51,29 @@ type Config struct {
 }
 
 const (
-	// maxValue is the default limit for the value of a key and for a transaction, as in
+	// maxValue is the default size limit for a KV value and for a transaction, as in
 	// Consul. Larger raft entries delay heartbeats.
 	maxValue = 512 << 10
-	// headerTimeout bounds the time in which a client must send the request header.
+	// headerTimeout is how long a client has to send the request headers.
 	headerTimeout = 10 * time.Second
-	// idleTimeout closes idle connections. It is longer than the 90 s after which the
-	// official client closes them, so that the client never uses a closed connection.
+	// idleTimeout is how long an idle connection stays open. It exceeds the official client's
+	// 90 s idle timeout, so that the client never reuses a connection the server has closed.
 	idleTimeout = 120 * time.Second
-	// maxHeader limits a request header. It leaves ample room for tokens and JWTs.
+	// maxHeader is the default size limit for request headers, with ample room for tokens and JWTs.
 	maxHeader = 64 << 10
-	// maxConns limits the number of all connections. They may also use at most one in
-	// connParts of the files that the process may open.
+	// maxConns limits the total number of connections. The total is also capped at
+	// 1/connParts of the process's open file limit.
 	maxConns  = 8192
 	connParts = 4
-	// gzipFrom is the size from which responses are compressed. Smaller ones fit into one
-	// packet anyway.
+	// gzipFrom is the minimum size of a response worth compressing. Smaller responses fit in
+	// a single packet anyway.
 	gzipFrom = 1400
-	// lengthKnown is the size up to which net/http sets Content-Length itself. Setting it
-	// for small responses makes waking a blocking query a tenth slower.
+	// lengthKnown is the largest body for which net/http sets Content-Length itself. Setting
+	// the header explicitly on small responses makes waking a blocking query 10% slower.
 	lengthKnown = 2048
 )
 
-// DefaultConfig returns the defaults of Consul.
+// DefaultConfig returns a Config with the same defaults as Consul.
 func DefaultConfig() Config {
 	return Config{
 		Addrs:             []string{"127.0.0.1:8500"},

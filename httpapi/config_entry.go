@@ -13,7 +13,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// configRoutes returns the endpoints below /v1/config.
+// configRoutes returns the routes under /v1/config.
 func configRoutes(b *edge.Base) []edge.Route {
 	a := configHandlers{b}
 	return []edge.Route{
@@ -24,7 +24,7 @@ func configRoutes(b *edge.Base) []edge.Route {
 
 type configHandlers struct{ *edge.Base }
 
-// write stores the config entry in the body.
+// write stores the config entry sent in the request body.
 func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -45,7 +45,7 @@ func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, erro
 	return out.Done, nil
 }
 
-// cas returns the index of ?cas, or nil.
+// cas returns the check-and-set index from the ?cas parameter, or nil if there is none.
 func cas(r *http.Request) (*uint64, error) {
 	v := r.URL.Query().Get("cas")
 	if v == "" {
@@ -94,7 +94,8 @@ func meta(out *rpc.ConfigEntriesReply) *rpc.ReadMeta { return &out.ReadMeta }
 // omitConsistency removes a header that Consul does not send for these endpoints.
 func omitConsistency(w http.ResponseWriter) { w.Header().Del("X-Consul-Effective-Consistency") }
 
-// remove deletes an entry. The answer says whether it was deleted only with ?cas.
+// remove deletes a config entry. With ?cas, the response reports whether the entry was deleted;
+// otherwise it is an empty object.
 func (a configHandlers) remove(r *http.Request, kind, name string) (any, error) {
 	if kind == "" || name == "" {
 		return nil, edge.Failed(http.StatusNotFound, "Must provide both a kind and name to delete")

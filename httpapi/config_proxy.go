@@ -12,8 +12,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// mergedService returns info with the settings of config entries, if it is a proxy or
-// gateway.
+// mergedService returns a copy of a proxy's or gateway's info with the config entry defaults
+// applied. Other services are returned unchanged.
 func mergedService(r *http.Request, caller rpc.Caller, info *agent.ServiceInfo) (*agent.ServiceInfo, error) {
 	plain := &catalog.Service{Kind: info.Kind, Name: info.Service}
 	if info.Proxy != nil {

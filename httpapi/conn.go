@@ -13,9 +13,9 @@ import (
 // connKey is the context key of a request's trackedConn.
 type connKey struct{}
 
-// withConn adds the connection and the client's address to the context of its requests.
-// Doing this once per connection saves a copy of each request, which a blocking query
-// would keep in memory.
+// withConn stores the connection and the client's address in the connection's context.
+// Doing this once per connection avoids copying each request, and a blocking query would
+// keep that copy in memory.
 func (s *Server) withConn(ctx context.Context, c net.Conn) context.Context {
 	if at, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		ctx = rpc.WithSource(ctx, at.AddrPort().Addr().Unmap())
@@ -36,7 +36,8 @@ func connOf(r *http.Request) *connlimit.Conn {
 	return nil
 }
 
-// headerReceived marks the connection of a request: its header is complete.
+// headerReceived tells the connection limiter that r's headers have been read. If the connection
+// is untracked, it adds the client's address to the returned request's context instead.
 func headerReceived(r *http.Request) *http.Request {
 	if k := trackedConnOf(r); k != nil {
 		k.limited.Known()

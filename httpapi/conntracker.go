@@ -9,27 +9,27 @@ import (
 	"consul.internal/internal/connlimit"
 )
 
-// connTracker cancels requests that only read, and may wait for a long time, when the
-// server closes. Each connection has one context for this; one for each request would
-// take half of the memory of a blocking query.
+// connTracker cancels read-only requests, which may block for a long time, when the server
+// closes. It uses one context per connection, because a per-request context would account for
+// half of a blocking query's memory.
 type connTracker struct {
 	mu      sync.Mutex
 	conns   map[net.Conn]*trackedConn
 	closing bool
 }
 
-// trackedConn is one connection.
+// trackedConn holds the cancellation state of one client connection.
 type trackedConn struct {
 	conn    net.Conn
 	limited *connlimit.Conn
 	cancel  context.CancelCauseFunc
 
 	mu      sync.Mutex
-	reads   bool // the current request only reads
+	reads   bool // the current request is read-only
 	closing bool
 }
 
-// add creates the context of a connection.
+// add starts tracking c and returns a cancelable context for its requests.
 func (l *connTracker) add(ctx context.Context, c net.Conn) (context.Context, *trackedConn) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.mu.Lock()
@@ -42,7 +42,7 @@ func (l *connTracker) add(ctx context.Context, c net.Conn) (context.Context, *tr
 	return ctx, k
 }
 
-// stateChanged is called by http.Server.ConnState.
+// stateChanged is an http.Server.ConnState hook that forgets closed and hijacked connections.
 func (l *connTracker) stateChanged(c net.Conn, state http.ConnState) {
 	if state != http.StateClosed && state != http.StateHijacked {
 		return
@@ -52,7 +52,7 @@ func (l *connTracker) stateChanged(c net.Conn, state http.ConnState) {
 	delete(l.conns, c)
 }
 
-// close cancels all current and future requests that only read.
+// close cancels all current and future read-only requests.
 func (l *connTracker) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,7 +70,7 @@ func (k *trackedConn) close() {
 	}
 }
 
-// setReadOnly records whether the connection's current request only reads.
+// setReadOnly records whether the connection's current request is read-only.
 func (k *trackedConn) setReadOnly(reads bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -82,7 +82,8 @@ func (k *trackedConn) setReadOnly(reads bool) {
 // done marks the end of a request.
 func (k *trackedConn) done() { k.setReadOnly(false) }
 
-// cancelOnClose cancels a request when the server closes. done must be called at its end.
+// cancelOnClose returns a request that is canceled when the server closes. The caller must call
+// done when the request finishes.
 func (s *Server) cancelOnClose(r *http.Request) (_ *http.Request, done func()) {
 	if k := trackedConnOf(r); k != nil && r.ProtoMajor == 1 { // with HTTP/2 several requests share a connection
 		k.setReadOnly(true)

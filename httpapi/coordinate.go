@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// coordinateAPI answers /v1/coordinate.
+// coordinateAPI serves /v1/coordinate.
 type coordinateAPI struct{ *Server }
 
 func (s coordinateAPI) datacenters(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -68,13 +68,14 @@ func (s coordinateAPI) update(_ http.ResponseWriter, r *http.Request) (any, erro
 	return nil, nil
 }
 
-// coordinateMeta sets the headers of a read, without the consistency, as in Consul.
+// coordinateMeta sets the query metadata headers, omitting the consistency header as Consul does.
 func coordinateMeta(w http.ResponseWriter, r *http.Request, out *rpc.CoordinatesReply) {
 	edge.SetMeta(w, r, &out.ReadMeta)
 	w.Header().Del("X-Consul-Effective-Consistency")
 }
 
-// inSegment returns the coordinates of the network segment in ?segment, which may be "".
+// inSegment filters the coordinates by the ?segment parameter, if present. An empty value
+// selects the default segment.
 func inSegment(r *http.Request, out *rpc.CoordinatesReply) []*catalog.NodeCoordinate {
 	q := r.URL.Query()
 	if !q.Has("segment") {

@@ -10,7 +10,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// forgetDatacenter answers PUT /v1/operator/federation/forget/.
+// forgetDatacenter serves PUT /v1/operator/federation/forget/.
 func (s operatorAPI) forgetDatacenter(_ http.ResponseWriter, r *http.Request) (any, error) {
 	name, err := edge.Item(r, "Missing datacenter name")
 	if err != nil {
@@ -23,7 +23,7 @@ func (s operatorAPI) forgetDatacenter(_ http.ResponseWriter, r *http.Request) (a
 	return nil, nil
 }
 
-// federationStatus answers GET /v1/operator/federation.
+// federationStatus serves GET /v1/operator/federation.
 func (s operatorAPI) federationStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
 	if err != nil {
@@ -67,7 +67,7 @@ func (s operatorAPI) remoteKeyrings(ctx context.Context, in *rpc.KeyringRequest)
 	}
 	replies, errs := forEachDatacenter(names, func(dc string) (*rpc.KeyringReply, error) {
 		there := *in
-		there.Datacenter, there.LocalOnly = dc, true // the operation is already done in the WAN pool
+		there.Datacenter, there.LocalOnly = dc, true // the operation has already been applied to the WAN pool
 		return rpc.Call(ctx, s.deps.Caller, rpc.PoolKeyring, &there)
 	})
 	var pools []rpc.KeyringPool

@@ -8,21 +8,21 @@ import (
 )
 
 const (
-	// largeHeader is the size up to which headers are not counted. Ordinary ones have a
-	// tenth of it.
+	// largeHeader is the size above which a request's headers count toward MaxHeaders. Typical
+	// headers are a tenth of this size.
 	largeHeader = 8 << 10
-	// MaxHeaders limits the memory for the large headers of all current requests
-	// together. A blocking query keeps its header for minutes.
+	// MaxHeaders limits the total memory used by the large headers of in-flight requests.
+	// A blocking query can hold its headers for minutes.
 	MaxHeaders = 16 << 20
-	// MaxWaiting limits the memory for incomplete headers.
+	// MaxWaiting limits the total memory used by partially received headers.
 	MaxWaiting = 16 << 20
 )
 
-// largeHeaders counts the bytes of large headers.
+// largeHeaders tracks the memory used by the large headers of in-flight requests.
 type largeHeaders struct{ held atomic.Int64 }
 
-// Hold counts the header of a request until release is called. It fails if there are too
-// many large headers.
+// Hold counts r's headers, if they are large, toward MaxHeaders until release is called. It
+// returns an error if that limit is exceeded.
 func (h *largeHeaders) Hold(r *http.Request) (release func(), err error) {
 	size := len(r.RequestURI)
 	for name, values := range r.Header {

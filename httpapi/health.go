@@ -8,7 +8,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// healthAPI answers /v1/health.
+// healthAPI serves /v1/health.
 type healthAPI struct{ *Server }
 
 func (s healthAPI) service(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -38,9 +38,9 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 		return nil, err
 	}
 	if in.Connect && in.MinIndex > 0 {
-		w.Header().Del("X-Consul-Query-Backend") // Consul has "streaming" here
+		w.Header().Del("X-Consul-Query-Backend") // Consul reports "streaming" here
 	}
-	// Instances are shared with the state, so checks are set in a copy.
+	// The instances are shared with the state store, so modify copies.
 	instances := make([]*catalog.Instance, len(out.Instances))
 	for i, inst := range out.Instances {
 		copied := s.Translator().Instance(inst)

@@ -12,11 +12,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// inventoryHandlers serve /v1/internal/ui, which other web interfaces use.
+// inventoryHandlers serves /v1/internal/ui, which is used by third-party web interfaces.
 type inventoryHandlers struct{ *edge.Base }
 
-// inventoryRoutes returns the endpoints below /v1/internal/ui. operatorRead wraps those
-// that need operator:read.
+// inventoryRoutes returns the routes under /v1/internal/ui, applying operatorRead to the routes
+// that require operator:read.
 func inventoryRoutes(b *edge.Base, operatorRead func(edge.Handler) edge.Handler) []edge.Route {
 	a := inventoryHandlers{b}
 	return []edge.Route{
@@ -38,7 +38,7 @@ func (a inventoryHandlers) read(w http.ResponseWriter, r *http.Request, node str
 	if err != nil {
 		return nil, err
 	}
-	w.Header().Del("X-Consul-Effective-Consistency") // Consul does not send it here
+	w.Header().Del("X-Consul-Effective-Consistency") // Consul omits this header here
 	t := a.Translator()
 	for _, i := range out.Nodes {
 		for k, svc := range i.Services {
@@ -139,7 +139,7 @@ func count(passing, warning, critical *int, s catalog.Status) {
 	}
 }
 
-// overview counts nodes, and the instances and checks by name.
+// overview returns health counts for all nodes, and for instances and checks grouped by name.
 func (a inventoryHandlers) overview(_ http.ResponseWriter, r *http.Request) (any, error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {
@@ -147,7 +147,7 @@ func (a inventoryHandlers) overview(_ http.ResponseWriter, r *http.Request) (any
 	}
 	opts.MinIndex = 0
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.CatalogOverview, &rpc.OverviewRequest{ReadOptions: opts})
-	if errors.Is(err, fault.NotFound) { // a server of an earlier release does not have this call
+	if errors.Is(err, fault.NotFound) { // older servers do not implement this RPC
 		return a.overviewFromInventory(r, opts)
 	}
 	if err != nil {
@@ -181,8 +181,8 @@ func (a inventoryHandlers) overviewFromInventory(r *http.Request, opts rpc.ReadO
 	return catalog.Overview{Nodes: []*catalog.Tally{nodes}, Services: catalog.Tallies(services), Checks: catalog.Tallies(checks)}, nil
 }
 
-// checksFor returns the checks of the node and those of one of its services. With "" it
-// returns only those of the node.
+// checksFor returns the node-level checks plus the checks of the given service. If serviceID is
+// empty, it returns only the node-level checks.
 func checksFor(i *catalog.Inventory, serviceID string) []*catalog.Check {
 	var out []*catalog.Check
 	for _, c := range i.Checks {

@@ -10,8 +10,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// proxyStatus describes the built-in proxy, as far as the token may read the services of this
-// machine. The answer is null if the proxy is off.
+// proxyStatus returns the built-in proxy's status, limited to the services that the token may
+// read. The response is null if the proxy is disabled.
 func (s agentAPI) proxyStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	who, err := s.Principal(r)
 	if err != nil || s.deps.Proxy == nil {
@@ -24,7 +24,7 @@ func (s agentAPI) proxyStatus(_ http.ResponseWriter, r *http.Request) (any, erro
 	return status, nil
 }
 
-// assignVirtual stores the manual virtual addresses of a service.
+// assignVirtual sets a service's manually assigned virtual IPs.
 func (s catalogAPI) assignVirtual(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var in struct {
 		Service    string

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// measure records the latency of a route and logs each request at level DEBUG. The labels
-// come from the route, so that requests cannot create new ones.
+// measure wraps next to record its latency and log each request at DEBUG level. Metric labels
+// come from the route, so that clients cannot create new label values.
 func (s *Server) measure(rt edge.Route, next http.Handler) http.Handler {
 	path := metrics.Label{Name: "path", Value: pathLabel(rt.Path)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,7 +48,7 @@ func pathLabel(path string) string {
 	return label
 }
 
-// withoutToken returns a request's URL without secrets, for the log.
+// withoutToken returns u's path and query with secrets redacted, for logging.
 func withoutToken(u *url.URL) string {
 	if clean := audit.Path(u.Path, ""); clean != u.Path {
 		c := *u

@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// newConns are the connections without a request so far. Some clients open connections in
-// advance, and http.Server.Shutdown would wait five seconds for each of them.
+// newConns tracks connections that have not sent a request yet. Some clients open connections
+// in advance, and http.Server.Shutdown would wait five seconds for each of them.
 type newConns struct {
 	mu      sync.Mutex
 	conns   map[net.Conn]struct{}
 	closing bool
 }
 
-// stateChanged is called by http.Server.ConnState.
+// stateChanged is an http.Server.ConnState hook that tracks connections while in StateNew.
 func (f *newConns) stateChanged(c net.Conn, state http.ConnState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -32,7 +32,7 @@ func (f *newConns) stateChanged(c net.Conn, state http.ConnState) {
 	f.conns[c] = struct{}{}
 }
 
-// close closes these connections, and all that follow.
+// close closes the tracked connections and any that are accepted later.
 func (f *newConns) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

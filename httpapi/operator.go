@@ -8,7 +8,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// operatorAPI answers /v1/operator.
+// operatorAPI serves /v1/operator.
 type operatorAPI struct{ *Server }
 
 func (s operatorAPI) raftConfiguration(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -26,7 +26,7 @@ func (s operatorAPI) raftConfiguration(_ http.ResponseWriter, r *http.Request) (
 	}{edge.List(out.Servers), out.Index}, nil
 }
 
-// raftPeer answers DELETE /v1/operator/raft/peer.
+// raftPeer serves DELETE /v1/operator/raft/peer.
 func (s operatorAPI) raftPeer(_ http.ResponseWriter, r *http.Request) (any, error) {
 	q := r.URL.Query()
 	in := &rpc.RaftPeerRequest{Target: edge.Target(r), ID: q.Get("id"), Address: q.Get("address")}
@@ -51,8 +51,8 @@ func (s operatorAPI) raftTransferLeader(_ http.ResponseWriter, r *http.Request) 
 	return struct{ Success bool }{out.Success}, nil
 }
 
-// usageReply is the answer of /v1/operator/usage. It has the metadata in the body, which
-// other answers have in headers.
+// usageReply is the response body of /v1/operator/usage. It includes the query metadata that
+// most endpoints send only in headers.
 type usageReply struct {
 	Usage                 map[string]rpc.Usage
 	Index                 uint64

@@ -12,7 +12,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// jsonDuration is a string such as "200ms" in JSON. Numbers are accepted as nanoseconds.
+// jsonDuration is a duration encoded as a JSON string such as "200ms". It also decodes from a
+// number of nanoseconds.
 type jsonDuration time.Duration
 
 func (d jsonDuration) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(d).String()) }
@@ -23,7 +24,7 @@ func (d *jsonDuration) UnmarshalJSON(raw []byte) error {
 		return err
 	}
 	switch v := v.(type) {
-	case nil: // as it was
+	case nil: // null leaves the value unchanged
 	case float64:
 		*d = jsonDuration(v)
 	case string:
@@ -38,7 +39,7 @@ func (d *jsonDuration) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// autopilotConfig is /v1/operator/autopilot/configuration.
+// autopilotConfig is the request and response body of /v1/operator/autopilot/configuration.
 type autopilotConfig struct {
 	CleanupDeadServers      bool
 	LastContactThreshold    jsonDuration
@@ -114,7 +115,7 @@ func (s operatorAPI) setAutopilot(r *http.Request) (any, error) {
 	return out.Set, nil
 }
 
-// serverHealth is a server in the answer of /v1/operator/autopilot/health.
+// serverHealth describes one server in the /v1/operator/autopilot/health response.
 type serverHealth struct {
 	ID          string
 	Name        string
@@ -130,8 +131,8 @@ type serverHealth struct {
 	StableSince time.Time
 }
 
-// autopilotHealth returns status 429 while a server is unhealthy, so that health checks
-// only need the status.
+// autopilotHealth reports the servers' health. It responds with status 429 if any server is
+// unhealthy, so that health checks need not parse the body.
 func (s operatorAPI) autopilotHealth(_ http.ResponseWriter, r *http.Request) (any, error) {
 	in, err := s.autopilotRequest(r)
 	if err != nil {
@@ -160,7 +161,7 @@ func (s operatorAPI) autopilotHealth(_ http.ResponseWriter, r *http.Request) (an
 	}{out.Healthy, out.FailureTolerance, servers}), nil
 }
 
-// serverState is a server in the answer of /v1/operator/autopilot/state.
+// serverState describes one server in the /v1/operator/autopilot/state response.
 type serverState struct {
 	ID          string
 	Name        string

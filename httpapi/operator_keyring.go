@@ -14,7 +14,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxRelay is the largest ?relay-factor.
+// maxRelay is the maximum value of the ?relay-factor parameter.
 const maxRelay = 5
 
 // keyringOps maps HTTP methods to keyring operations.
@@ -25,7 +25,7 @@ var keyringOps = map[string]rpc.KeyringOp{
 	http.MethodDelete: rpc.KeyringRemove,
 }
 
-// keyringPool is one pool in the answer of GET /v1/operator/keyring.
+// keyringPool describes one gossip pool in the GET /v1/operator/keyring response.
 type keyringPool struct {
 	WAN         bool
 	Datacenter  string
@@ -45,7 +45,7 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	// A key that this datacenter still needs stays in the others too.
+	// If this datacenter could not remove the key, keep it in the remote datacenters too.
 	refused := in.Op == rpc.KeyringRemove && keyringErrors(out.Pools) != nil
 	if !in.LocalOnly && !refused {
 		more, err := s.remoteKeyrings(r.Context(), in)
@@ -102,8 +102,8 @@ func keyringRequest(r *http.Request) (*rpc.KeyringRequest, error) {
 	return in, nil
 }
 
-// keyringErrors returns an error that lists the pools that failed, with the messages of
-// their members.
+// keyringErrors returns an error listing each failed pool and its members' messages, or nil if
+// no pool failed.
 func keyringErrors(pools []rpc.KeyringPool) error {
 	var lines []string
 	for _, p := range pools {
@@ -128,7 +128,7 @@ func keyringErrors(pools []rpc.KeyringPool) error {
 	return fault.Newf(fault.Unavailable, "%d errors occurred:\n\t* %s\n\n", len(lines), strings.Join(lines, "\n\t* "))
 }
 
-// counts returns an empty map instead of nil.
+// counts returns m, or an empty map if m is nil, so that it encodes as {} and not null.
 func counts(m map[string]int) map[string]int {
 	if m == nil {
 		return map[string]int{}

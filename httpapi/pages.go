@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// pages returns the route of the web pages, if they are enabled.
+// pages returns the web UI's routes, or nil if the UI is disabled.
 func (s *Server) pages() []edge.Route {
 	cfg := s.config()
 	if !cfg.UI {
@@ -29,7 +29,7 @@ func (s *Server) pages() []edge.Route {
 	return routes
 }
 
-// tokenOf returns the secret of a request, which may be in a cookie of the web pages.
+// tokenOf returns the request's token secret, falling back to the web UI's login cookie.
 func (s *Server) tokenOf(r *http.Request) string {
 	return cmp.Or(edge.Token(r), ui.Token(r, s.config().Pages.At()))
 }

@@ -15,10 +15,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// queryAPI answers /v1/query.
+// queryAPI serves /v1/query.
 type queryAPI struct{ *Server }
 
-// missing gives the error for an unknown query the status 404.
+// missing maps a "Query not found" error to status 404 and returns other errors unchanged.
 func (s queryAPI) missing(err error) error {
 	if errors.Is(err, fault.NotFound) && err.Error() == "Query not found" {
 		return edge.Failed(http.StatusNotFound, err.Error())
@@ -26,7 +26,7 @@ func (s queryAPI) missing(err error) error {
 	return err
 }
 
-// general lists queries or creates one.
+// general lists prepared queries (GET) or creates one (POST).
 func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 	if r.Method == http.MethodGet {
 		opts, err := s.ReadOptions(r)
@@ -53,7 +53,7 @@ func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func queriesMeta(o *rpc.QueriesReply) *rpc.ReadMeta { return &o.ReadMeta }
 
-// specific reads, changes or deletes the query with an ID.
+// specific reads, updates or deletes the prepared query whose ID is in the path.
 func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) {
 	id, err := edge.Item(r, "Missing query ID")
 	if err != nil {
@@ -93,7 +93,7 @@ func (s queryAPI) request(r *http.Request) (*rpc.QueryExecuteRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts.MinIndex = 0 // executions do not block
+	opts.MinIndex = 0 // executing a prepared query is never a blocking query
 	in := &rpc.QueryExecuteRequest{ReadOptions: opts, Query: name}
 	in.Origin = rpc.QueryOrigin{Node: s.config().NodeName, IP: clientAddress(r)}
 	q := r.URL.Query()
@@ -117,12 +117,12 @@ func clientAddress(r *http.Request) string {
 	}
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
-		return "" // a Unix socket
+		return "" // Unix socket clients have no address
 	}
 	return host
 }
 
-// queryMeta is the metadata in the answer of an execution.
+// queryMeta is the metadata included in execute and explain responses.
 type queryMeta struct {
 	Index                 uint64
 	LastContact           int64
@@ -164,7 +164,7 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	nodes := make([]*catalog.Instance, len(out.Instances))
 	for i, inst := range out.Instances {
-		copied := s.Translator().Instance(inst) // the state's instances are shared
+		copied := s.Translator().Instance(inst) // copy, because instances are shared with the state store
 		copied.Checks = edge.List(copied.Checks)
 		nodes[i] = copied
 	}

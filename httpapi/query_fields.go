@@ -25,7 +25,7 @@ func (b *queryBody) decode(r *http.Request, q *query.Query) error {
 	return edge.DecodeFailed(json.Unmarshal(b.raw, q))
 }
 
-// explain adds a misspelt "Service" to the error about an invalid query.
+// explain adds a hint to a validation error if the body appears to misspell the "Service" field.
 func (b *queryBody) explain(err error) error {
 	if !errors.Is(err, fault.Invalid) {
 		return err
@@ -33,7 +33,7 @@ func (b *queryBody) explain(err error) error {
 	raw := b.raw
 	for range 2 { // Service and Service.Service
 		var fields map[string]json.RawMessage
-		_ = json.Unmarshal(raw, &fields) // anything but an object has no fields
+		_ = json.Unmarshal(raw, &fields) // ignore the error: a non-object simply has no fields
 		for _, key := range slices.Sorted(maps.Keys(fields)) {
 			if strings.EqualFold(key, "Service") {
 				raw = fields[key]

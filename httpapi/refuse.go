@@ -14,8 +14,8 @@ import (
 const (
 	// tooManyConns is Consul's response to clients with too many connections.
 	tooManyConns = "Your IP is issuing too many concurrent connections, please rate limit your calls\n"
-	// maxLingering limits how many refused connections stay open for lingerTime, so that
-	// their response arrives.
+	// maxLingering limits how many refused connections are kept open for lingerTime to let
+	// the client receive the response.
 	maxLingering = 64
 	lingerTime   = 200 * time.Millisecond
 )
@@ -25,9 +25,9 @@ func connLimits(cfg *Config) connlimit.Limits {
 }
 
 const (
-	// connErrorRate is how many connection errors are logged per second, such as failed
-	// TLS handshakes, after a burst of connErrorBurst. Clients must not be able to fill
-	// the disk.
+	// connErrorRate limits how many connection errors, such as failed TLS handshakes, are
+	// logged per second after an initial burst of connErrorBurst. This keeps clients from
+	// filling the disk.
 	connErrorRate  = 1
 	connErrorBurst = 20
 )
@@ -35,15 +35,15 @@ const (
 // lingeringConns counts refused connections that are still open.
 type lingeringConns struct{ count atomic.Int64 }
 
-// refuse sends status 429 on a connection above a limit and closes it. With TLS the
-// client cannot read the response.
+// refuse sends a 429 response on a connection that exceeds a limit, then closes it. The response
+// is plaintext, so TLS clients cannot read it.
 func (s *Server) refuse(c net.Conn, from netip.Addr) {
 	if s.refusalLog.allow(time.Now()) {
 		s.log.Warn("refused an HTTP connection, because its client has reached limits.http_max_conns_per_client, or all clients together the agent's limit of open files; close idle connections or raise these limits", zap.Stringer("from", from))
 	}
 	if s.lingering.count.Add(1) > maxLingering {
 		s.lingering.count.Add(-1)
-		_ = c.Close() // without a response
+		_ = c.Close() // too many lingering connections; close without responding
 		return
 	}
 	// The response fits into the socket's buffer. Errors mean that the client has disconnected.

@@ -11,10 +11,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// lacksPath takes a PUT, but changes nothing.
+// lacksPath is the path of the permission check endpoint, which uses PUT but is read-only.
 const lacksPath = "/v1/internal/acl/lacks"
 
-// lacks answers which of some permissions the request's token does not have.
+// lacks returns the subset of the requested permissions that the request's token does not have.
 func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var question acl.Question
 	if err := edge.Decode(r, &question); err != nil {
@@ -30,7 +30,7 @@ func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.ACLLacks, &rpc.ACLLacksRequest{ReadOptions: opts, Permissions: question.Permissions})
 	switch {
-	case errors.Is(err, fault.Invalid), errors.Is(err, fault.NotFound): // 404: a server of an earlier release
+	case errors.Is(err, fault.Invalid), errors.Is(err, fault.NotFound): // NotFound means that an older server lacks this RPC
 		return nil, err
 	case err != nil:
 		return nil, edge.Remote(err)
@@ -38,7 +38,7 @@ func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.List(out.Permissions), nil
 }
 
-// reviewTokens answers whether the agent's own tokens can do their work.
+// reviewTokens checks whether the agent's own tokens have the permissions they need.
 func (s agentAPI) reviewTokens(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if !s.config().ACLs || s.deps.ReviewTokens == nil {
 		return nil, edge.Failed(http.StatusUnauthorized, aclOff)
@@ -47,14 +47,15 @@ func (s agentAPI) reviewTokens(_ http.ResponseWriter, r *http.Request) (any, err
 	return review, edge.Remote(err)
 }
 
-// withOrigin adds client and path to a request for the dry run, if the default policy is allow.
+// withOrigin records the client and path in r's context for the ACL dry run. It does nothing
+// unless ACLs are enabled with a default policy of "allow".
 func (s *Server) withOrigin(r *http.Request) *http.Request {
 	cfg := s.config()
 	if !cfg.ACLs || cfg.ACLDefaultPolicy != "allow" {
 		return r
 	}
 	origin := rpc.Origin{Node: cfg.NodeName, Request: r.Method + " " + audit.Path(r.URL.Path, edge.Token(r))}
-	if inner := rpc.OriginFrom(r.Context()).Request; inner != "" { // a part of this agent
+	if inner := rpc.OriginFrom(r.Context()).Request; inner != "" { // the request comes from a component of this agent
 		origin.Request = inner + ": " + origin.Request
 	} else if from := rpc.SourceFrom(r.Context()); from.IsValid() {
 		origin.Address = from.String()

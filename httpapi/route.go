@@ -15,25 +15,25 @@ import (
 	"go.uber.org/zap"
 )
 
-// bareOptions reports whether a route answers as Consul does for /v1/query/: OPTIONS is
-// missing in the Allow header of a 405, and has a response body.
+// bareOptions reports whether rt mimics Consul's quirks for /v1/query/: a 405 response omits
+// OPTIONS from its Allow header, and an OPTIONS response has a body.
 func bareOptions(rt edge.Route) bool { return strings.HasPrefix(rt.Path, "/v1/query/") }
 
 const (
-	// aclPolicyHeader has the default policy of the ACLs.
+	// aclPolicyHeader is the response header that reports the default ACL policy.
 	aclPolicyHeader = "X-Consul-Default-Acl-Policy"
 
 	unknownAPIPath = "Invalid URL path: not a recognized HTTP API endpoint\n"
 	unknownPath    = "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'\n"
 )
 
-// aclPolicy returns the default policy of the ACLs.
+// aclPolicy returns the default ACL policy, or "allow" if none is configured.
 func (s *Server) aclPolicy() string { return cmp.Or(s.config().ACLDefaultPolicy, "allow") }
 
-// Handler returns the handler of the whole HTTP API.
+// Handler returns an http.Handler that serves the entire API.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
-	items := map[string]http.Handler{} // by route path
+	items := map[string]http.Handler{} // handlers of subtree routes, keyed by path prefix
 	for _, rt := range s.Routes() {
 		h := s.measure(rt, s.wrap(rt))
 		pattern := rt.Path
@@ -61,9 +61,9 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-// verbatim serves paths whose item http.ServeMux would clean and redirect, such as the
-// keys "a//b" and "a/../b" or the service ID "web_https://host". Handlers get the item
-// unchanged.
+// verbatim bypasses http.ServeMux for paths that it would clean and redirect, such as those
+// ending in the keys "a//b" and "a/../b" or the service ID "web_https://host". The handler
+// receives the rest of the path unchanged.
 func verbatim(items map[string]http.Handler, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := r.URL.Path
@@ -82,14 +82,15 @@ func verbatim(items map[string]http.Handler, next http.Handler) http.Handler {
 	})
 }
 
-// unclean reports whether a path has a part that is empty, "." or "..".
+// unclean reports whether p contains an empty, "." or ".." segment.
 func unclean(p string) bool { return path.Clean(p) != strings.TrimSuffix(p, "/") }
 
-// front handles what all routes have in common: limits, headers and access by host name.
+// front is the middleware for all routes. It enforces limits, sets common headers and validates
+// the Host header.
 func (s *Server) front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer s.recoverPanic(w, r)
-		// The deadline of the previous response must not end a blocking query.
+		// Clear the previous response's write deadline, which could abort a blocking query.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		cfg := s.config()
 		r = headerReceived(r)
@@ -146,7 +147,7 @@ func (c *Config) blocks(path string) bool {
 	})
 }
 
-// recoverPanic answers 500 if a handler panics.
+// recoverPanic logs a handler's panic and responds with status 500.
 func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	switch v := recover(); v {
 	case nil:
@@ -195,7 +196,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			return
 		}
 		if r.Method == http.MethodGet {
-			// Reads may block for minutes. They end when the server closes.
+			// Reads may block for minutes, so cancel them when the server closes.
 			var done func()
 			r, done = s.cancelOnClose(r)
 			defer done()
@@ -216,8 +217,8 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 	})
 }
 
-// writeAllowed reports whether a client address may send writes. Unix sockets are
-// protected by their mode instead.
+// writeAllowed reports whether a client address may make write requests. Unix socket clients
+// always may, since the socket is protected by its file permissions.
 func writeAllowed(from []netip.Prefix, remote string) bool {
 	if len(from) == 0 {
 		return true

@@ -15,7 +15,7 @@ import (
 	"consul.internal/httpapi/metricsproxy"
 )
 
-// routes returns the routes of the HTTP API.
+// routes returns the API routes, excluding the debug endpoints and the web UI.
 func (s *Server) routes() []edge.Route {
 	agt, cat, hlt, sts := agentAPI{s}, catalogAPI{s}, healthAPI{s}, statusAPI{s}
 	opr, snp, coo := operatorAPI{s}, snapshotAPI{s}, coordinateAPI{s}
@@ -97,11 +97,11 @@ func (s *Server) routes() []edge.Route {
 	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), connect.Routes(s.Base, s.deps.Connect, grd.operatorRead), intentions.Routes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
 }
 
-// Routes returns all routes, with those for debugging and the web pages.
+// Routes returns all routes, including the debug endpoints and the web UI.
 func (s *Server) Routes() []edge.Route { return slices.Concat(s.routes(), s.debugRoutes(), s.pages()) }
 
-// debugRoutes returns the routes of /debug/pprof. They exist if ACLs are enabled, for
-// operators, or if the configuration enables them.
+// debugRoutes returns the /debug/pprof routes, or nil if neither enable_debug nor ACLs are
+// enabled. With ACLs, the routes require operator:read.
 func (s *Server) debugRoutes() []edge.Route {
 	if cfg := s.config(); !cfg.EnableDebug && !cfg.ACLs {
 		return nil

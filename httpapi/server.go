@@ -40,25 +40,25 @@ type Deps struct {
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
 	Monitor Monitor           // optional; nil disables /v1/agent/monitor
-	// Audit is optional and logs all requests.
+	// Audit logs every request. Optional.
 	Audit *audit.Log
-	// TLS is required for SecureAddrs.
+	// TLS must be set if Config.SecureAddrs is not empty.
 	TLS *tls.Config
 	// Guard resolves tokens; nil disables access control.
 	Guard edge.Guard
 	// Tokens are the agent's own tokens. Optional.
 	Tokens *tokens.Store
-	// ReviewTokens checks the rights of these tokens. Optional.
+	// ReviewTokens checks the permissions of the agent's own tokens. Optional.
 	ReviewTokens func(context.Context) (*acl.Review, error)
 	// Snapshots saves and restores the servers' state; nil disables /v1/snapshot.
 	Snapshots Snapshots
 	// Events are the user events that this agent has received. Optional.
 	Events keys.Events
-	// DNS answers DNS over HTTPS and explains answers; nil disables both.
+	// DNS backs the DNS-over-HTTPS and explain endpoints; nil disables both.
 	DNS dns.Server
 	// Proxy is the built-in proxy. Optional.
 	Proxy *proxy.Proxy
-	// Connect has the agent's certificates of the mesh.
+	// Connect provides the agent's service mesh certificates.
 	Connect connect.Deps
 }
 
@@ -81,13 +81,13 @@ type Server struct {
 	limiter    *connlimit.Limiter
 	bodies     bodies
 	headers    largeHeaders
-	zips       sync.Pool // *gzip.Writer
+	zips       sync.Pool // pool of *gzip.Writer
 }
 
-// throttle limits how often something is logged.
+// throttle rate-limits a log message.
 type throttle struct{ last atomic.Int64 }
 
-// refusalLogInterval is the least time between two log lines about refused connections.
+// refusalLogInterval is the minimum interval between log messages about refused connections.
 const refusalLogInterval = 10 * time.Second
 
 // allow reports whether refusalLogInterval has passed since it last returned true.
@@ -96,10 +96,10 @@ func (p *throttle) allow(now time.Time) bool {
 	return now.UnixNano()-last >= int64(refusalLogInterval) && p.last.CompareAndSwap(last, now.UnixNano())
 }
 
-// errClosing cancels blocking queries when the server closes.
+// errClosing is the cause with which blocking queries are canceled when the server closes.
 var errClosing = errors.New("the HTTP request was stopped, because the agent is shutting down")
 
-// New returns a server. Open starts it.
+// New validates cfg and returns a Server. Call Open to start listening.
 func New(cfg Config, deps Deps) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	return s, nil
 }
 
-// Open listens on all addresses, or fails and listens on none.
+// Open starts serving on all configured addresses. On error, it leaves no listener open.
 func (s *Server) Open(ctx context.Context) error {
 	cfg := s.config()
 	listeners, err := listen(ctx, cfg)
@@ -143,8 +143,8 @@ func (s *Server) Open(ctx context.Context) error {
 	return nil
 }
 
-// newHTTP returns an http.Server. begin bounds the time until the first request header is
-// complete, including a TLS handshake.
+// newHTTP returns an http.Server that gives clients the specified time to complete any TLS
+// handshake and send the request headers.
 func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.Duration) *http.Server {
 	return &http.Server{
 		Handler:           handler,
@@ -167,8 +167,8 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 	}
 }
 
-// listen opens all configured listeners. On an error it returns those that are already
-// open.
+// listen opens all configured listeners. On error, it also returns the listeners opened so far,
+// which the caller must close.
 func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err error) {
 	for _, addr := range cfg.Addrs {
 		var lc net.ListenConfig
@@ -199,8 +199,8 @@ func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err err
 // Addrs returns the addresses that the server listens on.
 func (s *Server) Addrs() []net.Addr { return slices.Clone(s.addrs) }
 
-// Reload applies a new configuration. The routes and the settings of access control do
-// not change, except for the default policy.
+// Reload applies a new configuration. It leaves the routes unchanged, as well as all ACL
+// settings other than the default policy.
 func (s *Server) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -216,8 +216,8 @@ func (s *Server) Reload(cfg Config) error {
 	return nil
 }
 
-// Close cancels blocking queries, waits for other requests until ctx ends, and closes all
-// connections.
+// Close cancels blocking queries, waits until the other requests finish or ctx is done, and
+// closes all connections.
 func (s *Server) Close(ctx context.Context) error {
 	if s.http == nil {
 		return nil

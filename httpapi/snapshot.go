@@ -16,12 +16,12 @@ import (
 type Snapshots interface {
 	// Save takes a snapshot. The caller must close the archive.
 	Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error)
-	// Restore replaces the servers' state by that of the archive. It verifies the archive
-	// before it changes anything.
+	// Restore replaces the servers' state with the archive's contents. It verifies the archive
+	// before changing anything.
 	Restore(ctx context.Context, t rpc.Target, archive io.Reader) error
 }
 
-// Archive is a snapshot.
+// Archive is a snapshot's data stream together with its metadata.
 type Archive struct {
 	rpc.ReadMeta // Index is the index of the archived state
 	io.ReadCloser
@@ -29,18 +29,18 @@ type Archive struct {
 
 const (
 	snapshotPath = "/v1/snapshot"
-	// chunkSize is the part of a long body that must be transferred within streamTimeout,
-	// which is less than 3 KB/s.
+	// chunkSize is how many bytes of a snapshot must be transferred per streamTimeout. The
+	// resulting minimum rate is under 3 KB/s.
 	chunkSize = 64 << 10
 )
 
-// streamsBody reports whether the handler reads the request's body itself. The size of a
-// snapshot is not limited.
+// streamsBody reports whether r's body is passed to the handler unbuffered. This applies only
+// to snapshot restores, which have no size limit.
 func streamsBody(r *http.Request) bool {
 	return r.Method == http.MethodPut && r.URL.Path == snapshotPath
 }
 
-// snapshotAPI answers /v1/snapshot.
+// snapshotAPI serves /v1/snapshot.
 type snapshotAPI struct{ *Server }
 
 func (s snapshotAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -62,7 +62,7 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	defer func() { _ = archive.Close() }() // only read from
+	defer func() { _ = archive.Close() }() // read-only, so a close error is harmless
 	edge.SetMeta(w, r, &archive.ReadMeta)
 	w.Header().Del("X-Consul-Effective-Consistency")
 	out := newStream(w, "application/x-gzip")
@@ -84,7 +84,7 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func (s snapshotAPI) restore(w http.ResponseWriter, r *http.Request) (any, error) {
 	rc := http.NewResponseController(w)
-	defer func() { _ = rc.SetReadDeadline(time.Time{}) }() // not supported by the recorders of tests
+	defer func() { _ = rc.SetReadDeadline(time.Time{}) }() // test recorders do not support deadlines
 	if err := s.deps.Snapshots.Restore(r.Context(), edge.Target(r), &pacedBody{r: r.Body, rc: rc}); err != nil {
 		return nil, edge.Remote(err)
 	}
@@ -96,7 +96,7 @@ func (s snapshotAPI) restore(w http.ResponseWriter, r *http.Request) (any, error
 type pacedBody struct {
 	r    io.Reader
 	rc   *http.ResponseController
-	left int // bytes of the current chunk that are still missing
+	left int // bytes remaining in the current chunk
 }
 
 func (b *pacedBody) Read(p []byte) (int, error) {

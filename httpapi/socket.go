@@ -15,12 +15,12 @@ import (
 // Socket is a Unix socket to listen on, with its owner and mode.
 type Socket struct {
 	Path  string
-	User  string // name or number; "" is the user of the process
+	User  string // name or numeric ID; "" means the process's user
 	Group string
-	Mode  string // octal; "" leaves it to the umask
+	Mode  string // octal permissions; if empty, the umask applies
 }
 
-// listen creates the socket. It replaces a socket that a dead process has left.
+// listen creates the socket, replacing any stale socket left behind by a dead process.
 func (k *Socket) listen(ctx context.Context) (net.Listener, error) {
 	if err := k.clear(); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (k *Socket) own() error {
 			return err
 		}
 	}
-	uid, gid := -1, -1 // unchanged
+	uid, gid := -1, -1 // -1 tells Chown to leave the ID unchanged
 	if k.User != "" {
 		u, err := user.Lookup(k.User)
 		if err != nil {

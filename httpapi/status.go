@@ -7,7 +7,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// statusAPI answers /v1/status.
+// statusAPI serves /v1/status.
 type statusAPI struct{ *Server }
 
 func (s statusAPI) leader(_ http.ResponseWriter, r *http.Request) (any, error) {

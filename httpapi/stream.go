@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// streamTimeout bounds the time in which a client must read each part of a stream.
+// streamTimeout is how long a client has to transfer each chunk of a stream.
 const streamTimeout = 30 * time.Second
 
-// stream is a response without an end.
+// stream writes a long-running response incrementally.
 type stream struct {
 	w  http.ResponseWriter
 	rc *http.ResponseController
@@ -33,7 +33,7 @@ func (s *stream) write(p []byte) error {
 	return s.rc.Flush()
 }
 
-// flush sends what has been written, or only the header.
+// flush sends the response headers and any buffered data to the client.
 func (s *stream) flush() error {
 	if err := s.deadline(); err != nil {
 		return err
@@ -41,10 +41,10 @@ func (s *stream) flush() error {
 	return s.rc.Flush()
 }
 
-// deadline gives the client streamTimeout for the next part.
+// deadline extends the write deadline to streamTimeout from now.
 func (s *stream) deadline() error {
 	err := s.rc.SetWriteDeadline(time.Now().Add(streamTimeout))
-	if errors.Is(err, http.ErrNotSupported) { // the recorders of tests
+	if errors.Is(err, http.ErrNotSupported) { // test recorders do not support deadlines
 		return nil
 	}
 	return err

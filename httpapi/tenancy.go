@@ -17,8 +17,8 @@ var tenancies = []struct{ parameter, header, why string }{
 	{"sameness-group", "", "sameness-groups are an enterprise-only feature"},
 }
 
-// refuseTenancy rejects requests for a namespace, partition, peer or sameness group other
-// than the default. Otherwise they would read and change the data of the default one.
+// refuseTenancy rejects requests for a non-default namespace, partition, peer or sameness group.
+// Such requests would otherwise silently read and modify the default tenant's data.
 func refuseTenancy(r *http.Request) error {
 	if !strings.HasPrefix(r.URL.Path, "/v1/") {
 		return nil

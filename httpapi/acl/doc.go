@@ -1,3 +1,3 @@
-// Package acl serves /v1/acl: tokens, policies, roles, auth methods and logins. The
-// servers check the rights.
+// Package acl serves /v1/acl: tokens, policies, roles, auth methods and logins. Authorization
+// is left to the servers.
 package acl

@@ -15,20 +15,20 @@ import (
 	"consul.internal/rpc"
 )
 
-// Endpoints of Consul before 1.4, when tokens had their own rules. Such a token is stored
-// as a token that links to its own policy, which is named after the accessor ID. Its ID
-// is the secret.
+// This file implements the ACL endpoints that predate Consul 1.4, when tokens carried their own
+// rules. A legacy token is stored as a regular token linked to a dedicated policy named after
+// the accessor ID. The legacy ID is the token's secret.
 
 const (
 	legacyClient       = "client"
 	legacyManagement   = "management"
 	legacyAnonymous    = "anonymous" // ID of the anonymous token
-	legacyPolicyPrefix = "older-"    // prefix of the policies' names
-	// cleanupTimeout bounds the deletion of a policy that is not used after all.
+	legacyPolicyPrefix = "older-"    // name prefix of a legacy token's policy
+	// cleanupTimeout bounds the deletion of a policy that is no longer needed.
 	cleanupTimeout = 5 * time.Second
 )
 
-// legacyToken is a token in the format before Consul 1.4.
+// legacyToken is a token in the format used before Consul 1.4.
 type legacyToken struct {
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -55,8 +55,8 @@ func legacyRoutes(h handlers) []edge.Route {
 	}
 }
 
-// bySecret returns the token with a secret, or nil if it does not exist. It uses that
-// secret for the request, because every token may read itself.
+// bySecret returns the token with the given secret, or nil if there is none. It authenticates
+// with that same secret, because every token may read itself.
 func (a legacyHandlers) bySecret(r *http.Request, secret string) (*rpc.ACLTokenReply, error) {
 	in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: edge.Target(r).Datacenter, Token: secret}}, Expanded: true}
 	if secret == legacyAnonymous {
@@ -69,7 +69,7 @@ func (a legacyHandlers) bySecret(r *http.Request, secret string) (*rpc.ACLTokenR
 	return out, err
 }
 
-// toLegacy converts a token.
+// toLegacy converts a token and its policies to the legacy format.
 func toLegacy(t *acl.Token, policies []*acl.Policy) *legacyToken {
 	o := &legacyToken{CreateIndex: t.CreateIndex, ModifyIndex: t.ModifyIndex, ID: t.SecretID, Name: t.Description, Type: legacyClient}
 	for _, p := range policies {
@@ -91,8 +91,8 @@ func (a legacyHandlers) create(_ http.ResponseWriter, r *http.Request) (any, err
 	return a.createToken(r, in)
 }
 
-// createToken creates a token. It creates the policy first, because the token has no
-// rights without it.
+// createToken creates a legacy token. It creates the policy first, because the token would
+// otherwise have no permissions.
 func (a legacyHandlers) createToken(r *http.Request, in *legacyToken) (any, error) {
 	accessor, err := uuid.GenerateUUID()
 	if err != nil {
@@ -129,7 +129,8 @@ func (a legacyHandlers) deletePolicy(r *http.Request, policy string) {
 	_, _ = rpc.Call(ctx, a.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write(r), ID: policy})
 }
 
-// setRules writes the policy of a token. id is the ID of its existing policy, or "".
+// setRules stores rules in a token's dedicated policy. It updates the policy with the given id,
+// or creates one if id is empty.
 func (a legacyHandlers) setRules(r *http.Request, accessor, id, rules string) (*acl.Policy, error) {
 	text, err := acl.Translate(rules)
 	if err != nil {
@@ -182,14 +183,14 @@ func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, err
 	if t.Description = in.Name; t.AccessorID == acl.AnonymousID {
 		t.Description = was.Token.Description
 	}
-	t.SecretID = "" // unchanged; the client may not be allowed to read it
+	t.SecretID = "" // keep the stored secret, which the client may not be allowed to read
 	if _, err := rpc.Call(r.Context(), a.Caller, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: write(r), Set: t, Update: true}); err != nil {
 		return nil, failed(err)
 	}
 	return legacyID{in.ID}, nil
 }
 
-// find returns the token in the path.
+// find returns the token whose secret is in the request path, or nil if there is none.
 func (a legacyHandlers) find(r *http.Request) (*rpc.ACLTokenReply, error) {
 	id, err := edge.Item(r, "Missing ACL")
 	if err != nil {
@@ -220,7 +221,7 @@ func (a legacyHandlers) destroy(_ http.ResponseWriter, r *http.Request) (any, er
 	if err != nil {
 		return nil, err
 	}
-	if was == nil { // already deleted, but the right to delete is checked
+	if was == nil { // already deleted, but still require acl:write
 		err := a.needACL(r, acl.Write)
 		return err == nil, err
 	}
@@ -244,7 +245,7 @@ func (a legacyHandlers) info(_ http.ResponseWriter, r *http.Request) (any, error
 }
 
 func (a legacyHandlers) list(w http.ResponseWriter, r *http.Request) (any, error) {
-	if err := a.needACL(r, acl.Write); err != nil { // required a management token
+	if err := a.needACL(r, acl.Write); err != nil { // the legacy API required a management token here
 		return nil, err
 	}
 	policies, err := rpc.Call(r.Context(), a.Caller, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})

@@ -11,7 +11,7 @@ import (
 // logins serves auth methods, binding rules, logins and logouts.
 type logins struct{ handlers }
 
-// methodStub is an auth method in a list, without its configuration.
+// methodStub is an auth method as it appears in list responses, without its configuration.
 type methodStub struct {
 	Name          string
 	Type          string
@@ -144,8 +144,8 @@ func (a logins) binding(w http.ResponseWriter, r *http.Request) (any, error) {
 	return a.setBinding(r, in)
 }
 
-// login creates a token. It ignores the request's own token, which a browser or the agent
-// may have added.
+// login exchanges a bearer token for a new ACL token. It ignores any ACL token on the request,
+// which a browser or the agent may have added.
 func (a logins) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var in struct {
 		AuthMethod  string
@@ -165,7 +165,7 @@ func (a logins) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return inUTC(out.Token), nil
 }
 
-// logout deletes the token that the request contains.
+// logout deletes the token supplied with the request.
 func (a logins) logout(_ http.ResponseWriter, r *http.Request) (any, error) {
 	own := edge.OwnToken(r)
 	if own == "" {

@@ -8,7 +8,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// policyStub is a policy in a list.
+// policyStub is a policy as it appears in list responses, without its rules.
 type policyStub struct {
 	ID          string
 	Name        string
@@ -155,7 +155,7 @@ func (a handlers) preview(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return in.Policy(), nil
 }
 
-// replication returns the status of the replication from the primary datacenter.
+// replication returns the status of ACL replication from the primary datacenter.
 func (a handlers) replication(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLReplication, &rpc.ACLReplicationRequest{Target: edge.Target(r)})
 	if err != nil {

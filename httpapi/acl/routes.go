@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Routes returns the routes of this package.
+// Routes returns the routes under /v1/acl.
 func Routes(b *edge.Base) []edge.Route {
 	a := handlers{b}
 	l := logins{a}
@@ -49,7 +49,7 @@ func Routes(b *edge.Base) []edge.Route {
 
 type handlers struct{ *edge.Base }
 
-// requireACLs returns Consul's error if ACLs are disabled.
+// requireACLs wraps next so that it fails with Consul's 401 error when ACLs are disabled.
 func (a handlers) requireACLs(next edge.Handler) edge.Handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		if !a.Settings().ACLs {
@@ -59,10 +59,10 @@ func (a handlers) requireACLs(next edge.Handler) edge.Handler {
 	}
 }
 
-// write returns the fields that all changes have.
+// write returns the fields common to all ACL write requests.
 func write(r *http.Request) rpc.ACLWrite { return rpc.ACLWrite{Target: edge.Target(r)} }
 
-// failed gives an error of an operation its status: 404 if something does not exist.
+// failed converts an RPC error to an HTTP error, mapping fault.NotFound to status 404.
 func failed(err error) error {
 	if errors.Is(err, fault.NotFound) {
 		return edge.Failed(http.StatusNotFound, err.Error())
@@ -70,8 +70,8 @@ func failed(err error) error {
 	return edge.Remote(err)
 }
 
-// read performs a read and sets the response headers, without the consistency, which
-// Consul does not send here.
+// read performs a read RPC and sets the query metadata headers. Like Consul, it omits
+// X-Consul-Effective-Consistency.
 func read[Req, Resp any](a handlers, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp], fill func(rpc.ReadOptions) *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {
@@ -88,7 +88,7 @@ func read[Req, Resp any](a handlers, w http.ResponseWriter, r *http.Request, m r
 	return out, nil
 }
 
-// remove deletes an object and returns true.
+// remove deletes the ACL object with the given ID. On success the response body is true.
 func (a handlers) remove(r *http.Request, m rpc.Method[rpc.ACLDeleteRequest, rpc.Empty], id string) (any, error) {
 	if _, err := rpc.Call(r.Context(), a.Caller, m, &rpc.ACLDeleteRequest{ACLWrite: write(r), ID: id}); err != nil {
 		return nil, failed(err)
@@ -96,7 +96,7 @@ func (a handlers) remove(r *http.Request, m rpc.Method[rpc.ACLDeleteRequest, rpc
 	return true, nil
 }
 
-// decode decodes a body. what is its name in errors.
+// decode decodes the JSON request body into v. The what argument names the object in errors.
 func decode(r *http.Request, what string, v any) error {
 	err := edge.Decode(r, v)
 	if s, ok := errors.AsType[*edge.Status](err); ok {

@@ -12,7 +12,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// bootstrapReply is the first token. It has the secret also in ID, as before Consul 1.4.
+// bootstrapReply is the response to an ACL bootstrap. ID repeats the token's secret for clients
+// that predate Consul 1.4.
 type bootstrapReply struct {
 	ID string
 	*acl.Token
@@ -30,7 +31,7 @@ type expandedToken struct {
 	ResolvedByAgent           string
 }
 
-// inUTC returns a copy with times in UTC.
+// inUTC returns a copy of t with its timestamps in UTC.
 func inUTC(t *acl.Token) *acl.Token {
 	c := *t
 	c.CreateTime = c.CreateTime.UTC()
@@ -75,14 +76,14 @@ func (a handlers) tokens(w http.ResponseWriter, r *http.Request) (any, error) {
 	return list, nil
 }
 
-// tokenBody is a token as clients send it.
+// tokenBody is the request body for creating or updating a token.
 type tokenBody struct {
 	acl.Token
 	ExpirationTTL ttl
-	Rules         string // of tokens before Consul 1.4; rejected
+	Rules         string // used before Consul 1.4; rejected if set
 }
 
-// ttl is a duration string, or a number of nanoseconds.
+// ttl is a duration that decodes from a JSON string such as "8h" or a number of nanoseconds.
 type ttl time.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.

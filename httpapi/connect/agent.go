@@ -13,7 +13,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// leafAnswer is a leaf certificate in the API.
+// leafAnswer is the API representation of a leaf certificate and its private key.
 type leafAnswer struct {
 	SerialNumber, CertPEM, PrivateKeyPEM string
 	Service, ServiceURI                  string
@@ -21,8 +21,8 @@ type leafAnswer struct {
 	CreateIndex, ModifyIndex             uint64
 }
 
-// block performs a blocking query on the agent's memory. The wait does not bound the first
-// request to the servers.
+// block runs a blocking query against the agent's cache. The query's wait time does not apply
+// to the initial fetch from the servers.
 func block[T any](r *http.Request, opts rpc.ReadOptions, read func(ctx context.Context, after uint64) (T, error)) (T, error) {
 	value, err := read(r.Context(), 0)
 	if err == nil && opts.MinIndex > 0 {
@@ -58,7 +58,7 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 	l, err := block(r, opts, func(ctx context.Context, after uint64) (*leaf.Leaf, error) {
 		return h.Leaves.Leaf(ctx, service, opts.Token, after)
 	})
-	if err == nil && opts.MinIndex > 0 { // the token may have lost its right during the wait
+	if err == nil && opts.MinIndex > 0 { // the token may have lost its permission during the wait
 		err = h.authorize(r, service)
 	}
 	if err != nil {
@@ -71,8 +71,8 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 	return leafAnswer{ca.Hex(c.SerialNumber.Bytes()), l.CertPEM, l.KeyPEM, service, l.ID.URI().String(), c.NotBefore, c.NotAfter, l.Index, l.Index}, nil
 }
 
-// authorize returns an error unless a request may have a service's key. An agent that has
-// started without servers accepts only the token with which the leaf was requested.
+// authorize returns an error unless r may obtain the service's private key. If the agent has not
+// reached a server since startup, it accepts only the token that originally requested the leaf.
 func (h handlers) authorize(r *http.Request, service string) error {
 	who, err := h.Principal(r)
 	if err != nil || who.Unverified() && h.Leaves.IssuedTo(service, edge.Token(r)) {

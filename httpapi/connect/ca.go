@@ -13,7 +13,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Deps are the parts of the agent that the endpoints use.
+// Deps holds the agent components that the endpoints depend on.
 type Deps struct {
 	Leaves    *leaf.Manager
 	HasLeader func() bool
@@ -26,7 +26,8 @@ type handlers struct {
 	Deps
 }
 
-// Routes returns the endpoints. operatorRead guards those that only operators may use.
+// Routes returns the CA and leaf certificate routes, wrapping the operator-only ones in
+// operatorRead.
 func Routes(b *edge.Base, deps Deps, operatorRead func(edge.Handler) edge.Handler) []edge.Route {
 	h := handlers{b, deps}
 	return []edge.Route{
@@ -38,7 +39,7 @@ func Routes(b *edge.Base, deps Deps, operatorRead func(edge.Handler) edge.Handle
 	}
 }
 
-// setMeta sets the headers that Consul sends with roots.
+// setMeta sets the query metadata headers that Consul sends with the CA roots.
 func setMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 	edge.SetMeta(w, r, m)
 	w.Header().Del("X-Consul-Effective-Consistency")

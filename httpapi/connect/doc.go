@@ -1,2 +1,2 @@
-// Package connect has the HTTP endpoints for the mesh's certificates.
+// Package connect implements the HTTP endpoints for the service mesh's CA and certificates.
 package connect

@@ -1,3 +1,3 @@
-// Package dns has the HTTP handlers for DNS: queries over HTTPS (RFC 8484), explanations
-// of answers, and the most queried names.
+// Package dns implements the HTTP endpoints that serve DNS over HTTPS (RFC 8484), explain DNS
+// answers, and list the most frequently queried names.
 package dns

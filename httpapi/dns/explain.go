@@ -17,16 +17,16 @@ type Explainer interface {
 	Explain(ctx context.Context, name, qtype string, from netip.Addr) (*dnsserver.Explanation, error)
 }
 
-// hiddenTimeout bounds the call for hidden instances. The rest of an explanation comes
-// from memory.
+// hiddenTimeout bounds the RPCs that look up the instances omitted from an answer. The rest of
+// an explanation comes from memory.
 const hiddenTimeout = 2 * time.Second
 
-// hiddenReason explains why an instance is missing in the zone.
+// hiddenReason is the reason given for an instance that ACLs hide from DNS.
 const hiddenReason = "the DNS token of this agent (acl.tokens.dns, or else default) may not read its service or its node"
 
-// ExplainWithHidden returns the explanation of an answer. It adds the instances that the
-// agent's DNS token may not read or that a prepared query leaves out, if the request's token
-// may read them.
+// ExplainWithHidden explains the DNS answer for name and qtype. It also lists the instances that
+// are hidden from the agent's DNS token or excluded by a prepared query, provided that the
+// request's token may read them.
 func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype string) (*dnsserver.Explanation, error) {
 	e, err := dns.Explain(r.Context(), name, qtype, clientAddr(r))
 	if err == nil && e.Kind == "query" && e.By == "zone" && e.Note == "" {
@@ -54,7 +54,8 @@ func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype
 	return e, nil
 }
 
-// addMissing adds the instances that an explanation lacks, as not given.
+// addMissing adds the instances that e does not list yet, each with the reason it was left out
+// of the answer.
 func addMissing(e *dnsserver.Explanation, all []*catalog.Instance, reason func(*catalog.Instance) string) {
 	known := map[[2]string]bool{}
 	for _, i := range e.Instances {

@@ -13,7 +13,7 @@ import (
 	"consul.internal/httpapi/edge"
 )
 
-// Server answers DNS.
+// Server is the part of the agent's DNS server that the HTTP handlers use.
 type Server interface {
 	Message(query []byte, from netip.Addr) (reply []byte, ttl uint32)
 	Top(n int) observe.Summary
@@ -25,7 +25,7 @@ const (
 	QueryPath = "/dns-query"
 
 	media = "application/dns-message"
-	// maxQuery is the largest query, as over TCP.
+	// maxQuery is the maximum query size in bytes, the same as for DNS over TCP.
 	maxQuery = 4096
 )
 
@@ -81,7 +81,7 @@ func (a handlers) query(w http.ResponseWriter, r *http.Request) (any, error) {
 	return edge.Sent{}, nil
 }
 
-// message returns the DNS message of a request.
+// message extracts the DNS query from a POST body or from the ?dns parameter.
 func message(r *http.Request) ([]byte, error) {
 	if r.Method == http.MethodPost {
 		if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != media {
@@ -111,14 +111,14 @@ func checkSize(msg []byte) ([]byte, error) {
 	return msg, nil
 }
 
-// Explain returns a handler that explains an answer. The explanation contains data that
-// DNS does not return, so the caller must check the rights.
+// Explain returns a handler that explains a DNS answer. The explanation reveals data that DNS
+// does not, so the caller must enforce authorization.
 func Explain(b *edge.Base, dns Server) edge.Handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) { return handlers{dns}.explain(b, r) }
 }
 
-// explain explains the answer for a name. The name and type are in the path, separated by
-// a slash, or in parameters.
+// explain explains the DNS answer for a name and type, given either as NAME/TYPE in the path or
+// as query parameters.
 func (a handlers) explain(b *edge.Base, r *http.Request) (any, error) {
 	if err := a.checkEnabled(); err != nil {
 		return nil, err
@@ -136,12 +136,12 @@ func (a handlers) explain(b *edge.Base, r *http.Request) (any, error) {
 
 const (
 	defaultTop = 20
-	// maxTop is the number of names that the DNS server counts.
+	// maxTop is the maximum number of names for which the DNS server keeps query counts.
 	maxTop = 1000
 )
 
-// Top returns a handler that lists the most queried names. Their number is in the path or
-// in ?n. The caller must check the rights.
+// Top returns a handler that lists the n most frequently queried names, where n comes from the
+// path or the ?n parameter. The caller must enforce authorization.
 func Top(dns Server) edge.Handler {
 	a := handlers{dns}
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {

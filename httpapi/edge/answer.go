@@ -21,20 +21,20 @@ type Status struct {
 
 func (e *Status) Error() string { return e.Text }
 
-// Failed returns an error with a status and a text.
+// Failed returns an error with the given HTTP status code and message.
 func Failed(code int, text string) error { return &Status{code, text} }
 
 // BadRequest returns an error with status 400.
 func BadRequest(text string) error { return &Status{http.StatusBadRequest, text} }
 
-// remoteError is an error of an operation that the Caller performed. Consul returns
-// status 500 for most of these, even if the request was invalid.
+// remoteError wraps an error returned by an RPC. Consul reports most such errors with status
+// 500, even when the request was invalid.
 type remoteError struct{ error }
 
 func (e remoteError) Unwrap() error { return e.error }
 
-// Remote marks err as an error of an operation that the Caller performed. It returns nil
-// for nil.
+// Remote marks err as having come from an RPC, which affects its HTTP status. It returns nil if
+// err is nil.
 func Remote(err error) error {
 	if err == nil {
 		return nil
@@ -83,17 +83,17 @@ func TextOf(r *http.Request, err error) string {
 	return err.Error()
 }
 
-// writeTimeout bounds the time in which a client must read a response, because the
-// response stays in memory until then.
+// writeTimeout limits how long a client may take to read a response, because the response stays
+// in memory until it has been read.
 const writeTimeout = 60 * time.Second
 
-// LimitWriting starts writeTimeout for a response. The recorders of tests do not support
-// deadlines.
+// LimitWriting sets w's write deadline to writeTimeout from now. It ignores errors, because test
+// recorders do not support deadlines.
 func LimitWriting(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
-// Plain sends a response with a text.
+// Plain writes a plain-text response with the given status code.
 func Plain(w http.ResponseWriter, status int, text string) {
 	LimitWriting(w)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -107,7 +107,7 @@ type WithStatus struct {
 	Value any
 }
 
-// WithCode returns value with a status other than 200.
+// WithCode wraps a handler's result so that it is sent with the given status code instead of 200.
 func WithCode(code int, value any) any { return WithStatus{code, value} }
 
 // Raw is a response body that is not encoded as JSON.
@@ -116,7 +116,7 @@ type Raw []byte
 // Sent is returned by handlers that have already sent the response.
 type Sent struct{}
 
-// List returns an empty list instead of nil, so that JSON has [] and not null.
+// List returns items, or an empty slice if items is nil, so that it encodes as [] and not null.
 func List[T any](items []T) []T {
 	if items == nil {
 		return []T{}
@@ -124,7 +124,7 @@ func List[T any](items []T) []T {
 	return items
 }
 
-// Read performs a read and sets the response headers.
+// Read calls the read RPC m and sets the response headers from the reply's metadata.
 func Read[Req, Resp any](w http.ResponseWriter, r *http.Request, c rpc.Caller, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	out, err := rpc.Call(r.Context(), c, m, in)
 	if err != nil {

@@ -7,13 +7,13 @@ import (
 	"consul.internal/acl"
 )
 
-// Guard resolves the secret of a token; "" is the anonymous token.
+// Guard resolves a token secret to its permissions. An empty secret means the anonymous token.
 type Guard interface {
 	Principal(ctx context.Context, secret string) (*acl.Principal, error)
 }
 
-// Principal returns the rights of a request's token. Without access control it has all
-// rights.
+// Principal resolves the request's token. If ACLs are disabled, it returns a principal with
+// full access.
 func (b *Base) Principal(r *http.Request) (*acl.Principal, error) {
 	if b.Guard == nil {
 		return acl.Unguarded(), nil
@@ -30,10 +30,10 @@ func (b *Base) Need(r *http.Request, what acl.Resource, name string, want acl.Ac
 	return who.Need(what, name, want)
 }
 
-// tokenKey is the context key of the token for requests that contain none.
+// tokenKey is the context key for the fallback token set by WithToken.
 type tokenKey struct{}
 
-// WithToken sets the token of a request that contains none.
+// WithToken returns r with secret attached as its token, unless the client supplied one.
 func WithToken(r *http.Request, secret string) *http.Request {
 	if secret == "" || OwnToken(r) != "" {
 		return r
@@ -41,8 +41,8 @@ func WithToken(r *http.Request, secret string) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), tokenKey{}, secret))
 }
 
-// Token returns the secret of a request: the one that it contains, else the agent's
-// default token.
+// Token returns the token secret supplied by the client, falling back to the agent's default
+// token.
 func Token(r *http.Request) string {
 	if own := OwnToken(r); own != "" {
 		return own
@@ -51,8 +51,8 @@ func Token(r *http.Request) string {
 	return secret
 }
 
-// SetFiltered sets the header that says that ACLs removed results. Anonymous clients do
-// not get it, so that they do not learn that there is more.
+// SetFiltered sets the header indicating that results were filtered by ACLs. The header is
+// withheld from anonymous clients, so as not to reveal that hidden results exist.
 func SetFiltered(w http.ResponseWriter, who *acl.Principal) {
 	if who.Accessor != acl.AnonymousID {
 		w.Header().Set("X-Consul-Results-Filtered-By-Acls", "true")

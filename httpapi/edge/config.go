@@ -6,35 +6,37 @@ import (
 	"consul.internal/rpc"
 )
 
-// Settings are the settings that handlers use.
+// Settings is the part of the agent's configuration that HTTP handlers use.
 type Settings struct {
-	// Datacenter and NodeName of this agent.
+	// Datacenter and NodeName identify this agent.
 	Datacenter string
 	NodeName   string
-	// TranslateWANAddrs replaces addresses in other datacenters by their WAN addresses.
+	// TranslateWANAddrs makes responses use WAN addresses for remote datacenters.
 	TranslateWANAddrs bool
-	// DiscoveryMaxStale lets any server answer reads without a consistency parameter, if
-	// it has heard from the leader within this time; 0 leaves them to the leader.
+	// DiscoveryMaxStale lets any server that has heard from the leader within this duration
+	// answer reads that specify no consistency mode. If it is zero, such reads go to the leader.
 	DiscoveryMaxStale time.Duration
-	// DefaultQueryTime is how long a blocking query without ?wait waits.
+	// DefaultQueryTime is the timeout for blocking queries that do not specify ?wait.
 	DefaultQueryTime time.Duration
-	// MaxQueryTime is the largest ?wait.
+	// MaxQueryTime caps the ?wait duration of a blocking query.
 	MaxQueryTime time.Duration
-	// KVMaxValueSize is the largest value of a key, in bytes.
+	// KVMaxValueSize is the maximum size of a KV value, in bytes.
 	KVMaxValueSize int64
-	// TxnMaxReqLen is the largest body of a transaction, in bytes. If it is below
-	// KVMaxValueSize, that applies.
+	// TxnMaxReqLen is the maximum size of a transaction body, in bytes. The effective limit is
+	// never less than KVMaxValueSize.
 	TxnMaxReqLen int64
-	// ACLs enables access control. The policies are values of its configuration.
+	// ACLs enables access control. The next two fields mirror acl.default_policy and
+	// acl.down_policy.
 	ACLs                            bool
 	ACLDefaultPolicy, ACLDownPolicy string
-	// DefaultIntention is default_intention_policy.
+	// DefaultIntention is the action for connections that match no intention: "allow", "deny",
+	// or "" if default_intention_policy is unset.
 	DefaultIntention string
 }
 
-// Base is embedded in all handlers.
+// Base holds the dependencies shared by all handlers, which embed it.
 type Base struct {
-	// Caller performs operations, on this agent or on a server.
+	// Caller executes RPCs, either locally or on a server.
 	Caller rpc.Caller
 	// Settings returns the current settings.
 	Settings func() Settings

@@ -1,6 +1,6 @@
-// Package edge has what all HTTP handlers share: parameters, tokens, responses, errors
-// and routes. The handlers are in httpapi and the packages below it. Each package
-// returns its routes:
+// Package edge provides the helpers that all HTTP handlers share for parameters, tokens,
+// responses, errors and routes. The handlers themselves are in httpapi and its subpackages,
+// each of which exports its routes:
 //
 //	func Routes(b *edge.Base) []edge.Route
 package edge

@@ -16,13 +16,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// Has reports whether a request has a query parameter.
+// Has reports whether r has the named query parameter.
 func Has(r *http.Request, name string) bool {
 	_, ok := parameter(r, name)
 	return ok
 }
 
-// Parameter returns a query parameter, or "".
+// Parameter returns the value of the named query parameter, or "" if it is absent.
 func Parameter(r *http.Request, name string) string {
 	v, _ := parameter(r, name)
 	return v
@@ -47,8 +47,8 @@ func parameter(r *http.Request, name string) (string, bool) {
 	return "", false
 }
 
-// OwnToken returns the secret that a request contains as parameter, header or bearer
-// token, or "".
+// OwnToken returns the token secret that the client supplied in ?token, X-Consul-Token or a
+// bearer Authorization header, or "" if there is none.
 func OwnToken(r *http.Request) string {
 	if t := Parameter(r, "token"); t != "" {
 		return t
@@ -67,14 +67,14 @@ func Target(r *http.Request) rpc.Target {
 	return rpc.Target{Datacenter: Parameter(r, "dc"), Token: Token(r)}
 }
 
-// ReadOptions returns the parameters that all reads have.
+// ReadOptions parses the query parameters common to all read endpoints.
 func (b *Base) ReadOptions(r *http.Request) (rpc.ReadOptions, error) {
 	cfg := b.Settings()
 	opts := rpc.ReadOptions{Target: Target(r), Filter: Parameter(r, "filter"), Near: Parameter(r, "near"), Cached: Has(r, "cached")}
 	if opts.Near == "_agent" {
 		opts.Near = cfg.NodeName
 		if opts.Datacenter != "" && opts.Datacenter != cfg.Datacenter {
-			opts.Near = "" // the other datacenter may have another node of this name
+			opts.Near = "" // the remote datacenter may have an unrelated node with the same name
 		}
 	}
 	stale, consistent := Has(r, "stale"), Has(r, "consistent")
@@ -128,7 +128,7 @@ func (b *Base) ReadOptions(r *http.Request) (rpc.ReadOptions, error) {
 	return opts, nil
 }
 
-// SetMeta sets the response headers of a read.
+// SetMeta sets the query metadata headers, such as X-Consul-Index, from m.
 func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 	h := w.Header()
 	h.Set("X-Consul-Index", strconv.FormatUint(max(m.Index, 1), 10))
@@ -139,8 +139,8 @@ func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 		h.Set("X-Consul-Results-Filtered-By-Acls", "true")
 	}
 	if Has(r, "cached") {
-		// Views are updated by push: there are no misses, and the age is only above 0
-		// while the stream is interrupted.
+		// Servers push updates to views, so there are no cache misses, and the age is
+		// nonzero only while the stream is interrupted.
 		h.Set("X-Cache", "HIT")
 		h.Set("Age", strconv.FormatInt(int64(m.Age/time.Second), 10))
 		return
@@ -153,8 +153,8 @@ func Decode(r *http.Request, v any) error {
 	return DecodeFailed(json.NewDecoder(r.Body).Decode(v))
 }
 
-// DecodeFailed returns the error for a body that could not be decoded, with Consul's
-// text.
+// DecodeFailed converts a body decoding error to an HTTP error with Consul's wording. It
+// returns nil if err is nil.
 func DecodeFailed(err error) error {
 	if _, decided := errors.AsType[*Status](err); err == nil || decided || fault.Of(err) == fault.RateLimited {
 		return err
@@ -165,8 +165,8 @@ func DecodeFailed(err error) error {
 	return BadRequest(fmt.Sprintf("Request decode failed: %v", err))
 }
 
-// CheckNames rejects control characters in names for the catalog, with which a name could
-// forge log lines or control a terminal. service may be nil.
+// CheckNames rejects node, service and check names that contain control characters, which could
+// forge log lines or manipulate a terminal. The service may be nil.
 func CheckNames(node string, service *catalog.Service, checks ...*catalog.Check) error {
 	names := []string{node}
 	if service != nil {
@@ -185,7 +185,7 @@ func CheckNames(node string, service *catalog.Service, checks ...*catalog.Check)
 	return nil
 }
 
-// Bool returns a boolean parameter, which is true if it has no value.
+// Bool parses the named boolean query parameter. A parameter present without a value is true.
 func Bool(r *http.Request, name string) (bool, error) {
 	q := r.URL.Query()
 	if !q.Has(name) {

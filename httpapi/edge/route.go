@@ -2,19 +2,19 @@ package edge
 
 import "net/http"
 
-// Handler answers a request. The value becomes JSON, and the error a status and a text.
-// With a nil value the response has no body.
+// Handler serves a request. The returned value is encoded as JSON; nil produces an empty body.
+// A returned error is converted to an HTTP status and a plain-text message.
 type Handler func(w http.ResponseWriter, r *http.Request) (any, error)
 
-// Route is a path with its methods, in the order of the Allow header, and its handler. A
-// path that ends in "/" matches all paths below it; the rest of the path is the item.
+// Route binds a path and its methods to a handler. The Allow header lists Methods in order.
+// A path ending in "/" matches its whole subtree, and Item returns the rest of the request path.
 type Route struct {
 	Path    string
 	Methods []string
 	Handle  Handler
 }
 
-// On returns a route with several methods.
+// On returns a route for the given HTTP methods.
 func On(path string, handle Handler, methods ...string) Route {
 	return Route{Path: path, Methods: methods, Handle: handle}
 }
@@ -30,8 +30,8 @@ func GetPut(path string, handle Handler) Route {
 	return On(path, handle, http.MethodGet, http.MethodPut)
 }
 
-// Item returns the part of the path after the route's path. If it is empty, the error has
-// the text missing.
+// Item returns the part of the request path that follows the route's prefix. If that part is
+// empty, Item returns a 400 error with the given message.
 func Item(r *http.Request, missing string) (string, error) {
 	v := r.PathValue("item")
 	if v == "" {

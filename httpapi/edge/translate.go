@@ -4,10 +4,10 @@ import (
 	"consul.internal/catalog"
 )
 
-// Translator replaces addresses in other datacenters by their WAN addresses, if
-// translate_wan_addrs is set. It changes copies, because the values are shared.
+// Translator substitutes WAN addresses for nodes and services in remote datacenters when
+// translate_wan_addrs is set. It modifies only copies, because the originals are shared.
 type Translator struct {
-	own string // own datacenter; "" disables the translation
+	own string // local datacenter; "" disables translation
 }
 
 // Translator returns a translator for the current settings.
@@ -23,8 +23,8 @@ func (t Translator) isRemote(n *catalog.Node) bool {
 	return t.own != "" && n != nil && n.Datacenter != "" && n.Datacenter != t.own
 }
 
-// wanAddress returns the tagged WAN address. Like DNS it prefers IPv6, then IPv4, then
-// the address without a family.
+// wanAddress returns the tagged WAN address, or the fallback if there is none. Like DNS, it
+// prefers the IPv6 tag, then the IPv4 tag, then the plain "wan" tag.
 func wanAddress(get func(tag string) string, otherwise string) string {
 	for _, tag := range []string{catalog.TaggedWANIPv6, catalog.TaggedWANIPv4, catalog.TaggedWAN} {
 		if a := get(tag); a != "" {

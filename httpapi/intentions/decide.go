@@ -15,11 +15,12 @@ import (
 	"consul.internal/rpc"
 )
 
-// leaderWait is how long authorize waits for the leader before any server may answer. A
-// connection of the caller is waiting, and must not fail because of an election.
+// leaderWait is how long authorize waits for the leader before falling back to a stale read.
+// The caller has a connection pending, which must not fail because of an election.
 const leaderWait = 500 * time.Millisecond
 
-// decide returns the decision under this agent's default.
+// decide asks a server whether source may connect to destination. For the local datacenter, it
+// applies this agent's default intention policy.
 func (a handlers) decide(ctx context.Context, opts rpc.ReadOptions, source, destination string) (intention.Decision, error) {
 	out, err := rpc.Call(ctx, a.Caller, rpc.IntentionCheck, &rpc.IntentionCheckRequest{ReadOptions: opts, Source: source, Destination: destination})
 	if err != nil {
@@ -33,7 +34,7 @@ func (a handlers) decide(ctx context.Context, opts rpc.ReadOptions, source, dest
 	return out.Decision.WithDefault(own.With(out.Decision.Default)), nil
 }
 
-// decideNames is decide for names as users write them.
+// decideNames is like decide, but first parses user-supplied service names.
 func (a handlers) decideNames(r *http.Request, source, destination string) (d intention.Decision, err error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {
@@ -48,7 +49,7 @@ func (a handlers) decideNames(r *http.Request, source, destination string) (d in
 	return a.decide(r.Context(), opts, source, destination)
 }
 
-// check ignores default_intention_policy, as Consul does.
+// check serves /v1/connect/intentions/check. Like Consul, it ignores default_intention_policy.
 func (a handlers) check(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if t := edge.Parameter(r, "source-type"); t != "" && t != "consul" {
 		return nil, invalid("unsupported SourceType: %q", t)
@@ -57,7 +58,7 @@ func (a handlers) check(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return struct{ Allowed bool }{d.WithDefault(intention.Default{ACLAllow: d.Default.ACLAllow}).Allowed}, err
 }
 
-// explain returns the decision for the item SOURCE/DESTINATION.
+// explain returns the full decision for the SOURCE/DESTINATION pair in the request path.
 func (a handlers) explain(_ http.ResponseWriter, r *http.Request) (any, error) {
 	source, destination, ok := strings.Cut(r.PathValue("item"), "/")
 	if !ok {
@@ -66,7 +67,8 @@ func (a handlers) explain(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return a.decideNames(r, source, destination)
 }
 
-// authorize decides a connection for a program that has verified the client's certificate.
+// authorize tells an application whether to accept a connection. The application must already
+// have verified the client's certificate.
 func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var in struct{ Target, ClientCertURI string }
 	if err := edge.Decode(r, &in); err != nil {

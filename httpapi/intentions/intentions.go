@@ -1,4 +1,4 @@
-// Package intentions has the HTTP endpoints that read, write and evaluate intentions.
+// Package intentions implements the HTTP endpoints that read, write and evaluate intentions.
 package intentions
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// Routes returns the routes of this package.
+// Routes returns the routes for managing and evaluating intentions.
 func Routes(b *edge.Base) []edge.Route {
 	a := handlers{b}
 	return []edge.Route{
@@ -28,10 +28,10 @@ func Routes(b *edge.Base) []edge.Route {
 
 type handlers struct{ *edge.Base }
 
-// maxMatch limits the names of one match request, each of which may return all intentions.
+// maxMatch limits the number of names in a match request, since each may match every intention.
 const maxMatch = 256
 
-// invalid returns the error for a wrong parameter. Its status is 500, as in Consul.
+// invalid returns the error for an invalid parameter. Its status is 500, as in Consul.
 func invalid(format string, args ...any) error {
 	return edge.Failed(http.StatusInternalServerError, fmt.Sprintf(format, args...))
 }
@@ -47,7 +47,7 @@ func parseName(parameter, text string) (peer, name string, err error) {
 	return peer, name, nil
 }
 
-// localName is parseName for services that cannot be at a peer.
+// localName is like parseName, but rejects names that specify a peer.
 func localName(parameter, text string) (string, error) {
 	peer, name, err := parseName(parameter, text)
 	if peer != "" {
@@ -63,7 +63,7 @@ func (a handlers) apply(r *http.Request, op intention.Op, i intention.Intention)
 	return out, edge.Remote(err)
 }
 
-// all lists the intentions, or creates one with an ID.
+// all lists all intentions (GET), or creates an intention with a generated ID (POST).
 func (a handlers) all(w http.ResponseWriter, r *http.Request) (any, error) {
 	if r.Method == http.MethodPost {
 		var i intention.Intention
@@ -80,11 +80,11 @@ func (a handlers) all(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Header().Del("X-Consul-Effective-Consistency") // Consul does not send it here
+	w.Header().Del("X-Consul-Effective-Consistency") // Consul omits this header here
 	return edge.List(out.Intentions), nil
 }
 
-// get returns one intention. As in Consul, the answer has no index.
+// get returns a single intention. As in Consul, the response has no X-Consul-Index header.
 func (a handlers) get(r *http.Request, in *rpc.IntentionGetRequest) (_ any, err error) {
 	if in.ReadOptions, err = a.ReadOptions(r); err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if err := edge.Decode(r, &i); err != nil {
 			return nil, err
 		}
-		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" { // it would apply to the local service
+		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" { // ignoring these fields would apply the intention to the local service
 			return nil, invalid("SourcePeer and SourceSamenessGroup cannot be set here: write a service-intentions config entry")
 		}
 		op = intention.Put

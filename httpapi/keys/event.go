@@ -12,7 +12,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// eventAPI answers /v1/event.
+// eventAPI serves /v1/event.
 type eventAPI struct {
 	*edge.Base
 	events Events
@@ -63,7 +63,7 @@ func (s eventAPI) list(w http.ResponseWriter, r *http.Request) (any, error) {
 		if err := r.Context().Err(); err != nil {
 			return nil, edge.Remote(err)
 		}
-		if who, err = s.Principal(r); err != nil { // the wait may have been long
+		if who, err = s.Principal(r); err != nil { // permissions may have changed during the wait
 			return nil, err
 		}
 		all := len(out)

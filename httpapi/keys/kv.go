@@ -10,7 +10,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// keyAPI answers /v1/kv.
+// keyAPI serves /v1/kv.
 type keyAPI struct{ *edge.Base }
 
 // serve reads, writes or deletes keys.
@@ -55,7 +55,7 @@ func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, er
 	if edge.Has(r, "raw") && !edge.Has(r, "recurse") {
 		h := w.Header()
 		h.Set("Content-Type", "text/plain")
-		h.Set("Content-Security-Policy", "sandbox") // browsers must not run a value as a web page
+		h.Set("Content-Security-Policy", "sandbox") // keep browsers from executing scripts in a stored value
 		return edge.Raw(out.Entries[0].Value), nil
 	}
 	return out.Entries, nil
@@ -72,14 +72,15 @@ func (s keyAPI) names(w http.ResponseWriter, r *http.Request, in *rpc.KeyListReq
 	return edge.List(out.Names), nil
 }
 
-// missing returns 404. The index in the headers lets clients wait for the key.
+// missing sends a 404 response. It keeps the index header, so that clients can block until the
+// key is created.
 func missing(w http.ResponseWriter) (any, error) {
 	edge.LimitWriting(w)
 	w.WriteHeader(http.StatusNotFound)
 	return edge.Sent{}, nil
 }
 
-// number parses a numeric parameter. An invalid one returns 500, as in Consul.
+// number parses a numeric query parameter. An invalid value yields status 500, as in Consul.
 func number(q url.Values, name string) (uint64, error) {
 	n, err := strconv.ParseUint(q.Get(name), 10, 64)
 	if err != nil {
@@ -88,7 +89,7 @@ func number(q url.Values, name string) (uint64, error) {
 	return n, nil
 }
 
-// atMostOne returns an error if a request has more than one of the parameters.
+// atMostOne returns an error if q contains more than one of the named parameters.
 func atMostOne(q url.Values, names ...string) error {
 	found := ""
 	for _, name := range names {

@@ -9,15 +9,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// Events are the user events that this agent has received.
+// Events provides access to the user events that this agent has received.
 type Events interface {
-	// List returns the events with a name ("" for all) that pass accepts, oldest first,
-	// and the index of the last one. If min is not 0, it waits until that index is not
-	// min.
+	// List returns the events that have the given name ("" for any) and satisfy the filter,
+	// oldest first, along with the last event's index. If min is nonzero, List blocks until
+	// that index differs from min.
 	List(ctx context.Context, name string, pass func(*kv.Event) bool, min uint64) (uint64, []*kv.Event)
 }
 
-// Routes returns the routes of this package. events may be nil.
+// Routes returns the KV, transaction, session and event routes. The events argument may be nil.
 func Routes(b *edge.Base, events Events) []edge.Route {
 	keys, txns, sessions, evs := keyAPI{b}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
 	return []edge.Route{
@@ -34,8 +34,8 @@ func Routes(b *edge.Base, events Events) []edge.Route {
 	}
 }
 
-// read performs a read and sets the response headers, without the consistency, which
-// Consul does not send here.
+// read performs a read RPC and sets the query metadata headers. Like Consul, it omits
+// X-Consul-Effective-Consistency.
 func read[Req, Resp any](b *edge.Base, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	out, err := edge.Read(w, r, b.Caller, m, in, meta)
 	w.Header().Del("X-Consul-Effective-Consistency")

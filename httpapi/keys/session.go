@@ -15,11 +15,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// sessionAPI answers /v1/session.
+// sessionAPI serves /v1/session.
 type sessionAPI struct{ *edge.Base }
 
-// delay is a lock delay: a duration string, or a number, which means seconds below
-// maxPlainSeconds and nanoseconds above.
+// delay is a lock delay that decodes from a JSON duration string or number. Numbers below
+// maxPlainSeconds are interpreted as seconds, and all others as nanoseconds.
 type delay time.Duration
 
 const maxPlainSeconds = 1000
@@ -30,12 +30,12 @@ func (d *delay) UnmarshalJSON(raw []byte) error {
 		return err
 	}
 	switch v := v.(type) {
-	case nil: // unchanged
+	case nil: // null leaves the value unchanged
 	case float64:
 		if math.Abs(v) < maxPlainSeconds {
 			v *= float64(time.Second)
 		}
-		switch { // values beyond int64 are out of range anyway
+		switch { // avoid overflowing int64; such values are out of range anyway
 		case v >= math.MaxInt64:
 			v = float64(kv.MaxLockDelay)
 		case v < math.MinInt64:
@@ -56,14 +56,14 @@ func (d *delay) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// sessionBody is a session as clients write it.
+// sessionBody is the request body of /v1/session/create.
 type sessionBody struct {
 	Name          string
 	Node          string
 	LockDelay     delay
 	Behavior      kv.Behavior
 	TTL           string
-	Checks        []string // older name of NodeChecks
+	Checks        []string // legacy alias for NodeChecks
 	NodeChecks    []string
 	ServiceChecks []kv.ServiceCheck
 }

@@ -14,10 +14,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// txnAPI answers /v1/txn.
+// txnAPI serves /v1/txn.
 type txnAPI struct{ *edge.Base }
 
-// serviceOp is an operation on a service whose weights are optional.
+// serviceOp is like kv.ServiceOp, except that the service's weights are optional.
 type serviceOp struct {
 	Verb    kv.Verb
 	Node    string
@@ -27,7 +27,7 @@ type serviceOp struct {
 	}
 }
 
-// txnOp is an operation as clients send it.
+// txnOp is one operation in a transaction request body.
 type txnOp struct {
 	KV      *kv.KeyOp
 	Node    *kv.NodeOp
@@ -35,14 +35,13 @@ type txnOp struct {
 	Check   *kv.CheckOp
 }
 
-// txnAnswer is the answer to a transaction.
+// txnAnswer is the response body of a transaction.
 type txnAnswer struct {
 	Results []kv.Result
 	Errors  []kv.OpError
 }
 
-// txnRead is the answer to a transaction that only reads. It has the metadata in the body
-// too.
+// txnRead is the response body of a read-only transaction, which also includes query metadata.
 type txnRead struct {
 	txnAnswer
 	Index                 uint64
@@ -95,7 +94,7 @@ func answerOf(out *rpc.TxnReply) txnAnswer {
 	}
 	results := edge.List(out.Results)
 	for i, r := range results {
-		if r.Check != nil && len(r.Check.ServiceTags) == 0 { // omitted, unlike in /v1/health
+		if r.Check != nil && len(r.Check.ServiceTags) == 0 { // omit empty tags, unlike /v1/health
 			c := *r.Check
 			c.ServiceTags, results[i].Check = nil, &c
 		}
@@ -103,7 +102,7 @@ func answerOf(out *rpc.TxnReply) txnAnswer {
 	return txnAnswer{Results: results}
 }
 
-// withTxnStatus gives the answer of a failed transaction the status 409.
+// withTxnStatus wraps answer with status 409 if the transaction failed.
 func withTxnStatus(out *rpc.TxnReply, answer any) any {
 	if len(out.Errors) > 0 {
 		return edge.WithCode(http.StatusConflict, answer)
@@ -127,7 +126,7 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 		if err := json.Unmarshal(raw, &op); err != nil {
 			return nil, edge.BadRequest(fmt.Sprintf("Failed to parse body: %v", err))
 		}
-		// {} has no effect, as in Consul. An operation with unknown fields is an error.
+		// As in Consul, {} is a no-op. An operation with only unknown fields is an error.
 		if op == (txnOp{}) && len(bytes.Trim(raw, "{} \t\r\n")) > 0 {
 			return nil, edge.BadRequest(fmt.Sprintf("Failed to parse body: operation %d has none of KV, Node, Service and Check", i))
 		}

@@ -1,4 +1,3 @@
-// Package machine tells what can be seen of the machine that the process runs on:
-// memory, processors, system and disk, as `/v1/agent/host` shows them. It changes
-// nothing and keeps nothing. Of the process itself it shows the profiles.
+// Package machine reports the host's memory, CPU, operating system and disk information for
+// /v1/agent/host, and serves the process's pprof profiles. It is read-only and keeps no state.
 package machine

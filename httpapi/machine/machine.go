@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Info describes the machine in the answer of /v1/agent/host.
+// Info describes the host. It is the response body of /v1/agent/host.
 type Info struct {
 	Memory         map[string]any
 	CPU            []cpu
 	Host           host
 	Disk           disk
-	CollectionTime int64    // nanoseconds since 1970
-	Errors         []string // what could not be read
+	CollectionTime int64    // Unix time in nanoseconds
+	Errors         []string // one message for each section that could not be read
 }
 
 type cpu struct {
@@ -42,7 +42,7 @@ type cpu struct {
 type host struct {
 	Hostname             string `json:"hostname"`
 	Uptime               uint64 `json:"uptime"`   // seconds
-	BootTime             uint64 `json:"bootTime"` // seconds since 1970
+	BootTime             uint64 `json:"bootTime"` // Unix time in seconds
 	Procs                uint64 `json:"procs"`
 	OS                   string `json:"os"`
 	Platform             string `json:"platform"`
@@ -68,8 +68,8 @@ type disk struct {
 	InodesUsedPercent float64 `json:"inodesUsedPercent"`
 }
 
-// Read collects information about the machine from its file tree root and the file system
-// at path. Fields that cannot be read stay empty and are named in Errors.
+// Read collects host information from the files under root, and disk usage for the file system
+// containing path. Sections that cannot be read are left empty and reported in Errors.
 func Read(root fs.FS, path string) *Info {
 	h := &Info{CollectionTime: time.Now().UnixNano()}
 	note := func(what string, err error) {
@@ -100,7 +100,7 @@ var memoryKeys = map[string]string{
 	"HugePages_Total": "hugePagesTotal", "HugePages_Free": "hugePagesFree", "Hugepagesize": "hugePageSize",
 }
 
-// memory returns the memory statistics in bytes, except for the numbers of huge pages.
+// memory returns memory statistics. Sizes are in bytes; huge page counts are in pages.
 func memory(root fs.FS) (map[string]any, error) {
 	out := map[string]any{}
 	value := map[string]uint64{}
@@ -183,7 +183,7 @@ func system(root fs.FS) (host, error) {
 		err = upErr
 	}
 	seconds, _, _ := strings.Cut(string(up), ".")
-	h.Uptime, _ = strconv.ParseUint(seconds, 10, 64) // its absence is in err
+	h.Uptime, _ = strconv.ParseUint(seconds, 10, 64) // a failure to read the file is reported through err
 	if h.Uptime > 0 {
 		h.BootTime = uint64(time.Now().Unix()) - h.Uptime
 	}
@@ -197,7 +197,7 @@ func system(root fs.FS) (host, error) {
 	if release, err := fs.ReadFile(root, "etc/os-release"); err == nil { // absent in a bare container
 		h.Platform, h.PlatformFamily, h.PlatformVersion = osRelease(release)
 	}
-	// machine-id(5) must stay confidential, so this is the boot ID, which is unique too.
+	// Use the boot ID, which is also unique, because machine-id(5) must stay confidential.
 	if id, err := fs.ReadFile(root, "proc/sys/kernel/random/boot_id"); err == nil {
 		h.HostID = strings.TrimSpace(string(id))
 	}

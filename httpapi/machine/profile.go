@@ -7,7 +7,8 @@ import (
 	"consul.internal/httpapi/edge"
 )
 
-// Profiles returns the routes of /debug/pprof. guarded must check the rights.
+// Profiles returns the /debug/pprof routes. Each handler is wrapped by the given middleware,
+// which must enforce authorization.
 func Profiles(guarded func(edge.Handler) edge.Handler) []edge.Route {
 	on := func(path string, serve http.HandlerFunc) edge.Route {
 		return edge.On(path, guarded(func(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -9,8 +9,8 @@ import (
 // Times is the CPU time since boot, in the units of proc_stat(5).
 type Times struct{ User, System, Idle, Wait, All float64 }
 
-// ProcessorTimes returns the times by processor, such as cpu0. The map is empty if they
-// cannot be read.
+// ProcessorTimes returns each CPU's times, keyed by name (such as "cpu0"). The map is empty if
+// /proc/stat cannot be read.
 func ProcessorTimes(root fs.FS) map[string]Times {
 	out := map[string]Times{}
 	text, err := fs.ReadFile(root, "proc/stat")
@@ -19,7 +19,7 @@ func ProcessorTimes(root fs.FS) map[string]Times {
 	}
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
-		// The line "cpu" has the sum of all processors.
+		// Skip the "cpu" line, which is the total across all CPUs.
 		if len(f) < 8 || !strings.HasPrefix(f[0], "cpu") || f[0] == "cpu" {
 			continue
 		}
@@ -39,12 +39,13 @@ func ProcessorTimes(root fs.FS) map[string]Times {
 	return out
 }
 
-// Since returns the time since an earlier measurement.
+// Since returns the CPU time accumulated between an earlier sample and t.
 func (t Times) Since(before Times) Times {
 	return Times{t.User - before.User, t.System - before.System, t.Idle - before.Idle, t.Wait - before.Wait, t.All - before.All}
 }
 
-// Shares returns percentages by state. "total" is everything but idle and iowait.
+// Shares returns the percentage of time spent in each CPU state. The "total" entry covers every
+// state except idle and iowait.
 func (t Times) Shares() map[string]float64 {
 	if t.All <= 0 {
 		return nil

@@ -14,28 +14,28 @@ import (
 const (
 	// timeout bounds a request to the metrics database.
 	timeout = 30 * time.Second
-	// maxResponse limits a response. A hundred series with 11,000 points each fit, the
-	// most that Prometheus returns.
+	// maxResponse is the maximum response size. It allows for a hundred series of 11,000 points
+	// each, which is Prometheus's per-series limit.
 	maxResponse = 32 << 20
-	// maxHeader limits the header of a response.
+	// maxHeader is the maximum size of a response's headers.
 	maxHeader = 64 << 10
 	// maxConcurrent limits concurrent requests, to protect the metrics database.
 	maxConcurrent = 16
-	// maxLink is the longest link. Most servers accept no longer ones.
+	// maxLink is the maximum length of a dashboard URL. Most servers reject longer URLs.
 	maxLink = 8 << 10
 )
 
-// Config of the metrics proxy.
+// Config specifies where the metrics proxy forwards requests, and which paths it allows.
 type Config struct {
 	// Base is the URL of the metrics database; "" disables the proxy.
 	Base string
-	// Paths are the complete paths below Base that clients may request.
+	// Paths lists the exact paths, relative to Base, that clients may request.
 	Paths []string
-	// Header is added to each request. Its names are canonical.
+	// Header is added to each forwarded request. Its keys are in canonical form.
 	Header http.Header
 }
 
-// DefaultPaths returns the paths that charts from Prometheus need.
+// DefaultPaths returns the Prometheus API paths needed to draw charts.
 func DefaultPaths() []string { return []string{"/api/v1/query_range", "/api/v1/query"} }
 
 // Validate returns an error if a setting is invalid.
@@ -61,8 +61,7 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// CheckBase validates the base URL. The error does not repeat it, because it may contain
-// a password.
+// CheckBase validates a base URL. The error omits the URL, which may contain a password.
 func CheckBase(text string) error {
 	u, err := url.Parse(text)
 	switch {
@@ -74,8 +73,8 @@ func CheckBase(text string) error {
 	return nil
 }
 
-// CheckPath validates an allowed path. It must be written as requests write it, because
-// paths are compared byte for byte.
+// CheckPath validates an allowlist entry. The path must be clean and need no escaping, because
+// it is compared with request paths byte for byte.
 func CheckPath(text string) error {
 	whole := text
 	if len(text) > 1 && text[len(text)-1] == '/' {
@@ -87,8 +86,8 @@ func CheckPath(text string) error {
 	return nil
 }
 
-// CheckHeader validates a request header. The error does not repeat the value, because it
-// may be a secret.
+// CheckHeader validates a header's name and value. The error omits the value, which may be a
+// secret.
 func CheckHeader(name, text string) error {
 	if !httpguts.ValidHeaderFieldName(name) {
 		return fmt.Errorf("%q is not a valid name of a header for the metrics server: use letters, digits and hyphens", name)

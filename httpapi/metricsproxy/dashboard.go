@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Link returns the link to the dashboard of a service, or "" if it would be too long.
-// Placeholders for namespaces and partitions, and unknown ones, become empty.
+// Link expands template into a service's dashboard URL, or returns "" if the URL would be too
+// long. Namespace, partition and unknown placeholders expand to the empty string.
 func Link(template, datacenter, service string) string {
 	text := fill(template, func(name string) string {
 		switch name {
@@ -25,7 +25,7 @@ func Link(template, datacenter, service string) string {
 	return text
 }
 
-// fill replaces each {{name}} in a template.
+// fill replaces each {{name}} in template with value(name).
 func fill(template string, value func(name string) string) string {
 	var b strings.Builder
 	for {
@@ -46,8 +46,8 @@ func escape(text string) string {
 	return strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
 }
 
-// CheckDashboard validates a template. Services choose their own names, which must not
-// determine the host of the link.
+// CheckDashboard validates a dashboard URL template. Because services choose their own names, it
+// rejects templates in which the service name could determine the link's domain or port.
 func CheckDashboard(template string) error {
 	one, err := url.Parse(Link(template, "dc", "one"))
 	if err != nil || one.Scheme != "http" && one.Scheme != "https" || one.Hostname() == "" {

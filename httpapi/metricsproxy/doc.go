@@ -1,4 +1,4 @@
-// Package metricsproxy links the web pages to charts: it builds the address of a
-// service's dashboard, and serves /v1/internal/ui/metrics-proxy, which forwards
-// requests to the metrics database that the configuration names.
+// Package metricsproxy connects the web UI to external monitoring. It builds service dashboard
+// URLs and serves /v1/internal/ui/metrics-proxy, which forwards requests to the configured
+// metrics database.
 package metricsproxy

@@ -17,12 +17,12 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// proxyPath is the path of the proxy. The rest of the path is sent to the metrics
+// proxyPath is the proxy's URL prefix. The rest of the request path is forwarded to the metrics
 // database.
 const proxyPath = "/v1/internal/ui/metrics-proxy"
 
-// responsePolicy prevents browsers from running a response, because it has the same
-// origin as the web pages.
+// responsePolicy is the Content-Security-Policy for proxied responses. They share the web UI's
+// origin, so browsers must not execute them.
 const responsePolicy = "default-src 'none'; frame-ancestors 'none'; sandbox"
 
 // proxy forwards requests to the metrics database.
@@ -30,18 +30,17 @@ type proxy struct {
 	*edge.Base
 	cfg    Config
 	client *http.Client
-	slots  chan struct{} // has an element for each current request
+	slots  chan struct{} // semaphore limiting concurrent requests
 }
 
-// Routes returns the route of the proxy. Without a configuration it returns an error to
-// clients.
+// Routes returns the metrics proxy's route. If cfg.Base is empty, the route responds with 404.
 func Routes(b *edge.Base, cfg Config) []edge.Route {
 	p := &proxy{Base: b, cfg: cfg, slots: make(chan struct{}, maxConcurrent)}
 	p.client = &http.Client{
 		Transport: &http.Transport{
 			Proxy:       http.ProxyFromEnvironment,
 			DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
-			// Requests are too rare for keeping connections open.
+			// Requests are too infrequent to justify keeping connections open.
 			DisableKeepAlives:      true,
 			MaxResponseHeaderBytes: maxHeader,
 		},
@@ -72,7 +71,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	if p.cfg.Base == "" {
 		return nil, edge.Failed(http.StatusNotFound, "Metrics proxy is not enabled: set ui_config.metrics_proxy.base_url")
 	}
-	// The escaped path, as CheckPath requires.
+	// Compare the path in escaped form, which is the form that CheckPath enforces.
 	asked := strings.TrimPrefix(r.URL.EscapedPath(), proxyPath)
 	if !slices.Contains(p.cfg.Paths, asked) {
 		return nil, edge.Failed(http.StatusForbidden, fmt.Sprintf("%q is not among the paths of ui_config.metrics_proxy.path_allowlist", asked))
@@ -93,15 +92,15 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, upstreamError(r, err)
 	}
-	defer func() { _ = resp.Body.Close() }() // only read from
+	defer func() { _ = resp.Body.Close() }() // read-only, so a close error is harmless
 	if err := writeResponse(w, resp); err != nil {
 		return nil, err
 	}
 	return edge.Sent{}, nil
 }
 
-// request returns the request to the metrics database. It contains only the query and the
-// Accept header of the client, not its token or cookies.
+// request builds the request to the metrics database. It forwards only the client's query
+// string and Accept header, never the client's token or cookies.
 func (p *proxy) request(ctx context.Context, r *http.Request, path string) (*http.Request, error) {
 	to, err := url.Parse(p.cfg.Base)
 	if err != nil {
@@ -130,8 +129,8 @@ func withoutToken(query string) string {
 	}), "&")
 }
 
-// upstreamError returns the error if the metrics database does not answer. It omits the
-// URL, which may contain a password.
+// upstreamError converts a failure to reach the metrics database into an HTTP error. It omits
+// the URL, which may contain a password.
 func upstreamError(r *http.Request, err error) error {
 	if gone := r.Context().Err(); gone != nil {
 		return gone
@@ -160,11 +159,11 @@ func writeResponse(w http.ResponseWriter, resp *http.Response) error {
 			h.Set(name, v)
 		}
 	}
-	h.Set("Cache-Control", "no-store") // only for clients with this token
+	h.Set("Cache-Control", "no-store") // a cache must not serve this to clients with other tokens
 	h.Set("Content-Security-Policy", responsePolicy)
 	edge.LimitWriting(w)
 	w.WriteHeader(resp.StatusCode)
-	// A response above the limit is aborted, so that the client does not take it as complete.
+	// Abort an oversized response, so that the client does not mistake it for a complete one.
 	if _, err := io.CopyN(w, resp.Body, maxResponse+1); !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}

@@ -9,14 +9,14 @@ import (
 	"consul.internal/rpc"
 )
 
-// aclRow is a token, a policy or a role in its list.
+// aclRow is a row in the list of tokens, policies or roles.
 type aclRow struct {
 	ID, Name, Description string
 	Links                 []string
 	Note                  string
 }
 
-// Title returns the text by which the row is shown and sorted.
+// Title returns the row's display name, which is also its sort key.
 func (r aclRow) Title() string { return cmp.Or(r.Name, r.Description, r.ID) }
 
 type accessData struct {
@@ -28,8 +28,7 @@ type accessData struct {
 	Total int
 }
 
-// linked returns the names of the policies, roles and identities that a token or role
-// has.
+// linked returns display names for the policies, roles and identities attached to a token or role.
 func linked(policies, roles []acl.Link, services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy) (out []string) {
 	for _, l := range policies {
 		out = append(out, l.Name)
@@ -69,14 +68,14 @@ func tokensMeta(o *rpc.ACLTokensReply) *rpc.ReadMeta     { return &o.ReadMeta }
 func policiesMeta(o *rpc.ACLPoliciesReply) *rpc.ReadMeta { return &o.ReadMeta }
 func rolesMeta(o *rpc.ACLRolesReply) *rpc.ReadMeta       { return &o.ReadMeta }
 
-// accessSections returns the tabs of the section.
+// accessSections returns the tabs of the ACL section.
 func accessSections() []section {
 	return []section{{"acls/tokens", "Tokens"}, {"acls/policies", "Policies"}, {"acls/roles", "Roles"}, {"acls/tester", "Tester"}}
 }
 
 func accessTitle(kind string) string { return strings.ToUpper(kind[:1]) + kind[1:] }
 
-// accessRows reads all "tokens", "policies" or "roles".
+// accessRows returns a row for each object of the given kind: "tokens", "policies" or "roles".
 func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 	var all []aclRow
 	switch kind {
@@ -154,7 +153,7 @@ type oneAccessData struct {
 	Roles    []acl.Link
 	Others   []string // identities and templated policies
 	Rules    string
-	Rights   *rights // of a token or role
+	Rights   *rights // effective permissions; set only for tokens and roles
 }
 
 // accessItem loads one token, policy or role.

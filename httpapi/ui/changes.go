@@ -16,7 +16,7 @@ type changesData struct {
 	pager
 	Spans, Kinds []choice
 	Rows         []changeRow
-	Since        time.Time // zero if the whole span is known
+	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
 }
 
 type changeRow struct {
@@ -24,7 +24,7 @@ type changeRow struct {
 	Title, Link string
 }
 
-// choices returns the options of a menu from pairs of value and title.
+// choices builds the options of a drop-down menu from alternating values and titles.
 func choices(chosen string, pairs ...string) (all []choice) {
 	for pair := range slices.Chunk(pairs, 2) {
 		all = append(all, choice{pair[0], pair[1], pair[0] == chosen})
@@ -32,7 +32,7 @@ func choices(chosen string, pairs ...string) (all []choice) {
 	return all
 }
 
-// changes loads the recent changes of the datacenter.
+// changes loads the datacenter's recent change history.
 func changes(c *call, pg *page) error {
 	pg.Title, pg.interval = "Changes", serversInterval
 	span, kind := cmp.Or(c.q.Get("last"), "1h"), c.q.Get("kind")
@@ -66,7 +66,7 @@ func changes(c *call, pg *page) error {
 	return nil
 }
 
-// changeLink returns the page of a changed object, or "" if it was deleted.
+// changeLink returns the URL of the changed object's page, or "" if the object was deleted.
 func (c *call) changeLink(change *history.Change) string {
 	if change.Verb == history.Deleted {
 		return ""
@@ -91,7 +91,8 @@ func (c *call) changeLink(change *history.Change) string {
 	return c.link(c.dc, "nodes", change.Node)
 }
 
-// readTimes reads the times of indexes for page.When. Without them the page shows the indexes.
+// readTimes fetches the timestamps of the given raft indexes for page.When. If that fails, the
+// page shows the raw indexes instead.
 func readTimes(c *call, pg *page, indexes ...uint64) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: c.options(), Indexes: indexes})
 	if err != nil || len(out.Moments) != len(indexes) {
@@ -103,7 +104,7 @@ func readTimes(c *call, pg *page, indexes ...uint64) {
 	}
 }
 
-// indexTime is an index with its time.
+// indexTime pairs a raft index with the time at which it was written.
 type indexTime struct {
 	history.Moment
 	Index uint64

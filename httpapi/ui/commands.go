@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// shellWord quotes a text as one word of a POSIX shell.
+// shellWord quotes s, if necessary, so that a POSIX shell treats it as a single word.
 func shellWord(s string) string {
 	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%_+:,./-") == "" {
 		return s
@@ -16,7 +16,7 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// origin returns scheme and host under which the browser reaches the agent.
+// origin returns the scheme and host that the browser used to reach the agent.
 func (c *call) origin() string {
 	if c.r.TLS != nil {
 		return "https://" + c.r.Host
@@ -24,7 +24,7 @@ func (c *call) origin() string {
 	return "http://" + c.r.Host
 }
 
-// dnsName returns the name of a service, node or query.
+// dnsName returns the full DNS name of a service, node or prepared query.
 func (c *call) dnsName(name, kind string) string {
 	return name + "." + kind + "." + c.dc + "." + strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".")
 }
@@ -40,7 +40,7 @@ func (pg *page) addCommand(line string) {
 	}
 }
 
-// addDig adds the command that asks this agent's DNS server for a name.
+// addDig adds to pg a dig command that queries this agent's DNS server for name.
 func (c *call) addDig(pg *page, name, qtype string) {
 	server, ok := c.DNS.(interface{ Addrs() []netip.AddrPort })
 	if !ok || len(server.Addrs()) == 0 {
@@ -52,13 +52,13 @@ func (c *call) addDig(pg *page, name, qtype string) {
 		host = (&url.URL{Host: c.r.Host}).Hostname()
 	}
 	word := shellWord(name)
-	if strings.ContainsAny(name[:1], "-+@%") { // dig would take it for an option
+	if strings.ContainsAny(name[:1], "-+@%") { // dig would parse the name as an option
 		word = "-q " + word
 	}
 	pg.addCommand("dig " + shellWord("@"+host) + " -p " + text(int(at.Port())) + " " + word + " " + qtype)
 }
 
-// addCurl adds the command that reads a path of the HTTP API.
+// addCurl adds to pg a curl command that fetches the given HTTP API path.
 func (c *call) addCurl(pg *page, path, flag string) {
 	line := "curl "
 	if strings.Contains(path, "/.") {

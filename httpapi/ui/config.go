@@ -15,22 +15,22 @@ import (
 	"go.uber.org/zap"
 )
 
-// DefaultPath is the default path of the pages, as in Consul.
+// DefaultPath is the default URL prefix of the web UI, as in Consul.
 const DefaultPath = "/ui/"
 
-// Config of the web pages.
+// Config configures the web UI.
 type Config struct {
-	// Path is the path of the pages, with slashes at both ends; "" means DefaultPath.
+	// Path is the UI's URL prefix, with leading and trailing slashes; "" means DefaultPath.
 	Path string
-	// Dir is a directory with custom pages that replace these. Optional.
+	// Dir is an optional directory of static files to serve instead of the built-in UI.
 	Dir string
 	// Dashboard is the template for links to a service's dashboard. Optional.
 	Dashboard string
-	// Domain is the agent's DNS domain, for the names on the pages.
+	// Domain is the agent's DNS domain, used to display DNS names.
 	Domain string
 }
 
-// At returns the path with its slashes.
+// At returns the UI's URL prefix, with leading and trailing slashes.
 func (c *Config) At() string {
 	if middle := strings.Trim(c.Path, "/"); middle != "" {
 		return "/" + middle + "/"
@@ -52,7 +52,7 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Events are the user events that the agent has received.
+// Events provides access to the user events that the agent has received.
 type Events interface {
 	List(ctx context.Context, name string, pass func(*kv.Event) bool, min uint64) (uint64, []*kv.Event)
 }
@@ -73,31 +73,30 @@ const (
 	// liveWait is how long a live update request waits for a change. Proxies commonly
 	// close requests after a minute.
 	liveWait = 50 * time.Second
-	// liveInterval is the least time between two updates of a page in the browser.
+	// liveInterval is the minimum interval between live updates of a page.
 	liveInterval = time.Second
-	// livePauseFactor times the duration of a rendering is the time until the next one, so that
-	// a page uses at most an eighth of a CPU. maxLivePause bounds it for slow networks.
+	// livePauseFactor is the ratio of the interval between renders to the render time, so that a
+	// page uses at most an eighth of a CPU. maxLivePause caps the interval on slow networks.
 	livePauseFactor = 8
 	maxLivePause    = 10 * time.Second
-	// liveNew is the value of ?.live with which a page's script requests an update
-	// immediately.
+	// liveNew is the ?.live value that a page's script sends to request an immediate update.
 	liveNew = "new"
-	// liveRetry is the time between a failed watch and the next rendering.
+	// liveRetry is the delay before a page is rendered again after a watch fails.
 	liveRetry = time.Second
-	// maxLive limits the pages that wait for changes at one agent. Each of them holds
+	// maxLive limits the number of pending live update requests per agent. Each one holds
 	// several blocking queries.
 	maxLive = 256
-	// pageTimeout bounds the rendering of a page, which then shows an error.
+	// pageTimeout is how long a page may take to load before it shows an error.
 	pageTimeout = 20 * time.Second
 
 	// parallel is the number of concurrent reads for one page.
 	parallel = 8
 
-	// maxBody limits the part of a page that changes, so that the whole page stays below
-	// 100 KB.
+	// maxBody is the maximum size of a page's dynamic content, chosen to keep the whole page
+	// under 100 KB.
 	maxBody = 80 << 10
 
-	// Limits for rows on a page and characters of a text, so that a page stays below 100 KB.
+	// Limits on row counts and text lengths, chosen to keep a page under 100 KB.
 	servicesPerPage  = 60
 	instancesPerPage = 20
 	nodesPerPage     = 60
@@ -109,6 +108,6 @@ const (
 	shortText        = 120
 	outputShort      = 240
 	outputLong       = 2000
-	maxShownText     = 32 << 10 // longer texts are shown by their editors only
+	maxShownText     = 32 << 10 // longer text is shown in full only in the editor
 	maxPreview       = 2 << 10
 )

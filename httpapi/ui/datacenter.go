@@ -10,8 +10,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// dot is a datacenter on the map, which is 400 wide and 260 high. The selected datacenter
-// is in the middle.
+// dot marks a datacenter on the 400x260 map. The selected datacenter is at the center.
 type dot struct {
 	Name, Link string
 	X, Y, TX   float64
@@ -24,7 +23,7 @@ type rttCell struct {
 	RTT   time.Duration
 	Known bool
 	Same  bool
-	Level string // CSS class of the colour
+	Level string // CSS class that sets the cell's color
 }
 
 type datacentersData struct {
@@ -43,10 +42,10 @@ type datacenterRow struct {
 }
 
 const (
-	// mapSize is the largest number of datacenters on the map and in the table.
+	// mapSize is the maximum number of datacenters shown on the map and in the table.
 	mapSize = 24
-	// datacentersInterval and serversInterval are how often data without blocking queries
-	// is read again.
+	// datacentersInterval and serversInterval are the polling intervals for data that does not
+	// support blocking queries.
 	datacentersInterval = 5 * time.Second
 	serversInterval     = 2 * time.Second
 )
@@ -107,7 +106,7 @@ func datacenters(c *call, pg *page) error {
 		t, ok := far(name)
 		one := dot{Name: name, Link: row.Link, Here: row.Here, RTT: t, Known: ok, X: 200, Y: 130}
 		if i > 0 {
-			// The square root separates near datacenters while distant ones stay on the map.
+			// A square-root scale spreads out nearby datacenters and keeps distant ones on the map.
 			away := 0.35 + 0.65*math.Sqrt(float64(t)/float64(max(longest, 1)))
 			angle := 2*math.Pi*float64(i-1)/float64(len(names)-1) - math.Pi/2 + 0.6
 			one.X, one.Y = 200+150*away*math.Cos(angle), 130+92*away*math.Sin(angle)
@@ -127,8 +126,8 @@ func boolFirst(a, b bool) int {
 	return 1
 }
 
-// rttLevel returns the CSS class for a round-trip time: about the same site, country,
-// continent, or farther.
+// rttLevel returns the CSS class for a round-trip time. The classes roughly correspond to the
+// same site, the same country, the same continent, and beyond.
 func rttLevel(t time.Duration) string {
 	switch {
 	case t < 5*time.Millisecond:

@@ -34,7 +34,7 @@ func names(c *call, pg *page) error {
 		pg.static = true
 		return nil
 	}
-	// As for /v1/internal/dns/explain, because it shows data regardless of the token.
+	// Require agent:read, like /v1/internal/dns/explain: the result is not filtered by token.
 	if err := c.Need(c.r, acl.Agent, c.Settings().NodeName, acl.Read); err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ type drawings struct {
 	slots map[viewKey]*slot
 }
 
-// slot has the last rendering of a page.
+// slot caches the most recent rendering of a page.
 type slot struct {
 	viewers int           // guarded by drawings.mu
 	turn    chan struct{} // a lock for the following fields
@@ -47,7 +47,8 @@ type slot struct {
 	next    time.Time // earliest time of the next rendering
 }
 
-// join returns the slot of a page. The caller must call leave.
+// join registers a viewer of page k and returns the page's slot. The caller must call leave
+// when done.
 func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -67,7 +68,8 @@ func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 	}
 }
 
-// after returns a rendering that began after a time, or nil if ctx ends first.
+// after returns a rendering that started after t, calling draw if the cached one is too old.
+// It returns nil if ctx is done first.
 func (s *slot) after(ctx context.Context, t time.Time, draw func() (*drawing, error)) (*drawing, error) {
 	select {
 	case s.turn <- struct{}{}:

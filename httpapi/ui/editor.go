@@ -13,16 +13,16 @@ import (
 	"consul.internal/rpc"
 )
 
-// field is an input of an editor.
+// field is an input field in an editor form.
 type field struct {
 	Name, Label, Hint, Value string
-	Kind                     string   // "" for a line, or "hidden", "code", "one" or "many"
-	Options                  []string // for "one" and "many"
-	Line                     int      // of an error in code
-	Theirs                   *string  // the stored value, if it differs after a conflict
+	Kind                     string   // "" (single-line text), "hidden", "code", "one" or "many"
+	Options                  []string // choices for the "one" and "many" kinds
+	Line                     int      // line number of the error in a "code" field, or 0
+	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
 }
 
-// Has reports whether an option is chosen.
+// Has reports whether option is selected.
 func (f field) Has(option string) bool { return slices.Contains(words(f.Value), option) }
 
 // words splits a list at commas and spaces.
@@ -30,19 +30,19 @@ func words(list ...string) []string {
 	return strings.Fields(strings.ReplaceAll(strings.Join(list, " "), ",", " "))
 }
 
-// draft is an object in an editor.
+// draft describes an object being edited: its form, and how to save or delete it.
 type draft struct {
 	Noun, Name string
-	Action     string // address for the form; "" is that of the page
-	Back       string // address after a cancellation
-	Index      uint64 // of the version that is edited; 0 for a new object
+	Action     string // URL the form posts to; "" means the current page
+	Back       string // URL to return to on cancel
+	Index      uint64 // modify index of the version being edited; 0 for a new object
 	Fields     []field
 	Error      string
 	Conflict   bool
-	Secret     string // of a token that was just created
+	Secret     string // secret of a newly created token
 
-	list     string // address after a deletion
-	endpoint string // of the HTTP API, for http_config.block_endpoints
+	list     string // URL to redirect to after a deletion
+	endpoint string // equivalent API path, checked against http_config.block_endpoints
 	primary  bool   // the primary datacenter stores the object
 	save     func(form url.Values) (link string, err error)
 	remove   func() error // optional
@@ -51,10 +51,11 @@ type draft struct {
 // Removable reports whether the editor offers to delete the object.
 func (d *draft) Removable() bool { return d.remove != nil && d.Index != 0 }
 
-// errConflict says that the object is not the version that was edited.
+// errConflict indicates that the object was modified while the user was editing it.
 var errConflict = errors.New("somebody else has changed it in the meantime")
 
-// editor returns the function that reads the object of the address, or nil.
+// editor returns the function that loads a draft of the requested object, or nil if the section
+// has no editor.
 func (c *call) editor() func(*call) (*draft, error) {
 	if c.section() == "acls" {
 		return map[string]func(*call) (*draft, error){"tokens": tokenDraft, "policies": policyDraft, "roles": roleDraft}[c.part(1)]
@@ -62,7 +63,7 @@ func (c *call) editor() func(*call) (*draft, error) {
 	return map[string]func(*call) (*draft, error){"config": entryDraft, "queries": queryDraft, "intentions": intentionDraft}[c.section()]
 }
 
-// unblocked returns an error if the configuration blocks the endpoint that does what a form does.
+// unblocked returns an error if the configuration blocks endpoint, the API equivalent of a form.
 func (c *call) unblocked(endpoint string) error {
 	if c.Blocked != nil && c.Blocked(endpoint) {
 		return edge.Failed(http.StatusForbidden, "This change is blocked by http_config.block_endpoints of this agent.")
@@ -70,13 +71,13 @@ func (c *call) unblocked(endpoint string) error {
 	return nil
 }
 
-// edit shows the editor of an object.
+// edit renders the editor for the requested object.
 func edit(c *call) (any, error) {
 	d, err := c.editor()(c)
 	if err != nil {
 		return c.failed(err)
 	}
-	if d.primary { // copies in other datacenters lag, and have other indexes
+	if d.primary { // edit in the primary datacenter: replicas lag and have different indexes
 		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: c.options()})
 		if err == nil && out.Datacenter != "" && out.Datacenter != c.dc {
 			return c.redirect(c.link(append([]string{out.Datacenter}, c.at...)...) + withParameter(c.q, "said", "primary"))
@@ -93,7 +94,8 @@ func (c *call) showDraft(d *draft, status int) (any, error) {
 	return c.show(pg)
 }
 
-// submit saves or deletes an object. After a failure the editor has the user's input.
+// submit saves or deletes an object. If saving fails, it redisplays the editor with the user's
+// input.
 func submit(c *call) (any, error) {
 	d, err := c.editor()(c)
 	if err == nil {
@@ -143,7 +145,7 @@ func (c *call) reject(d *draft, err error) (any, error) {
 	}
 	d.Error = shorten(strings.TrimSpace(err.Error()), outputLong)
 	if list, ok := errors.AsType[hclconf.Errors](err); ok && len(list) > 0 {
-		d.Error = shorten(list[0].Msg, outputLong) // the page names the line
+		d.Error = shorten(list[0].Msg, outputLong) // omit the position; the page shows the line number separately
 	}
 	for i := range d.Fields {
 		f := &d.Fields[i]
@@ -161,8 +163,8 @@ func (c *call) reject(d *draft, err error) (any, error) {
 	return c.showDraft(d, status)
 }
 
-// errorLine returns the line of a text that an error is about, or 0. For errors without a
-// position it is the only line with a word that the error quotes.
+// errorLine returns the line number in code that err refers to, or 0 if unknown. If err has no
+// position, errorLine looks for a word quoted in the message that occurs exactly once in code.
 func errorLine(err error, code string) int {
 	if list, ok := errors.AsType[hclconf.Errors](err); ok && len(list) > 0 {
 		return list[0].Range.Start.Line

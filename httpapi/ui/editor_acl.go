@@ -14,10 +14,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxOptions is the largest number of policies or roles that are offered as check boxes.
+// maxOptions is the maximum number of policies or roles to show as checkboxes.
 const maxOptions = 60
 
-// accessDraft returns what the drafts of tokens, policies and roles have in common.
+// accessDraft returns a draft with the fields common to tokens, policies and roles filled in.
 func accessDraft(c *call, noun string, remove rpc.Method[rpc.ACLDeleteRequest, rpc.Empty]) *draft {
 	return &draft{
 		Noun: noun, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "acls", c.part(1)), endpoint: "/v1/acl/" + noun + "/" + c.part(2), primary: true,
@@ -76,7 +76,7 @@ func roleDraft(c *call) (*draft, error) {
 	d.save = func(f url.Values) (string, error) {
 		r.Name, r.Description, r.Policies = strings.TrimSpace(f.Get("name")), f.Get("description"), linksOf(f["policies"])
 		r.ServiceIdentities, r.NodeIdentities = identitiesOf(f, c.dc)
-		r.TemplatedPolicies = slices.Clone(r.TemplatedPolicies) // a server in this process writes to them
+		r.TemplatedPolicies = slices.Clone(r.TemplatedPolicies) // an in-process server would modify the shared slice
 		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: r})
 		if err != nil {
 			return "", err
@@ -113,7 +113,7 @@ func tokenDraft(c *call) (*draft, error) {
 	d.save = func(f url.Values) (_ string, err error) {
 		t.SecretID, t.Description, t.Policies, t.Roles = "", f.Get("description"), linksOf(f["policies"]), linksOf(f["roles"])
 		t.ServiceIdentities, t.NodeIdentities = identitiesOf(f, c.dc)
-		t.TemplatedPolicies = slices.Clone(t.TemplatedPolicies) // a server in this process writes to them
+		t.TemplatedPolicies = slices.Clone(t.TemplatedPolicies) // an in-process server would modify the shared slice
 		t.Local = t.Local || f.Get("scope") == "local"
 		if in.TTL, err = time.ParseDuration(cmp.Or(strings.TrimSpace(f.Get("ttl")), "0")); err != nil {
 			return "", fault.Newf(fault.Invalid, "\"Expires after\" must be a duration such as 30m or 8h")
@@ -130,7 +130,8 @@ func tokenDraft(c *call) (*draft, error) {
 	return d, nil
 }
 
-// setToken writes a token. Rules, if there are any, become a new policy that is named after it.
+// setToken writes a token. If rules is not empty, it first creates a policy from the rules,
+// named after the token's description, and links the token to that policy.
 func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenReply, error) {
 	ctx := c.r.Context()
 	if strings.TrimSpace(rules) == "" {
@@ -157,7 +158,8 @@ func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenR
 	return out, err
 }
 
-// linkField returns the field for "policies" or "roles": check boxes if there are few, else a line.
+// linkField returns the form field for selecting policies or roles: checkboxes if there are few
+// to choose from, and a text input otherwise.
 func linkField(c *call, kind string, links []acl.Link) field {
 	var names []string
 	for _, l := range links {

@@ -15,7 +15,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// documentOf returns an object as indented JSON, without the members that servers set.
+// documentOf formats v as indented JSON, omitting server-assigned fields.
 func documentOf(v any) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
@@ -73,15 +73,16 @@ func parseEntry(text []byte) (*configentry.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	tree, _ := root.Any().(map[string]any) // Decode refuses an empty one
+	tree, _ := root.Any().(map[string]any) // Decode rejects a nil tree
 	e, err := configentry.Decode(tree)
 	if err != nil {
 		return nil, err
 	}
-	return e, e.Prepare() // sets the names that may be left out
+	return e, e.Prepare() // Prepare fills in the name for kinds that may omit it
 }
 
-// hiddenToken replaces the token of a query, here and in the answers of servers.
+// hiddenToken is the placeholder for a prepared query's redacted token, both in the UI and in
+// server responses.
 const hiddenToken = "<hidden>"
 
 func queryDraft(c *call) (*draft, error) {

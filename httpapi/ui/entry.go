@@ -48,7 +48,8 @@ func entries(c *call, pg *page) error {
 	return nil
 }
 
-// writesEntries reports whether the token may write some config entries. Servers decide which.
+// writesEntries reports whether the token may write any config entries. The servers authorize
+// each individual write.
 func (c *call) writesEntries() bool {
 	return c.writesAny(acl.Service) || c.writesAny(acl.Intention) || c.allowed(acl.Mesh, "", acl.Write) || c.allowed(acl.Operator, "", acl.Write)
 }

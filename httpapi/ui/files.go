@@ -12,9 +12,9 @@ import (
 	"consul.internal/httpapi/edge"
 )
 
-// customFiles serves the files of cfg.Dir. They set their own policies by
-// http_config.response_headers. A path without a file returns index.html, for
-// applications that route in the browser.
+// customFiles returns a handler for the files in cfg.Dir. Security headers are left to
+// http_config.response_headers. Unknown paths without an extension fall back to index.html, to
+// support client-side routing.
 func customFiles(cfg *Config) (edge.Handler, error) {
 	if info, err := os.Stat(cfg.Dir); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("ui_config.dir: %q is not a directory: %w", cfg.Dir, cmpErr(err))

@@ -25,7 +25,7 @@ func number(s string) int {
 	return n
 }
 
-// funcs returns the functions for templates.
+// funcs returns the helper functions available to page templates.
 func (a *app) funcs() template.FuncMap {
 	return template.FuncMap{
 		"link":    a.link,
@@ -50,7 +50,8 @@ func (a *app) funcs() template.FuncMap {
 	}
 }
 
-// shorten cuts a text to at most most bytes, between characters.
+// shorten truncates s to the given byte limit at a rune boundary, adding an ellipsis if anything
+// was removed.
 func shorten(s string, most int) string {
 	if len(s) <= most {
 		return s
@@ -62,10 +63,9 @@ func shorten(s string, most int) string {
 	return strings.ToValidUTF8(s[:cut], "�") + "…"
 }
 
-// pair is a key with its value.
 type pair struct{ Key, Value string }
 
-// pairs returns the entries of a map in order, up to metaShown.
+// pairs returns up to metaShown entries of m, sorted by key, followed by a count of any omitted.
 func pairs(m map[string]string) []pair {
 	var out []pair
 	for _, k := range slices.Sorted(maps.Keys(m)) {
@@ -108,7 +108,7 @@ func byteSize[T int | uint64](n T) string {
 	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + " " + unit
 }
 
-// count returns a number with its noun, such as "2 nodes".
+// count formats n followed by noun, pluralized as needed, as in "2 nodes".
 func count(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
@@ -116,12 +116,12 @@ func count(n int, noun string) string {
 	return text(n) + " " + noun
 }
 
-// few returns the beginning of a list of tags or keys.
+// few returns the first tagsShown names along with the total count.
 func few(all []string) summary.Names {
 	return summary.Names{First: all[:min(len(all), tagsShown)], Count: len(all)}
 }
 
-// themeCookie stores the theme, light or dark. A script sets it.
+// themeCookie names the cookie in which the page's script stores the theme, "light" or "dark".
 const themeCookie = "consul_ui_theme"
 
 func themeOf(r *http.Request) string {

@@ -18,7 +18,7 @@ type intentionsData struct {
 	Rows                []*intention.Intention
 	Source, Destination string
 	Decision            *intention.Decision
-	Refusal             string // why there is no decision
+	Refusal             string // error message if the decision could not be obtained
 }
 
 func readIntentions(c *call, pg *page) ([]*intention.Intention, error) {
@@ -39,7 +39,8 @@ func decideConnection(c *call, source, destination string) (*intention.Decision,
 	return &out.Decision, nil
 }
 
-// intentions loads the list of intentions, and decides the connection in the address.
+// intentions loads the list of intentions. If the URL specifies a source and a destination, it
+// also checks whether that connection is allowed.
 func intentions(c *call, pg *page) error {
 	d := &intentionsData{filters: filtersOf(c), Source: strings.TrimSpace(c.q.Get("source")), Destination: strings.TrimSpace(c.q.Get("destination"))}
 	pg.Title, pg.Data, pg.MayWrite = "Intentions", d, c.writesAny(acl.Intention)
@@ -50,7 +51,7 @@ func intentions(c *call, pg *page) error {
 	all = slices.DeleteFunc(slices.Clone(all), func(i *intention.Intention) bool {
 		return !matches(d.Search, i.SourceName, i.DestinationName, i.Description)
 	})
-	if c.q.Has("sort") { // else by precedence
+	if c.q.Has("sort") { // otherwise keep precedence order
 		sortRows(c, pg, all, func(i *intention.Intention, column string) string {
 			switch column {
 			case "destination":

@@ -18,8 +18,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// keyLink returns the address of a key's page, or of a folder's list. Folders are "" or
-// end with a slash.
+// keyLink returns the URL of a key's page or a folder's listing. A key that is empty or ends in
+// a slash denotes a folder.
 func (a *app) keyLink(dc, key string) string {
 	base := a.link(dc, "kv") + "/"
 	folder := key == "" || strings.HasSuffix(key, "/")
@@ -37,7 +37,7 @@ func (a *app) keyLink(dc, key string) string {
 	return base + strings.Join(parts, "/") + "/edit"
 }
 
-// key returns the key or folder that the address selects, and whether it is a key.
+// key returns the KV path that the URL selects, and whether it is a key rather than a folder.
 func (c *call) key() (string, bool) {
 	if c.q.Has("key") {
 		k := c.q.Get("key")
@@ -55,7 +55,7 @@ func (c *call) key() (string, bool) {
 
 type crumb struct{ Name, Key string }
 
-// crumbs returns the folders above a key.
+// crumbs returns the breadcrumb trail of folders leading to key.
 func crumbs(key string) []crumb {
 	out := []crumb{{"Keys", ""}}
 	at := 0
@@ -69,7 +69,8 @@ func crumbs(key string) []crumb {
 	}
 }
 
-// notice returns the message about the result of a form. The address has only its name.
+// notice returns the status message to show after a form submission. The URL carries only a
+// keyword, in ?said.
 func notice(c *call) string {
 	return map[string]string{
 		"saved": "Saved.", "deleted": "Deleted.",
@@ -102,10 +103,10 @@ type keyData struct {
 	*kv.Entry
 	Crumbs []crumb
 	Draft  *draft      // nil if the value cannot be edited on this page
-	Text   string      // the value, or its beginning
-	Binary bool        // a form would damage the value
-	Large  bool        // Text is only the beginning
-	Holder *kv.Session // nil if there is none that the token may read
+	Text   string      // the value, or a preview of it
+	Binary bool        // editing the value in a form would corrupt it
+	Large  bool        // Text is truncated
+	Holder *kv.Session // lock holder; nil if the key is unlocked or the token may not read the session
 }
 
 // key loads one key with its value.
@@ -144,7 +145,7 @@ func key(c *call, pg *page) error {
 	return nil
 }
 
-// beginning returns the beginning of a value as text, or as a hex dump.
+// beginning returns a preview of value: truncated text, or a hex dump for binary data.
 func beginning(value []byte) string {
 	if utf8.Valid(value) && !bytes.ContainsRune(value, 0) {
 		return shorten(string(value), maxPreview)
@@ -152,7 +153,7 @@ func beginning(value []byte) string {
 	return hex.Dump(value[:min(len(value), maxPreview/4)])
 }
 
-// keyDraft returns the editor of a key. Without a ModifyIndex it creates the key.
+// keyDraft returns a draft for editing e. If e.ModifyIndex is zero, saving creates the key.
 func (c *call) keyDraft(e *kv.Entry) *draft {
 	value := string(e.Value)
 	if !editable(value) {
@@ -169,7 +170,7 @@ func (c *call) keyDraft(e *kv.Entry) *draft {
 	}
 }
 
-// readKey reads a key from the leader. One that does not exist has no ModifyIndex.
+// readKey reads a key from the leader. A missing key yields an entry with a zero ModifyIndex.
 func readKey(c *call, name string) (*kv.Entry, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: c.current(), Key: name})
 	if err != nil || len(out.Entries) == 0 {
@@ -190,8 +191,8 @@ func download(c *call) (any, error) {
 	return edge.Raw(e.Value), nil
 }
 
-// editable reports whether a form returns the text unchanged. Browsers change line ends
-// and remove control characters.
+// editable reports whether s survives a round trip through an HTML form. Browsers normalize line
+// endings and strip control characters.
 func editable(s string) bool {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\n' && r != '\r' && r != '\t' || r == 0x7f }) {
 		return false
@@ -200,7 +201,7 @@ func editable(s string) bool {
 	return strings.Count(s, "\r") == pairs && (pairs == 0 || strings.Count(s, "\n") == pairs)
 }
 
-// changeKey performs the action of a key's form.
+// changeKey handles the forms that create, save, unlock and delete keys.
 func changeKey(c *call) (any, error) {
 	f := c.r.PostForm
 	name := f.Get("key")
@@ -222,7 +223,7 @@ func changeKey(c *call) (any, error) {
 	case "save":
 		in.Value = valueOf(f)
 		in.Flags, in.Index = parse(f.Get("flags")), parse(f.Get("index"))
-		if !f.Has("index") { // index 0 creates a key
+		if !f.Has("index") { // a missing index would parse as 0, which creates the key
 			return c.redirect(withNotice(c.keyLink(c.dc, to), no))
 		}
 	case "release":

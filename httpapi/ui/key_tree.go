@@ -12,16 +12,16 @@ import (
 	"consul.internal/rpc"
 )
 
-// maxOpenFolders limits the folders that are unfolded in a tree. Each costs a read.
+// maxOpenFolders limits the number of expanded folders in the tree, since each costs an RPC.
 const maxOpenFolders = 16
 
 type keyRow struct {
-	Name         string // relative to the folder above
+	Name         string // relative to the parent folder
 	Key          string
 	Folder, Open bool
 	Depth        int
-	Toggle       string          // query string that folds or unfolds a folder
-	Value        *rpc.KeyPreview // nil for folders, and with servers of earlier releases
+	Toggle       string          // query string that expands or collapses the folder
+	Value        *rpc.KeyPreview // nil for folders, or if the server is too old to send previews
 }
 
 // Preview returns the beginning of the value on one line.
@@ -42,7 +42,7 @@ type keysData struct {
 	Folder  string
 	Crumbs  []crumb
 	Rows    []keyRow
-	Omitted int // matches beyond those that a server sends
+	Omitted int // number of matches beyond the server's result limit
 }
 
 // keys loads a folder as a tree, or the keys below it that match a search.
@@ -76,7 +76,7 @@ func keys(c *call, pg *page) error {
 	}
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows))})
 	if err != nil {
-		return nil // the list only lacks its previews
+		return nil // not fatal: show the list without previews
 	}
 	var indexes []uint64
 	for _, k := range out.Keys {
@@ -88,7 +88,7 @@ func keys(c *call, pg *page) error {
 	return nil
 }
 
-// openFolders returns the folders that were unfolded last.
+// openFolders returns the most recently expanded folders, up to maxOpenFolders.
 func (c *call) openFolders() []string {
 	open := c.q["open"]
 	return slices.Clone(open[max(0, len(open)-maxOpenFolders):])
@@ -121,7 +121,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 func (d *keysData) addMatches(c *call, pg *page, folder string) error {
 	out, err := follow(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
 	if errors.Is(err, fault.NotFound) {
-		return d.addFolder(c, pg, folder) // a server of an earlier release
+		return d.addFolder(c, pg, folder) // older servers do not implement KeyFind
 	} else if err != nil {
 		return err
 	}

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// maxLastKnown limits the pages that are kept for outages: about 5 MB.
+// maxLastKnown limits the number of pages cached for use during outages (about 5 MB in total).
 const maxLastKnown = 64
 
-// lastKnown has the most recently shown pages, for times when no server answers.
+// lastKnown caches recently rendered pages, to be shown when no server is reachable.
 type lastKnown struct {
 	mu    sync.Mutex
 	pages []knownPage // oldest first
@@ -17,12 +17,13 @@ type lastKnown struct {
 
 type knownPage struct {
 	key   viewKey
-	rules string // fingerprint of the token's rules at that time
+	rules string // fingerprint of the token's rules when the page was rendered
 	body  []byte
 	at    time.Time
 }
 
-// remember keeps a page, or forgets it if it has become an error other than an outage.
+// remember caches d for use during outages. If d shows an error other than an outage, it evicts
+// the cached page instead.
 func (c *call) remember(d *drawing) {
 	if d.outage() || d.static {
 		return
@@ -37,8 +38,8 @@ func (c *call) remember(d *drawing) {
 	}
 }
 
-// recall returns what the page last showed to the same token, if the agent still grants that
-// token the same rights.
+// recall returns the cached copy of this page for the request's token, provided that the token's
+// permissions have not changed.
 func (c *call) recall() (knownPage, bool) {
 	who, err := c.Principal(c.r)
 	if err != nil {

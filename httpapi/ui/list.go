@@ -14,21 +14,21 @@ import (
 	"consul.internal/rpc"
 )
 
-// pager describes the part of a list that is shown.
+// pager holds the pagination state of a list.
 type pager struct {
 	All, Pages, Page, From, To int
-	Before, After              string // addresses of the adjacent parts
+	Before, After              string // links to the previous and next pages
 }
 
-// pageSize returns the number of rows of a list that usually has size.
+// pageSize returns the number of rows per page, given the list's default page size.
 func (c *call) pageSize(size int) int {
 	if n := number(c.q.Get("per")); n > 0 {
-		return min(c.limit(size), n) // as on the previous page
+		return min(c.limit(size), n) // keep the page size that the previous page used
 	}
 	return c.limit(size)
 }
 
-// pager returns the part that ?page selects, counted from 1.
+// pager returns the pagination state for the 1-based page number in ?page.
 func (c *call) pager(all, size int) pager {
 	p := pager{All: all, Pages: max(1, (all+size-1)/size)}
 	p.Page = min(max(1, number(c.q.Get("page"))), p.Pages)
@@ -52,7 +52,7 @@ func paginate[T any](c *call, all []T, size int) ([]T, pager) {
 	return all[max(0, p.From-1):p.To], p
 }
 
-// withParameter returns a query string for the first part of a list, with one parameter replaced.
+// withParameter encodes q with the named parameter replaced and pagination reset to page one.
 func withParameter(q url.Values, name string, values ...string) string {
 	q = maps.Clone(q)
 	q.Del("page")
@@ -61,7 +61,7 @@ func withParameter(q url.Values, name string, values ...string) string {
 	return "?" + q.Encode()
 }
 
-// Toggle returns the query string that sets a filter, or removes it if it is set.
+// Toggle returns a query string that applies a filter, or clears it if it is already active.
 func (l *layoutData) Toggle(name, value string) string {
 	if l.Query.Get(name) == value {
 		return withParameter(l.Query, name)
@@ -69,10 +69,10 @@ func (l *layoutData) Toggle(name, value string) string {
 	return withParameter(l.Query, name, value)
 }
 
-// heading is a heading of a column that sorts by it.
+// heading is a column header with a link that sorts by that column.
 type heading struct{ Title, Link, Order string }
 
-// Heading returns the heading of the column with a sort key.
+// Heading returns the header for the column with the given sort key.
 func (l *layoutData) Heading(title, key string) heading {
 	h := heading{Title: title}
 	switch cmp.Or(l.Query.Get("sort"), l.order) {
@@ -85,14 +85,14 @@ func (l *layoutData) Heading(title, key string) heading {
 	return h
 }
 
-// chip is a count that filters a list by its state.
+// chip is a clickable badge that shows the count for one health state and filters the list by it.
 type chip struct {
 	State, Link string
 	Count       int
 	Chosen      bool
 }
 
-// Chips returns a chip for each state.
+// Chips returns filter badges for the passing, warning and critical counts in h.
 func (l *layoutData) Chips(h health) []chip {
 	all := []chip{{State: "passing", Count: h.Passing}, {State: "warning", Count: h.Warning}, {State: "critical", Count: h.Critical}}
 	for i, c := range all {
@@ -101,7 +101,7 @@ func (l *layoutData) Chips(h health) []chip {
 	return all
 }
 
-// tagLinks are the first tags of a row, each with the query string that filters by it.
+// tagLinks holds filter links for a row's first few tags, and the number of tags omitted.
 type tagLinks struct {
 	Links []pair
 	More  int
@@ -116,8 +116,8 @@ func (l *layoutData) TagLinks(tags []string) tagLinks {
 	return t
 }
 
-// sortRows sorts by the column in ?sort, then by name, ignoring case. cell returns a row's text
-// in a column, and its name for unknown columns.
+// sortRows sorts rows by the column in ?sort and then by name, ignoring case. The cell function
+// must return a row's text for a column, or the row's name if the column is unknown.
 func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string) string) {
 	pg.order = "name"
 	by, reversed := strings.CutPrefix(c.q.Get("sort"), "-")
@@ -129,7 +129,7 @@ func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string
 	}
 }
 
-// summaryData is a part of a list that a server has selected.
+// summaryData is one page of a list that was filtered and paginated by a server.
 type summaryData struct {
 	filters
 	pager
@@ -137,7 +137,7 @@ type summaryData struct {
 	Leader string // address of the leader's node
 }
 
-// summaryPage reads the part of a list that the address selects.
+// summaryPage fetches one page of the named list, using the filters and page number in the URL.
 func summaryPage(c *call, pg *page, list string, size int) (d *summaryData, err error) {
 	d = &summaryData{filters: filtersOf(c)}
 	pg.Data, pg.order, size = d, "health", c.pageSize(size)
@@ -148,7 +148,8 @@ func summaryPage(c *call, pg *page, list string, size int) (d *summaryData, err 
 	return d, err
 }
 
-// summarize asks a server for a summary. Servers of earlier releases send the whole catalog.
+// summarize asks a server for a catalog summary. If the server is too old to provide one, it
+// fetches the whole catalog and computes the summary locally.
 func summarize(c *call, pg *page, q summary.Query) (summary.Result, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: c.options(), Query: q})
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 // watch waits until data on a page changes.
 type watch func(ctx context.Context) error
 
-// follow performs a read and adds a watch on its result to the page.
+// follow performs a read RPC and adds a watch so that pg updates when the result changes.
 func follow[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, m, in)
 	if err != nil {
@@ -24,24 +24,24 @@ func follow[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, 
 	return out, nil
 }
 
-// addWatch adds a blocking query for changes after a result to the page.
+// addWatch adds a watch to pg that repeats the request as a blocking query from got.Index.
 func addWatch[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in Req, got *rpc.ReadMeta) {
 	pg.Filtered = pg.Filtered || got.Filtered
 	pg.Leaderless = pg.Leaderless || got.Consistency == rpc.Stale && !got.KnownLeader
 	opts := rpc.ReadOf(&in)
 	opts.MinIndex, opts.MaxWait = max(got.Index, 1), liveWait
 	if pg.Leaderless {
-		opts.MaxWait = serversInterval // an election changes no index
+		opts.MaxWait = serversInterval // poll, because electing a leader does not change the index
 	}
 	caller := c.Caller
 	pg.watches = append(pg.watches, func(ctx context.Context) error {
-		_, err := rpc.Call(ctx, caller, m, new(in)) // a copy, since viewers share the watch
+		_, err := rpc.Call(ctx, caller, m, new(in)) // copy the request, since viewers share the watch
 		return err
 	})
 }
 
-// live sends the page when it differs from what the script shows, or status 204 after
-// liveWait.
+// live serves a long poll. It sends the page once its content differs from what the browser
+// shows, or status 204 if nothing changes within liveWait.
 func (a *app) live(c *call) (any, error) {
 	if a.waiting.Add(1) > maxLive {
 		a.waiting.Add(-1)
@@ -63,7 +63,7 @@ func (a *app) live(c *call) (any, error) {
 	shared, leave := a.drawings.join(c.viewKey())
 	defer leave()
 	since := time.Now()
-	sleep.For(ctx, liveInterval) // the script sends the next request immediately
+	sleep.For(ctx, liveInterval) // throttle, because the script polls again immediately
 	for {
 		d, err := shared.after(ctx, since, c.draw)
 		switch {
@@ -79,18 +79,19 @@ func (a *app) live(c *call) (any, error) {
 	}
 }
 
-// update returns a live update. Its status is 200 even if the page shows an error.
+// update sets the headers of a live update response and returns its body. The status is 200
+// even if the page shows an error.
 func (c *call) update(d *drawing) edge.Raw {
 	h := c.w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("X-Live", d.hash)
 	if d.outage() {
-		h.Set("X-Outage", text(int(time.Since(d.began).Seconds()))) // the script keeps what it shows
+		h.Set("X-Outage", text(int(time.Since(d.began).Seconds()))) // tells the script to keep the current content
 	}
 	return d.body
 }
 
-// wait returns when data on the page changes.
+// wait blocks until the page's data changes, its polling interval elapses, or ctx is done.
 func (pg *page) wait(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -11,14 +11,15 @@ import (
 	"consul.internal/rpc"
 )
 
-// tokenCookie stores the secret of the user's token. Scripts cannot read it, other sites
-// cannot send it, and the browser deletes it when it closes.
+// tokenCookie names the session cookie that holds the user's token secret. The cookie is hidden
+// from scripts and is not sent with cross-site requests.
 const tokenCookie = "consul_ui_token"
 
 // maxSecret limits the length of a token.
 const maxSecret = 1024
 
-// Token returns the token in the cookie of a request for a page, or "".
+// Token returns the token from r's login cookie. It returns "" if there is no cookie, r is
+// outside the UI path, or r carries an explicit token.
 func Token(r *http.Request, path string) string {
 	if !strings.HasPrefix(r.URL.Path, path) || edge.OwnToken(r) != "" {
 		return ""
@@ -51,12 +52,12 @@ func (a *app) setCookie(c *call, secret string) {
 	http.SetCookie(c.w, cookie)
 }
 
-// loginData is the data of the login page.
+// loginData is the template data for the login page.
 type loginData struct {
 	Failed string
 	Next   string
 	Token  *acl.Token // the user's token
-	Names  []string   // of its policies and roles
+	Names  []string   // names of the token's policies and roles
 }
 
 func loginPage(c *call, pg *page) error {
@@ -81,7 +82,8 @@ func loginPage(c *call, pg *page) error {
 	return nil
 }
 
-// next returns the page to open after a login. It only returns pages of this agent.
+// next returns the URL to redirect to after login. Targets outside this agent's UI are replaced
+// with the home page.
 func (c *call) next(to string) string {
 	if !strings.HasPrefix(to, c.path) || strings.HasPrefix(to, c.path+".") || strings.ContainsAny(to, "\\\r\n") {
 		return c.path
@@ -89,7 +91,7 @@ func (c *call) next(to string) string {
 	return to
 }
 
-// post handles forms.
+// post dispatches a form submission to its handler.
 func (a *app) post(c *call) (any, error) {
 	if err := c.r.ParseForm(); err != nil {
 		return nil, edge.BadRequest("the form could not be read; send it again")
@@ -112,7 +114,7 @@ func (a *app) post(c *call) (any, error) {
 	return nil, edge.Failed(http.StatusMethodNotAllowed, "method POST not allowed")
 }
 
-// login checks a token and stores it in the cookie. The check uses no other token.
+// login verifies the submitted token by having it read itself, then stores it in the cookie.
 func (a *app) login(c *call) (any, error) {
 	secret, next := strings.TrimSpace(c.r.PostForm.Get("token")), c.next(c.r.PostForm.Get("next"))
 	again := func(why string) (any, error) {

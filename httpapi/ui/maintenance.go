@@ -14,7 +14,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// Local is this agent's own node.
+// Local controls maintenance mode for this agent's node and services.
 type Local interface {
 	NameOf(serviceID string) (string, bool)
 	EnableNodeMaintenance(ctx context.Context, reason string) error
@@ -23,13 +23,13 @@ type Local interface {
 	DisableServiceMaintenance(ctx context.Context, id string) error
 }
 
-// maintenance is the maintenance mode of a node, or of an instance on it.
+// maintenance describes the maintenance state of a node or service instance.
 type maintenance struct {
 	Node, ServiceID string
-	Check           *catalog.Check // nil if it is off
+	Check           *catalog.Check // nil if not in maintenance mode
 	MayWrite        bool
-	// Remote is set if the node has another agent, which would undo a change of the catalog.
-	// Command and Link then lead to that agent.
+	// Remote is set if the node is managed by another agent, which would revert a direct catalog
+	// change. Command and Link then let the user make the change on that agent.
 	Remote        bool
 	Command, Link string
 }
@@ -54,7 +54,7 @@ func (c *call) isLocal(node string) bool {
 	return c.Local != nil && c.dc == c.Settings().Datacenter && catalog.EqualFold(node, c.Settings().NodeName)
 }
 
-// maintenanceOf describes the maintenance of a service, or of the node if service is nil.
+// maintenanceOf returns the maintenance state of service, or of node if service is nil.
 func (c *call) maintenanceOf(node *catalog.Node, service *catalog.Service, checks []*catalog.Check) *maintenance {
 	m := &maintenance{Node: node.Name, MayWrite: c.allowed(acl.Node, node.Name, acl.Write)}
 	command := "consul maint"
@@ -77,7 +77,7 @@ func (c *call) maintenanceOf(node *catalog.Node, service *catalog.Service, check
 	return m
 }
 
-// changeMaintenance starts or ends the maintenance of a node or an instance.
+// changeMaintenance enables or disables maintenance mode for a node or an instance.
 func changeMaintenance(c *call) (any, error) {
 	f := c.r.PostForm
 	action := f.Get("action")
@@ -108,8 +108,9 @@ type confirmData struct {
 	Fields []pair
 }
 
-// wouldBeDown returns the services that work only through a node, or through one instance on it.
-// Errors end the search, since maintenance must also be possible without servers.
+// wouldBeDown returns the services that would lose their last non-critical instance if node (or
+// just instance id, if set) entered maintenance. On error it returns what it has found so far,
+// since maintenance must remain possible when no server is reachable.
 func (c *call) wouldBeDown(node, id string) (down []string) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), pageTimeout)
 	defer cancel()
@@ -164,7 +165,7 @@ func (c *call) maintainLocal(id, reason string, on bool) error {
 	return c.Local.DisableServiceMaintenance(ctx, id)
 }
 
-// maintainExternal writes the check of the maintenance mode for a node without an agent.
+// maintainExternal registers or removes the maintenance check for a node that has no agent.
 func (c *call) maintainExternal(id, reason string, on bool) error {
 	ctx, node := c.r.Context(), c.r.PostForm.Get("node")
 	if err := cmp.Or(c.unblocked("/v1/catalog/register"), c.unblocked("/v1/catalog/deregister"), c.Need(c.r, acl.Node, node, acl.Read)); err != nil {

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// connection is a pair of services of which one talks, or is set up to talk, to the other.
+// connection is a pair of services linked by a configured upstream or by observed traffic.
 type connection struct {
 	summary.Link
 	Upstream bool
-	Decision *intention.Decision // nil if the token may not ask
-	Traffic  []proxy.PairStatus  // at this agent, for each side
+	Decision *intention.Decision // nil if the token may not check this intention
+	Traffic  []proxy.PairStatus  // as seen by this agent, one entry for each side of the connection
 }
 
 type meshData struct {
@@ -27,7 +27,8 @@ type meshData struct {
 	Omitted int
 }
 
-// mesh loads who talks to whom: the upstreams in the catalog, and the traffic at this agent.
+// mesh loads the service-to-service connections from the catalog's upstreams and from the
+// traffic seen by this agent.
 func mesh(c *call, pg *page) error {
 	d := &meshData{filters: filtersOf(c)}
 	pg.Title, pg.Data, pg.interval = "Who talks to whom", d, datacentersInterval
@@ -40,7 +41,7 @@ func mesh(c *call, pg *page) error {
 	for _, l := range out.Links {
 		all[l] = &connection{Link: l, Upstream: true}
 	}
-	// The rights are those of /v1/internal/connect/proxy.
+	// Require the same permissions as /v1/internal/connect/proxy.
 	if own := c.Settings(); c.Proxy != nil && c.dc == own.Datacenter && c.allowed(acl.Agent, own.NodeName, acl.Read) {
 		d.Counted = own.NodeName
 		for _, t := range c.Proxy.Status(c.r.Context()).Traffic {
@@ -59,7 +60,7 @@ func mesh(c *call, pg *page) error {
 	g.SetLimit(parallel)
 	for _, row := range d.Rows {
 		g.Go(func() error {
-			row.Decision, _ = decideConnection(c, row.Source, row.Destination) // the row says "unknown"
+			row.Decision, _ = decideConnection(c, row.Source, row.Destination) // on error the row shows "unknown"
 			return nil
 		})
 	}

@@ -27,7 +27,7 @@ func nodes(c *call, pg *page) error {
 func leaderAddress(c *call) string {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: c.target()})
 	if err != nil {
-		return "" // the list only lacks a label
+		return "" // not fatal: the page just won't mark the leader
 	}
 	host, _, err := net.SplitHostPort(out.Leader)
 	if err != nil {
@@ -40,7 +40,7 @@ type nodeData struct {
 	pager
 	*catalog.Node
 	Health      health
-	Checks      []checkRow // of the node itself
+	Checks      []checkRow // node-level checks only
 	Others      int
 	Maintenance *maintenance
 	Services    []nodeService
@@ -98,7 +98,7 @@ func node(c *call, pg *page) error {
 		d.Services = append(d.Services, row)
 	}
 	sessions, err := follow(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name}, sessionsMeta)
-	if err == nil { // without session:read the page omits them
+	if err == nil { // without session:read, the page omits sessions
 		d.Sessions = sessions.Sessions[:min(len(sessions.Sessions), c.limit(metaShown))]
 		d.More = len(sessions.Sessions) - len(d.Sessions)
 	}

@@ -15,8 +15,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// probeTimeout bounds the calls for the lines of the overview, so that a datacenter which is
-// cut off does not hold up the page.
+// probeTimeout bounds the overview's status RPCs, so that an unreachable datacenter does not
+// hold up the page.
 const probeTimeout = 1500 * time.Millisecond
 
 type overviewData struct {
@@ -24,15 +24,15 @@ type overviewData struct {
 	Datacenters []datacenterState
 	Farther     int // number of datacenters that are not shown
 	Unreachable bool
-	Partial     bool // the token may not read everything
+	Partial     bool // the token cannot read some nodes or services
 	Voters      int
-	Autopilot   *rpc.AutopilotStateReply // nil without operator:read or a leader
+	Autopilot   *rpc.AutopilotStateReply // nil if there is no leader or the token lacks operator:read
 }
 
-// Quorum returns the number of servers that a leader needs.
+// Quorum returns the number of votes needed to elect a leader.
 func (d *overviewData) Quorum() int { return d.Voters/2 + 1 }
 
-// Servers returns the servers by name, if the token may read them.
+// Servers returns the servers sorted by name, or nil if the autopilot state is unavailable.
 func (d *overviewData) Servers() []rpc.AutopilotServer {
 	if d.Autopilot == nil {
 		return nil
@@ -72,7 +72,7 @@ func overview(c *call, pg *page) error {
 		wg.Go(func() { d.Datacenters[i] = probe(ctx, c, names[i]) })
 	}
 	if d.Leader != "" && c.allowed(acl.Operator, "", acl.Read) {
-		// Without it the lines have less detail.
+		// Ignore errors: without the autopilot state, the page just shows less detail.
 		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
 	}
 	wg.Wait()
@@ -84,7 +84,7 @@ func overview(c *call, pg *page) error {
 func probe(ctx context.Context, c *call, dc string) datacenterState {
 	out, err := rpc.Call(ctx, c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc, Token: c.target().Token}})
 	switch {
-	case errors.Is(err, fault.Invalid): // only its catalog can be read
+	case errors.Is(err, fault.Invalid): // a followed datacenter supports only catalog reads
 		return datacenterState{dc, "none", "followed"}
 	case err != nil:
 		return datacenterState{dc, "critical", "no answer"}

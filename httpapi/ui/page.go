@@ -16,22 +16,22 @@ import (
 	"consul.internal/rpc"
 )
 
-// call is a request for a page.
+// call holds the state of one UI request.
 type call struct {
 	*app
 	w  http.ResponseWriter
 	r  *http.Request
 	dc string
-	at []string // segments of the path below the datacenter
+	at []string // path segments after the datacenter
 	q  url.Values
-	// shrink divides the lengths of lists, if names are so long that the page would be
+	// shrink is the divisor applied to list lengths when long names would make the page
 	// too large.
 	shrink int
-	// afterWrite makes the leader answer, so that the page shows what a form has just written.
+	// afterWrite sends reads to the leader, so that the page reflects a form just submitted.
 	afterWrite bool
 }
 
-// limit returns the length of a list whose normal length is usual.
+// limit scales the given length down by c.shrink, to a minimum of 1.
 func (c *call) limit(usual int) int { return max(1, usual/max(1, c.shrink)) }
 
 func (c *call) with(ctx context.Context) *call {
@@ -40,7 +40,7 @@ func (c *call) with(ctx context.Context) *call {
 	return &copied
 }
 
-// address returns the canonical address of the page.
+// address returns the page's path and query in canonical form.
 func (c *call) address() string {
 	if len(c.q) == 0 {
 		return c.r.URL.EscapedPath()
@@ -50,7 +50,7 @@ func (c *call) address() string {
 
 func (c *call) section() string { return c.part(0) }
 
-// part returns a segment of the path below the datacenter, or "".
+// part returns the i'th path segment after the datacenter, or "" if there is none.
 func (c *call) part(i int) string {
 	if i < len(c.at) {
 		return c.at[i]
@@ -62,8 +62,8 @@ func (c *call) target() rpc.Target {
 	return rpc.Target{Datacenter: c.dc, Token: edge.Token(c.r)}
 }
 
-// options returns the options for a read from any server, so that pages work without a
-// leader.
+// options returns options for a stale read, so that pages work without a leader. Right after a
+// write, it selects the leader instead.
 func (c *call) options() rpc.ReadOptions {
 	if c.afterWrite {
 		return c.current()
@@ -82,36 +82,36 @@ func (c *call) redirect(to string) (any, error) {
 // allowed reports whether the user's token has access to a resource.
 func (c *call) allowed(what acl.Resource, name string, want acl.Access) bool {
 	who, err := c.Principal(c.r)
-	return err == nil && who.Authorizer.Allowed(what, name, want) // without the dry run: nothing is done
+	return err == nil && who.Authorizer.Allowed(what, name, want) // bypass the ACL dry run, since no operation is being attempted
 }
 
-// writesAny reports whether the user's token may write some name of a resource.
+// writesAny reports whether the user's token may write at least one resource of the given type.
 func (c *call) writesAny(what acl.Resource) bool {
 	who, err := c.Principal(c.r)
 	return err == nil && who.Any(what, "", acl.Write)
 }
 
-// page is the result of a loader.
+// page holds the data needed to render a page and keep it up to date. A loader fills it in.
 type page struct {
 	Title      string
 	Data       any
 	Problem    *problem
-	Filtered   bool      // the token may not read all of the data
-	MayWrite   bool      // the page offers changes
-	Leaderless bool      // a server without a leader has answered
-	Old        time.Time // when the content was read, if it is the last known one
-	Commands   []string  // that show the same in a terminal
+	Filtered   bool      // ACLs hid some of the data
+	MayWrite   bool      // show editing controls
+	Leaderless bool      // the responding server had no leader
+	Old        time.Time // when the content was read, if it is a cached copy shown during an outage
+	Commands   []string  // shell commands that show the same data
 
 	section  string
 	template string
-	samePath []string // path below another datacenter with the same content
+	samePath []string // path of the equivalent page in other datacenters
 	status   int
 	watches  []watch
 	interval time.Duration // how often to update, for data without watches
-	static   bool          // no live updates, as for a form
-	anyOrder bool          // rows and lines in another order are no change
-	order    string        // column by which the list is sorted without ?sort
-	waited   time.Duration // part of the loading that cost no work
+	static   bool          // disables live updates, for example on forms
+	anyOrder bool          // reordered rows or lines do not count as a change
+	order    string        // default sort column when ?sort is absent
+	waited   time.Duration // load time spent idle, excluded from the render cost
 	times    map[uint64]history.Moment
 }
 
@@ -120,7 +120,7 @@ func (pg *page) outage() bool { return pg.Problem != nil && pg.Problem.Outage }
 
 func (pg *page) live() bool { return !pg.static }
 
-// sum returns a hash of the page. With anyOrder its table rows and lines of text are sorted first.
+// sum returns a hash of body. If pg.anyOrder is set, the order of rows and lines is ignored.
 func (pg *page) sum(body []byte) string {
 	if pg.outage() {
 		return "outage"
@@ -136,9 +136,9 @@ func (pg *page) sum(body []byte) string {
 // problem is an error that a page shows.
 type problem struct {
 	Title, Text string
-	Denied      bool // another token may help
+	Denied      bool // logging in with a different token may help
 	Outage      bool
-	Input       string // text of a form that was not saved
+	Input       string // unsaved form input
 }
 
 // setProblem makes a page show an error.
@@ -154,7 +154,7 @@ func (c *call) setProblem(pg *page, err error) {
 			p.Text = "You are not logged in at this agent."
 		}
 	case loggedIn && p.Denied && strings.Contains(p.Text, acl.ErrNoToken().Error()):
-		// The same text answers a question about another token that does not exist.
+		// Looking up a nonexistent token yields the same error, so check the user's own token.
 		if _, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.options()}); err == nil {
 			*p = problem{Title: "Not found", Text: "This token does not exist in " + c.dc + "."}
 		} else {
@@ -187,7 +187,7 @@ func problemOf(err error) (*problem, int) {
 
 func missing(text string) error { return edge.Failed(http.StatusNotFound, text) }
 
-// section is an item of the menu.
+// section is an entry in the navigation menu.
 type section struct{ Path, Title string }
 
 func sections() []section {
@@ -198,10 +198,10 @@ func sections() []section {
 	}
 }
 
-// loader loads the data of a page.
+// loader fetches the data for a page and stores it in pg.
 type loader func(c *call, pg *page) error
 
-// loaders returns the loaders by section: for its list, and for one item.
+// loaders maps each section to two loaders: one for its list page and one for its detail page.
 func loaders() map[string][2]struct {
 	template string
 	load     loader
@@ -230,7 +230,7 @@ func loaders() map[string][2]struct {
 	}
 }
 
-// load returns the requested page. Errors become a page too.
+// load returns the requested page, or an error page if loading fails.
 func (c *call) load() *page {
 	pg := &page{section: c.section(), template: "problem", status: http.StatusOK, samePath: []string{c.section()}}
 	err := c.fill(pg)
@@ -278,7 +278,7 @@ func (c *call) fill(pg *page) error {
 	return which.load(c, pg)
 }
 
-// datacenters returns the known datacenters, at least this agent's.
+// datacenters returns the sorted names of the known datacenters, always including the local one.
 func (a *app) datacenters(c *call) []string {
 	own := a.Settings().Datacenter
 	out, err := rpc.Call(c.r.Context(), a.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: rpc.ReadOptions{
@@ -304,8 +304,8 @@ func (c *call) datacenterExists() (known, ok bool) {
 	return slices.Contains(list, c.dc), len(list) > 1
 }
 
-// redirectTarget returns the address of the page for short addresses and for those of
-// Consul's own interface, or "" if there is nothing to redirect.
+// redirectTarget maps shorthand URLs, and URLs from Consul's own UI, to their canonical form.
+// It returns "" if no redirect is needed.
 func (a *app) redirectTarget(c *call) string {
 	own := a.Settings().Datacenter
 	switch {
@@ -313,7 +313,7 @@ func (a *app) redirectTarget(c *call) string {
 		return ""
 	case len(c.at) == 0:
 		if slices.ContainsFunc(sections(), func(s section) bool { return s.Path == c.dc }) && c.dc != own {
-			return a.link(own, c.dc) // /ui/services
+			return a.link(own, c.dc) // the datacenter was omitted, as in /ui/services
 		}
 		return a.link(c.dc, "services")
 	}
@@ -338,7 +338,7 @@ func (a *app) redirectTarget(c *call) string {
 	return ""
 }
 
-// link returns the address of a page.
+// link builds a UI URL from the given path segments, escaping each one.
 func (a *app) link(parts ...string) string {
 	escaped := make([]string, len(parts))
 	for i, p := range parts {
@@ -353,7 +353,7 @@ func matches(search string, texts ...string) bool {
 	return search == "" || slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(strings.ToLower(s), search) })
 }
 
-// failed returns a page with the error of a form.
+// failed renders an error page for a failed form or editor request.
 func (c *call) failed(err error) (any, error) {
 	pg := &page{section: c.section(), template: "problem", static: true, samePath: []string{c.section()}, Title: "Nothing was changed"}
 	c.setProblem(pg, err)

@@ -11,14 +11,14 @@ import (
 	"consul.internal/rpc"
 )
 
-// hitsPerKind limits the results of one kind; a link leads to the others.
+// hitsPerKind limits the search results shown for each kind of object. A link leads to the rest.
 const hitsPerKind = 6
 
 type hit struct{ Name, Note, State, Link string }
 
 func (h hit) is(q string) bool { return strings.EqualFold(h.Name, q) || h.Note == q }
 
-// hitGroup has the results of one kind.
+// hitGroup holds the search results for one kind of object.
 type hitGroup struct {
 	Title, Link string
 	Hits        []hit
@@ -30,7 +30,7 @@ type searchData struct {
 	Groups []hitGroup
 }
 
-// search looks for a text in all lists that the token may read.
+// search loads the results for the search term from every list that the token may read.
 func search(c *call, pg *page) error {
 	pg.Title, pg.interval = "Search", liveWait
 	d := &searchData{filters: filtersOf(c)}
@@ -58,11 +58,11 @@ func search(c *call, pg *page) error {
 			d.Groups = append(d.Groups, g)
 		}
 	}
-	// Enter opens the first result, which should be the one with exactly that name or address.
+	// Pressing Enter opens the first result, so put exact name or address matches first.
 	slices.SortStableFunc(d.Groups, func(a, b hitGroup) int {
 		return boolFirst(a.Hits[0].is(q), b.Hits[0].is(q))
 	})
-	return errs[0] // every token may list services; other lists may be refused
+	return errs[0] // report only the service search's error; ACLs may deny the other searches
 }
 
 func (c *call) findServices(q string) (hitGroup, error) {

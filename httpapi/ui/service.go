@@ -18,8 +18,8 @@ import (
 // health counts checks or instances by state.
 type health = summary.Health
 
-// healthHTML returns a bar and the counts by state. As a template it took most of the time for
-// rendering a list.
+// healthHTML renders a health bar and per-state counts. It builds the HTML directly, because a
+// template would dominate the time it takes to render a list.
 func healthHTML(h health) template.HTML {
 	var bar, counts string
 	at, states := 0, []string{"passing", "warning", "critical"}
@@ -35,12 +35,12 @@ func healthHTML(h health) template.HTML {
 		max(at, 1), bar, cmp.Or(counts, `<span class="dim">none</span>`)))
 }
 
-// severity orders states, worst first.
+// severity returns the sort rank of a health state, with the worst state first.
 func severity(state string) int {
 	return slices.Index([]string{"critical", "warning", "none", "passing"}, state)
 }
 
-// filters are the filters of a list.
+// filters holds the search term, health state and tag by which the user has narrowed a list.
 type filters struct {
 	Search, State, Tag string
 }
@@ -53,7 +53,7 @@ type choice struct {
 func filtersOf(c *call) filters {
 	f := filters{Search: c.q.Get("q"), State: c.q.Get("state"), Tag: c.q.Get("tag")}
 	if f.Search == "" {
-		f.Search = c.q.Get("filter") // as in Consul's own interface
+		f.Search = c.q.Get("filter") // the parameter name that Consul's own UI uses
 	}
 	return f
 }
@@ -67,11 +67,11 @@ func services(c *call, pg *page) error {
 	return err
 }
 
-// checkRow is a check on a page.
+// checkRow is a health check prepared for display.
 type checkRow struct {
 	*catalog.Check
 	State string
-	Of    string // "node" for checks of the node
+	Of    string // "node" for node-level checks, otherwise empty
 	Text  string // shortened output
 	Strip *strip // optional
 }
@@ -132,15 +132,15 @@ type serviceData struct {
 	pager
 	Name    string
 	DNSName string
-	Charts  string // address of the dashboard; optional
-	Health  health // of the instances that match all filters but the state
+	Charts  string // dashboard URL; optional
+	Health  health // counts the instances that match every filter except State
 	Total   health
 	Strip   *strip
 	Rows    []instanceRow
 	Tags    []string
 }
 
-// service loads the instances of a service, or one of them.
+// service loads a service's instance list, or a single instance if the URL names one.
 func service(c *call, pg *page) error {
 	name := c.part(1)
 	pg.Title = name
@@ -202,7 +202,7 @@ type instanceData struct {
 	Maintenance *maintenance
 }
 
-// instance loads one instance with all its data.
+// instance loads the detail page of a service instance.
 func instance(c *call, pg *page, name string) error {
 	node, id := c.part(3), c.part(4)
 	pg.Title, pg.template, pg.samePath = id, "instance", c.at[:2]

@@ -12,7 +12,7 @@ import (
 
 type sessionRow struct {
 	*kv.Session
-	Keys     []string // that it holds
+	Keys     []string // keys locked by the session
 	MayWrite bool
 }
 
@@ -79,7 +79,7 @@ func endSession(c *call) (any, error) {
 	return c.redirect(withNotice(c.link(c.dc, "sessions"), "ended"))
 }
 
-// releaseLock takes a key from the session that the user saw. The value stays.
+// releaseLock unlocks the named key if session still holds it, leaving the value unchanged.
 func releaseLock(c *call, name, session string) error {
 	if err := cmp.Or(c.unblocked("/v1/kv/"+name), c.Need(c.r, acl.Key, name, acl.Write)); err != nil {
 		return err

@@ -10,26 +10,27 @@ import (
 	"consul.internal/rpc"
 )
 
-// stripMinutes is the number of cells of a strip.
+// stripMinutes is the number of one-minute cells in a health timeline.
 const stripMinutes = 60
 
-// strip shows the worst state in each minute of the last hour.
+// strip is a timeline showing the worst health state in each minute of the last hour.
 type strip struct {
 	Parts []part
 	Label string
-	Since time.Time // of the last change; zero if there was none
+	Since time.Time // time of the last change; zero if there was none
 }
 
-// part is a run of minutes with one state.
+// part is a run of consecutive minutes with the same state.
 type part struct {
 	State    string
 	At, Wide int
 }
 
-// lastHour has the changes of checks that strips are made of.
+// lastHour holds the past hour's check status changes, from which timelines are built.
 type lastHour struct{ *rpc.HistoryReply }
 
-// readLastHour reads the changes of a service or a node. If that fails, there are no strips.
+// readLastHour fetches the past hour's check changes for a service or node. On error, the page
+// is shown without timelines.
 func readLastHour(c *call, service, node string) lastHour {
 	out, _ := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{
 		ReadOptions: c.options(), Last: stripMinutes * time.Minute, Kind: history.Check, Service: service, Node: node,
@@ -37,14 +38,15 @@ func readLastHour(c *call, service, node string) lastHour {
 	return lastHour{out}
 }
 
-// addStrips gives each check its own strip.
+// addStrips attaches a health timeline to each row.
 func (h lastHour) addStrips(rows []checkRow) {
 	for i, row := range rows {
 		rows[i].Strip = h.strip([]*catalog.Check{row.Check}, func(c *history.Change) bool { return c.Node == row.Node && c.ID == row.CheckID })
 	}
 }
 
-// strip goes back in time from the present checks, undoing the changes that apply (nil: all).
+// strip builds a timeline by starting from the checks' current state and undoing changes, newest
+// first. If the filter function is non-nil, only the changes it accepts are undone.
 func (h lastHour) strip(checks []*catalog.Check, applies func(*history.Change) bool) *strip {
 	if h.HistoryReply == nil || len(checks) == 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// readTemplates parses the template of each page, together with those that all pages share.
+// readTemplates parses each page's template together with the shared templates.
 func (a *app) readTemplates() error {
 	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html"}
 	common := template.New("layout.html").Funcs(a.funcs())
@@ -37,8 +37,8 @@ func (a *app) readTemplates() error {
 	return nil
 }
 
-// parseTemplate adds a file to t. It removes line breaks and tabs, which would count towards the
-// size of a page. A line that continues a text therefore begins with a space.
+// parseTemplate parses the named file into t, stripping newlines and tabs to keep pages small.
+// A template line that continues a sentence must therefore begin with a space.
 func parseTemplate(t *template.Template, name string) error {
 	data, err := embedded.ReadFile(name)
 	if err != nil {

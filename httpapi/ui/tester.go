@@ -9,7 +9,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// grantIndex has all policies and roles by ID. It implements acl.Finder.
+// grantIndex indexes all policies and roles by ID. It implements acl.Finder.
 type grantIndex struct {
 	policies map[string]*acl.Policy
 	roles    map[string]*acl.Role
@@ -37,7 +37,7 @@ func readGrants(c *call, pg *page) (grantIndex, error) {
 	return g, nil
 }
 
-// question is the tester's form.
+// question holds the state of the ACL tester's form.
 type question struct {
 	acl.Permission
 	Asked               bool
@@ -58,22 +58,23 @@ func questionOf(c *call) (question, error) {
 	if !known || q.Access == acl.None {
 		return q, fault.Newf(fault.Invalid, "The tester needs a resource such as \"key\", and the access \"read\" or \"write\".")
 	}
-	if q.Resource >= acl.Agent { // the others have no names
+	if q.Resource >= acl.Agent { // the resources before acl.Agent are unnamed
 		q.Name = c.q.Get("name")
 	}
 	return q, nil
 }
 
-// verdict is the answer to a question for one token.
+// verdict records whether a token has the tested permission, and why.
 type verdict struct {
 	Allowed bool
 	Why     string
 }
 
-// decider returns a function that decides a permission. It parses equal rules once.
+// decider returns a function that evaluates p against a token's grants. The function caches
+// parsed rules across calls.
 func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 	parsed := map[string]*acl.Rules{}
-	// ask reports what rules say, and whether they say anything.
+	// ask reports whether rules allow p, and whether any rule applies to p at all.
 	ask := func(rules *acl.Rules) (allowed, ruled bool) {
 		a := acl.NewAuthorizer(rules, acl.Options{})
 		allowed = a.Allowed(p.Resource, p.Name, p.Access)
@@ -105,7 +106,8 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 	}
 }
 
-// policyTitle names a policy, also one that was generated for an identity or a template.
+// policyTitle returns a display name for p, which may be a synthetic policy generated for an
+// identity or a template.
 func policyTitle(p *acl.Policy) string {
 	if strings.HasPrefix(p.Name, "synthetic-policy-") {
 		return "an identity or template"
@@ -125,7 +127,7 @@ type testerData struct {
 	Total    int
 }
 
-// tester loads the tokens that have a permission.
+// tester loads the ACL tester page, which lists the tokens that have a given permission.
 func tester(c *call, pg *page) (err error) {
 	d := &testerData{}
 	pg.Data, pg.template = d, "tester"
@@ -152,12 +154,12 @@ func tester(c *call, pg *page) (err error) {
 	return nil
 }
 
-// rights is what a token or role may do.
+// rights describes the effective permissions of a token or role.
 type rights struct {
 	pager
 	Question question
 	Verdict  verdict
-	Rules    []pair // by title of the policy
+	Rules    []pair // each policy's title and rules
 }
 
 func readRights(c *call, pg *page, t *acl.Token) (*rights, error) {

@@ -24,24 +24,24 @@ import (
 //go:embed static pages
 var embedded embed.FS
 
-// policy allows browsers to load and run only what this agent serves.
+// policy is the UI's Content-Security-Policy, which allows only resources served by this agent.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
-// app serves the pages.
+// app serves the built-in web UI.
 type app struct {
 	Deps
 	cfg       Config
 	path      string
 	version   string   // hash of all static files
-	scripts   []string // their names
+	scripts   []string // names of the JavaScript files
 	templates map[string]*template.Template
-	waiting   atomic.Int64 // number of pages that wait for changes
+	waiting   atomic.Int64 // number of pending live update requests
 	drawings  drawings
 	known     lastKnown
 }
 
-// Routes returns the route of the pages.
+// Routes returns the route that serves the built-in UI, or the files in cfg.Dir if that is set.
 func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost)}, nil
 }
 
-// serve handles all requests below the path.
+// serve handles all requests under the UI's path prefix.
 func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)
@@ -104,7 +104,7 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	return a.page(c)
 }
 
-// readStatic sets version and scripts.
+// readStatic computes a.version and a.scripts from the embedded static files.
 func (a *app) readStatic() error {
 	files, err := embedded.ReadDir("static")
 	for _, f := range files {
@@ -119,7 +119,7 @@ func (a *app) readStatic() error {
 	return err
 }
 
-// static serves a file that the pages load. Browsers may keep it if its address has the version.
+// static serves an embedded asset. Browsers may cache it long-term if the URL is versioned.
 func (a *app) static(w http.ResponseWriter, r *http.Request, name string, versioned bool) (any, error) {
 	file, err := fs.ReadFile(embedded, "static/"+path.Base(name))
 	if err != nil {
@@ -128,7 +128,7 @@ func (a *app) static(w http.ResponseWriter, r *http.Request, name string, versio
 	h := w.Header()
 	tag := `"` + sum(file) + `"`
 	h.Set("ETag", tag)
-	h.Set("Cache-Control", "no-cache") // browsers must revalidate it
+	h.Set("Cache-Control", "no-cache") // unversioned URLs must be revalidated
 	if versioned {
 		h.Set("Cache-Control", "max-age=31536000, immutable")
 	}
@@ -149,7 +149,7 @@ func sum(b []byte) string {
 	return hex.EncodeToString(s[:8])
 }
 
-// layoutData is the data of the layout that all pages share.
+// layoutData is the template data for the layout shared by all pages.
 type layoutData struct {
 	*page
 	Base, DC, Node, Theme, Here string
@@ -160,7 +160,7 @@ type layoutData struct {
 	Seen                        string
 	Body                        template.HTML
 	Query                       url.Values
-	Said                        string // result of a form
+	Said                        string // status message after a form submission
 }
 
 type datacenterLink struct {
@@ -168,7 +168,7 @@ type datacenterLink struct {
 	Here       bool
 }
 
-// page sends a page, or a live update for its script.
+// page serves a full page, or a live update if the request has the ?.live parameter.
 func (a *app) page(c *call) (any, error) {
 	if c.q.Has(".live") {
 		return a.live(c)
@@ -231,10 +231,10 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	}
 	filters := strings.TrimSuffix(withParameter(c.q, "edit"), "?")
 	if len(filters) > outputShort {
-		filters = "" // it is repeated for each datacenter; the script adds it
+		filters = "" // too long to repeat in every datacenter link; the script adds it instead
 	}
 	names := []string{c.dc}
-	if !pg.outage() || c.dc != cfg.Datacenter { // else that call would wait in vain, too
+	if !pg.outage() || c.dc != cfg.Datacenter { // during a local outage, listing datacenters would only stall too
 		names = a.datacenters(c)
 	}
 	for _, dc := range names {
@@ -248,7 +248,7 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	return edge.WithCode(pg.status, edge.Raw(b.Bytes())), nil
 }
 
-// body renders the part of a page that changes.
+// body renders a page's dynamic content, without the surrounding layout.
 func (c *call) body(pg *page) ([]byte, error) {
 	var b bytes.Buffer
 	s := layoutData{
