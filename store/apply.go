@@ -14,7 +14,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// enqueueTimeout bounds the wait for a place in raft's queue if ctx has no deadline.
+// enqueueTimeout is the longest a write waits for room in raft's queue.
 const enqueueTimeout = 10 * time.Second
 
 // Register registers a node, a service and checks. It returns the index of the log entry.
@@ -30,7 +30,8 @@ func (s *Store) Deregister(ctx context.Context, d *catalog.Deregistration) (uint
 	return index, err
 }
 
-// Apply is Store.apply for other packages.
+// Apply appends a command to the raft log of s, waits until it is applied, and returns its result
+// and index. It works only on the leader.
 func Apply(ctx context.Context, s *Store, t fsm.Type, body any) (any, uint64, error) {
 	return s.apply(ctx, t, body)
 }
@@ -43,7 +44,7 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 		return nil, 0, s.notLeader()
 	}
 	shared := uint16(fsm.FirstLevel)
-	if max(s.fsm.LevelOf(t), s.fsm.NewestField(t)) > shared { // otherwise every version knows all of it
+	if max(s.fsm.LevelOf(t), s.fsm.NewestField(t)) > shared { // otherwise every release understands the whole command
 		shared = s.sharedLevel()
 	}
 	body, left, err := s.fsm.Trim(body, shared)
@@ -80,8 +81,8 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	return r.Value, f.Index(), r.Err
 }
 
-// CommandLevel is the newest level of log commands that this version knows. Servers publish it
-// in the gossip pool.
+// CommandLevel is the highest log command level that this release supports. Servers advertise it in
+// the gossip pool.
 const CommandLevel = fsm.Level
 
 // levelTTL is how long the shared level is cached.
@@ -92,7 +93,7 @@ type cachedLevel struct {
 	until time.Time
 }
 
-// sharedLevel returns the highest level of log commands that all servers know, from the cache.
+// sharedLevel returns the highest command level that all servers support. The result is cached.
 func (s *Store) sharedLevel() uint16 {
 	now := time.Now()
 	if l := s.level.Load(); l != nil && now.Before(l.until) {
@@ -115,9 +116,9 @@ func (s *Store) readSharedLevel() uint16 {
 	return sharedLevel(CommandLevel, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
 }
 
-// sharedLevel returns the highest level of log commands that all members of the cluster know.
-// own is the level of server self. Members that are missing from the gossip pool are ignored,
-// because they would block new commands forever.
+// sharedLevel returns the highest command level that all cluster members support, given the local
+// server's level and ID. Members missing from the gossip pool are ignored, because they would block
+// new commands forever.
 func sharedLevel(own uint16, self string, members []raft.Server, pool []Candidate) uint16 {
 	for _, c := range pool {
 		in := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
@@ -128,7 +129,7 @@ func sharedLevel(own uint16, self string, members []raft.Server, pool []Candidat
 	return own
 }
 
-// classify wraps raft's errors in the kinds of package fault.
+// classify maps a raft error to an error with the appropriate fault kind.
 func (s *Store) classify(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
@@ -138,8 +139,8 @@ func (s *Store) classify(err error) error {
 	case fault.Of(err) != "":
 		return err
 	default:
-		// For example raft.ErrLeadershipLost, ErrAbortedByRestore, ErrRaftShutdown
-		// and errors of the disk: the entry may have reached other servers.
+		// After raft.ErrLeadershipLost, ErrAbortedByRestore, ErrRaftShutdown, a disk error or the
+		// like, the entry may still have reached other servers.
 		return fault.Newf(fault.Unknown, "the write may or may not have happened, so read the data before repeating it: %w", err)
 	}
 }

@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// restoreTimeout bounds raft's part of a restore if ctx has no deadline.
+	// restoreTimeout is the longest timeout passed to raft for a restore.
 	restoreTimeout = 60 * time.Second
-	// restoreBuffer is the size of the write buffer for the records of the state.
+	// restoreBuffer is the buffer size, in bytes, for writing the restored state to a file.
 	restoreBuffer = 64 << 10
 )
 
-// Save writes an archive of the state in the format of package snapfile. It calls begin with
-// the archive's index before the first byte, and writes to the writer that begin returns.
+// Save writes an archive of the state in snapfile format. It first calls begin with the archive's
+// index to obtain the destination writer.
 func (s *Store) Save(ctx context.Context, begin func(index uint64) (io.Writer, error)) error {
 	meta, content, err := snapshot(ctx, s)
 	if err != nil {
@@ -39,12 +39,12 @@ func (s *Store) Save(ctx context.Context, begin func(index uint64) (io.Writer, e
 	return snapfile.Write(w, snapfile.Meta{ID: meta.ID, Index: meta.Index, Term: meta.Term, Size: meta.Size}, content)
 }
 
-// snapshotTries is how often a snapshot is taken again because a newer one has replaced it
-// before it could be opened.
+// snapshotTries limits the attempts to take and open a snapshot. An attempt fails if a newer
+// snapshot replaces it before it is opened.
 const snapshotTries = 5
 
-// snapshot takes a snapshot and opens it. If nothing has changed since the last one, it opens
-// that.
+// snapshot takes a snapshot and opens it. If nothing has changed since the last snapshot, it opens
+// that one instead.
 func snapshot(ctx context.Context, s *Store) (meta *raft.SnapshotMeta, content io.ReadCloser, err error) {
 	n, err := s.running()
 	if err != nil {
@@ -72,8 +72,8 @@ func snapshot(ctx context.Context, s *Store) (meta *raft.SnapshotMeta, content i
 	return n.snapshots.Open(list[0].ID)
 }
 
-// Restore replaces the state of all servers with that of an archive, in one step. If it fails
-// before that step, nothing has changed. The cluster keeps its ID, and its epoch increases.
+// Restore atomically replaces the state of all servers with the archive read from r. A failure
+// before the switch changes nothing. The cluster keeps its ID, and its epoch increases.
 func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err := s.VerifyLeader(ctx); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = saved.Close() }() // only read; errors do not matter
+	defer func() { _ = saved.Close() }() // read-only, so a close error is harmless
 	n, err := s.running()
 	if err != nil {
 		return err
@@ -116,8 +116,8 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	return nil
 }
 
-// writeImage gives st the cluster record c, and encodes it as a snapshot at index. It returns a
-// temporary file, positioned at its beginning.
+// writeImage sets the cluster record of st to c and encodes st as a snapshot with the given index.
+// It returns a temporary file, rewound to the start.
 func (s *Store) writeImage(st *state.State, c state.Cluster, index uint64) (out *os.File, size int64, err error) {
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
@@ -139,7 +139,7 @@ func (s *Store) writeImage(st *state.State, c state.Cluster, index uint64) (out 
 }
 
 // tempDir returns the directory for large temporary files. It prefers the data directory, because
-// that of the system may be in memory.
+// the system's temporary directory may be memory-backed.
 func (s *Store) tempDir() string {
 	if s.disk == nil {
 		return ""
@@ -147,7 +147,7 @@ func (s *Store) tempDir() string {
 	return s.disk.dir
 }
 
-// tempFile creates a file and removes its name, so that it disappears when it is closed.
+// tempFile creates a file and unlinks it, so that it disappears when closed.
 func tempFile(dir string) (*os.File, error) {
 	f, err := os.CreateTemp(dir, ".restore.tmp-*")
 	if err != nil {

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// autopilotUpdate is how often autopilot asks the servers for their health. Half of it
-	// bounds each request.
+	// autopilotUpdate is how often autopilot polls the servers' health. Each request times out
+	// after half this interval.
 	autopilotUpdate = time.Second
-	// autopilotReconcile is how often servers are promoted and dead ones removed. How soon a
-	// server is promoted is decided by the stabilization time instead.
+	// autopilotReconcile is how often autopilot looks for servers to promote or remove. The
+	// stabilization time, not this interval, determines how soon a server is promoted.
 	autopilotReconcile = time.Second
 )
 
-// defaultAutopilot returns the defaults of Consul.
+// defaultAutopilot returns Consul's default autopilot settings.
 func defaultAutopilot() catalog.Autopilot {
 	return catalog.Autopilot{
 		CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250,
@@ -35,17 +35,17 @@ func defaultAutopilot() catalog.Autopilot {
 	}
 }
 
-// Autopilot promotes servers that have caught up and removes dead ones, while this server
-// leads.
+// Autopilot promotes servers that have caught up and removes dead ones. It is active only on the
+// leader.
 type Autopilot struct {
 	s  *Store
 	mu sync.Mutex
-	ap *autopilot.Autopilot // nil while this server does not lead
+	ap *autopilot.Autopilot // nil unless this server is the leader
 }
 
 func newAutopilot(s *Store) *Autopilot { return &Autopilot{s: s} }
 
-// Run runs autopilot until ctx ends. It is a duty of the leader (see RunLeader).
+// Run runs autopilot until ctx is done. It must run only on the leader; see RunLeader.
 func (a *Autopilot) Run(ctx context.Context) {
 	n := a.s.node.Load()
 	p := &delegate{s: a.s}
@@ -71,8 +71,8 @@ func (a *Autopilot) Config() catalog.Autopilot {
 	return *c
 }
 
-// SetConfig replaces autopilot's configuration. With cas it does so only if the ModifyIndex is
-// still that of c, and returns whether it did.
+// SetConfig replaces the autopilot configuration and reports whether it did. If cas is true, the
+// update happens only if c.ModifyIndex matches the stored configuration.
 func (a *Autopilot) SetConfig(ctx context.Context, c catalog.Autopilot, cas bool) (bool, error) {
 	if c.LastContactThreshold < 0 || c.ServerStabilizationTime < 0 {
 		return false, fault.Newf(fault.Invalid, "LastContactThreshold and ServerStabilizationTime of autopilot must not be negative")
@@ -103,7 +103,7 @@ func (a *Autopilot) Health() (*rpc.AutopilotHealthReply, error) {
 	return out, nil
 }
 
-// State returns autopilot's whole state. It works only on the leader.
+// State returns autopilot's detailed view of the cluster. It works only on the leader.
 func (a *Autopilot) State() (*rpc.AutopilotStateReply, error) {
 	st, err := a.currentState()
 	if err != nil {
@@ -160,9 +160,9 @@ func autopilotServer(s *autopilot.ServerState) rpc.AutopilotServer {
 	}
 }
 
-// autopilotRaft is raft as autopilot changes it, with futures that end when the store closes.
-// raft does not answer futures that are queued when it shuts down (see await), so autopilot
-// would wait forever, and Close for autopilot.
+// autopilotRaft wraps raft for autopilot, so that its futures return when the store closes. raft
+// never completes futures that are still queued at shutdown (see await), which would block
+// autopilot, and therefore Close, forever.
 type autopilotRaft struct {
 	*raft.Raft
 	s *Store
@@ -208,7 +208,7 @@ func (p *delegate) AutopilotConfig() *autopilot.Config {
 	}
 }
 
-// minVoters returns the number of voters below which autopilot removes none.
+// minVoters returns the minimum number of voters that autopilot must keep.
 func (p *delegate) minVoters() int {
 	return max(int(p.s.autopilot.Config().MinQuorum), p.s.state.Cluster().Expect)
 }
@@ -286,8 +286,8 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 	})
 }
 
-// promoter is autopilot's own promoter with a minimum of voters: it never removes so many that
-// fewer than minVoters are left. A dead voter is replaced by adding another one first.
+// promoter extends autopilot's default promoter so that removals never leave fewer than minVoters
+// voters. At that minimum, a dead voter is removed only after a replacement has been added.
 type promoter struct {
 	autopilot.StablePromoter
 	p *delegate
@@ -314,7 +314,7 @@ func (r *promoter) FilterFailedServerRemovals(_ *autopilot.Config, st *autopilot
 
 // lastTerm returns the term of the last entry in a server's log.
 func lastTerm(n *node) uint64 {
-	// raft has no other accessor for it.
+	// raft exposes the last log term only through Stats.
 	term, err := strconv.ParseUint(n.Stats()["last_log_term"], 10, 64)
 	if err != nil {
 		return 0

@@ -20,7 +20,7 @@ import (
 	"consul.internal/store/disklog"
 )
 
-// Peers calls a server by its node ID.
+// Peers makes RPCs to other servers, addressed by node ID.
 type Peers interface {
 	Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error)
 	Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error)
@@ -28,39 +28,39 @@ type Peers interface {
 }
 
 const (
-	// bootstrapInterval is how often the gossip pool is checked for enough servers. It is
-	// short, so that a cluster forms as soon as its servers have met.
+	// bootstrapInterval is how often the gossip pool is checked for enough servers. It is short,
+	// so that a cluster forms as soon as its servers discover each other.
 	bootstrapInterval = 100 * time.Millisecond
 	// roundTimeout bounds the requests of one round, which take three fsyncs and a round trip.
 	roundTimeout = 3 * time.Second
-	// roundRetry is the pause after a failed round, plus up to as much again at random, so that
-	// two servers that see different pools do not outbid each other forever.
+	// roundRetry is the delay after a failed round. Up to 100% jitter is added, so that two
+	// servers with different views of the pool do not outbid each other forever.
 	roundRetry = 300 * time.Millisecond
-	// askAttempts is how often a server is asked in one round, so that a lost reply does not
-	// fail the round.
+	// askAttempts is how many times a request is tried in one round, so that a lost reply does
+	// not fail the round.
 	askAttempts = 4
-	// askTimeout bounds one attempt. It is longer than three fsyncs of a busy disk, and shorter
-	// than TCP takes to resend a lost first packet.
+	// askTimeout bounds one attempt. It is longer than three fsyncs on a busy disk, and shorter
+	// than TCP's initial retransmission timeout.
 	askTimeout = 750 * time.Millisecond
 	// askRetry is the pause between attempts, for a server that refuses connections.
 	askRetry = 50 * time.Millisecond
-	// maxBootstrapServers bounds the set of servers in a request.
+	// maxBootstrapServers is the maximum number of servers in a pledge request.
 	maxBootstrapServers = 64
 )
 
-// Bootstrapper bootstraps a cluster together with other servers, by the rules in pledge.go.
+// Bootstrapper forms a new cluster together with other servers, using the protocol in pledge.go.
 type Bootstrapper struct {
 	s    *Store
-	path string               // of the pledge file; "" in memory
-	seed atomic.Pointer[seed] // the archive to bootstrap from; nil without one, and after the bootstrap
+	path string               // pledge file; "" for an in-memory store
+	seed atomic.Pointer[seed] // archive to bootstrap from; nil if there is none or the bootstrap is done
 
 	lock       chan struct{} // held while the promise is checked, changed or acted upon
 	promise    promise
 	maxRound   uint64 // highest round that any server has used
-	lastReason string // last reason for waiting that was logged
+	lastReason string // most recently logged reason for waiting
 
 	mu        sync.Mutex
-	clusterID string // of the cluster that this server is pledged to
+	clusterID string // cluster that this server is pledged to
 }
 
 func newBootstrapper(s *Store) *Bootstrapper {
@@ -80,7 +80,7 @@ func (f *Bootstrapper) load(dir string) error {
 	return nil
 }
 
-// save replaces the promise on disk and in memory. f.lock is held.
+// save replaces the promise on disk and in memory. f.lock must be held.
 func (f *Bootstrapper) save(v promise) error {
 	if f.path != "" {
 		if err := disklog.WriteSealed(f.path, pledgeMagic, v); err != nil {
@@ -101,8 +101,8 @@ func (f *Bootstrapper) updateClusterID() {
 	}
 }
 
-// ClusterID returns the ID of the cluster that this server belongs or is pledged to, or "".
-// Raft messages of other clusters are refused.
+// ClusterID returns the ID of the cluster that this server belongs to or is pledged to, or "".
+// Raft messages from other clusters are rejected.
 func (f *Bootstrapper) ClusterID() string {
 	if id := f.s.ClusterID(); id != "" {
 		return id
@@ -112,7 +112,7 @@ func (f *Bootstrapper) ClusterID() string {
 	return f.clusterID
 }
 
-// isPledged reports whether this server is one of those that bootstrap their cluster.
+// isPledged reports whether this server has pledged to be an initial member of a cluster.
 func (f *Bootstrapper) isPledged() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,8 +140,8 @@ func (f *Bootstrapper) acquire(ctx context.Context) error {
 
 func (f *Bootstrapper) release() { <-f.lock }
 
-// isUnused reports whether this server has an empty log and has never voted, so that it belongs
-// to no cluster. f.lock is held, so that no vote is in progress.
+// isUnused reports whether this server has an empty log and has never voted, and thus belongs to no
+// cluster. f.lock must be held, so that no vote is in progress.
 func (f *Bootstrapper) isUnused(n *node) (bool, error) {
 	vote, err := n.stable.GetUint64([]byte("LastVoteTerm")) // key used by raft
 	if err != nil && err.Error() != "not found" {
@@ -150,7 +150,7 @@ func (f *Bootstrapper) isUnused(n *node) (bool, error) {
 	return vote == 0 && n.LastIndex() == 0, nil
 }
 
-// Answer handles the request of a server that wants to bootstrap a cluster with this one.
+// Answer handles a pledge request from a server that is trying to bootstrap a cluster.
 func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
 	if in.Pledge != nil && len(in.Pledge.Set) > maxBootstrapServers {
 		return nil, fault.Newf(fault.Invalid, "%d servers cannot bootstrap a cluster: at most %d are allowed; lower bootstrap_expect", len(in.Pledge.Set), maxBootstrapServers)
@@ -219,8 +219,8 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	}
 }
 
-// run bootstraps the cluster once there are enough servers. It returns when this or another
-// server has done so. on has the stores that raft uses.
+// run bootstraps the cluster once there are enough servers. When any server has done so, it hands
+// over to watchOrphan, passing along raft's stores.
 func (f *Bootstrapper) run(on raftDeps) {
 	tick := time.NewTicker(bootstrapInterval)
 	defer tick.Stop()
@@ -262,7 +262,7 @@ func (f *Bootstrapper) run(on raftDeps) {
 	}
 }
 
-// attempt runs one round. why says what prevented the bootstrap, "" if it succeeded.
+// attempt runs one bootstrap round. It returns the reason the round failed, or "" on success.
 func (f *Bootstrapper) attempt(ctx context.Context, n *node, p plan) (why string, err error) {
 	self := f.s.cfg.NodeID
 	if err := f.acquire(ctx); err != nil {
@@ -288,7 +288,7 @@ func (f *Bootstrapper) attempt(ctx context.Context, n *node, p plan) (why string
 	}
 	pledge := &rpc.Pledge{Ballot: ballot, Set: p.set}
 	if mine.Pledge != nil && mine.Pledge.Ballot.By == self {
-		pledge.ClusterID = mine.Pledge.ClusterID // of an interrupted attempt
+		pledge.ClusterID = mine.Pledge.ClusterID // reuse the ID from an interrupted attempt
 	} else if pledge.ClusterID, err = uuid.GenerateUUID(); err != nil {
 		return "", err
 	}
@@ -309,7 +309,7 @@ func (f *Bootstrapper) attempt(ctx context.Context, n *node, p plan) (why string
 	return f.bootstrap(ctx, n, pledge)
 }
 
-// askAll sends a request to all given servers but this one, concurrently.
+// askAll sends a request concurrently to every server in ids except the local one.
 func (f *Bootstrapper) askAll(ctx context.Context, ids []string, in *rpc.PledgeRequest) map[string]rpc.PledgeReply {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -343,8 +343,8 @@ func (f *Bootstrapper) askAll(ctx context.Context, ids []string, in *rpc.PledgeR
 	return replies
 }
 
-// askServer repeats a request until the server answers, which is safe because requests are
-// idempotent.
+// askServer sends a request to one server, trying up to askAttempts times. Retrying is safe because
+// requests are idempotent.
 func (f *Bootstrapper) askServer(ctx context.Context, id string, in *rpc.PledgeRequest) (r *rpc.PledgeReply, err error) {
 	for try := range askAttempts {
 		if try > 0 {
@@ -369,7 +369,8 @@ func (f *Bootstrapper) initRaft(ctx context.Context, n *node, clusterID string, 
 	if archive := f.seed.Load(); archive != nil {
 		return f.s.installSeed(n, archive, clusterID, c)
 	}
-	// raft refuses to bootstrap with a term. One without an entry or a vote is left by an interrupted attempt.
+	// raft refuses to bootstrap if a term is stored. A term without a log entry or a vote is left
+	// over from an interrupted attempt, so clear it.
 	if err := n.stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
 		return err
 	}

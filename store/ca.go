@@ -15,7 +15,7 @@ import (
 // CA returns the mesh's certificate authority, or nil before it is created.
 func (s *Store) CA() *ca.State { return s.state.CA(nil) }
 
-// WaitCA returns when CA differs from seen, or ctx has ended.
+// WaitCA blocks until s.CA() differs from seen or ctx is done.
 func (s *Store) WaitCA(ctx context.Context, seen *ca.State) {
 	for {
 		if ws := memdb.NewWatchSet(); s.state.CA(ws) != seen || ws.WatchCtx(ctx) != nil {
@@ -24,7 +24,7 @@ func (s *Store) WaitCA(ctx context.Context, seen *ca.State) {
 	}
 }
 
-// CanWriteCA returns an error unless this server leads, and all servers support CA records.
+// CanWriteCA returns an error unless this server is the leader and all servers support CA records.
 func (s *Store) CanWriteCA(ctx context.Context) error {
 	if err := s.VerifyLeader(ctx); err != nil || s.CA() != nil {
 		return err
@@ -32,7 +32,7 @@ func (s *Store) CanWriteCA(ctx context.Context) error {
 	return s.RequireLevel(fsm.MeshLevel)
 }
 
-// WriteCA replaces the authority, if it still has the index of next.
+// WriteCA replaces the stored CA state with next, provided that their indexes match (check-and-set).
 func (s *Store) WriteCA(ctx context.Context, next *ca.State) error {
 	_, _, err := s.apply(ctx, fsm.TypeCA, next)
 	return err
@@ -48,9 +48,9 @@ func (s *Store) CaughtUp() bool {
 	}
 }
 
-// RequireLevel returns an error unless every server is known to have a level of commands. Unlike
-// the check of each write it trusts no member that the gossip pool lacks, as it does just after
-// a start. Call it before the first write of a level.
+// RequireLevel returns an error unless every server is known to support the given command level.
+// Unlike the check made on each write, it also fails if a member is missing from the gossip pool,
+// as happens just after startup. Call it before the first write that needs the level.
 func (s *Store) RequireLevel(level uint16) error {
 	n, err := s.running()
 	if err != nil || s.deps.Pool == nil {

@@ -12,7 +12,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// Comparer returns what compares the states of the servers.
+// Comparer returns the component that detects state divergence between servers.
 func (s *Store) Comparer() *checkpoint.Comparer { return s.comparer }
 
 func newComparer(s *Store) *checkpoint.Comparer {
@@ -46,8 +46,8 @@ func newComparer(s *Store) *checkpoint.Comparer {
 	return c
 }
 
-// refetchState discards this server's state and copies that of the others. Meanwhile the feed
-// keeps the old state, so that names are still answered.
+// refetchState discards this server's state and fetches it again from the other servers. Meanwhile
+// the feed keeps serving the old state, so that DNS queries are still answered.
 func (s *Store) refetchState(index uint64) error {
 	err := s.resignVote(s.ClusterID(), "the state of this server differs from that of the others")
 	if err == nil {

@@ -12,12 +12,12 @@ import (
 	"consul.internal/store/disklog"
 )
 
-// clusterFile stores the cluster's ID from its creation until it is in the replicated state.
+// clusterFile persists a new cluster's ID until the ID is part of the replicated state.
 type clusterFile struct{ ID string }
 
 const clusterMagic = "consul-cluster 1"
 
-// readClusterFile returns the ID in the file, or "" without a file.
+// readClusterFile returns the cluster ID stored at path, or "" if the file does not exist.
 func readClusterFile(path string) (string, error) {
 	var c clusterFile
 	err := disklog.ReadSealed(path, clusterMagic, &c)
@@ -30,16 +30,16 @@ func readClusterFile(path string) (string, error) {
 	return c.ID, err
 }
 
-// raftDeps has what raft needs to start, also again after a reset.
+// raftDeps holds everything needed to start raft, or to restart it after a reset.
 type raftDeps struct {
-	disk      *disk // nil in memory
+	disk      *disk // nil for an in-memory store
 	rc        *raft.Config
 	logs      raft.LogStore
 	stable    raft.StableStore
 	snaps     raft.SnapshotStore
 	transport raft.Transport
-	// hideUntil is the index up to which the feed must not see the state while it is copied
-	// again, after a reset of a running server; 0 at the first start.
+	// hideUntil is the index that the state must reach, after a running server is reset, before the
+	// feed may see it again. It is 0 on the initial start.
 	hideUntil uint64
 }
 
@@ -49,13 +49,12 @@ func (f raftDeps) withDisk(d *disk) raftDeps {
 	return f
 }
 
-// initCluster returns the cluster's ID, or "" if it is not known yet. If mint is set and the
-// log is empty (last is 0), it creates an ID and bootstraps raft with this server alone.
-// inState is the ID in the replicated state, or "". If seeded is set, installSeed does the
-// bootstrap later.
+// initCluster returns the cluster's ID, or "" if it is not known yet. If mint is set and the log is
+// empty (last is 0), it creates an ID and bootstraps raft with only this server. inState is the ID
+// in the replicated state, or "". If seeded is set, the bootstrap is left to installSeed.
 //
-// An interruption at any point is resumed at the next start: the ID is on disk before raft is
-// bootstrapped, and a term without an entry or a vote is left by an interrupted bootstrap.
+// If initCluster is interrupted, the next start resumes it: the ID is on disk before raft is
+// bootstrapped, and a stored term without a log entry or a vote indicates an interrupted bootstrap.
 func (f raftDeps) initCluster(inState string, mint, seeded bool, last uint64) (string, error) {
 	id, err := f.resolveClusterID(inState, mint)
 	if err != nil || !mint || last > 0 {
@@ -81,13 +80,13 @@ func (f raftDeps) initCluster(inState string, mint, seeded bool, last uint64) (s
 	return id, nil
 }
 
-// alone returns the configuration in which this server is the only one.
+// alone returns a raft configuration that contains only this server.
 func (f raftDeps) alone() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: f.rc.LocalID, Address: f.transport.LocalAddr()}}}
 }
 
-// resolveClusterID returns the ID from the state or the file, and writes the file if it is
-// missing. Without either and with mint it creates an ID.
+// resolveClusterID returns the ID from the state or the cluster file, writing the file if it is
+// missing. If neither has an ID and mint is set, it generates one.
 func (f raftDeps) resolveClusterID(id string, mint bool) (string, error) {
 	if f.disk == nil {
 		if id == "" && mint {

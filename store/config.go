@@ -16,13 +16,13 @@ type Config struct {
 	NodeID string
 	// DataDir is the agent's data directory; "" keeps everything in memory.
 	DataDir string
-	// Bootstrap lets this server bootstrap a cluster of its own.
+	// Bootstrap lets this server start a new cluster by itself.
 	Bootstrap bool
-	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect).
-	// With 0 this server waits until a leader adds it, unless Bootstrap is set.
+	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect). If it
+	// is 0 and Bootstrap is false, this server waits for a leader to add it.
 	Expect int
-	// Restore is the path of an archive. A cluster that this server bootstraps begins with its
-	// state (see seed.go); optional.
+	// Restore is the optional path of an archive that provides the initial state if this server
+	// bootstraps a cluster; see seed.go.
 	Restore string
 	// Multiplier scales raft's timeouts (performance.raft_multiplier); 1 allows for round trips
 	// of up to 200 ms between servers.
@@ -32,42 +32,40 @@ type Config struct {
 	SnapshotThreshold uint64
 	// SnapshotInterval is how often raft checks the threshold (raft_snapshot_interval).
 	SnapshotInterval time.Duration
-	// TrailingLogs is the number of entries that are kept before a snapshot, for followers that
-	// lag (raft_trailing_logs).
+	// TrailingLogs is the number of log entries retained after taking a snapshot, so that lagging
+	// followers can catch up (raft_trailing_logs).
 	TrailingLogs uint64
-	// Autopilot applies while the replicated state has no configuration of autopilot.
+	// Autopilot is used until the replicated state contains an autopilot configuration.
 	Autopilot catalog.Autopilot
 
 	slowElection bool                  // for tests: a single server waits for its election timeout
-	segmentSize  int                   // of the log's files; small in tests
-	faults       func(op string) error // for tests: called before each write with its kind, and may return an error
+	segmentSize  int                   // size of a log segment file; tests use a small value
+	faults       func(op string) error // for tests: called before each write to inject an error
 }
 
 const (
-	// Timeouts at multiplier 1: a lost leader is replaced in about 1.2 s, and with a round trip
-	// of 200 ms between servers three heartbeats still fit into the timeout.
+	// heartbeatTimeout applies at multiplier 1. A lost leader is replaced in about 1.2 s, and three
+	// heartbeats fit in the timeout even with a 200 ms round trip between servers.
 	heartbeatTimeout = 750 * time.Millisecond
-	// leaseTimeout is how long a leader stays leader without an answer from a majority. No read
-	// relies on it. It is longer than the 600 ms for which TCP is silent when a segment is lost
-	// twice, so that packet loss replaces fewer leaders. It must be below the heartbeat
-	// timeout, as raft and checkContact require.
+	// leaseTimeout is how long a leader keeps its role without hearing from a majority. Reads do not
+	// rely on it. It exceeds the 600 ms that TCP stalls when a segment is lost twice, so that packet
+	// loss causes fewer elections. raft and checkContact require it to be below heartbeatTimeout.
 	leaseTimeout = 700 * time.Millisecond
 	// commitTimeout is how soon followers learn that an entry is committed if no other entry
-	// follows; raft takes up to twice as long. Their views, and so their DNS answers, wait for
-	// it. Sending an empty message to each follower at this rate costs the leader a few
-	// hundredths of a core.
+	// follows; raft takes up to twice this long. It delays the followers' views, and so their DNS
+	// answers. Sending each follower an empty message at this rate costs the leader a few percent
+	// of a core.
 	commitTimeout = 6 * time.Millisecond
-	// foreignTimeout bounds the request that asks a new server for its cluster. It allows for a
-	// WAN round trip and a busy machine.
+	// foreignTimeout bounds the request for a new server's cluster ID. It allows for a WAN round
+	// trip and a busy machine.
 	foreignTimeout = time.Second
 	// maxMultiplier is Consul's upper bound of performance.raft_multiplier.
 	maxMultiplier = 10
 	// maxAppendEntries is the number of entries that raft sends and applies at once.
 	maxAppendEntries = 64
-	// segmentSize is the preallocated size of the log's files, raft-wal's own default.
+	// segmentSize is the preallocated size of a log segment file. It matches raft-wal's default.
 	segmentSize = 64 << 20
-	// cachedEntries is the number of newest log entries that stay in memory for followers and
-	// for the FSM.
+	// cachedEntries is the number of recent log entries cached in memory for followers and the FSM.
 	cachedEntries = 512
 )
 
@@ -76,7 +74,7 @@ func DefaultConfig() Config {
 	return Config{Autopilot: defaultAutopilot(), Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240}
 }
 
-// Validate returns all errors of the configuration, joined.
+// Validate checks the configuration and returns all problems as one joined error.
 func (c Config) Validate() error {
 	var errs []error
 	if c.NodeID == "" {
@@ -100,7 +98,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// minVoters returns the number of voters below which autopilot removes none.
+// minVoters returns the minimum number of voters that autopilot must keep.
 func (c Config) minVoters() int {
 	if c.Bootstrap {
 		return 1
@@ -117,8 +115,8 @@ func (c Config) raft() *raft.Config {
 	rc.LeaderLeaseTimeout = m * leaseTimeout
 	rc.CommitTimeout = commitTimeout
 	rc.MaxAppendEntries = maxAppendEntries
-	// raft writes waiting entries to disk together in either case. With a buffered
-	// channel it would drop those in the buffer when it shuts down.
+	// raft batches disk writes with or without this option. With it, entries still in the channel's
+	// buffer would be dropped at shutdown.
 	rc.BatchApplyCh = false
 	rc.SnapshotThreshold = c.SnapshotThreshold
 	rc.SnapshotInterval = c.SnapshotInterval

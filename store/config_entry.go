@@ -7,8 +7,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// ChangeConfig writes or deletes a config entry. done is false if the condition of a CAS was
-// not met.
+// ChangeConfig writes or deletes a config entry. done is false if a check-and-set condition failed.
 func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool, err error) {
 	r, _, err := s.apply(ctx, fsm.TypeConfig, c)
 	if err != nil {

@@ -38,7 +38,7 @@ type disk struct {
 	snaps *disklog.Snapshots
 }
 
-// open opens, verifies and replays the files.
+// open locks the directory, then verifies the files and replays them into the state.
 func (d *disk) open(ctx context.Context) (r replayed, err error) {
 	if err := durable.MkdirAll(filepath.Dir(d.dir)); err != nil {
 		return r, fmt.Errorf("could not create the data directory %s: %w", filepath.Dir(d.dir), err)
@@ -65,7 +65,7 @@ func (d *disk) open(ctx context.Context) (r replayed, err error) {
 	if d.snaps, err = disklog.OpenSnapshots(filepath.Join(d.dir, "snapshots"), d.logger.Named("snapshot")); err != nil {
 		return r, err
 	}
-	d.state.HoldFeed() // nothing reads yet, and one batch at the end is much faster
+	d.state.HoldFeed() // there are no readers yet, and one batch at the end is much faster
 	r, err = d.replay(ctx, known)
 	d.state.ReleaseFeed()
 	if err != nil {
@@ -91,9 +91,9 @@ func (d *disk) closeLog() error {
 	return log.Close()
 }
 
-// checkMember refuses the data directory of a former single server with another node ID,
-// because this server would wait for its leader forever. A server that left or was removed also
-// finds one other server in its log. It may start, and the leader adds it again.
+// checkMember rejects a data directory that belonged to a single-server cluster under another node
+// ID, because this server would wait for a leader forever. A server that left or was removed may
+// also find just one other server in its log; it is allowed to start, and the leader adds it back.
 func (d *disk) checkMember(r replayed, own raft.ServerAddress) error {
 	if len(r.config.Servers) == 0 || slices.ContainsFunc(r.config.Servers, func(sv raft.Server) bool { return sv.ID == d.nodeID }) {
 		return nil

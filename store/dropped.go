@@ -2,21 +2,20 @@ package store
 
 import "go.uber.org/zap"
 
-// Raft never replaces a committed entry, with one exception: servers that were given up in a
-// recovery (peers.json) return, commit writes among themselves, and then meet the recovered
-// cluster.
+// Raft never replaces a committed entry, with one exception: servers that were excluded by a recovery
+// (peers.json) may come back, commit writes among themselves, and then rejoin the recovered cluster.
 
-// warnDropped logs that the leader has replaced committed entries of this server.
+// warnDropped logs that the leader has overwritten entries that this server had committed.
 func (s *Store) warnDropped(first, last uint64) {
 	if s.node.Load() == nil {
-		return // the recovery itself reads its snapshot again
+		return // raft is not running: a recovery is rereading its own snapshot
 	}
 	s.logger.Warn("this server drops committed log entries that its leader does not have: the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",
 		zap.Uint64("first", first), zap.Uint64("last", last))
 }
 
-// onTruncated handles committed entries that raft has deleted from the log. They are still in
-// the state, so the server copies that of the others.
+// onTruncated is called when raft deletes committed entries from the log. Their effects remain in the
+// state, so the server discards its state and refetches it.
 func (s *Store) onTruncated(first, last uint64) {
 	s.warnDropped(first, last)
 	s.comparer.Discard(first)

@@ -7,18 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// staggerFraction of the heartbeat timeout separates the candidacies of the followers. That is
-// about 107 ms, more than a message takes between servers with a round trip of 200 ms.
+// staggerFraction divides the heartbeat timeout to give the delay between followers' candidacies:
+// about 107 ms, which exceeds the one-way latency of a link with a 200 ms round trip.
 const staggerFraction = 7
 
-// expediteElection makes followers detect a dead leader as soon as the heartbeat timeout
-// permits. raft checks its last contact only at intervals of 0.75 to 1.5 s, so it notices the
-// timeout (0.75 s) up to that much later, and a follower refuses pre-votes until it has noticed
-// itself. Here each follower checks right after the timeout, one after the other in the order
-// of their IDs: the one that completes a majority is elected, and no two become candidates at
-// the same moment, which would split the votes.
+// expediteElection makes followers detect a dead leader as soon as the heartbeat timeout (0.75 s)
+// permits. By itself, raft checks its last contact only every 0.75 to 1.5 s, so it can notice the
+// timeout that much later, and a follower rejects pre-votes until it has noticed. Here the followers
+// check right after the timeout, staggered in ID order. The follower that completes a majority is
+// elected, and no two become candidates at once, which would split the vote.
 //
-// No guarantee is weakened: raft itself does the check and the election, by its own rules.
+// This weakens no guarantee: raft still performs the check and the election under its own rules.
 func (s *Store) expediteElection(n *node, timeout time.Duration) {
 	for {
 		if term, changed := s.leadership.established(); term != 0 {
@@ -36,7 +35,7 @@ func (s *Store) expediteElection(n *node, timeout time.Duration) {
 		left := max(due-time.Since(n.LastContact()), 0)
 		switch {
 		case !follows:
-			left = timeout // a follower hears of its leader first, so its check is due later than this
+			left = timeout // no check is due until a full timeout after hearing from a leader
 		case left == 0:
 			checkContact(n, timeout)
 			left = timeout / staggerFraction
@@ -51,7 +50,7 @@ func (s *Store) expediteElection(n *node, timeout time.Duration) {
 	}
 }
 
-// stagger returns how much later than the first follower this one checks.
+// stagger returns this follower's extra delay before checking, based on its position in ID order.
 func stagger(n *node, timeout time.Duration, self raft.ServerID) time.Duration {
 	f := n.GetConfiguration() // answered from memory
 	if f.Error() != nil {
@@ -68,14 +67,14 @@ func stagger(n *node, timeout time.Duration, self raft.ServerID) time.Duration {
 	return timeout / staggerFraction * time.Duration(max(slices.Index(ids, self), 0))
 }
 
-// checkContact makes raft check its last contact now. raft does so when its heartbeat timeout
-// is reduced.
+// checkContact forces raft to check its last contact with the leader now. It briefly lowers the
+// heartbeat timeout, which triggers that check.
 func checkContact(n *node, timeout time.Duration) {
 	c := n.ReloadableConfig()
 	c.HeartbeatTimeout = timeout - time.Millisecond
 	if n.ReloadConfig(c) != nil {
-		return // raft checks at its own time
+		return // raft will check on its own schedule
 	}
 	c.HeartbeatTimeout = timeout
-	_ = n.ReloadConfig(c) // was valid before
+	_ = n.ReloadConfig(c) // restores a configuration known to be valid
 }

@@ -24,17 +24,17 @@ func (s *Store) ChangeKey(ctx context.Context, op *kv.KeyOp) (done bool, err err
 }
 
 const (
-	// treeBatch is the number of keys that one log entry deletes; larger trees take several. It
-	// delays other writes by a few milliseconds. From about 1,000 changes on, memdb compares
+	// treeBatch is the number of keys deleted per log entry; larger trees need several entries. One
+	// batch delays other writes by a few milliseconds. Above about 1,000 changes, memdb compares
 	// whole tables to find the watchers to wake, which takes five times as long.
 	treeBatch = 512
-	// treeBytes bounds the total length of the names in such an entry.
+	// treeBytes limits the total length of the keys in one batch.
 	treeBytes = 1 << 20
 )
 
-// DeleteTree deletes all keys with a prefix. A tree of more than treeBatch keys is deleted in
-// batches, sorted by name, each with a context of its own from bounded. After an error the
-// remaining keys stay.
+// DeleteTree deletes all keys with the given prefix. A tree of more than treeBatch keys is deleted
+// in batches, in key order, calling bounded to get each batch's context. On error, the remaining
+// keys are left in place.
 func (s *Store) DeleteTree(ctx context.Context, prefix string, bounded func(context.Context) (context.Context, context.CancelFunc)) error {
 	apply := func(do func(context.Context) error) error {
 		ctx, cancel := bounded(ctx)
@@ -63,13 +63,13 @@ func (s *Store) DeleteTree(ctx context.Context, prefix string, bounded func(cont
 	})
 }
 
-// CreateSession creates a session.
+// CreateSession stores a new session through the raft log.
 func (s *Store) CreateSession(ctx context.Context, session *kv.Session) error {
 	_, _, err := Apply(ctx, s, fsm.TypeSession, &fsm.ChangeSession{Create: session})
 	return err
 }
 
-// DestroySessions ends sessions, and ignores unknown ones.
+// DestroySessions destroys the sessions with the given IDs. Unknown IDs are ignored.
 func (s *Store) DestroySessions(ctx context.Context, ids ...string) error {
 	_, _, err := Apply(ctx, s, fsm.TypeSession, &fsm.ChangeSession{Destroy: ids})
 	return err
@@ -88,7 +88,7 @@ func (s *Store) Transact(ctx context.Context, ops []kv.Op) ([]kv.Result, error) 
 	return results, nil
 }
 
-// Cleanup ends lock delays, and deletes the tombstones up to an index.
+// Cleanup removes the given lock delays and prunes tombstones up to the given index.
 func (s *Store) Cleanup(ctx context.Context, delays []state.LockDelay, tombstones uint64) error {
 	_, _, err := Apply(ctx, s, fsm.TypeCleanup, &fsm.Cleanup{Delays: delays, Tombstones: tombstones})
 	return err

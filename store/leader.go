@@ -16,19 +16,19 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// errLeadershipLost is the cause with which a leadership context ends.
+// errLeadershipLost is the cancellation cause of a leadership context.
 var errLeadershipLost = errors.New("this server has lost the leadership of the cluster")
 
-// leadership tracks whether this server leads, and runs the duties of the leader.
+// leadership tracks whether this server is the leader, and runs the leader's tasks while it is.
 type leadership struct {
 	s *Store
 
 	mu        sync.Mutex
 	clusterID string // written to the state by the first leader
 	duties    []func(context.Context)
-	term      uint64        // in which this server leads with everything committed applied; 0 if it does not
+	term      uint64        // term in which this server is the established leader, or 0
 	changed   chan struct{} // closed and replaced when term changes
-	caughtUp  chan struct{} // closed once this server has led, or has caught up with its leader
+	caughtUp  chan struct{} // closed when this server first becomes leader or catches up with one
 	once      sync.Once
 }
 
@@ -45,7 +45,7 @@ func (l *leadership) setClusterID(id string) {
 	l.clusterID = id
 }
 
-// set records the term in which this server is established as leader; 0 if it is not.
+// set records the term in which this server is the established leader, or 0 for none.
 func (l *leadership) set(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,8 +54,8 @@ func (l *leadership) set(term uint64) {
 	l.changed = make(chan struct{})
 }
 
-// established returns the term in which this server leads with everything applied that former
-// leaders committed, or 0. changed is closed when the term changes.
+// established returns the current term if this server is the leader and has applied all entries
+// committed by previous leaders, and 0 otherwise. The channel is closed when that result changes.
 func (l *leadership) established() (term uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,24 +63,24 @@ func (l *leadership) established() (term uint64, changed <-chan struct{}) {
 }
 
 const (
-	// barrierWarning is the time after which a leader logs that it cannot begin its duties.
+	// barrierWarning is how long a new leader may take to establish itself before it logs a warning.
 	barrierWarning = 10 * time.Second
-	// retryPause is the pause between attempts at operations of the leader.
+	// retryPause is the delay between retries of a leader operation.
 	retryPause = 100 * time.Millisecond
 )
 
-// RunLeader registers a function that runs while this server leads. It starts once everything
-// that former leaders committed is applied, and its context ends with the leadership. The
-// duties of the next leadership start only when those of the last one have returned. RunLeader
-// must be called before Open.
+// RunLeader registers a function to run whenever this server is the leader. The function starts once
+// all entries committed by previous leaders are applied, and its context is cancelled when leadership
+// is lost. A new term's functions start only after the previous term's have returned. RunLeader must
+// be called before Open.
 func (s *Store) RunLeader(duty func(context.Context)) {
 	s.leadership.mu.Lock()
 	defer s.leadership.mu.Unlock()
 	s.leadership.duties = append(s.leadership.duties, duty)
 }
 
-// watch follows the changes of leadership until the store closes or raft is replaced. While the
-// gate is shut this server does not lead, whatever raft reports.
+// watch tracks leadership changes until the store closes or raft is replaced. While the gate is shut,
+// this server does not act as leader, regardless of what raft reports.
 func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation, gone <-chan struct{}) {
 	ended := make(chan struct{}) // closed when the last term's duties have returned
 	close(ended)
@@ -154,8 +154,8 @@ func (l *leadership) serve(ctx context.Context) {
 	wg.Wait()
 }
 
-// establish waits until everything committed so far is applied, and writes what a new leader
-// has to write. It returns false if the leadership ended before.
+// establish waits until all committed entries are applied, and then makes a new leader's initial
+// writes. ok is false if leadership is lost first.
 func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	warn := time.AfterFunc(barrierWarning, func() {
 		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied; check its disk and its connections to the other servers", zap.Duration("for", barrierWarning))
@@ -166,7 +166,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 		term := n.CurrentTerm()
 		err := l.s.await(ctx, n.Barrier(0))
 		if err == nil && n.CurrentTerm() != term {
-			err = errLeadershipLost // and won again, so the barrier may belong to the former term
+			err = errLeadershipLost // lost and regained, so the barrier may belong to the earlier term
 		}
 		if err == nil {
 			err = l.writeClusterInfo(ctx)
@@ -212,8 +212,8 @@ func (l *leadership) writeClusterInfo(ctx context.Context) error {
 	return nil
 }
 
-// Ready waits until this server has led, or has caught up with its leader, once. By then
-// everything is applied that was committed when it started.
+// Ready waits until this server first becomes leader or catches up with the leader. By then, all
+// entries that were committed before the server started have been applied.
 func (s *Store) Ready(ctx context.Context) error {
 	tick := time.NewTicker(retryPause / 4) // raft does not signal the progress of a follower
 	defer tick.Stop()
@@ -233,13 +233,13 @@ func (s *Store) Ready(ctx context.Context) error {
 	}
 }
 
-// IsLeader reports whether this server believes that it leads.
+// IsLeader reports whether this server believes it is the leader.
 func (s *Store) IsLeader() bool {
 	n := s.node.Load()
 	return n != nil && n.State() == raft.Leader && !s.gate.IsShut()
 }
 
-// leaderAddress returns the leader that this server knows, or "".
+// leaderAddress returns the leader's address and ID, or empty strings if no leader is known.
 func (s *Store) leaderAddress() (addr, id string) {
 	n := s.node.Load()
 	if n == nil {
@@ -274,7 +274,7 @@ func (s *Store) Peers() ([]string, error) {
 	return peers, nil
 }
 
-// LastContact returns the time since the last message of the leader; 0 on the leader.
+// LastContact returns the time since this server last heard from the leader, or 0 on the leader.
 func (s *Store) LastContact() time.Duration {
 	n := s.node.Load()
 	if n == nil || s.IsLeader() {
@@ -297,7 +297,7 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	return fault.Newf(fault.Unavailable, "this server is shutting down before it has applied the requested raft index; use another server")
 }
 
-// Stats returns raft's statistics by the names that Consul gives them.
+// Stats returns raft's statistics under the keys that Consul uses.
 func (s *Store) Stats() map[string]string {
 	stats := map[string]string{}
 	if n := s.node.Load(); n != nil {
@@ -307,9 +307,9 @@ func (s *Store) Stats() map[string]string {
 	return stats
 }
 
-// VerifyLeader makes a following read of the state linearizable: it returns nil once a majority
-// has confirmed that this server still leads, and every write that was acknowledged before the
-// call is applied. Concurrent calls share a round.
+// VerifyLeader makes a subsequent read of the state linearizable. It returns nil once a majority has
+// confirmed that this server is still the leader, and every write acknowledged before the call has
+// been applied. Concurrent calls share one confirmation round.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	for {
 		term, changed := s.leadership.established()
@@ -337,8 +337,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// rounds lets all reads that arrive during one round of confirmation share the next one. A
-// round that began before a read proves nothing for it.
+// rounds batches leadership confirmations. Reads that arrive during a round all wait for the next
+// one, because a round that began before a read cannot make that read linearizable.
 type rounds struct {
 	mu      sync.Mutex
 	running bool
@@ -386,10 +386,9 @@ func (r *rounds) run(s *Store) {
 	}
 }
 
-// confirmLeadership runs one round. It reads the commit index before it asks the majority,
-// which then confirms that no other server can have committed an entry since. Both must happen
-// in one term in which this server is established, because otherwise the commit index may be
-// outdated.
+// confirmLeadership runs one confirmation round. It first reads the commit index and then contacts a
+// majority, which proves that no other server has committed an entry in the meantime. Both steps must
+// happen in the same term, with this server as established leader, or the commit index may be stale.
 func (s *Store) confirmLeadership() error {
 	n := s.node.Load()
 	term, _ := s.leadership.established()
@@ -399,7 +398,7 @@ func (s *Store) confirmLeadership() error {
 	}
 	if err := s.await(s.ctx, n.VerifyLeader()); err != nil {
 		if err = s.classify(err); errors.Is(err, fault.Unknown) {
-			return s.notLeader() // an unknown outcome means nothing for a read
+			return s.notLeader() // a read has no side effects, so its outcome is never unknown
 		}
 		return err
 	}
@@ -412,12 +411,12 @@ func (s *Store) confirmLeadership() error {
 	return nil
 }
 
-// awaitMajority waits until a majority has accepted heartbeats that were sent at since or later.
-// It returns false when this server no longer leads in term. raft's VerifyLeader starts these
-// heartbeats, but also counts servers without a vote, and answers to earlier messages, which a
-// leader that was paused finds in its sockets.
+// awaitMajority waits until a majority has acknowledged heartbeats sent no earlier than the given
+// time. It returns false if this server is no longer the leader for term. raft's VerifyLeader
+// triggers these heartbeats but is not sufficient: it also counts non-voters, and replies to
+// earlier messages, which a paused leader finds in its socket buffers on resuming.
 func (s *Store) awaitMajority(term uint64, since time.Time) bool {
-	const recheck = 20 * time.Millisecond // of the leadership, which ends within leaseTimeout
+	const recheck = 20 * time.Millisecond // polls for loss of leadership, which takes at most leaseTimeout
 	for n := s.node.Load(); n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {
 		if f := n.GetConfiguration(); f.Error() == nil && s.lease.confirmed(f.Configuration().Servers, term, since) {
 			return true

@@ -12,57 +12,55 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// Timers of the leader's lease at multiplier 1. They are shorter than the heartbeat
-// timeout, so that they delay no election.
+// Leader lease durations at multiplier 1. They are shorter than the heartbeat timeout, so that they
+// never delay an election.
 const (
-	// leaseTime is how long no other server can be elected after a heartbeat was sent that a
-	// majority has answered.
+	// leaseTime is how long the lease lasts, measured from the sending of a heartbeat that a majority
+	// acknowledged. No other server can be elected during this time.
 	leaseTime = 650 * time.Millisecond
-	// promiseTime is how long a follower supports no candidate after it has received a message
-	// of its leader. The difference to leaseTime allows for clocks that run at different
-	// speeds.
+	// promiseTime is how long a follower withholds its vote after hearing from its leader. The margin
+	// over leaseTime allows for clock drift.
 	promiseTime = 700 * time.Millisecond
 )
 
-// lease lets a leader answer reads without asking the other servers whether it still leads
-// (Raft dissertation, section 6.4.1). It has two sides.
+// lease lets a leader answer reads without confirming its leadership with the other servers (Raft
+// dissertation, section 6.4.1). Both followers and the leader play a part.
 //
-// A follower promises: for promiseTime after it has received a message of the leader, or has
-// started, it grants no vote and requests none. raft also refuses votes while it knows a
-// leader, but it handles heartbeats outside its main loop, and a restarted server no longer
-// knows its leader.
+// A follower promises not to grant or request votes for promiseTime after it hears from the leader or
+// starts up. raft also refuses votes while it knows of a leader, but that is not enough: it handles
+// heartbeats outside its main loop, and a restarted server has forgotten its leader.
 //
-// A leader counts from when it SENT the last heartbeat that a majority has answered, because
-// the promise began when the heartbeat arrived, and the reply may be late. A new leader needs a
-// vote from that majority.
+// The leader measures its lease from when it SENT the last heartbeat that a majority acknowledged,
+// because the promise began when the heartbeat arrived, and the reply may be late. Any new leader
+// needs a vote from that majority.
 //
-// Changes of the configuration need no special handling: a majority of the next configuration
-// shares a server with the current one, and a candidate that has the one after that has
-// received it from the leader, and is bound by its promise.
+// Configuration changes need no special handling. A majority of the next configuration overlaps a
+// majority of the current one. A candidate with a still later configuration received it from the
+// leader, and so is bound by its own promise.
 type lease struct {
 	s        *Store
 	length   time.Duration
 	promise  time.Duration
-	promised atomic.Int64 // nanoseconds since epoch until which this server supports no candidate
-	epoch    time.Time    // basis of promised, for the monotonic clock
+	promised atomic.Int64 // end of this server's promise, in nanoseconds since l.epoch
+	epoch    time.Time    // monotonic reference time for promised
 
 	mu      sync.Mutex
-	term    uint64                      // in which the heartbeats of sent were answered
-	sent    map[raft.ServerID]time.Time // when the last answered heartbeat was sent
-	revoked bool                        // there is no further lease in term
+	term    uint64                      // term that sent and revoked refer to
+	sent    map[raft.ServerID]time.Time // send time of each follower's last acknowledged heartbeat
+	revoked bool                        // no more leases may be taken in this term
 	current atomic.Pointer[leaseEnd]
 
-	answered chan struct{} // signals a change of sent; has room for one
+	answered chan struct{} // signalled when sent changes; capacity 1
 }
 
-// leaseEnd is a lease in a term.
+// leaseEnd records the term and expiry time of a lease.
 type leaseEnd struct {
 	term  uint64
 	until time.Time
 }
 
-// valid compares both clocks: the monotonic one stops while the machine is suspended, and the
-// wall clock may be set back.
+// valid reports whether the lease is unexpired by both the monotonic clock, which stops while the
+// machine is suspended, and the wall clock, which may be set back.
 func (e *leaseEnd) valid(now time.Time) bool {
 	return now.Before(e.until) && now.Round(0).Before(e.until.Round(0))
 }
@@ -74,7 +72,7 @@ func newLease(s *Store) *lease {
 	return &lease{s: s, length: m * leaseTime, promise: m * promiseTime, epoch: time.Now(), answered: make(chan struct{}, 1)}
 }
 
-// extendPromise makes this server support no other candidate for promiseTime from now.
+// extendPromise makes this server withhold its vote for promiseTime from now.
 func (l *lease) extendPromise() {
 	until := int64(time.Since(l.epoch) + l.promise)
 	for {
@@ -85,7 +83,7 @@ func (l *lease) extendPromise() {
 	}
 }
 
-// promiseLeft returns how long the promise still lasts. It is not positive after its end.
+// promiseLeft returns the time until the promise expires, which is zero or negative once it has.
 func (l *lease) promiseLeft() time.Duration {
 	return time.Duration(l.promised.Load()) - time.Since(l.epoch)
 }
@@ -111,12 +109,11 @@ func (l *lease) CheckCandidacy() error {
 	return nil
 }
 
-// handleVote passes a vote request to raft once the promise of a restarted server is over. It
-// withholds a vote that raft has granted against a promise, so that the candidate never gets
-// it.
+// handleVote passes a vote request to raft; a restarted server first waits for its startup promise to
+// expire. If raft grants a vote that would break a promise, the candidate receives an error instead.
 func (l *lease) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	if in, ok := call.Command.(*raft.RequestVoteRequest); ok && in.LeadershipTransfer {
-		hand(call) // the leader has revoked its lease before
+		hand(call) // the leader has already revoked its lease
 		return
 	}
 	if _, ok := call.Command.(*raft.TimeoutNowRequest); ok {
@@ -165,15 +162,15 @@ func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 	}
 }
 
-// enter forgets the answers of earlier terms. mu is held.
+// enter advances to term if it is newer, discarding earlier acknowledgements. mu must be held.
 func (l *lease) enter(term uint64) {
 	if term > l.term {
 		l.term, l.sent, l.revoked = term, map[raft.ServerID]time.Time{}, false
 	}
 }
 
-// confirmed reports whether a majority of the voters has accepted heartbeats that this server
-// has sent in a term, at since or later.
+// confirmed reports whether a majority of voters has acknowledged heartbeats that this server sent in
+// the given term, no earlier than the given time.
 func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -190,8 +187,8 @@ func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) b
 	return accepted > voters/2
 }
 
-// quorumSent returns when the latest heartbeats were sent that a majority, including the leader
-// itself, has answered. known are the other voters that keep the promise.
+// quorumSent returns the latest heartbeat send time acknowledged by a majority, counting the leader,
+// or the zero time. Only the followers listed in known, which support leases, are counted.
 func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.ServerID) time.Time {
 	var times []time.Time
 	for _, id := range known {
@@ -199,7 +196,7 @@ func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.Serve
 			times = append(times, t)
 		}
 	}
-	others := voters / 2 // together with the leader a majority
+	others := voters / 2 // followers needed to form a majority with the leader
 	if others == 0 || len(times) < others {
 		return time.Time{}
 	}
@@ -207,8 +204,8 @@ func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.Serve
 	return times[others-1]
 }
 
-// voters returns the number of voters, and the IDs of the others that keep the promise by their
-// version.
+// voters returns the total number of voters, and the IDs of the other voters whose release supports
+// leases.
 func (l *lease) voters() (all int, known []raft.ServerID) {
 	n := l.s.node.Load()
 	if n == nil {
@@ -247,8 +244,8 @@ func (l *lease) Revoke() {
 	l.current.Store(nil)
 }
 
-// holds reports whether no other server can have been elected until now, and everything that
-// former leaders committed is applied here. In that case a read of the state before the call is
+// holds reports whether the lease is in effect: no other server can have been elected yet, and all
+// entries committed by previous leaders are applied. If so, a read made before the call is
 // linearizable.
 func (l *lease) holds() bool {
 	term, _ := l.s.leadership.established()

@@ -13,8 +13,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// Members has the operations on the servers of the raft cluster. Only the leader can change
-// them; Servers and Stats work on every server.
+// Members inspects and changes the raft cluster's membership. Changes work only on the leader;
+// Servers and Stats work on every server.
 type Members struct{ s *Store }
 
 // Servers returns the servers of the raft cluster, and the index of the log entry that last
@@ -31,8 +31,8 @@ func (m Members) Servers(ctx context.Context) (index uint64, servers []raft.Serv
 	return f.Index(), f.Configuration().Servers, nil
 }
 
-// Configuration returns the servers in the form of the HTTP API, with node names from the
-// gossip pool.
+// Configuration returns the raft servers in the HTTP API's format, with node names from the gossip
+// pool.
 func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply, error) {
 	index, servers, err := m.Servers(ctx)
 	if err != nil {
@@ -109,9 +109,9 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 	return m.awaitChange(ctx, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
 }
 
-// checkForeign asks a new server for its cluster, because the gossip pool may be outdated. A
-// server that does not answer is not added: it would count for the quorum without replicating
-// anything.
+// checkForeign returns an error if a new server belongs to another cluster. It asks the server
+// directly, because gossip may be out of date. An unresponsive server is rejected too: it would
+// count towards the quorum without replicating anything.
 func (m Members) checkForeign(ctx context.Context, id string) error {
 	if m.s.deps.Peers == nil || id == m.s.cfg.NodeID {
 		return nil
@@ -134,7 +134,7 @@ func (s *Store) isForeign(cluster string) bool {
 	return cluster != "" && ours != "" && cluster != ours
 }
 
-// isGone reports whether the gossip pool has no living server with this ID.
+// isGone reports whether the gossip pool has no live server with the given ID.
 func (m Members) isGone(id string) bool {
 	return !slices.ContainsFunc(m.s.deps.pool(), func(c Candidate) bool { return c.ID == id && c.Status == "alive" })
 }
@@ -153,8 +153,8 @@ func (m Members) RemoveServer(ctx context.Context, id string) error {
 	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
 }
 
-// RemoveForeign removes a server that belongs to another cluster. It leaves a voter for an
-// operator to decide about, because that one was part of this cluster when it got its vote.
+// RemoveForeign removes a non-voter that belongs to another cluster. Voters are left for an
+// operator to handle, because they did belong to this cluster when they were promoted.
 func (m Members) RemoveForeign(ctx context.Context, id string) error {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
@@ -168,7 +168,7 @@ func (m Members) RemoveForeign(ctx context.Context, id string) error {
 	return nil
 }
 
-// RemovePeer removes the server with an ID or, without one, an address.
+// RemovePeer removes the server with the given ID or, if id is empty, the given address.
 func (m Members) RemovePeer(ctx context.Context, id, addr string) error {
 	if id != "" {
 		return m.RemoveServer(ctx, id)
@@ -185,7 +185,7 @@ func (m Members) RemovePeer(ctx context.Context, id, addr string) error {
 	return fault.Newf(fault.NotFound, "address %q was not found in the Raft configuration", addr)
 }
 
-// DemoteServer makes a voter a non-voter.
+// DemoteServer demotes the server with the given ID to a non-voter.
 func (m Members) DemoteServer(ctx context.Context, id string) error {
 	n, _, err := m.requireLeader(ctx)
 	if err != nil {
@@ -194,7 +194,7 @@ func (m Members) DemoteServer(ctx context.Context, id string) error {
 	return m.awaitChange(ctx, n.DemoteVoter(raft.ServerID(id), 0, 0))
 }
 
-// PromoteServer makes a server a voter.
+// PromoteServer promotes the server with the given ID to a voter.
 func (m Members) PromoteServer(ctx context.Context, id string) error {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
@@ -208,8 +208,8 @@ func (m Members) PromoteServer(ctx context.Context, id string) error {
 	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
 }
 
-// TransferLeadership makes a server the leader; "" selects the one with the most complete log.
-// It returns when another server leads.
+// TransferLeadership hands leadership to the server with the given ID or, if id is empty, to the one
+// with the most complete log. It returns once another server has become leader.
 func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
@@ -230,14 +230,14 @@ func (m Members) TransferLeadership(ctx context.Context, id string) error {
 // transferInterval is how often awaitTransfer checks for the new leader.
 const transferInterval = 5 * time.Millisecond
 
-// awaitTransfer waits for the transfer. raft's future ends when the message to the new leader
-// is sent, so awaitTransfer also waits until this server follows a leader.
+// awaitTransfer waits for a leadership transfer to complete. raft's future resolves as soon as the
+// target has been notified, so awaitTransfer also waits until this server sees a new leader.
 func (m Members) awaitTransfer(ctx context.Context, n *node, f raft.Future) error {
 	if err := m.s.await(ctx, f); err != nil {
 		if fault.Of(err) != "" {
 			return err
 		}
-		return fault.With(fault.Unavailable, err) // raft's own texts, for example "cannot find peer"
+		return fault.With(fault.Unavailable, err) // keep raft's message, such as "cannot find peer"
 	}
 	tick := time.NewTicker(transferInterval)
 	defer tick.Stop()
@@ -255,8 +255,9 @@ func (m Members) awaitTransfer(ctx context.Context, n *node, f raft.Future) erro
 	}
 }
 
-// Leave removes this server from the cluster. A leader hands over first, so that the others
-// need no election timeout. removal asks the new leader to remove this server.
+// Leave removes this server from the cluster by calling removal, which must send the request to the
+// leader. If this server is the leader, it first transfers leadership, sparing the other servers an
+// election timeout.
 func (m Members) Leave(ctx context.Context, removal func(context.Context) error) error {
 	if m.s.IsLeader() {
 		_, servers, err := m.Servers(ctx)
@@ -264,7 +265,7 @@ func (m Members) Leave(ctx context.Context, removal func(context.Context) error)
 			return err
 		}
 		if len(servers) <= 1 {
-			return nil // the only server stays in its configuration, for the next start
+			return nil // a lone server stays in its configuration so that it can restart
 		}
 		if err := m.TransferLeadership(ctx, ""); err != nil {
 			return err
@@ -273,7 +274,7 @@ func (m Members) Leave(ctx context.Context, removal func(context.Context) error)
 	return removal(ctx)
 }
 
-// Stats returns the position of this server's log and its last contact to the leader.
+// Stats returns this server's log position and the time since it last heard from the leader.
 func (m Members) Stats() (*rpc.RaftStatsReply, error) {
 	n, err := m.s.running()
 	if err != nil {
@@ -286,7 +287,7 @@ func (m Members) Stats() (*rpc.RaftStatsReply, error) {
 	return out, nil
 }
 
-// requireLeader returns raft and its servers, or an error unless this server leads.
+// requireLeader returns the raft node and its servers, or an error if this server is not the leader.
 func (m Members) requireLeader(ctx context.Context) (*node, []raft.Server, error) {
 	n, err := m.s.running()
 	if err != nil {
@@ -307,9 +308,9 @@ func (m Members) awaitChange(ctx context.Context, f raft.Future) error {
 	return m.s.classify(err)
 }
 
-// awaitsFollower reports whether this server still leads in a term and replicates to a follower.
-// It returns false for a while after the start of a transfer: raft refuses writes until the
-// replication to the transfer's target has succeeded or failed.
+// awaitsFollower reports whether this server is still the leader for term and replicates to the given
+// follower. It returns false for a minute after a leadership transfer starts, because raft rejects
+// writes until replication to the transfer's target has succeeded or failed.
 func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
 	if began := s.lastTransfer.Load(); began != nil && time.Since(*began) < time.Minute {
 		return false

@@ -12,24 +12,22 @@ import (
 	"consul.internal/store/disklog"
 )
 
-// orphanInterval is how often a bootstrapped server without a cluster checks for another
-// cluster.
+// orphanInterval is how often a server with an unfinished bootstrap checks whether the other servers
+// have formed a different cluster.
 const orphanInterval = time.Second
 
-// watchOrphan handles a bootstrap that was interrupted: this server was cut off after it had
-// bootstrapped a cluster and before any server voted for it, and the others have bootstrapped
-// another cluster since. Without help it would request votes forever. It discards its own
-// cluster and joins the others.
+// watchOrphan recovers from an interrupted bootstrap: this server was cut off after bootstrapping a
+// cluster but before receiving any vote, and the other servers have since formed a different
+// cluster. Rather than request votes forever, it discards its own cluster and joins theirs.
 //
-// This loses no data. Let S be the set of servers of the interrupted bootstrap. Only its
-// coordinator bootstraps raft, so no other log had an entry of that cluster. A server with an
-// empty log never becomes a candidate, so only this server could ever lead the cluster, with
-// the votes of a majority of S. It never did, because a leader writes an entry of its own, and
-// this log ends with the bootstrap. It never will, because so many servers of S belong to
-// another cluster that the rest is no majority. A server that belongs to another cluster has a
-// log from there, cannot have voted here after it joined or pledged itself there (see
-// pledge.go), and refuses the messages of this cluster by its ID. Whatever this server had
-// promised to others became void when it pledged itself to S, and it has promised nothing
+// No data is lost. Let S be the servers in the interrupted bootstrap. Only the coordinator
+// bootstraps raft, so no other log has an entry from that cluster. A server with an empty log never
+// becomes a candidate, so only this server could ever be its leader, and only with votes from a
+// majority of S. It never was, because a new leader appends an entry, and this log ends with the
+// bootstrap entry. It never will be, because too many servers in S belong to another cluster for
+// the rest to form a majority. Such a server has the other cluster's log, cannot have voted here
+// after joining or pledging there (see pledge.go), and rejects messages with this cluster's ID.
+// This server's earlier promises became void when it pledged itself to S, and it has made none
 // since.
 func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 	tick := time.NewTicker(orphanInterval)
@@ -59,7 +57,7 @@ func (f *Bootstrapper) rivalCluster(ctx context.Context, n *node) string {
 	v := f.promise
 	f.release()
 	if v.Pledge == nil || v.Pledge.Ballot.By != f.s.cfg.NodeID || n.State() == raft.Leader {
-		return "" // this server did not bootstrap, it received the entry
+		return "" // this server was not the coordinator; it only received the entry
 	}
 	rival := false // ask the servers only if the gossip pool shows another cluster
 	for _, c := range f.s.deps.Pool() {
@@ -76,8 +74,8 @@ func (f *Bootstrapper) rivalCluster(ctx context.Context, n *node) string {
 	return majorityElsewhere(*v.Pledge, f.askAll(ctx, ids, &rpc.PledgeRequest{}))
 }
 
-// majorityElsewhere returns the ID of another cluster to which so many servers of p belong that
-// the others are no majority, or "".
+// majorityElsewhere returns the ID of another cluster if so many of p's servers have joined it that
+// the rest cannot form a majority. Otherwise it returns "".
 func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string {
 	gone, other := 0, ""
 	for _, m := range p.Set {

@@ -23,8 +23,9 @@ import (
 const (
 	peersFile = "peers.json"
 	peersInfo = "peers.info"
-	// recoveryTerms is the number of terms that a recovery skips. Lost servers that return may hold
-	// elections of their own, and raft takes entries with equal index and term for equal.
+	// recoveryTerms is the number of terms that a recovery skips. Lost servers that come back may
+	// hold their own elections, and raft assumes that entries with the same index and term are
+	// identical.
 	recoveryTerms = 1000
 )
 
@@ -171,17 +172,17 @@ type savedMembers struct {
 	Self      string `json:",omitempty"`
 	ClusterID string
 	Servers   []raft.Server
-	// Names has the last known node names, for Recovery.
+	// Names maps each server to its last known node name, for use by Recovery.
 	Names map[raft.ServerID]string `json:",omitempty"`
 }
 
 const (
 	membersFile  = "members"
 	membersMagic = "consul-members 1"
-	// membersInterval is how often the file is updated. Only operators change the members of a
-	// cluster.
+	// membersInterval is how often the members file is refreshed. Membership changes are rare,
+	// because they result from operator action.
 	membersInterval = 5 * time.Second
-	// firstMembersInterval applies until the file exists.
+	// firstMembersInterval replaces membersInterval until the file is first written.
 	firstMembersInterval = 500 * time.Millisecond
 )
 
@@ -191,7 +192,7 @@ func readSavedMembers(dir string) (m savedMembers, found bool) {
 	return m, err == nil
 }
 
-// saveMembers keeps the file up to date until the store closes or raft is replaced.
+// saveMembers keeps the members file up to date until the store closes or raft is replaced.
 func (s *Store) saveMembers(n *node) {
 	last, _ := readSavedMembers(s.disk.dir)
 	for {

@@ -8,40 +8,39 @@ import (
 	"consul.internal/rpc"
 )
 
-// This file has the rules by which servers bootstrap a cluster together, without network,
-// disk or clock. Bootstrapper applies them.
+// This file defines the protocol by which servers jointly bootstrap a cluster. It uses no network,
+// disk or clock; Bootstrapper drives it.
 //
-// The coordinator is the server with the lowest ID among those that are alive and have
-// bootstrap_expect set. It asks every server in the gossip pool for a promise under a ballot
-// that is higher than any it knows. If no server belongs to a cluster, it asks the expected
-// number of servers to pledge themselves to one cluster ID and one set of members. When all
-// have done so, it bootstraps raft with that set, which then elects it. Servers with an archive
-// (seed.go) take precedence as coordinator, and refuse a coordinator without the same one.
+// The coordinator is the live server with the lowest ID among those that set bootstrap_expect. It
+// asks every server in the gossip pool for a promise, using a ballot higher than any it has seen.
+// If no server belongs to a cluster yet, it asks the expected number of servers to pledge
+// themselves to one cluster ID and one set of members. Once all have pledged, it bootstraps raft
+// with that set, which then elects it. Servers with an archive (seed.go) take precedence as
+// coordinator, and reject a coordinator that does not have the same archive.
 //
-// One set of servers never forms two clusters:
+// Three rules keep one set of servers from forming two clusters:
 //
-//   - A server with an empty log votes only for members of the set to which it is pledged,
-//     and not while it has promised a higher ballot. Promises and pledges are on disk before
-//     they are answered, and ballots only grow.
-//   - A pledge is replaced under a higher ballot only if so many members of its set have
-//     promised that ballot, with an empty log and without having voted, that the others are
-//     no majority of the set. The older attempt can then never succeed.
-//   - A coordinator bootstraps only while its own pledge is still the one that all members
-//     have made.
+//   - A server with an empty log votes only for members of the set it is pledged to, and not after it
+//     has promised a higher ballot. Promises and pledges are persisted before they are acknowledged,
+//     and ballots only increase.
+//   - A higher ballot replaces a pledge only if so many members of the pledged set have promised that
+//     ballot, with an empty log and without having voted, that the rest cannot form a majority. The
+//     older attempt can then never succeed.
+//   - A coordinator bootstraps only while its own pledge is still the one that all members have made.
 
-// Candidate is a server as the gossip pool of the datacenter lists it.
+// Candidate describes a server as it appears in the LAN gossip pool.
 type Candidate struct {
 	ID      string
 	Name    string
-	Address string // for raft, host:port
+	Address string // raft address, as host:port
 	// Expect is the server's own bootstrap_expect; 0 if unset.
 	Expect int
 	// ClusterID is the ID of the server's cluster; "" if unknown.
 	ClusterID string
 	Version   string
 	Meta      map[string]string
-	// Level is the highest level of log commands that the server knows (CommandLevel). 0 means
-	// that it does not say, and counts as 1.
+	// Level is the highest command level that the server supports (its CommandLevel). It is 0 if the
+	// server does not advertise one, which is treated as 1.
 	Level uint16
 	// Status is "alive", "failed" or "left".
 	Status string
@@ -51,14 +50,14 @@ type Candidate struct {
 	Restore bool
 }
 
-// promise is what a server with an empty log has committed itself to.
+// promise records the commitments that a server with an empty log has made during a bootstrap.
 type promise struct {
 	Promised rpc.Ballot
 	Pledge   *rpc.Pledge
 }
 
-// answer returns the reply to a request, and the promise after it. free reports that the server
-// has an empty log and has never voted.
+// answer processes a request and returns the updated promise and the reply. free indicates that the
+// server has an empty log and has never voted.
 func (v promise) answer(in *rpc.PledgeRequest, free bool) (promise, rpc.PledgeReply) {
 	switch {
 	case !free:
@@ -66,7 +65,7 @@ func (v promise) answer(in *rpc.PledgeRequest, free bool) (promise, rpc.PledgeRe
 	case in.Ballot.Less(v.Promised):
 		return v, rpc.PledgeReply{Promised: v.Promised, Pledge: v.Pledge, Reason: fmt.Sprintf("it has promised round %d of server %s", v.Promised.Round, v.Promised.By)}
 	case in.Pledge == nil:
-		// The reply has the former pledge, which the coordinator takes into account.
+		// Include any earlier pledge, which the coordinator must take into account.
 		next := promise{Promised: in.Ballot, Pledge: v.Pledge}
 		return next, rpc.PledgeReply{Granted: true, Promised: in.Ballot, Pledge: v.Pledge}
 	case in.Ballot != v.Promised || in.Pledge.Ballot != in.Ballot:
@@ -87,11 +86,11 @@ func (v promise) mayVote(candidate string) bool {
 // plan is a bootstrap that this server may coordinate.
 type plan struct {
 	set []rpc.Founder // servers that bootstrap the cluster, sorted by ID
-	ask []string      // servers to ask for a promise: all that are alive
+	ask []string      // all live servers, each of which is asked for a promise
 }
 
-// planBootstrap returns a plan if server self, with this bootstrap_expect, is the coordinator.
-// Otherwise why says what it waits for.
+// planBootstrap returns a plan if the local server, with the given ID and bootstrap_expect, should
+// coordinate a bootstrap now. Otherwise it returns the reason for waiting.
 func planBootstrap(self string, expect int, seen []Candidate) (p plan, why string) {
 	seen = slices.Clone(seen)
 	slices.SortFunc(seen, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
@@ -137,7 +136,7 @@ func btoi(b bool) int {
 	return 0
 }
 
-// checkPromises reports whether the replies permit the pledges of a plan.
+// checkPromises reports whether the promises allow plan p to proceed to pledging, and if not, why.
 func checkPromises(p plan, promises map[string]rpc.PledgeReply) (ok bool, why string) {
 	for _, id := range p.ask {
 		if r, asked := promises[id]; !asked || !r.Granted {

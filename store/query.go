@@ -7,7 +7,7 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// PutQuery creates a prepared query or, with update, replaces the one with its ID.
+// PutQuery creates a prepared query or, if update is true, replaces the query with the same ID.
 func PutQuery(ctx context.Context, s *Store, q *query.Query, update bool) (uint64, error) {
 	_, index, err := s.apply(ctx, fsm.TypeQuery, &fsm.ChangeQuery{Query: q, Update: update})
 	return index, err

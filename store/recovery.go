@@ -16,8 +16,8 @@ import (
 	"consul.internal/store/disklog"
 )
 
-// Recovery writes peers.json for a stopped server. It does not open the log, so that root
-// leaves no file behind that the server cannot read.
+// Recovery writes peers.json for a stopped server. It does not open the log, so that running it as
+// root cannot leave behind files that the server is unable to read.
 type Recovery struct {
 	// Self is the node ID of the stopped server.
 	Self string
@@ -28,8 +28,8 @@ type Recovery struct {
 	lock *os.File
 }
 
-// OpenRecovery reads the members from a server's data directory. The server cannot start until
-// Close.
+// OpenRecovery locks a server's data directory and reads the saved members. The server cannot start
+// until Close is called.
 func OpenRecovery(dataDir string) (*Recovery, error) {
 	dir := filepath.Join(dataDir, "raft")
 	lock, err := os.Open(filepath.Join(dir, "lock")) // durable.LockDir would create it
@@ -73,7 +73,7 @@ func (r *Recovery) readMembers() error {
 // Path returns the path of peers.json.
 func (r *Recovery) Path() string { return filepath.Join(r.dir, peersFile) }
 
-// Write makes servers the members of the cluster from the server's next start on.
+// Write saves servers to peers.json. They become the cluster's members when the server next starts.
 func (r *Recovery) Write(servers []Peer) error {
 	raw, err := json.MarshalIndent(servers, "", "  ")
 	if err != nil {
@@ -100,5 +100,5 @@ func (r *Recovery) Write(servers []Peer) error {
 	return durable.Rename(tmp.Name(), r.Path())
 }
 
-// Close lets the server start again.
+// Close unlocks the data directory, so that the server can start again.
 func (r *Recovery) Close() error { return r.lock.Close() }

@@ -22,16 +22,16 @@ const (
 	// demoteRetry is the pause between requests to the leader, which may be repairing another
 	// server.
 	demoteRetry = time.Second
-	// demoteTimeout bounds one request.
+	// demoteTimeout is the timeout for one demotion request.
 	demoteTimeout = 5 * time.Second
-	// demoteWarnInterval is how often the log says what the repair waits for.
+	// demoteWarnInterval is how often a stalled repair logs what it is waiting for.
 	demoteWarnInterval = time.Minute
 )
 
-// repair starts the repair of a server whose data are damaged. A single server cannot repair
-// itself, so the error is returned, and says what an operator can do. One of several servers
-// first gives up its vote, because a voter that has lost acknowledged entries can lose them for
-// the whole cluster. Then it deletes its data and joins as a new server.
+// repair starts repairing a server whose data is corrupt. A lone server cannot repair itself, so the
+// error is returned, with instructions for the operator. Any other server first has itself demoted to
+// a non-voter, because a voter that has lost acknowledged entries could make the whole cluster lose
+// them. It then deletes its data and rejoins as a new server.
 func (s *Store) repair(f raftDeps, damage error) error {
 	if !disklog.IsDamage(damage) || s.deps.Demote == nil {
 		return damage
@@ -49,7 +49,7 @@ func (s *Store) repair(f raftDeps, damage error) error {
 	return nil
 }
 
-// others returns the number of servers without self.
+// others returns the number of servers other than self.
 func (m savedMembers) others(self string) int {
 	n := 0
 	for _, sv := range m.Servers {
@@ -80,8 +80,8 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 	return nil
 }
 
-// resignVote waits until the leader has taken this server's vote. what is the reason for the
-// log.
+// resignVote asks the leader to demote this server to a non-voter, retrying until the leader agrees.
+// The second argument is the reason to log while waiting.
 func (s *Store) resignVote(cluster, what string) error {
 	in := &rpc.RaftDemoteRequest{ID: s.cfg.NodeID, Address: string(s.deps.Transport.LocalAddr()), ClusterID: cluster}
 	dir := ""
@@ -92,7 +92,7 @@ func (s *Store) resignVote(cluster, what string) error {
 	for {
 		ctx, cancel := context.WithTimeout(s.ctx, demoteTimeout)
 		if s.IsLeader() { // a leader cannot demote itself
-			_ = s.Members().TransferLeadership(ctx, "") // repeated if this server still leads
+			_ = s.Members().TransferLeadership(ctx, "") // retried if this server is still the leader
 		}
 		out, err := s.deps.Demote(ctx, in)
 		cancel()
@@ -116,8 +116,8 @@ func (s *Store) resignVote(cluster, what string) error {
 	}
 }
 
-// rejoinAsNew starts raft without data. The leader adds this server, which must not bootstrap a
-// cluster.
+// rejoinAsNew starts raft with no data and with bootstrapping disabled, so that this server waits for
+// the leader to add it.
 func (s *Store) rejoinAsNew(f raftDeps) error {
 	s.cfg.Bootstrap, s.cfg.Expect = false, 0
 	f.hideReset(s)
@@ -135,8 +135,8 @@ func (s *Store) rejoinAsNew(f raftDeps) error {
 	return s.start(f.withDisk(s.disk), known)
 }
 
-// hideReset hides from the feed that the state of a running server is empty for a while.
-// disk.open releases the feed, so hideReset must be called again after it.
+// hideReset holds the feed, so that views do not see a running server's temporarily empty state.
+// disk.open releases the feed, so hideReset must be called again afterwards.
 func (f raftDeps) hideReset(s *Store) {
 	if f.hideUntil > 0 {
 		s.fsm.HoldFeed(f.hideUntil)
@@ -174,8 +174,8 @@ func (d *disk) wipe() error {
 	return nil
 }
 
-// DemoteDamaged answers, on the leader, a damaged server that wants to give up its vote. It
-// demotes one voter at a time, because the cluster cannot spare a second one meanwhile.
+// DemoteDamaged handles a damaged server's request to become a non-voter. It runs on the leader and
+// demotes only one voter at a time, because the cluster cannot spare a second.
 func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 	n, servers, err := m.requireLeader(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 		return nil, fault.Newf(fault.Conflict, "server %s leads the cluster, but another server with the same ID asks to give up its vote: two servers must not share a node ID", in.ID)
 	}
 	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == in.ID && sv.Suffrage == raft.Voter }) {
-		return &rpc.RaftDemoteReply{Granted: true}, nil // it has no vote to lose
+		return &rpc.RaftDemoteReply{Granted: true}, nil // not a voter, so there is nothing to demote
 	}
 	voters := 0
 	for _, sv := range servers {

@@ -14,16 +14,16 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// replayed is what a server knows from its disk before raft starts.
+// replayed summarises what was recovered from disk before raft starts.
 type replayed struct {
 	last     uint64 // index of the last log entry, or of the snapshot
 	config   raft.Configuration
 	resumeAt resumePoint
 }
 
-// replay restores the newest intact snapshot and then every log entry. All of them are
-// verified, and the committed ones are applied. So a damaged server does not start raft, and an
-// intact one can answer from its own disk before it has contact to any other.
+// replay restores the newest intact snapshot, verifies every log entry and applies the committed
+// ones. As a result, a server with corrupt data never starts raft, and a healthy one can answer
+// queries before it has contacted any other server.
 func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 	var r replayed
 	first, err := d.log.FirstIndex()
@@ -58,8 +58,8 @@ func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 	return r, d.mark.Set(last, max(m.Committed, d.fsm.Applied()), true)
 }
 
-// restoreNewest restores the newest intact snapshot and returns its index. A damaged one may
-// only be skipped if the log has all entries since an older one or since the beginning.
+// restoreNewest restores the newest intact snapshot and returns its index. A corrupt snapshot can be
+// skipped only if the log reaches back to an older snapshot or to the first entry.
 func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
 	ids, err := d.snaps.IDs()
 	if err != nil {
@@ -73,7 +73,8 @@ func (d *disk) restoreNewest(first, last uint64, r *replayed) (uint64, error) {
 				d.state.FeedCatalogEarly()
 			}
 			if err = d.fsm.Restore(content); err != nil {
-				// Skipping it is no option: its checksums are valid, so raft would use it later.
+				// The snapshot cannot be skipped: its checksums are valid, so raft would use it
+				// later.
 				return 0, &disklog.Damage{Path: d.snaps.Path(id), What: "the snapshot cannot be used", Err: err}
 			}
 		}
@@ -106,8 +107,8 @@ func (d *disk) gap(first, last, have uint64, cause error) error {
 	return &disklog.Damage{Path: d.snaps.Dir(), What: what, Err: cause}
 }
 
-// readLog verifies every entry and applies the committed ones. Each entry stores the index that
-// was committed when it was written, so readLog reads the last one first.
+// readLog verifies every entry and applies the committed ones. Each entry records the commit index at
+// the time it was written, so readLog reads the last entry first.
 func (d *disk) readLog(ctx context.Context, first, last, snapIndex uint64, r *replayed) error {
 	var end raft.Log
 	committed, err := d.log.Read(last, &end)
@@ -140,33 +141,32 @@ func (d *disk) readLog(ctx context.Context, first, last, snapIndex uint64, r *re
 }
 
 const (
-	// gcDelayEntries is the number of log entries from which the replay delays the garbage
-	// collector, if the snapshot is small. Fewer entries leave little garbage.
+	// gcDelayEntries is the minimum number of log entries for which a replay delays garbage
+	// collection when the snapshot is small. Fewer entries produce little garbage.
 	gcDelayEntries = 8192
-	// gcDelayBytes is the garbage of about 20,000 entries. Without the delay the collector
-	// scans the growing state again and again, which takes a quarter of the time of a restart.
+	// gcDelayBytes is the default ballast size, about the garbage from 20,000 entries. Without it,
+	// the collector repeatedly scans the growing state, which takes a quarter of the restart time.
 	gcDelayBytes = 128 << 20
-	// maxGCDelayBytes bounds the delay for a long snapshot, which otherwise is the snapshot's
-	// size.
+	// maxGCDelayBytes caps the ballast, which otherwise grows to the size of a large snapshot.
 	maxGCDelayBytes = 512 << 20
-	// longSnapshot is the size of a snapshot that takes a second or more to read. Meanwhile
-	// names are answered from its first part, and marked as stale. With a shorter one it is not
-	// worth feeding the catalog twice.
+	// longSnapshot is the size at which a snapshot takes a second or more to read. While it loads,
+	// DNS answers come from its catalog section and are marked as stale. For a smaller snapshot,
+	// feeding the catalog twice is not worthwhile.
 	longSnapshot = 32 << 20
-	// freeMemoryAfter leaves the processors to the first requests after a restart.
+	// freeMemoryAfter delays returning memory to the OS, leaving the CPUs free for the first requests
+	// after a restart.
 	freeMemoryAfter = 2 * time.Second
 )
 
-// delayGC delays the garbage collector until the returned function is called. It allocates a
-// block that is never touched: it takes no physical memory, but counts as heap in use, from
-// which the collector computes its next run. The memory of the replay is returned to the system
-// some seconds later.
+// delayGC postpones garbage collection until the returned function is called. It allocates a
+// ballast that is never touched, and so uses no physical memory but raises the heap size that
+// triggers the next collection. The replay's memory is returned to the OS a few seconds later.
 func (d *disk) delayGC(entries uint64, snapshot int64) (end func()) {
 	size := int64(gcDelayBytes)
 	if snapshot > longSnapshot { // about half of what is read becomes garbage
 		size = min(max(size, snapshot), maxGCDelayBytes)
 	}
-	if entries < gcDelayEntries && snapshot <= longSnapshot || debug.SetMemoryLimit(-1) < 8*size { // GOMEMLIMIT allows less
+	if entries < gcDelayEntries && snapshot <= longSnapshot || debug.SetMemoryLimit(-1) < 8*size { // not worthwhile, or GOMEMLIMIT is too low
 		return func() {}
 	}
 	block := make([]byte, size)

@@ -4,17 +4,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// resumePoint is what the replay has applied. It lets raft continue from there without reading
-// the log two more times, for its configurations and for the FSM.
+// resumePoint records how far the replay got. It lets raft continue from there instead of reading the
+// log twice more, once for its configurations and once for the FSM.
 type resumePoint struct {
 	applied     uint64             // index of the last entry in the state
 	snap        raft.SnapshotMeta  // the snapshot that the replay began with, or empty
-	config      raft.Configuration // the last committed one up to applied
+	config      raft.Configuration // latest committed configuration
 	configIndex uint64
 }
 
-// resume makes raft start from the replayed state. It returns wrappers around the log and the
-// snapshots that show raft this state while it starts, and later pass everything through.
+// resume makes raft start from the replayed state. It returns log and snapshot store wrappers that
+// present this state during raft's startup and pass all later calls through.
 func (s resumePoint) resume(rc *raft.Config, logs *raft.LogCache, snaps raft.SnapshotStore) (raft.LogStore, raft.SnapshotStore) {
 	// raft logs an error if there are no entries after the snapshot.
 	rc.RestoreCommittedLogs = s.configIndex > 0 && s.applied > s.snap.Index
@@ -27,8 +27,8 @@ func (s resumePoint) resume(rc *raft.Config, logs *raft.LogCache, snaps raft.Sna
 	return &resumedLog{LogCache: logs, applied: s.applied}, &resumedSnapshots{SnapshotStore: snaps, first: &snap}
 }
 
-// resumedLog is a log whose entries up to applied are already in the state. After
-// GetCommitIndex raft reads them once in order, before it starts any goroutine.
+// resumedLog wraps a log whose entries through the applied index are already in the state. After
+// calling GetCommitIndex, raft reads those entries once, in order, before it starts any goroutine.
 type resumedLog struct {
 	*raft.LogCache
 	applied   uint64
@@ -65,9 +65,9 @@ func (l *resumedLog) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// resumedSnapshots returns first from the first call of List, which raft makes before it starts
-// any goroutine. It describes the replayed state with its latest committed configuration, so
-// that raft need not read and verify a snapshot again.
+// resumedSnapshots intercepts the initial List call, which raft makes before it starts any goroutine.
+// It returns metadata for the replayed state, with the latest committed configuration, so that raft
+// need not read and verify a snapshot again.
 type resumedSnapshots struct {
 	raft.SnapshotStore
 	first *raft.SnapshotMeta

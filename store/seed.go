@@ -19,13 +19,13 @@ import (
 	"consul.internal/store/state"
 )
 
-// This file bootstraps a cluster from an archive (Config.Restore). In place of raft's first
-// log entry, the bootstrapping server writes a snapshot with the archive's state and the list
-// of servers. That is one rename, so the cluster never exists without its data. The other
-// servers receive the snapshot from their leader. The cluster gets a new ID, so that it never
-// mixes with survivors of the one that the archive came from.
+// This file bootstraps a cluster from an archive (Config.Restore). Instead of raft's first log entry,
+// the bootstrapping server writes a snapshot containing the archive's state and the server list. A
+// single rename commits it, so the cluster never exists without its data. The other servers receive
+// the snapshot from the leader. The cluster gets a new ID, so that it never mixes with surviving
+// servers of the original cluster.
 
-// seed is a verified archive.
+// seed is a verified archive from which a cluster can be bootstrapped.
 type seed struct {
 	state *state.State
 	index uint64
@@ -43,7 +43,7 @@ func readSeed(path string) (_ *seed, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only, so a close error is harmless
 	s, sum := &seed{state: state.New(nil)}, sha256.New()
 	machine, err := fsm.New(s.state, func(error) {})
 	if err != nil {
@@ -70,8 +70,8 @@ func (c Config) CheckRestore() error {
 	return err
 }
 
-// AwaitsRestore reports whether this server has no data yet while a server of its gossip pool has an
-// archive. Its empty state must not answer even stale reads then.
+// AwaitsRestore reports whether this server is still empty while some server in its gossip pool has
+// an archive to restore. If so, it must not serve any reads, even stale ones.
 func (s *Store) AwaitsRestore() bool {
 	return s.Index() == 0 && slices.ContainsFunc(s.deps.pool(), func(c Candidate) bool { return c.Restore })
 }
@@ -96,8 +96,8 @@ func (s *Store) ignoreSeed(reason string) {
 		zap.String("file", s.cfg.Restore), zap.String("reason", reason))
 }
 
-// installSeed bootstraps an unused raft from an archive. It uses the message with which a leader
-// sends a snapshot, without a sender.
+// installSeed bootstraps an unused raft node from an archive, by delivering it a synthetic
+// InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
 	c := from.state.Cluster()
 	c.ID, c.Expect, c.Epoch = clusterID, s.cfg.minVoters(), c.Epoch+1

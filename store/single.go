@@ -7,8 +7,8 @@ import (
 	"consul.internal/store/transport"
 )
 
-// electSingle makes the only server of a cluster start an election at once. No other server can
-// lead, and during an election timeout names would not be answered.
+// electSingle starts an election immediately if this is the cluster's only server. No other server
+// can win, and DNS queries would go unanswered during the election timeout.
 func electSingle(n *node, id raft.ServerID, log *zap.Logger) {
 	f := n.GetConfiguration()
 	if f.Error() != nil {
@@ -21,12 +21,12 @@ func electSingle(n *node, id raft.ServerID, log *zap.Logger) {
 	startElection(n.Raft, id, n.transport, log)
 }
 
-// startElection makes a server start an election at once, by the message with which a leader
-// hands over (Raft dissertation, section 3.10). If that fails, the server waits for its
-// election timeout.
+// startElection triggers an immediate election by delivering TimeoutNow, the leadership transfer
+// message (Raft dissertation, section 3.10). If that fails, the server waits for its election
+// timeout.
 func startElection(r *raft.Raft, id raft.ServerID, d *transport.Guard, log *zap.Logger) {
 	if addr, _ := r.LeaderWithID(); addr != "" || r.State() != raft.Follower {
-		return // elected meanwhile; the message would end its leadership
+		return // an election is under way or over; TimeoutNow would depose the winner
 	}
 	addr := d.LocalAddr()
 	answer := make(chan raft.RPCResponse, 1)

@@ -7,21 +7,21 @@ import (
 )
 
 const (
-	// snapshotsPerInterval is how many times more often than raft the store may take a snapshot.
-	// With the defaults it does so once a second at most.
+	// snapshotsPerInterval is the maximum number of snapshots that the store takes per
+	// raft_snapshot_interval. With the defaults, that is one per second.
 	snapshotsPerInterval = 30
-	// minSnapshotPause bounds that rate if raft_snapshot_interval is very short.
+	// minSnapshotPause is the minimum time between snapshots, however short raft_snapshot_interval
+	// is.
 	minSnapshotPause = 50 * time.Millisecond
-	// snapshotPauseFactor limits the time that such snapshots take to 1/10: after each one
-	// there is a pause of ten times its duration. A large state takes longer to save, and is
-	// saved less often.
+	// snapshotPauseFactor keeps snapshotting below a tenth of the time: each snapshot is followed
+	// by a pause ten times as long as it took. A large state is therefore saved less often.
 	snapshotPauseFactor = 10
 )
 
-// takeSnapshots takes a snapshot as soon as raft_snapshot_threshold/2 entries were applied
-// since the last one, if snapshots are quick. A restart reads a snapshot in half the time of
-// the entries behind it. raft's own check of the threshold, at a random time within a minute,
-// remains for states that take long to save.
+// takeSnapshots takes a snapshot after every raft_snapshot_threshold/2 applied entries, as long as
+// snapshots are quick. This speeds up restarts, because loading a snapshot takes half as long as
+// replaying its entries. States that are slow to save fall back on raft's own threshold check, which
+// runs at a random time within a minute.
 func (s *Store) takeSnapshots(n *node, from uint64) {
 	minPause := max(s.cfg.SnapshotInterval/snapshotsPerInterval, minSnapshotPause)
 	threshold := max(s.cfg.SnapshotThreshold/2, 1)

@@ -1,14 +1,14 @@
 package store
 
-// RaftStatus has the figures of this server's raft for metrics.
+// RaftStatus summarises this server's raft state for metrics.
 type RaftStatus struct {
-	Applied, Last uint64 // index of the last entry in the state, and in the log
+	Applied, Last uint64 // last applied index and last log index
 	Peers         int    // servers in raft's configuration; 0 if unknown
 	LeaderKnown   bool
-	Hung          bool // the disk accepts no writes, so this server takes no part in the cluster
+	Hung          bool // the disk is not accepting writes, so this server has isolated itself
 }
 
-// RaftStatus returns the current figures. It never blocks.
+// RaftStatus returns a summary of the current raft state. It never blocks.
 func (s *Store) RaftStatus() RaftStatus {
 	f := RaftStatus{Applied: s.Index(), Hung: s.gate.IsShut()}
 	n := s.node.Load()

@@ -25,37 +25,37 @@ import (
 	"consul.internal/store/transport"
 )
 
-// ServerID is a node ID. The alias lets callers that fill Deps do without importing raft.
+// ServerID is a server's node ID. The alias lets callers fill in Deps without importing raft.
 type ServerID = raft.ServerID
 
 // Deps are the components that a store uses.
 type Deps struct {
-	// Logger is named for the server; raft logs below it as "raft".
+	// Logger is the server's logger. raft logs to a child logger named "raft".
 	Logger *zap.Logger
-	// Transport carries raft between servers. The store closes it.
+	// Transport carries raft messages between servers. The store closes it.
 	Transport raft.Transport
-	// Feed receives every change of the catalog in order, and must return quickly; optional.
+	// Feed receives every catalog change in order and must return quickly. It may be nil.
 	Feed func(catalog.Batch)
 
 	// The following fields are optional on a single server.
 
-	// Address returns the current address of a server from the gossip pool. Without it the
+	// Address looks up a server's current address in the gossip pool. If Address is nil, the
 	// address in raft's configuration is used.
 	Address func(id raft.ServerID) (string, bool)
 	// Pool returns all servers of the datacenter, this one included, whatever their status.
 	Pool func() []Candidate
-	// Peers calls other servers.
+	// Peers makes RPCs to the other servers.
 	Peers Peers
-	// Demote asks the leader to take this server's vote.
+	// Demote asks the leader to demote this server to a non-voter.
 	Demote func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error)
 	// Forget removes a failed server from the gossip pool after autopilot has removed it from
 	// raft.
 	Forget func(Candidate)
-	// Metrics receives the figures of the log's files.
+	// Metrics receives the store's metrics, such as those of the on-disk log.
 	Metrics *metrics.Registry
 }
 
-// Store is the replicated state on one server.
+// Store is one server's replica of the datacenter's state.
 type Store struct {
 	cfg    Config
 	deps   Deps
@@ -63,14 +63,14 @@ type Store struct {
 	state  *state.State
 	fsm    *fsm.FSM
 
-	node         atomic.Pointer[node] // nil while raft does not run
-	disk         *disk                // nil in memory
+	node         atomic.Pointer[node] // nil while raft is not running
+	disk         *disk                // nil for an in-memory store
 	nonCommands  *disklog.NonCommands
 	gate         *disklog.Gate
 	lastTransfer atomic.Pointer[time.Time] // start of the last transfer of leadership; nil if none
 
 	failed       chan error
-	ctx          context.Context // ends when the store closes
+	ctx          context.Context // cancelled when the store closes
 	cancel       context.CancelFunc
 	stopped      chan struct{} // closed once raft has shut down
 	closeOnce    sync.Once
@@ -84,14 +84,14 @@ type Store struct {
 	comparer     *checkpoint.Comparer
 }
 
-// node is a running raft with the stores that it uses.
+// node is a running raft instance together with its stores and transport.
 type node struct {
 	*raft.Raft
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
 	transport *transport.Guard
 	deps      raftDeps
-	gone      chan struct{} // closed when the store replaces this raft by another one (see orphan.go)
+	gone      chan struct{} // closed when the store replaces this raft instance (see orphan.go)
 }
 
 // stop shuts raft and the transport down, and waits for them.
@@ -101,7 +101,7 @@ func (n *node) stop() error {
 	return f.Error()
 }
 
-// New returns a store with a valid configuration. It opens nothing.
+// New validates cfg and creates a Store. Nothing is read or started until Open.
 func New(cfg Config, deps Deps) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -135,29 +135,29 @@ func New(cfg Config, deps Deps) (*Store, error) {
 // State returns the replicated state, for reading.
 func (s *Store) State() *state.State { return s.state }
 
-// Failed receives at most one error, which stopped this server: a log entry that it does not
-// understand, or damage on its disk. The receiver must close the store; until then writes fail.
+// Failed returns a channel that delivers the first fatal error, such as an unsupported log entry or
+// disk corruption. The receiver must then close the store; writes fail in the meantime.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 func (s *Store) fail(err error) {
 	select {
 	case s.failed <- err:
-	default: // the first one counts
+	default: // keep only the first error
 	}
 }
 
-// Bootstrapper returns what bootstraps the cluster together with other servers.
+// Bootstrapper returns the component that forms a new cluster with the other servers.
 func (s *Store) Bootstrapper() *Bootstrapper { return s.bootstrapper }
 
-// Members returns the operations on the servers of the raft cluster.
+// Members returns a handle for inspecting and changing raft membership.
 func (s *Store) Members() Members { return Members{s} }
 
 // Autopilot returns the component that promotes new servers and removes dead ones.
 func (s *Store) Autopilot() *Autopilot { return s.autopilot }
 
-// Open replays the data on disk and starts raft. When it returns, State has everything that
-// this server knows to be committed; Ready waits for the rest. If the data are damaged and
-// there are other servers, Open returns without raft, and the server repairs itself in the
+// Open replays the data on disk and starts raft. When it returns, State reflects every entry that
+// this server knows to be committed; Ready waits for the rest. If the data is corrupt and there are
+// other servers, Open returns without starting raft, and the server repairs itself in the
 // background.
 func (s *Store) Open(ctx context.Context) (err error) {
 	defer func() {
@@ -185,7 +185,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	return s.start(f.withDisk(s.disk), known)
 }
 
-// newGuard returns the transport that raft uses, around Deps.Transport.
+// newGuard wraps Deps.Transport in the guarded transport that raft uses.
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address, Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
@@ -236,9 +236,9 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 		}
 	}
 	if known.last > 0 {
-		s.lease.extendPromise() // it may have answered a leader just before it stopped
+		s.lease.extendPromise() // this server may have acknowledged a heartbeat just before it stopped
 	}
-	notify := make(chan bool, 16) // more leadership changes than can happen before they are read
+	notify := make(chan bool, 16) // large enough that leadership changes never block raft
 	f.rc.NotifyCh = notify
 	logs, snaps := known.resumeAt.resume(f.rc, cached, f.snaps)
 	r, err := raft.NewRaft(f.rc, s.fsm, logs, f.stable, snaps, d)
@@ -284,7 +284,7 @@ func (s *Store) Close() error {
 	var errs []error
 	s.closeOnce.Do(func() {
 		s.cancel()
-		s.tasks.stop() // starts no new tasks; a repair may just have started raft
+		s.tasks.stop() // refuse new tasks first: a repair may have just started raft
 		n := s.node.Load()
 		if n != nil {
 			errs = append(errs, n.stop()) // also closes the transport
@@ -299,7 +299,7 @@ func (s *Store) Close() error {
 	return errors.Join(errs...)
 }
 
-// running returns raft, or the NoLeader error if it does not run.
+// running returns the raft node, or a fault.NoLeader error if raft is not running.
 func (s *Store) running() (*node, error) {
 	if n := s.node.Load(); n != nil {
 		return n, nil
@@ -319,11 +319,12 @@ func (s *Store) Snapshot(ctx context.Context) error {
 	return err
 }
 
-// await waits for a future until ctx ends. In that case the outcome is unknown.
+// await waits for f to complete. If ctx is done, the store stops or the gate shuts first, it
+// returns a fault.Unknown error.
 func (s *Store) await(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
-	// This goroutine may never end, so nothing waits for it: raft does not answer futures
-	// that are still in its queues when it shuts down.
+	// Nothing waits for this goroutine, because it may never return: raft does not complete futures
+	// that are still queued at shutdown.
 	go func() { done <- f.Error() }()
 	select {
 	case err := <-done:
@@ -344,7 +345,8 @@ type taskGroup struct {
 	wg    sync.WaitGroup
 }
 
-// run runs f in a goroutine. After stop or wait it returns false instead.
+// run starts f in a goroutine and reports whether it did. It refuses once stop or wait has been
+// called.
 func (g *taskGroup) run(f func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

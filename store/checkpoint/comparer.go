@@ -15,14 +15,14 @@ import (
 	"consul.internal/store/state"
 )
 
-// Deps are the functions of a server that a Comparer uses.
+// Deps connects a Comparer to the server it runs in.
 type Deps struct {
 	Self   string // node ID
 	Logger *zap.Logger
-	// Context ends when the server closes.
+	// Context is cancelled when the server closes.
 	Context context.Context
-	// Run runs a function in a goroutine that the server waits for when it closes. After that
-	// it returns false without running it.
+	// Run starts a function in a goroutine that the server waits for on close. Once the server is
+	// closing, Run returns false without starting the function.
 	Run func(func()) bool
 	// Sum computes the checksum of a state.
 	Sum func(ctx context.Context, index uint64, snap *state.Snapshot) (fsm.Sum, error)
@@ -34,21 +34,21 @@ type Deps struct {
 	Ask func(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error)
 	// Transfer hands leadership to another server.
 	Transfer func(ctx context.Context, id string) error
-	// Repair makes this server give up its vote, discard its state and copy that of the others.
-	// It returns when the copy has begun. The feed sees the new state when it has reached
-	// index. Optional; nil means that the server cannot repair itself.
+	// Repair demotes this server to a non-voter, discards its state and refetches it from the other
+	// servers. It returns once the transfer has begun. The new state is hidden from the feed until
+	// it reaches index. If Repair is nil, the server cannot repair itself.
 	Repair func(index uint64) error
 }
 
-// Comparer compares this server's state with that of the others.
+// Comparer detects and repairs state divergence between servers.
 type Comparer struct {
 	deps Deps
 	sem  chan struct{} // held during a comparison
 
 	mu        sync.Mutex
-	sums      []fsm.Sum     // of the last checkpoints, newest last
+	sums      []fsm.Sum     // checksums of recent checkpoints, newest last
 	changed   chan struct{} // closed and replaced with each new checksum
-	pending   *snapshotAt   // waits for its checksum
+	pending   *snapshotAt   // next snapshot to checksum
 	summing   bool          // computeSums is running
 	repairing bool
 	repaired  time.Time // when this server last discarded its state
@@ -62,11 +62,11 @@ type snapshotAt struct {
 }
 
 const (
-	// compareInterval: a checksum over 30,000 instances takes a third of a second of one
-	// processor, which is negligible in five minutes, and memory errors are rare.
+	// compareInterval is the time between comparisons. Memory errors are rare, and at this rate the
+	// cost is negligible: checksumming 30,000 instances takes a third of a CPU second.
 	compareInterval = 5 * time.Minute
-	// firstCompare is how soon a new leader compares. It waits until the other servers have
-	// caught up after the election.
+	// firstCompare is the delay before a new leader's first comparison. It gives the other servers
+	// time to catch up after the election.
 	firstCompare = 30 * time.Second
 	// compareTimeout bounds one comparison. It allows for a large state and a lagging server. A
 	// server without a checksum by then is left out.
@@ -78,12 +78,12 @@ const (
 	// keepSums is the number of checksums that are kept: the current one, and some older ones
 	// for late requests.
 	keepSums = 4
-	// repairInterval is the least time between two repairs. If a server differs again within
-	// it, copying the state does not help; the server logs that and continues.
+	// repairInterval is the minimum time between repairs. If a server diverges again sooner,
+	// refetching the state is not helping, so the server logs an error and keeps running.
 	repairInterval = time.Hour
 )
 
-// New returns a Comparer. The FSM must call its OnCheckpoint, and the leader its Run.
+// New returns a Comparer. The FSM must call OnCheckpoint, and the leader must call Run.
 func New(deps Deps) *Comparer {
 	return &Comparer{deps: deps, sem: make(chan struct{}, 1), changed: make(chan struct{})}
 }
@@ -95,7 +95,7 @@ func (c *Comparer) Diverged() int {
 	return c.diverged
 }
 
-// Run compares the states from time to time, until ctx ends. It is a duty of the leader.
+// Run compares the servers' states periodically until ctx is done. It must run only on the leader.
 func (c *Comparer) Run(ctx context.Context) {
 	for wait := firstCompare; ; wait = compareInterval {
 		select {
@@ -113,7 +113,8 @@ func (c *Comparer) Run(ctx context.Context) {
 	}
 }
 
-// OnCheckpoint must be called by the FSM at each checkpoint.
+// OnCheckpoint starts checksumming snap or, if cp is a verdict, acts on it. The FSM must call it for
+// each checkpoint.
 func (c *Comparer) OnCheckpoint(index uint64, cp fsm.Checkpoint, snap *state.Snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +156,7 @@ func (c *Comparer) computeSums() {
 	}
 }
 
-// sumAt returns the checksum at a checkpoint. c.mu is held.
+// sumAt returns the checksum at a checkpoint. c.mu must be held.
 func (c *Comparer) sumAt(index uint64) (fsm.Sum, bool) {
 	i := slices.IndexFunc(c.sums, func(s fsm.Sum) bool { return s.Index == index })
 	if i < 0 {
@@ -164,7 +165,7 @@ func (c *Comparer) sumAt(index uint64) (fsm.Sum, bool) {
 	return c.sums[i], true
 }
 
-// await waits for the checksum at a checkpoint until ctx ends.
+// await blocks until the checksum for the checkpoint at index is available or ctx is done.
 func (c *Comparer) await(ctx context.Context, index uint64) (fsm.Sum, bool) {
 	for {
 		c.mu.Lock()
@@ -184,7 +185,7 @@ func (c *Comparer) await(ctx context.Context, index uint64) (fsm.Sum, bool) {
 	}
 }
 
-// Answer returns this server's checksum at a checkpoint to the leader.
+// Answer handles the leader's request for this server's checksum at a checkpoint.
 func (c *Comparer) Answer(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, sumWait)
 	defer cancel()
@@ -233,7 +234,7 @@ func (c *Comparer) Compare(ctx context.Context) (*rpc.RaftCompareReply, error) {
 	return out, nil
 }
 
-// ask asks one server for its checksum until it has one or ctx ends.
+// ask polls one server until it returns its checksum or ctx is done.
 func (c *Comparer) ask(ctx context.Context, id string, index uint64) rpc.RaftSumReply {
 	in := &rpc.RaftSumRequest{Index: index}
 	for {
@@ -257,8 +258,8 @@ func (c *Comparer) ask(ctx context.Context, id string, index uint64) rpc.RaftSum
 	}
 }
 
-// agreed returns the checksum of more than half of all voters, including those that did not
-// answer, and their version of the program; "" without a majority.
+// agreed returns the checksum and program version shared by a majority of voters, or empty strings
+// if there is no majority. Voters that did not respond count towards the total.
 func agreed(servers []rpc.RaftState) (sum, version string) {
 	type side struct{ sum, version string }
 	voters, votes := 0, map[side]int{}
@@ -295,7 +296,7 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 	c.mu.Lock()
 	c.diverged = len(odd)
 	c.mu.Unlock()
-	self, next := false, "" // this server differs; ID of a server that could lead instead
+	self, next := false, "" // whether this server diverged; ID of a server that could take over as leader
 	for _, sv := range r.Servers {
 		if sv.Voter && sv.Sum == r.Agreed {
 			next = sv.ID
@@ -320,8 +321,8 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 	return err
 }
 
-// differingTables returns the tables in which a server differs from one with the majority's
-// checksum, or from any other.
+// differingTables returns the tables in which sv differs from the majority or, if there is no
+// majority, from the first server that disagrees with it.
 func differingTables(sv rpc.RaftState, r *rpc.RaftCompareReply) (tables []string) {
 	i := slices.IndexFunc(r.Servers, func(o rpc.RaftState) bool {
 		return o.Known && o.Version == sv.Version && o.Sum != sv.Sum && (r.Agreed == "" || o.Sum == r.Agreed)
@@ -344,8 +345,8 @@ func differingTables(sv rpc.RaftState, r *rpc.RaftCompareReply) (tables []string
 	return tables
 }
 
-// onVerdict compares this server's checksum with that of the majority, which the leader has
-// written to the log. c.mu is held.
+// onVerdict compares this server's checksum with the majority's, which the leader wrote to the log,
+// and starts a repair if they differ. c.mu must be held.
 func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 	own, known := c.sumAt(v.At)
 	if !known || v.Version != version.Build() || own.Whole == v.Sum || c.repairing {
@@ -363,7 +364,7 @@ func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 	}
 }
 
-// Discard starts the repair of a state that is known to be wrong from index on.
+// Discard starts a repair. Call it when the local state is known to be wrong from index onwards.
 func (c *Comparer) Discard(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -372,7 +373,7 @@ func (c *Comparer) Discard(index uint64) {
 	}
 }
 
-// repair discards this server's state and copies that of the others.
+// repair discards this server's state and refetches it from the other servers.
 func (c *Comparer) repair(index uint64) {
 	err := c.deps.Repair(index)
 	if err != nil && c.deps.Context.Err() == nil {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 )
 
-// Damage is an error about data on disk that are not what was written. Nothing has been deleted
-// or changed when it is returned.
+// Damage is an error that reports corrupt data on disk. When it is returned, nothing has been
+// deleted or modified.
 type Damage struct {
 	Path string // the file, or the directory if no single file is known
-	What string // what is wrong with it
+	What string // description of the corruption
 	Err  error  // optional cause
 }
 
@@ -26,7 +26,7 @@ func (d *Damage) Error() string {
 
 func (d *Damage) Unwrap() error { return d.Err }
 
-// IsDamage reports whether err is about damaged data.
+// IsDamage reports whether err is or wraps a *Damage.
 func IsDamage(err error) bool {
 	_, ok := errors.AsType[*Damage](err)
 	return ok

@@ -1,10 +1,9 @@
-// Package disklog has a raft node's files: the log with its stable values, a mark of the
-// highest index that was stored, and snapshots.
+// Package disklog manages a raft node's files: the log and stable store, a mark of the highest stored
+// index, and snapshots.
 //
-// Everything that is read is verified: each entry, the list of the log's segments, each
-// snapshot, each small sealed file. Data that differ from what was written are returned as a
-// Damage that names the file. They are never used, and never repaired or deleted. Only what a
-// killed process or a power cut can leave behind is repaired.
+// Everything is verified when read: log entries, the segment list, snapshots and the small sealed
+// files. Corruption is reported as a Damage error that names the file, and corrupt data is never
+// used, repaired or deleted. Only the effects of a killed process or a power failure are repaired.
 //
-// While the disk hangs or is full, the Gate is shut.
+// While the disk is hung or full, the Gate is shut.
 package disklog

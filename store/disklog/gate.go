@@ -11,19 +11,19 @@ import (
 // ErrGateShut is returned to raft while the gate is shut.
 var ErrGateShut = errors.New("this server's disk accepts no writes, so it takes no part in the cluster: free space or repair the disk")
 
-// hungAfter is how long a write of the log may take before this server counts as down. It is
-// far above what a busy disk needs, and together with an election well below 10 s.
+// hungAfter is how long a log write may take before this server is considered down. It is far longer
+// than a busy disk needs, yet keeps failover, including the election, well under 10 s.
 const hungAfter = 2 * time.Second
 
-// Gate is shut while the disk accepts no writes. A blocked write blocks raft's main loop: a
-// leader then neither commits nor steps down, and its heartbeats, which continue, prevent an
-// election. So the transport refuses all messages while the gate is shut, and the other servers
-// treat this one as dead until the write returns.
+// Gate isolates a server whose disk is not accepting writes. A blocked write stalls raft's main loop:
+// a leader then neither commits nor steps down, yet its heartbeats continue and prevent an election.
+// While the gate is shut, the transport rejects all messages, so the other servers treat this one as
+// dead until the write returns.
 type Gate struct {
 	logger *zap.Logger
 
 	mu      sync.Mutex
-	holds   int           // number of reasons to be shut: hanging writes, a full disk
+	holds   int           // number of active holds, for hung writes or a full disk
 	shut    chan struct{} // closed while shut
 	changed chan struct{} // buffered; receives a value when the gate opens or shuts
 }
@@ -79,10 +79,10 @@ func (g *Gate) IsShut() bool {
 	return g.holds > 0
 }
 
-// Changed receives a value when the gate has opened or shut.
+// Changed returns a channel that receives a value when the gate opens or shuts.
 func (g *Gate) Changed() <-chan struct{} { return g.changed }
 
-// Watch calls write, and shuts the gate while it hangs.
+// Watch calls write. If the call takes longer than hungAfter, the gate is shut until it returns.
 func (g *Gate) Watch(write func() error) error {
 	var (
 		mu      sync.Mutex

@@ -23,20 +23,18 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// Log is raft's log store: raft-wal with a checksum on each entry, and a mark of the highest
-// entry stored.
+// Log is raft's log store. It wraps raft-wal, adding a checksum to each entry and a mark of the
+// highest stored index.
 //
-// The checksum, and the index that was committed when the entry was stored, are appended to the
-// entry's Extensions and removed when it is read. The committed index lets a restarted server
-// replay its committed entries before any other server answers. raft's own RestoreCommittedLogs
-// sends the entries to a channel that is not read yet, and so blocks forever with more than
-// 8,192 entries. Package store replays them instead, and raft then skips them without reading
-// them (see resumedLog there).
+// The checksum and the commit index at the time of the write are appended to each entry's Extensions
+// and stripped on read. The commit index lets a restarted server replay its committed entries before
+// hearing from any other server. raft's own RestoreCommittedLogs cannot be used: it sends the entries
+// to a channel that has no reader yet, and so deadlocks with more than 8,192 entries. Package store
+// replays them instead, and raft then skips them without reading them (see store's resumedLog).
 //
-// A full disk does not stop the server. raft-wal cannot continue after a failed write, so the
-// log is closed and opened again until that works. Meanwhile the gate is shut, writes fail and
-// reads wait. After any other failed write the content of the disk is unknown, and the server
-// stops.
+// A full disk does not stop the server. raft-wal cannot continue after a failed write, so the log is
+// closed, and reopening is retried until it succeeds. Meanwhile the gate is shut, writes fail and
+// reads block. After any other write error the disk contents are unknown, and the server stops.
 type Log struct {
 	cfg Config
 
@@ -44,15 +42,15 @@ type Log struct {
 	wal      *wal.WAL      // nil while the disk is full
 	reopened chan struct{} // closed when wal is open again
 
-	// committed returns the index that is committed now.
+	// committed returns the current commit index.
 	committed func() uint64
-	// damaged receives the error about an unusable entry once raft runs; nil before.
+	// damaged reports a fatal error, such as a corrupt entry, to the store. It is nil before Start.
 	damaged func(error)
 	closing <-chan struct{}
 
 	nonCommands NonCommands
 	peek        shortReads // enabled during the replay
-	truncated   bool       // raft has deleted the end of the log and not yet replaced it; used by raft's goroutine only
+	truncated   bool       // the log's tail was deleted and not yet rewritten; accessed only by raft's goroutine
 }
 
 // Config configures a Log.
@@ -60,25 +58,25 @@ type Config struct {
 	Dir string
 	// SegmentSize is the preallocated size of the log's files in bytes.
 	SegmentSize int
-	// Mark is closed with the log.
+	// Mark records the highest stored index. Closing the Log also closes it.
 	Mark *Mark
 	// Gate is shut while the disk accepts no writes.
 	Gate   *Gate
 	Logger *zap.Logger
-	// Run runs a function in a goroutine that the owner of the log waits for. It returns false,
-	// without running it, once the owner closes.
+	// Run starts a function in a goroutine that the log's owner waits for. Once the owner is closing,
+	// Run returns false without starting the function.
 	Run func(func()) bool
-	// Metrics receives the figures of raft-wal; optional.
+	// Metrics receives raft-wal's metrics. It may be nil.
 	Metrics *metrics.Registry
 	// Truncated is called when raft has deleted committed entries from the end of the log; optional.
 	Truncated func(first, last uint64)
-	// Faults is called before each write with its kind, and may return an error; optional, for
-	// tests.
+	// Faults is an optional test hook for injecting errors. It is called before each write with the
+	// name of the operation.
 	Faults func(op string) error
 }
 
 const (
-	trailerUntimed = 1 // its checksum does not cover the time of the entry; no longer written
+	trailerUntimed = 1 // legacy, only read: the checksum omits the entry's timestamp
 	trailerVersion = 2
 	trailerSize    = 1 + 8 + 4 // version, committed index, CRC32C
 	metaFile       = "meta"
@@ -104,7 +102,7 @@ func OpenLog(cfg Config) (*Log, error) {
 
 func (l *Log) open() (w *wal.WAL, err error) {
 	defer func() {
-		// raft-wal panics on wrong lengths in a damaged file.
+		// raft-wal panics on invalid length fields in a corrupt file.
 		if p := recover(); p != nil {
 			err = &Damage{Path: l.cfg.Dir, What: fmt.Sprintf("the log cannot be opened: %v", p)}
 		}
@@ -145,7 +143,7 @@ func (l *Log) Start(closing <-chan struct{}, fail func(error), committed func() 
 // keyCurrentTerm is the key of raft's term in the stable store.
 var keyCurrentTerm = []byte("CurrentTerm")
 
-// reading calls f with the open log, and waits for it if necessary.
+// reading calls f with the WAL, first waiting for it to be reopened if necessary.
 func reading[T any](l *Log, f func(*wal.WAL) (T, error)) (T, error) {
 	for {
 		l.mu.RLock()
@@ -191,7 +189,7 @@ func diskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// reopenInterval is how often a log is opened again while the disk is full.
+// reopenInterval is the time between attempts to reopen the log while the disk is full.
 const reopenInterval = 500 * time.Millisecond
 
 // reopen closes the log, and opens it again as soon as the disk has room.
@@ -232,8 +230,8 @@ func (l *Log) reopen(cause error) {
 	})
 }
 
-// reopenWAL opens the log and deletes the entries whose write has failed, because raft does not
-// know them.
+// reopenWAL opens the log and deletes any entries left by the failed write, because raft believes
+// they were not stored.
 func (l *Log) reopenWAL() (*wal.WAL, error) {
 	w, err := l.open()
 	if err != nil {
@@ -245,7 +243,7 @@ func (l *Log) reopenWAL() (*wal.WAL, error) {
 	} else if err == nil && last < acked {
 		err = &Damage{Path: l.cfg.Dir, What: fmt.Sprintf("entries up to %d were stored, but the log now ends at %d", acked, last)}
 	}
-	if err == nil { // also test the write of the stable values
+	if err == nil { // check that the stable store is writable too
 		var term uint64
 		if term, err = w.GetUint64(keyCurrentTerm); err == nil {
 			err = w.SetUint64(keyCurrentTerm, term)
@@ -257,7 +255,7 @@ func (l *Log) reopenWAL() (*wal.WAL, error) {
 	return w, nil
 }
 
-// NonCommands returns the entries that raft does not pass to the FSM.
+// NonCommands returns the tracker of entries that raft does not pass to the FSM.
 func (l *Log) NonCommands() *NonCommands { return &l.nonCommands }
 
 // FirstIndex implements raft.LogStore.
@@ -292,20 +290,20 @@ func (l *Log) SetUint64(key []byte, value uint64) error {
 		return l.write(set)
 	}
 	if l.writeRetrying(set) != nil {
-		<-l.closing // damaged has stopped the store
+		<-l.closing // l.damaged is shutting the store down
 		runtime.Goexit()
 	}
 	return nil
 }
 
-// writeRetrying is write, but waits while the disk is full.
+// writeRetrying is like write but keeps retrying while the disk is full.
 func (l *Log) writeRetrying(f func(*wal.WAL) error) error {
 	for {
 		err := l.write(f)
 		if l.damaged == nil || !errors.Is(err, errDiskFull) {
 			return err
 		}
-		_, _ = l.LastIndex() // waits until the log is open, or ends with the store
+		_, _ = l.LastIndex() // blocks until the log is reopened or the store closes
 		select {
 		case <-l.closing:
 			runtime.Goexit()
@@ -358,9 +356,9 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// GetLog implements raft.LogStore. Once raft runs it does not return the error about a damaged
-// entry, because raft would panic and hide the instructions in it. It passes the error to the
-// store, and blocks until the store is closed.
+// GetLog implements raft.LogStore. Once raft is running, a corrupt entry is not returned as an error,
+// because raft would panic and bury the error's recovery instructions. Instead, GetLog reports the
+// error to the store and blocks until the store is closed.
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	_, err := l.Read(index, log)
 	if l.damaged != nil && IsDamage(err) {
@@ -371,12 +369,11 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
-// Read reads and verifies an entry. committed is the index that was committed when the entry
-// was stored.
+// Read reads and verifies an entry. It returns the commit index at the time the entry was stored.
 func (l *Log) Read(index uint64, log *raft.Log) (committed uint64, err error) {
 	peeked := l.peek.Load()
 	if committed, err = l.read(index, log); err != nil && peeked {
-		l.peek.Store(false) // repeat it with raft-wal's normal reads before reporting damage
+		l.peek.Store(false) // retry with full-size reads before reporting damage
 		return l.read(index, log)
 	}
 	return committed, err
@@ -384,7 +381,7 @@ func (l *Log) Read(index uint64, log *raft.Log) (committed uint64, err error) {
 
 func (l *Log) read(index uint64, log *raft.Log) (committed uint64, err error) {
 	defer func() {
-		if p := recover(); p != nil { // raft-wal's codec panics on wrong lengths in an entry
+		if p := recover(); p != nil { // raft-wal's codec panics on invalid length fields
 			err = l.DamageAt(index, fmt.Sprint(p), nil)
 		}
 	}()
@@ -414,10 +411,10 @@ func (l *Log) read(index uint64, log *raft.Log) (committed uint64, err error) {
 	return committed, nil
 }
 
-// DeleteRange implements raft.LogStore. raft does not recover if deleting the end of the log
-// fails: it continues to believe in entries that are gone, and takes no part in the cluster
-// until it is restarted. So this deletion, and the write of the entries that replace the
-// deleted ones, wait while the disk is full.
+// DeleteRange implements raft.LogStore. raft cannot recover from a failure to truncate the log's
+// tail: it assumes that the deleted entries still exist, and drops out of the cluster until
+// restarted. Both the truncation and the write of the replacement entries therefore block while the
+// disk is full.
 func (l *Log) DeleteRange(first, last uint64) error {
 	end, err := l.LastIndex()
 	if err != nil {
@@ -426,7 +423,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	if last < end || first > end {
 		return l.write(func(w *wal.WAL) error { return w.DeleteRange(first, last) })
 	}
-	// Lower the mark first, because the log will end before it.
+	// Lower the mark first, so that it never points past the end of the log.
 	begin, err := l.FirstIndex()
 	if err != nil {
 		return err
@@ -451,8 +448,8 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// Close writes the committed index to the mark, syncs it, and closes the log. A log that raft
-// has not used is not changed.
+// Close records the commit index in the mark, syncs the mark, and closes the log. If Start was never
+// called, nothing is written.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -467,13 +464,13 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.cfg.Mark.Close())
 }
 
-// DamageAt returns the error about an entry, with the segment file that has it.
+// DamageAt returns a Damage error for the entry at index, naming the segment file that contains it.
 func (l *Log) DamageAt(index uint64, what string, err error) error {
 	return &Damage{Path: l.SegmentOf(index), What: fmt.Sprintf("log entry %d: %s", index, what), Err: err}
 }
 
-// SegmentOf returns the file with an entry: the one with the highest first index up to it,
-// which is part of the file's name.
+// SegmentOf returns the path of the segment file that contains the entry at index, judging by the
+// base index in each file's name.
 func (l *Log) SegmentOf(index uint64) string {
 	best := l.cfg.Dir
 	entries, err := os.ReadDir(l.cfg.Dir)
@@ -496,8 +493,8 @@ func appendTrailer(b []byte, log *raft.Log, committed uint64) []byte {
 	return binary.LittleEndian.AppendUint32(b, checksum(log, committed, trailerVersion))
 }
 
-// checksum covers all fields of an entry, and their lengths, so that no byte can move from one
-// field to the next.
+// checksum returns a CRC of all fields of an entry. It includes their lengths, so that a shifted
+// field boundary is detected.
 func checksum(log *raft.Log, committed uint64, version byte) uint32 {
 	var head [5*8 + 1]byte
 	binary.LittleEndian.PutUint64(head[0:], log.Index)
@@ -510,7 +507,7 @@ func checksum(log *raft.Log, committed uint64, version byte) uint32 {
 	sum = crc32.Update(sum, castagnoli, log.Data)
 	if version != trailerUntimed {
 		var at [16]byte                                                // the time as raft-wal writes it
-		if b, err := log.AppendedAt.AppendBinary(at[:0]); err == nil { // raft-wal cannot write other times
+		if b, err := log.AppendedAt.AppendBinary(at[:0]); err == nil { // raft-wal cannot store a time that fails to encode
 			sum = crc32.Update(sum, castagnoli, b)
 		}
 	}

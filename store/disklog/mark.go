@@ -13,20 +13,19 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// Mark stores the highest index whose entry was safely written, in a file of its own.
+// Mark records, in a separate file, the index of the last log entry that was safely written.
 //
-// raft-wal cannot distinguish a damaged last batch from one that was being written during a
-// power cut, and silently drops both. The second was never acknowledged, but the first was. The
-// mark tells them apart: a log that ends before it has lost entries.
+// raft-wal cannot distinguish a corrupt last batch from one torn by a power failure, and silently
+// drops both. A torn batch was never acknowledged, but a corrupt one was. The mark tells them apart:
+// a log that ends before the mark has lost entries.
 //
-// The mark is written by one pwrite after each batch has been synced, and not synced itself,
-// because a second fsync would halve the write rate: the pwrite takes about a microsecond, the
-// log's fsync a hundred or more. If the process is killed, the kernel still writes it. A power
-// cut may leave an older mark, never a newer one, so it raises no false alarm and only detects
-// less. Before the log is truncated on purpose, the lower mark is synced.
+// The mark is written with one pwrite after each batch is synced. It is not synced itself, because a
+// second fsync would halve the write rate: the pwrite takes about a microsecond, the log's fsync a
+// hundred or more. If the process is killed, the kernel still writes the mark. A power failure may
+// leave an older mark but never a newer one, so it can hide a loss but not raise a false alarm.
+// Before a deliberate truncation of the log, the lowered mark is synced.
 //
-// There are two slots in different sectors, written alternately, so that a torn write leaves
-// one.
+// Writes alternate between two slots in different sectors, so that one survives a torn write.
 type Mark struct {
 	path string
 	mu   sync.Mutex
@@ -34,7 +33,7 @@ type Mark struct {
 	now  Marked
 }
 
-// Marked is the content of a mark.
+// Marked is the set of indexes stored in a Mark.
 type Marked struct {
 	Acked      uint64 // the log must have all entries up to this index
 	Committed  uint64 // committed index when the mark was written
@@ -42,14 +41,14 @@ type Marked struct {
 }
 
 const (
-	markSlot = 4096 // at least the size of a sector or page, which may be torn
+	markSlot = 4096 // at least a sector or page, so a torn write affects only one slot
 	markSize = 3*8 + 4
 )
 
 // castagnoli is the table for CRC32C (RFC 3720), which processors compute in hardware.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// OpenMark opens a mark file, or creates it. found is false if it has no mark yet.
+// OpenMark opens or creates a mark file. found is false if no mark has been written yet.
 func OpenMark(path string) (m *Mark, found bool, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := durable.WriteFile(path, make([]byte, 2*markSlot)); err != nil {
@@ -83,7 +82,7 @@ func OpenMark(path string) (m *Mark, found bool, err error) {
 	return m, found, nil
 }
 
-// Set writes a new mark. With sync it is durable when Set returns.
+// Set writes a new mark. If sync is true, the mark is durable when Set returns.
 func (m *Mark) Set(acked, committed uint64, sync bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

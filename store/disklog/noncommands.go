@@ -6,35 +6,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// NonCommands has the indexes of log entries that are no commands, as ranges. raft does not
-// pass these to the FSM, so to wait until the FSM has reached an index means to wait for the
-// last command up to it.
+// NonCommands tracks the index ranges of log entries that raft does not pass to the FSM. The FSM
+// never reaches such an index, so a reader must wait for the last command before it instead.
 type NonCommands struct {
 	mu   sync.Mutex
 	last uint64 // index of the last entry added
 	runs []run
 }
 
-// run is a range of entries, both ends included.
+// run is an inclusive range of log indexes.
 type run struct{ first, last uint64 }
 
-// maxRuns is far more than the number of elections, with a command after each, that can happen
-// while one read waits.
+// maxRuns limits the number of ranges kept. Each election followed by a command adds one, and far
+// fewer than this can occur while a single read waits.
 const maxRuns = 256
 
-// Add must be called for every entry that is stored, in order.
+// Add records a stored entry. It must be called for every entry, in order.
 func (o *NonCommands) Add(log *raft.Log) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for n := len(o.runs); n > 0 && o.runs[n-1].last >= log.Index; n-- {
-		// The end of the log was deleted and is written again.
+		// The log's tail was truncated and is being rewritten.
 		if o.runs[n-1].last = log.Index - 1; o.runs[n-1].last >= o.runs[n-1].first {
 			break
 		}
 		o.runs = o.runs[:n-1]
 	}
 	if log.Index > o.last+1 {
-		// The entries in between came as a snapshot, which was restored before.
+		// The gap is covered by a snapshot that has already been restored.
 		o.addRun(run{o.last + 1, log.Index - 1})
 	}
 	o.last = log.Index
@@ -66,7 +65,7 @@ func (o *NonCommands) LastCommand(index uint64) uint64 {
 	return index
 }
 
-// Memory is a log in memory, for an agent without a data directory.
+// Memory is an in-memory log store for agents without a data directory.
 type Memory struct {
 	*raft.InmemStore
 	NonCommands *NonCommands

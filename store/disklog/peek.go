@@ -8,22 +8,22 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// raft-wal reads 64 KiB for each entry, although most have a few hundred bytes. That is a good
-// part of the time of a replay, so during a replay the files return only the entry. At other
-// times its reads must be passed on unchanged: those that verify a batch look the same.
+// raft-wal reads 64 KiB for each entry, although most entries are a few hundred bytes. That accounts
+// for much of the replay time, so reads are shortened during a replay. At other times they must pass
+// through unchanged, because the reads that verify a batch look the same.
 
 const (
 	frameRead  = 64 << 10 // size of raft-wal's first read of an entry
-	frameHead  = 8        // type, and the length at offset 4; see raft-wal's README
-	frameEntry = 1        // type of an entry
-	peekRead   = 2 << 10  // fits a usual registration, and takes hardly longer than a smaller read
+	frameHead  = 8        // frame header size: type, then length at offset 4; see raft-wal's README
+	frameEntry = 1        // frame type of a log entry
+	peekRead   = 2 << 10  // fits a typical registration and costs little more than a smaller read
 )
 
-// shortReads enables the short reads while it is true.
+// shortReads is a flag that turns on shortened entry reads.
 type shortReads struct{ atomic.Bool }
 
-// readAt reads like f. If a short entry begins at off, it returns only that part with io.EOF,
-// which raft-wal accepts.
+// readAt is like f.ReadAt, but if short reads are on and a small entry begins at off, it reads only
+// peekRead bytes and returns io.EOF, which raft-wal accepts.
 func (p *shortReads) readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 	if len(b) != frameRead || !p.Load() {
 		return f.ReadAt(b, off)

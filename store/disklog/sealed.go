@@ -11,15 +11,15 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// Sealed files are small documents that are replaced as a whole. The first line has the type of
-// the file (magic) and the CRC32C of the rest, which is JSON.
+// Sealed files are small documents that are replaced atomically. The first line contains the file
+// type (magic) and the CRC32C of the JSON body that follows.
 
 func seal(magic string, body []byte) string {
 	return fmt.Sprintf("%s %08x", magic, crc32.Checksum(body, castagnoli))
 }
 
-// ReadSealed reads a sealed file into v. It returns a *Damage if the content is not what was
-// written. v is changed only without an error.
+// ReadSealed reads a sealed file into v. It returns a *Damage if the file is corrupt. On error, v is
+// left unchanged.
 func ReadSealed[T any](path, magic string, v *T) error {
 	raw, err := os.ReadFile(path)
 	if err != nil {

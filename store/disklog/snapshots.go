@@ -22,13 +22,12 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// Snapshots is raft's snapshot store, with one file for each snapshot:
+// Snapshots is raft's snapshot store. Each snapshot is a single file with this layout:
 //
-//	content, meta (JSON), length of meta uint32, SHA-256 of all before, magic
+//	content, metadata (JSON), metadata length (uint32), SHA-256 of the preceding bytes, magic
 //
-// So content and meta are written, renamed and verified together; raft's own file store does
-// not verify its meta. A file is read and verified completely before any of its content is
-// returned.
+// Content and metadata are thus written, renamed and verified together, whereas raft's own file
+// store does not verify its metadata. A file is fully verified before any content is returned.
 type Snapshots struct {
 	dir    string
 	logger *zap.Logger
@@ -38,16 +37,16 @@ const (
 	snapSuffix = ".snap"
 	snapMagic  = "consnap1"
 	snapFooter = 4 + sha256.Size + len(snapMagic)
-	// maxMeta bounds the size of the meta that is read; a cluster of 100 servers needs 20 KB.
+	// maxMeta limits the size of a snapshot's metadata; a cluster of 100 servers needs 20 KB.
 	maxMeta = 1 << 20
-	// keepSnapshots is the number of snapshots that are kept: the newest, and another one in
-	// case it is damaged.
+	// keepSnapshots is the number of snapshots retained: the newest, and a fallback in case the
+	// newest is corrupt.
 	keepSnapshots = 2
 	// bufferSize is the size of the read and write buffers.
 	bufferSize = 64 << 10
 )
 
-// OpenSnapshots opens the snapshots in dir, or creates it.
+// OpenSnapshots opens the snapshot store in dir, creating the directory if necessary.
 func OpenSnapshots(dir string, logger *zap.Logger) (*Snapshots, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, err
@@ -69,10 +68,10 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	return k, nil
 }
 
-// Dir returns the directory of the snapshots.
+// Dir returns the directory that contains the snapshot files.
 func (s *Snapshots) Dir() string { return s.dir }
 
-// Path returns the file of a snapshot.
+// Path returns the file path of the snapshot with the given ID.
 func (s *Snapshots) Path(id string) string { return filepath.Join(s.dir, id+snapSuffix) }
 
 // IDs returns the IDs of all snapshots, newest first.
@@ -107,7 +106,7 @@ func (s *Snapshots) Newest() int64 {
 // compareIDs orders snapshots by index, term and time.
 func compareIDs(a, b string) int {
 	var x, y [3]uint64
-	// An invalid ID counts as zero, so it sorts after all others, and Open refuses it.
+	// An invalid ID parses as zero, so it counts as the oldest. Open rejects it.
 	_, _ = fmt.Sscanf(a, "%d-%d-%d", &x[0], &x[1], &x[2])
 	_, _ = fmt.Sscanf(b, "%d-%d-%d", &y[0], &y[1], &y[2])
 	if c := slices.Compare(x[:], y[:]); c != 0 {
@@ -116,8 +115,8 @@ func compareIDs(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-// List implements raft.SnapshotStore. It returns the intact snapshots, newest first, and logs
-// the others.
+// List implements raft.SnapshotStore. It returns the intact snapshots, newest first, and logs any
+// corrupt ones.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	ids, err := s.IDs()
 	if err != nil {
@@ -166,7 +165,7 @@ type snapReader struct {
 // Checked marks the reader as already verified by checkSnapshot.
 func (snapReader) Checked() {}
 
-// checkSnapshot verifies a whole file and returns its meta.
+// checkSnapshot verifies an entire snapshot file and returns its metadata.
 func checkSnapshot(f *os.File) (*raft.SnapshotMeta, error) {
 	fi, err := f.Stat()
 	if err != nil {

@@ -64,7 +64,7 @@ func (m *walMeta) Load(string) (types.PersistentState, error) {
 	if err != nil {
 		return m.doc.State, err
 	}
-	if err := trimSealed(dir, indexed.Segments); err != nil { // first, because the next steps may need the space
+	if err := trimSealed(dir, indexed.Segments); err != nil { // trim first: the next steps may need the space
 		return m.doc.State, err
 	}
 	mended, err := repairTail(dir, indexed, m.acked)
@@ -115,7 +115,7 @@ func (m *walMeta) SetStable(key, value []byte) error {
 // Close implements types.MetaStore. No file is kept open.
 func (m *walMeta) Close() error { return nil }
 
-// privateFS is raft-wal's file system with segments that only their owner can read.
+// privateFS wraps raft-wal's file system to make segment files readable only by their owner.
 type privateFS struct {
 	*walfs.FS
 	faults func(op string) error
@@ -168,5 +168,5 @@ func RemoveLeftovers(dir string) error {
 	return nil
 }
 
-// tmpSuffix ends the names of incomplete files.
+// tmpSuffix marks files that are still being written.
 const tmpSuffix = ".tmp"

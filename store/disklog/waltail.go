@@ -15,16 +15,14 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// repairTail repairs a log whose process was killed while raft-wal 0.4.0 changed segments.
-// raft-wal writes an index of the entries at the end of a full segment, and then adds the next
-// segment to its list. If the process is killed between the two, the last segment is full. If
-// it is killed during the first, the segment looks full although its last batch is invalid. In
-// both cases raft-wal refuses every later write, and a single server never becomes leader
-// again.
+// repairTail repairs a log whose process was killed during a segment rotation in raft-wal 0.4.0.
+// To rotate, raft-wal appends an index to the full segment and then adds a new segment to its list.
+// A kill between these steps leaves a full segment at the end of the list. A kill during the first
+// step leaves a segment that looks full although its last batch is invalid. Either way, raft-wal
+// rejects all later writes, and a single server never becomes leader again.
 //
-// repairTail adds the next segment in the first case, and overwrites the unacknowledged end
-// with zeros in the second. If acknowledged entries are lost, it changes nothing, and the
-// replay refuses the log.
+// In the first case repairTail adds the new segment; in the second it zeroes the unacknowledged
+// tail. If acknowledged entries are missing, it changes nothing, and the replay rejects the log.
 func repairTail(dir string, st types.PersistentState, acked uint64) (types.PersistentState, error) {
 	n := len(st.Segments)
 	if n == 0 || !st.Segments[n-1].SealTime.IsZero() {
@@ -89,8 +87,8 @@ func indexTruncated(dir string, st types.PersistentState) (types.PersistentState
 	return st, changed, nil
 }
 
-// writeIndex writes the index of a segment that should have want entries, and returns its
-// offset. It returns 0 if the segment has fewer or does not exist.
+// writeIndex writes a segment's index and returns the index's offset. It returns 0 if the segment
+// does not exist or its entry count is below want.
 func writeIndex(path string, want uint64) (uint64, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -116,10 +114,9 @@ func writeIndex(path string, want uint64) (uint64, error) {
 	return uint64(t.end) + frameHeader, f.Sync()
 }
 
-// trimSealed releases the reserved but unused space of sealed segments. Each change of leader
-// that makes a follower delete entries seals a segment that is nearly empty. Without the trim
-// they could fill a small disk so far that not even the list of segments can be written, and
-// the server never starts again.
+// trimSealed frees the unused preallocated space in sealed segments. Every leader change that makes a
+// follower truncate its log seals a nearly empty segment. Untrimmed, these could fill a small disk
+// until even the segment list cannot be written, leaving the server unable to start.
 func trimSealed(dir string, list []types.SegmentInfo) error {
 	for _, info := range list {
 		if info.SealTime.IsZero() || info.IndexStart < frameHeader {
@@ -134,8 +131,9 @@ func trimSealed(dir string, list []types.SegmentInfo) error {
 	return nil
 }
 
-// trimFile truncates a segment after its index, if the index is where it should be and has at
-// least the expected length, so that a wrong length cannot destroy entries.
+// trimFile truncates a segment just after its index. To keep a corrupt length from destroying
+// entries, it first checks that the index is at the expected offset and is not shorter than
+// expected.
 func trimFile(path string, index, least int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -159,7 +157,7 @@ func trimFile(path string, index, least int64) error {
 	return nil
 }
 
-// zeroFrom overwrites a file with zeros from an offset on, and keeps its size.
+// zeroFrom zeroes f from the given offset to the end, preserving its size.
 func zeroFrom(f *os.File, from int64) error {
 	fi, err := f.Stat()
 	if err != nil {
@@ -168,12 +166,12 @@ func zeroFrom(f *os.File, from int64) error {
 	return errors.Join(f.Truncate(from), f.Truncate(fi.Size()), f.Sync())
 }
 
-// tail is what raft-wal will find in a segment that is still written to.
+// tail describes the contents of an unsealed segment, as raft-wal will see them.
 type tail struct {
-	entries uint64  // up to the last valid batch
-	end     int64   // offset after that batch
-	index   int64   // offset of the index at the end of a full segment; 0 without one
-	offsets []int64 // of all entries, also invalid ones
+	entries uint64  // number of entries through the last valid batch
+	end     int64   // offset just past the last valid batch
+	index   int64   // offset of a full segment's trailing index; 0 if there is none
+	offsets []int64 // offsets of all entries, including invalid ones
 }
 
 const (
@@ -181,12 +179,12 @@ const (
 	frameHeader   = 8  // type, three bytes unused, length or checksum
 )
 
-// readTail reads the frames of a segment by the rules of raft-wal's README: a batch is valid if
-// another one follows it, or if its checksum is right.
+// readTail scans a segment's frames, following raft-wal's README: a batch is valid if another batch
+// follows it or its checksum matches.
 func readTail(f *os.File) (tail, error) {
 	type batch struct {
 		tail
-		begin int64 // of the bytes under the checksum
+		begin int64 // offset of the first checksummed byte
 		sum   uint32
 	}
 	var (

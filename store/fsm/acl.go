@@ -5,18 +5,18 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeACL is the body of TypeACL. It is applied completely or not at all.
+// ChangeACL is the body of a TypeACL command. It is applied atomically.
 type ChangeACL struct {
-	Bootstrap *acl.Token `cbor:",omitempty"` // the first token
+	Bootstrap *acl.Token `cbor:",omitempty"` // initial token created by the ACL bootstrap
 	Reset     uint64     `cbor:",omitempty"` // index of the previous bootstrap, to permit another one
 
-	Tokens   []*acl.Token  `cbor:",omitempty"` // to create or, with Update, to replace
+	Tokens   []*acl.Token  `cbor:",omitempty"` // tokens to create, or to replace if Update is set
 	Update   bool          `cbor:",omitempty"`
 	Copied   bool          `cbor:",omitempty"` // replicated from the primary datacenter: create or replace
 	Policies []*acl.Policy `cbor:",omitempty"` // to create or replace
 	Roles    []*acl.Role   `cbor:",omitempty"` // to create or replace
 
-	// To delete: accessor IDs of tokens, IDs of policies and roles.
+	// Objects to delete: tokens by accessor ID, policies and roles by ID.
 	DeleteTokens, DeletePolicies, DeleteRoles []string `cbor:",omitempty"`
 }
 

@@ -12,51 +12,50 @@ import (
 	"consul.internal/store/state"
 )
 
-// Checkpoint is the body of TypeCheckpoint. It does not change the state: every server computes
-// the checksum of its state right after it, so that they can be compared.
+// Checkpoint is the body of a TypeCheckpoint command. It does not change the state, but makes every
+// server checksum its state at this log position, so that the states can be compared.
 //
-// With Sum set it is a verdict instead: a majority of the voters had that checksum at an
-// earlier checkpoint, and a server with another one must not continue with its state.
+// If Sum is set, the command is instead a verdict: a majority of voters had that checksum at an
+// earlier checkpoint, and a server with a different checksum must discard its state.
 type Checkpoint struct {
 	At      uint64 `cbor:",omitempty"` // index of the earlier checkpoint
-	Sum     string `cbor:",omitempty"` // checksum of the majority there
-	Version string `cbor:",omitempty"` // of the program whose checksums were compared
+	Sum     string `cbor:",omitempty"` // the majority's checksum at that checkpoint
+	Version string `cbor:",omitempty"` // program version whose checksums were compared
 }
 
-// Sum is the checksum of a state. Equal states have equal checksums in one version of the
-// program, whether they were built from new entries, a replay or a snapshot.
+// Sum is the checksum of a state. Within one program version, equal states have equal checksums,
+// whether they were built from live entries, a replay or a snapshot.
 type Sum struct {
-	Index  uint64            // of the checkpoint
-	Whole  string            // over all tables
-	Tables map[string]string // by table, to find where states differ
+	Index  uint64            // log index of the checkpoint
+	Whole  string            // checksum of all tables
+	Tables map[string]string // per-table checksums, for locating a difference
 }
 
-// OnCheckpoint sets a function that is called with each checkpoint that is applied while raft
-// runs, and the state right after it. The function must return quickly. OnCheckpoint must be
-// called before anything is applied.
+// OnCheckpoint registers a callback for each checkpoint applied while raft is running. The callback
+// receives the state as of that checkpoint and must return quickly. OnCheckpoint must be called
+// before any entry is applied.
 func (f *FSM) OnCheckpoint(checkpoint func(index uint64, c Checkpoint, snap *state.Snapshot)) {
 	f.checkpoint = checkpoint
 }
 
-// notifyCheckpoint calls the function of OnCheckpoint if value is a checkpoint.
+// notifyCheckpoint invokes the OnCheckpoint callback if value is a Checkpoint.
 func (f *FSM) notifyCheckpoint(index uint64, value any) {
 	if c, ok := value.(Checkpoint); ok && f.checkpoint != nil {
 		f.checkpoint(index, c, f.state.Snapshot())
 	}
 }
 
-// newSumEncoding returns the encoding for checksums. Unlike that of snapshots it encodes nil
-// and empty lists and maps equally, because a restored record may share an empty one with a
-// record that had nil.
+// newSumEncoding returns the encoding used for checksums. Unlike the snapshot encoding, it treats nil
+// and empty slices and maps alike, because after a restore a record that had nil may share another
+// record's empty value.
 func newSumEncoding() (cbor.EncMode, error) {
 	return cbor.EncOptions{Sort: cbor.SortBytewiseLexical, NilContainers: cbor.NilContainerAsEmpty}.EncMode()
 }
 
-// sumCheckInterval is the number of records after which Sum checks its context.
+// sumCheckInterval is how many records Sum processes between checks for cancellation.
 const sumCheckInterval = 1024
 
-// Sum computes the checksum of all records of a snapshot. It may run concurrently with changes
-// of the state.
+// Sum computes the checksum of all records in snap. It may run concurrently with writes to the state.
 func (f *FSM) Sum(ctx context.Context, index uint64, snap *state.Snapshot) (Sum, error) {
 	sum := Sum{Index: index, Tables: map[string]string{}}
 	all := sha256.New()

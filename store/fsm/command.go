@@ -14,7 +14,7 @@ import (
 	"consul.internal/store/state"
 )
 
-// Type is the type of a command in the log. Numbers are never reused.
+// Type identifies a kind of log command. Values are never reused.
 type Type uint16
 
 const (
@@ -24,40 +24,40 @@ const (
 	TypeAutopilot   Type = 4  // configuration of autopilot
 	TypeCoordinates Type = 5  // network coordinates
 	TypeQuery       Type = 8  // prepared queries
-	TypeCheckpoint  Type = 9  // the servers compare their states
+	TypeCheckpoint  Type = 9  // state comparison between servers
 	TypeConfig      Type = 10 // config entries
 	TypeKey         Type = 11 // a key or a tree of keys
 	TypeSession     Type = 12 // sessions
 	TypeTxn         Type = 13 // a client's transaction
-	TypeCleanup     Type = 14 // lock delays that are over, and old tombstones
+	TypeCleanup     Type = 14 // removes expired lock delays and old tombstones
 	TypeACL         Type = 15 // tokens, policies and roles
 	TypeLogin       Type = 16 // auth methods, binding rules, and tokens created by a login
 	TypeCA          Type = 17 // the mesh's certificate authority
 	TypeVirtual     Type = 18 // virtual addresses of services
 )
 
-// Level is the newest level of commands that this version knows. Each release that adds a
-// command, a field of a command, or a promise between servers increases it by one.
+// Level is the highest command level that this release supports. It is incremented by each release
+// that adds a command, a command field, or a guarantee that servers rely on from each other.
 //
-// A server stops at a command of a higher level, because it cannot know what it would miss. So
-// a leader writes no command above the level that all servers share, and leaves out newer
-// fields (see Trim).
+// A server stops at a command with a higher level, because it cannot know what it would miss. A
+// leader therefore writes no command above the level that all servers share, and omits newer fields
+// (see Trim).
 const Level = 3
 
-// MeshLevel is the first level with the commands and tables of the service mesh.
+// MeshLevel is the command level that introduced the service mesh's commands and tables.
 const MeshLevel = 3
 
-// LeaseLevel is the first level whose servers keep the promise that a leader's lease depends
-// on. It adds no commands.
+// LeaseLevel is the first level at which followers withhold their votes as leader leases require. It
+// adds no commands.
 const LeaseLevel = 2
 
-// FirstLevel is known to every version.
+// FirstLevel is the baseline command level, which every release supports.
 const FirstLevel = 1
 
-// maxCommand bounds an encoded command. The largest request is a transaction of 512 KiB.
+// maxCommand limits the size of an encoded command. The largest request is a 512 KiB transaction.
 const maxCommand = 4 << 20
 
-// envelope is a command in the log, in CBOR (RFC 8949) with named fields.
+// envelope is the log encoding of a command: CBOR (RFC 8949) with named fields.
 type envelope[Body any] struct {
 	Type  Type   `cbor:"t"`
 	Level uint16 `cbor:"l"`
@@ -74,26 +74,26 @@ func (p *rawBody) UnmarshalCBOR(data []byte) error {
 	return nil
 }
 
-// InitCluster is the body of TypeCluster.
+// InitCluster is the body of a TypeCluster command, which records the cluster's ID and size.
 type InitCluster struct {
 	ID     string
 	Expect int // minimum number of voters; 0 if unknown to the leader
 }
 
-// SetAutopilot is the body of TypeAutopilot.
+// SetAutopilot is the body of a TypeAutopilot command.
 type SetAutopilot struct {
 	Config catalog.Autopilot
 	CAS    bool
 }
 
-// UpdateCoordinates is the body of TypeCoordinates.
+// UpdateCoordinates is the body of a TypeCoordinates command.
 type UpdateCoordinates struct {
 	Nodes []catalog.NodeCoordinate
 }
 
-// ChangeQuery is the body of TypeQuery.
+// ChangeQuery is the body of a TypeQuery command, which writes or deletes a prepared query.
 type ChangeQuery struct {
-	Query  *query.Query `cbor:",omitempty"` // to create or, with Update, to replace
+	Query  *query.Query `cbor:",omitempty"` // query to create, or to replace if Update is set
 	Update bool         `cbor:",omitempty"` // a query with this ID must exist
 	Delete string       `cbor:",omitempty"` // ID of a query to delete
 }
@@ -109,12 +109,12 @@ func (c *ChangeQuery) apply(tx *state.Txn) (any, error) {
 // apply executes a decoded command in a transaction.
 type apply func(*state.Txn) (any, error)
 
-// command describes a type of commands.
+// command describes how to decode and apply one command type.
 type command struct {
-	level  uint16 // the first level that has it
+	level  uint16 // level that introduced the command
 	body   reflect.Type
 	decode func([]byte) (apply, error)
-	// plain bodies have no nested values, so they can always be decoded again.
+	// plain means that the body has no nested values, so Encode need not check that it decodes.
 	plain bool
 }
 
@@ -124,7 +124,7 @@ func (c command) asPlain() command {
 	return c
 }
 
-// newCommands returns the commands of this version.
+// newCommands returns the table of commands that this release supports.
 func newCommands(c codec) map[Type]command {
 	all := keyCommands(c)
 	maps.Copy(all, map[Type]command{
@@ -163,7 +163,7 @@ func newCommands(c codec) map[Type]command {
 	return all
 }
 
-// newCommand returns a command that is known since a level, and is executed by do.
+// newCommand defines a command that was introduced at the given level and is applied by calling do.
 func newCommand[T any](level uint16, c codec, do func(*state.Txn, *T) (any, error)) command {
 	return command{level: level, body: reflect.TypeFor[T](), decode: func(body []byte) (apply, error) {
 		in := new(T)
@@ -180,8 +180,8 @@ type codec struct {
 	dec cbor.DecMode
 }
 
-// maxNesting bounds the nesting of a command. The records of a snapshot are nested
-// deeper, because they are part of its stream.
+// maxNesting limits a command's nesting depth. Snapshots allow more, because their records are
+// wrapped in the snapshot stream.
 const (
 	maxNesting      = 64
 	snapshotNesting = maxNesting + 16
@@ -196,16 +196,16 @@ func newCodec(nesting int) (codec, error) {
 	dec, err := cbor.DecOptions{
 		MaxNestedLevels: nesting,
 		UTF8:            cbor.UTF8DecodeInvalid,            // keys may contain any bytes
-		DefaultMapType:  reflect.TypeFor[map[string]any](), // as in JSON, where the free-form fields come from
+		DefaultMapType:  reflect.TypeFor[map[string]any](), // free-form fields originate in JSON, so match its map type
 	}.DecMode()
 	return codec{enc, dec}, err
 }
 
-// LevelOf returns the first level that has a type of commands.
+// LevelOf returns the level that introduced command type t.
 func (f *FSM) LevelOf(t Type) uint16 { return f.commands[t].level }
 
-// Encode encodes a command for the log. It refuses a command above the shared level of the
-// voters, or one that cannot be decoded again, because it would stop every server.
+// Encode encodes a command for the log. It rejects a command whose level is above shared, or that
+// fails to decode, because a server stops at an entry it cannot apply.
 func (f *FSM) Encode(t Type, body any, shared uint16) ([]byte, error) {
 	known := f.commands[t]
 	if known.level > shared {

@@ -5,11 +5,10 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeConfig is the body of TypeConfig. Its result is false if the condition of a CAS was not
-// met.
+// ChangeConfig is the body of a TypeConfig command. Its result is false if the CAS condition failed.
 type ChangeConfig struct {
-	Put        *configentry.Entry `cbor:",omitempty"` // to write
-	Kind, Name string             `cbor:",omitempty"` // of an entry to delete
+	Put        *configentry.Entry `cbor:",omitempty"` // entry to write
+	Kind, Name string             `cbor:",omitempty"` // entry to delete
 	CAS        *uint64            `cbor:",omitempty"` // the ModifyIndex that the entry must have
 	Copied     bool               `cbor:",omitempty"` // replicated from the primary datacenter
 }

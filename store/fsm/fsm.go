@@ -26,18 +26,19 @@ type FSM struct {
 	sumEncoding cbor.EncMode
 	fail        func(error)
 	trimmer     trimmer
-	// checkpoint is the function of OnCheckpoint; optional.
+	// checkpoint is the callback set by OnCheckpoint, or nil.
 	checkpoint func(index uint64, c Checkpoint, snap *state.Snapshot)
-	// rewound is the function of OnRewind; optional.
+	// rewound is the callback set by OnRewind, or nil.
 	rewound func(first, last uint64)
 
-	feedHeldUntil uint64 // index up to which the feed is held; 0 if it is not
+	feedHeldUntil uint64 // index at which to release the feed; 0 if the feed is not held
 	stopped       error  // why the FSM has stopped
 	applied       atomic.Uint64
 	progress      progress
 }
 
-// New returns an FSM for an empty state. It calls fail with the error that stops it.
+// New returns an FSM that applies entries to st, which must be empty. If a fatal error stops the
+// FSM, it is passed to fail.
 func New(st *state.State, fail func(error)) (*FSM, error) {
 	commands, err := newCodec(maxNesting)
 	if err != nil {
@@ -54,11 +55,11 @@ func New(st *state.State, fail func(error)) (*FSM, error) {
 	return &FSM{state: st, codec: commands, commands: newCommands(commands), image: image{images}, sumEncoding: sums, fail: fail}, nil
 }
 
-// Applied returns the index of the last entry in the state.
+// Applied returns the index of the last entry applied to the state.
 func (f *FSM) Applied() uint64 { return f.applied.Load() }
 
-// SetApplied records that the state has all entries up to index. raft does not pass every entry
-// to the FSM.
+// SetApplied records that the state reflects all entries up to index. It is needed because raft does
+// not pass every entry to the FSM.
 func (f *FSM) SetApplied(index uint64) {
 	f.applied.Store(max(f.applied.Load(), index))
 	f.progress.advance(index)
@@ -82,15 +83,16 @@ func (f *FSM) Reset() error {
 	return f.state.Restore().Commit(0)
 }
 
-// HoldFeed hides all changes from the feed until the state has all entries up to index. The
-// feed then receives the whole state. So views keep their content while a state that was reset
-// is copied again. HoldFeed must not be called while raft runs.
+// HoldFeed withholds changes from the feed until all entries up to index are applied, and then sends
+// the whole state. Views thus keep their contents while a reset state is being refetched. HoldFeed
+// must not be called while raft is running.
 func (f *FSM) HoldFeed(index uint64) {
 	f.state.HoldFeed()
 	f.feedHeldUntil = index
 }
 
-// releaseFeed ends HoldFeed if its index is reached. It runs in raft's goroutine.
+// releaseFeed resumes the feed once the index passed to HoldFeed is reached. It runs on raft's
+// goroutine.
 func (f *FSM) releaseFeed() {
 	if f.feedHeldUntil > 0 && f.applied.Load() >= f.feedHeldUntil {
 		f.feedHeldUntil = 0
@@ -98,17 +100,18 @@ func (f *FSM) releaseFeed() {
 	}
 }
 
-// WriteImage encodes a snapshot of the state after the entry at index.
+// WriteImage encodes snap, the state as of the given log index, to w.
 func (f *FSM) WriteImage(w io.Writer, snap *state.Snapshot, index uint64) error {
 	return f.image.write(w, snap, index)
 }
 
-// ReadImage replaces the content of st with that of a snapshot, and returns its index.
+// ReadImage replaces the contents of st with the snapshot read from r, and returns the snapshot's
+// index.
 func (f *FSM) ReadImage(r io.Reader, st *state.State) (index uint64, err error) {
 	return f.image.read(r, st)
 }
 
-// Result is the response of raft.ApplyFuture.
+// Result is the outcome of applying a command, as returned by raft.ApplyFuture.Response.
 type Result struct {
 	Value any
 	Err   error
@@ -144,10 +147,10 @@ func (f *FSM) apply(log *raft.Log) (r Result) {
 		return Result{}
 	}
 	_, err := f.decode(log.Data)
-	return Result{Err: f.stop(log.Index, err)} // commands that can be decoded are applied by applyTogether
+	return Result{Err: f.stop(log.Index, err)} // decodable commands go through applyTogether instead
 }
 
-// decodeBatch decodes the commands at the beginning of logs that are to be applied.
+// decodeBatch decodes the longest prefix of logs that consists of valid, unapplied commands.
 func (f *FSM) decodeBatch(logs []*raft.Log) []decodedEntry {
 	var list []decodedEntry
 	for _, log := range logs {
@@ -163,8 +166,8 @@ func (f *FSM) decodeBatch(logs []*raft.Log) []decodedEntry {
 	return list
 }
 
-// applyTogether applies the beginning of a list in one transaction, which is much cheaper than
-// one for each entry. It returns how many entries it has applied.
+// applyTogether applies a prefix of list in a single transaction, which is much cheaper than one
+// transaction per entry. It returns the number of entries applied.
 func (f *FSM) applyTogether(list []decodedEntry, out []any) int {
 	tx := f.state.Begin(list[0].index)
 	var value any
@@ -183,7 +186,7 @@ func (f *FSM) applyTogether(list []decodedEntry, out []any) int {
 			return 1
 		}
 		out[i] = Result{Value: value}
-		if _, ok := value.(Checkpoint); ok { // needs the state right after it
+		if _, ok := value.(Checkpoint); ok { // a checkpoint must end the transaction
 			list = list[:i+1]
 			break
 		}
@@ -210,8 +213,8 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{image: f.image, snap: f.state.Snapshot(), applied: f.applied.Load()}, nil
 }
 
-// OnRewind sets a function that receives the range of applied entries that a snapshot has undone.
-// It must be called before raft runs.
+// OnRewind registers a callback that receives the range of applied entries undone by restoring an
+// older snapshot. It must be called before raft starts.
 func (f *FSM) OnRewind(rewound func(first, last uint64)) { f.rewound = rewound }
 
 // Restore implements raft.FSM. It changes the state only after the whole snapshot was read and
@@ -243,7 +246,7 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release implements raft.FSMSnapshot. The snapshot only uses memory.
+// Release implements raft.FSMSnapshot. There is nothing to release but memory.
 func (s *fsmSnapshot) Release() {}
 
 // progress lets goroutines wait for an index.

@@ -13,15 +13,15 @@ import (
 	"consul.internal/store/state"
 )
 
-// image encodes the state for snapshots, in the format that snapfile.Records reads: chunks with
-// a CBOR sequence (RFC 8742) of a header, the records by table, and a trailer with the number
-// of records of each table. Each chunk is verified before it is decoded, and the state is
-// replaced only after the last one.
+// image encodes and decodes state snapshots in the format that snapfile.Records reads. This is a
+// chunked CBOR sequence (RFC 8742): a header, the records grouped by table, and a trailer with each
+// table's record count. Each chunk is verified before it is decoded, and the state is replaced only
+// after the last chunk.
 type image struct{ codec codec }
 
-// imageLevel returns the level that a server needs to read a snapshot. It increases only with
-// content that older versions cannot read, so that older followers accept snapshots of a newer
-// leader during an upgrade.
+// imageLevel returns the level that a server needs to read snap. The level rises only if snap
+// contains data that older releases cannot read, so that older followers can accept snapshots from
+// a newer leader during an upgrade.
 func imageLevel(snap *state.Snapshot) uint16 {
 	if snap.HasMesh() {
 		return MeshLevel
@@ -29,7 +29,7 @@ func imageLevel(snap *state.Snapshot) uint16 {
 	return FirstLevel
 }
 
-// write encodes a snapshot of the state after the entry at index.
+// write encodes snap, the state as of the given log index, to w.
 func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 	out := snapfile.NewChunkWriter(w)
 	enc := im.codec.enc.NewEncoder(out)
@@ -58,7 +58,7 @@ func (im image) write(w io.Writer, snap *state.Snapshot, index uint64) error {
 	return nil
 }
 
-// read replaces the content of st with that of a snapshot, and returns its index.
+// read replaces the contents of st with the snapshot read from r, and returns the snapshot's index.
 func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	defer func() {
 		if err != nil {
@@ -98,7 +98,8 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	return head.Index, nil
 }
 
-// Checked marks a reader whose content was already verified by a checksum over all of it.
+// Checked is implemented by readers whose entire content has already been verified against a
+// checksum.
 type Checked interface{ Checked() }
 
 // recordChunk is the number of records that are decoded at once; see readChunk.
@@ -110,7 +111,7 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 	type part struct {
 		raw     []snapfile.Record
 		records []any
-		err     error // after the records
+		err     error // error that followed the last record
 	}
 	ended := errors.New("the snapshot has no more records")
 	parts := func(yield func(*part) bool) {

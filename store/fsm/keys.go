@@ -6,10 +6,10 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeSession is the body of TypeSession.
+// ChangeSession is the body of a TypeSession command, which creates or destroys sessions.
 type ChangeSession struct {
 	Create  *kv.Session `cbor:",omitempty"`
-	Destroy []string    `cbor:",omitempty"` // IDs
+	Destroy []string    `cbor:",omitempty"` // session IDs
 }
 
 func (c *ChangeSession) apply(tx *state.Txn) error {
@@ -23,12 +23,13 @@ func (c *ChangeSession) apply(tx *state.Txn) error {
 	return nil
 }
 
-// Transaction is the body of TypeTxn.
+// Transaction is the body of a TypeTxn command.
 type Transaction struct{ Ops []kv.Op }
 
-// Cleanup is the body of TypeCleanup, which the leader writes because only it measures time.
+// Cleanup is the body of a TypeCleanup command. The FSM reads no clock, so the leader decides what
+// has expired and announces it with this command.
 type Cleanup struct {
-	Delays     []state.LockDelay `cbor:",omitempty"` // to end
+	Delays     []state.LockDelay `cbor:",omitempty"` // expired lock delays to remove
 	Tombstones uint64            `cbor:",omitempty"` // index up to which tombstones are deleted
 }
 
@@ -44,8 +45,7 @@ func (c *Cleanup) apply(tx *state.Txn) {
 	}
 }
 
-// changeKey executes the body of TypeKey. ok is false if a condition of the operation was not
-// met.
+// changeKey applies a TypeKey command. ok is false if the operation's precondition was not met.
 func changeKey(tx *state.Txn, op *kv.KeyOp) (ok any, err error) {
 	w := state.KeyWriter{Txn: tx}
 	done := true
@@ -70,7 +70,7 @@ func changeKey(tx *state.Txn, op *kv.KeyOp) (ok any, err error) {
 	return done, err
 }
 
-// keyCommands returns the commands on keys and sessions.
+// keyCommands returns the KV and session commands.
 func keyCommands(c codec) map[Type]command {
 	return map[Type]command{
 		TypeKey: newCommand(FirstLevel, c, changeKey).asPlain(),

@@ -5,12 +5,12 @@ import (
 	"consul.internal/store/state"
 )
 
-// ChangeLogin is the body of TypeLogin. It is applied completely or not at all.
+// ChangeLogin is the body of a TypeLogin command. It is applied atomically.
 type ChangeLogin struct {
 	Method        *acl.AuthMethod  `cbor:",omitempty"` // to create or replace
-	DeleteMethod  string           `cbor:",omitempty"` // name
+	DeleteMethod  string           `cbor:",omitempty"` // name of an auth method to delete
 	Binding       *acl.BindingRule `cbor:",omitempty"` // to create or replace
-	DeleteBinding string           `cbor:",omitempty"` // ID
+	DeleteBinding string           `cbor:",omitempty"` // ID of a binding rule to delete
 
 	Token       *acl.Token `cbor:",omitempty"` // created by a login
 	MethodIndex uint64     `cbor:",omitempty"` // ModifyIndex of the auth method that verified the login

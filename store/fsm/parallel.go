@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// inOrder calls do for the jobs in several goroutines, and take with the results in the order
-// of the jobs, in the caller's goroutine. It returns after the last job or take's first error,
-// when all its goroutines have ended.
+// inOrder computes do(job) for each job in parallel, and calls take(result) in job order on the
+// caller's goroutine. It stops at the first error from take, and waits for all its goroutines before
+// returning.
 func inOrder[J, R any](jobs iter.Seq[J], do func(J) R, take func(R) error) error {
 	type slot struct {
 		job  J

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ReplayLog is a log to replay.
+// ReplayLog gives Replay access to a range of log entries.
 type ReplayLog struct {
 	First, Last uint64 // indexes of its first and last entry
-	Committed   uint64 // index of the last committed entry, as far as known
+	Committed   uint64 // highest index known to be committed
 	// Read reads and verifies an entry. It is called from several goroutines.
 	Read func(index uint64, into *raft.Log) error
-	// Visit is called with every entry in order. Commands that are applied come without their
-	// Data. An error ends the replay.
+	// Visit is called for every entry in order. Data is nil for commands that will be applied.
+	// Returning an error ends the replay.
 	Visit func(*raft.Log) error
 }
 
@@ -69,8 +69,8 @@ const (
 	// readChunk is the number of entries that are read and decoded at once: enough to make the
 	// handover between goroutines cheap, and few enough to hold several chunks in memory.
 	readChunk = 256
-	// applyBatchSize is the number of entries that are applied in one transaction. More entries
-	// mean less copying, but all of them are kept in case one fails.
+	// applyBatchSize is the number of entries applied per transaction. Larger batches copy less, but
+	// the whole batch must stay in memory in case an entry fails.
 	applyBatchSize = 8192
 )
 
@@ -95,7 +95,7 @@ func (f *FSM) load(log *ReplayLog, index uint64, apply bool) (e replayEntry) {
 	return e
 }
 
-// applier applies many entries in few transactions.
+// applier batches replayed entries into large transactions.
 type applier struct {
 	fsm     *FSM
 	pending []decodedEntry
@@ -106,7 +106,7 @@ type decodedEntry struct {
 	do    apply
 }
 
-// add applies an entry, at once or with the next flush.
+// add applies an entry, either immediately or at the next flush.
 func (a *applier) add(e *replayEntry) error {
 	switch {
 	case !e.apply:
@@ -125,9 +125,8 @@ func (a *applier) add(e *replayEntry) error {
 	return nil
 }
 
-// flush applies the pending entries. An entry that failed when it was new fails again, and must
-// not change anything, so the entries before it in the transaction are applied a second time
-// without it.
+// flush applies the pending entries. An entry that originally failed will fail again and must have no
+// effect, so its transaction is aborted and the preceding entries are reapplied without it.
 func (a *applier) flush() {
 	for rest := a.pending; len(rest) > 0; {
 		n := a.try(rest)

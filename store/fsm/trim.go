@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// A field that a release adds to the body of a command has its level in a struct tag,
-// `level:"2"`, and is not encoded while it is empty. Servers of older releases ignore unknown
-// fields, so their state would differ.
+// When a release adds a field to a command body, the field declares its level in a struct tag, such
+// as `level:"2"`, and is not encoded while empty. Older servers ignore unknown fields, so sending
+// them such a field would make their state diverge.
 
-// NewestField returns the highest level among the fields of a type of commands.
+// NewestField returns the highest level of any field in the body of command type t.
 func (f *FSM) NewestField(t Type) uint16 { return f.trimmer.of(f.commands[t].body).level }
 
-// Trim returns a copy of body without the fields above the shared level, and the names of those
-// that were set. It returns body itself if there were none.
+// Trim returns a copy of body with the fields above the shared level cleared, and the names of the
+// cleared fields. If no such field is set, it returns body itself.
 func (f *FSM) Trim(body any, shared uint16) (trimmed any, left []string, err error) {
 	v := reflect.ValueOf(body)
 	if f.trimmer.clear(v, shared, false, &left); len(left) == 0 {
@@ -37,12 +37,12 @@ func (f *FSM) Trim(body any, shared uint16) (trimmed any, left []string, err err
 	return fresh.Interface(), left, nil
 }
 
-// trimmer finds the fields of types that have a level.
+// trimmer finds and clears struct fields that have a level tag.
 type trimmer struct{ plans sync.Map } // reflect.Type to *plan
 
-// plan has the fields of a type that have a level.
+// plan lists a type's level-tagged fields.
 type plan struct {
-	level  uint16 // the highest in the type and its fields' types; FirstLevel without any
+	level  uint16 // highest level in the type, including nested types; at least FirstLevel
 	fields []leveledField
 }
 
@@ -50,7 +50,7 @@ type plan struct {
 type leveledField struct {
 	index int
 	name  string
-	level uint16 // of the field itself
+	level uint16 // the field's own level, ignoring nested types
 }
 
 func (t *trimmer) of(typ reflect.Type) *plan { return t.plan(typ, map[reflect.Type]bool{}) }
@@ -88,8 +88,8 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 	return p
 }
 
-// clear appends the names of set fields above the shared level to left, and with empty also
-// clears them.
+// clear finds the non-zero fields of v above the shared level and appends their names to *left. If
+// empty is true, it also zeroes them.
 func (t *trimmer) clear(v reflect.Value, shared uint16, empty bool, left *[]string) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -2,8 +2,8 @@ package fsm
 
 import "consul.internal/store/state"
 
-// ChangeVirtual is the body of TypeVirtual. It turns virtual addresses on, and replaces the
-// manual ones of Service, if that is set. Its result is a state.ManualResult.
+// ChangeVirtual is the body of a TypeVirtual command. It enables virtual addresses and, if Service is
+// set, replaces that service's manually assigned addresses. Its result is a state.ManualResult.
 type ChangeVirtual struct {
 	Service string   `cbor:",omitempty" level:"3"`
 	Manual  []string `cbor:",omitempty" level:"3"`

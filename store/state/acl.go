@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// The name of each table is also the key of its index.
+	// Each table name also serves as the key of that table's change index.
 	tableTokens   = "acl-tokens"
 	tablePolicies = "acl-policies"
 	tableRoles    = "acl-roles"
 	bySecret      = "secret"
 	byExpiry      = "expiry"
 	byName        = "name"
-	keyACL        = "acl"           // anything that decides what tokens may do
-	keyBootstrap  = "acl-bootstrap" // its Index is that of the bootstrap
+	keyACL        = "acl"           // raised by any change that affects token permissions
+	keyBootstrap  = "acl-bootstrap" // raft index of the last ACL bootstrap
 )
 
 func tokenTable() table {
@@ -60,7 +60,7 @@ func roleTable() table {
 	}
 }
 
-// idKey returns the key of an ID or name without regard to case.
+// idKey returns the case-insensitive lookup key for an ID or name.
 func idKey(id string) string { return joinKey(strings.ToLower(id)) }
 
 // ACLs reads tokens, policies and roles. It implements acl.Finder.
@@ -78,21 +78,21 @@ func (s *State) ACLs(ws memdb.WatchSet) ACLs {
 	return ACLs{db.Txn(false), ws, db}
 }
 
-// ACLStamp identifies a version of everything that decides what tokens may do. Two stamps are
-// equal (==) if nothing has changed in between.
+// ACLStamp identifies a version of the data that determines token permissions. Two stamps compare
+// equal with == if none of that data changed between them.
 type ACLStamp struct {
 	db    *database // distinguishes equal indexes before and after a restore
 	index uint64
 }
 
-// Stamp returns the current stamp.
+// Stamp returns the version of the ACL data that r sees.
 func (r ACLs) Stamp() ACLStamp { return ACLStamp{r.db, indexAt(r.tx, r.ws, keyACL, nil)} }
 
-// TokenIndex returns the index of the last change of any token. A new token does not change the
-// stamp, because the others keep their rights, but a client may be waiting for it.
+// TokenIndex returns the index of the last change to any token. Use it to wait for a new token:
+// creating one does not change the stamp, because existing tokens keep their permissions.
 func (r ACLs) TokenIndex() uint64 { return indexAt(r.tx, r.ws, tableTokens, nil) }
 
-// Bootstrapped returns the index of the bootstrap, or 0 before it.
+// Bootstrapped returns the raft index of the last ACL bootstrap, or 0 if there has been none.
 func (r ACLs) Bootstrapped() uint64 {
 	row, ok := first[*indexRow](r.tx, tableIndexes, primary, joinKey(keyBootstrap))
 	if !ok {
@@ -101,39 +101,39 @@ func (r ACLs) Bootstrapped() uint64 {
 	return row.Index
 }
 
-// MayBootstrap returns an error if a bootstrap would fail now. The final decision is made when
-// it is applied.
+// MayBootstrap returns an error if an ACL bootstrap would currently fail. The authoritative check
+// happens when the command is applied.
 func (r ACLs) MayBootstrap(reset uint64) error {
 	row, _ := first[*indexRow](r.tx, tableIndexes, primary, joinKey(keyBootstrap))
 	return mayBootstrap(row, reset)
 }
 
-// Token returns the token with an accessor ID, or nil.
+// Token returns the token with the given accessor ID, or nil.
 func (r ACLs) Token(accessor string) *acl.Token {
 	t, _ := firstWatched[*acl.Token](r.tx, r.ws, tableTokens, primary, idKey(accessor))
 	return t
 }
 
-// TokenBySecret returns the token with a secret ID, or nil.
+// TokenBySecret returns the token with the given secret ID, or nil.
 func (r ACLs) TokenBySecret(secret string) *acl.Token {
 	t, _ := firstWatched[*acl.Token](r.tx, r.ws, tableTokens, bySecret, joinKey(secret))
 	return t
 }
 
-// Tokens returns all tokens by accessor ID.
+// Tokens returns the index of the last token change and all tokens, sorted by accessor ID.
 func (r ACLs) Tokens() (uint64, []*acl.Token) { return allOf[*acl.Token](r, tableTokens) }
 
-// Policies returns all policies by ID.
+// Policies returns the index of the last policy change and all policies, sorted by ID.
 func (r ACLs) Policies() (uint64, []*acl.Policy) { return allOf[*acl.Policy](r, tablePolicies) }
 
-// Roles returns all roles by ID.
+// Roles returns the index of the last role change and all roles, sorted by ID.
 func (r ACLs) Roles() (uint64, []*acl.Role) { return allOf[*acl.Role](r, tableRoles) }
 
 func allOf[T any](r ACLs, table string) (uint64, []T) {
 	return indexAt(r.tx, r.ws, table, nil), slices.Collect(withPrefix[T](r.tx, table, primary, ""))
 }
 
-// Expired returns the accessor IDs of up to most tokens that have expired before now.
+// Expired returns the accessor IDs of tokens that have expired as of now, up to the given limit.
 func (r ACLs) Expired(now time.Time, most int) (accessors []string) {
 	for t := range withPrefix[*acl.Token](r.tx, tableTokens, byExpiry, "") {
 		if !t.Expired(now) || len(accessors) == most {
@@ -144,25 +144,25 @@ func (r ACLs) Expired(now time.Time, most int) (accessors []string) {
 	return accessors
 }
 
-// FindPolicy returns the policy with an ID, or nil.
+// FindPolicy returns the policy with the given ID, or nil.
 func (r ACLs) FindPolicy(id string) *acl.Policy {
 	p, _ := firstWatched[*acl.Policy](r.tx, r.ws, tablePolicies, primary, idKey(id))
 	return p
 }
 
-// PolicyNamed returns the policy with a name, or nil.
+// PolicyNamed returns the policy with the given name, or nil.
 func (r ACLs) PolicyNamed(name string) *acl.Policy {
 	p, _ := firstWatched[*acl.Policy](r.tx, r.ws, tablePolicies, byName, idKey(name))
 	return p
 }
 
-// FindRole returns the role with an ID, or nil.
+// FindRole returns the role with the given ID, or nil.
 func (r ACLs) FindRole(id string) *acl.Role {
 	o, _ := firstWatched[*acl.Role](r.tx, r.ws, tableRoles, primary, idKey(id))
 	return o
 }
 
-// RoleNamed returns the role with a name, or nil.
+// RoleNamed returns the role with the given name, or nil.
 func (r ACLs) RoleNamed(name string) *acl.Role {
 	o, _ := firstWatched[*acl.Role](r.tx, r.ws, tableRoles, byName, idKey(name))
 	return o
@@ -176,9 +176,9 @@ func (t ACLWriter) changed(table string) {
 	t.raise(table)
 }
 
-// replaceRow writes n, and first deletes the row with its primary key, because the other keys
-// of that row may differ. It sets n's indexes, which created and modified point to; since
-// returns the CreateIndex of the old row.
+// replaceRow writes n, first deleting any row with the same primary key, because its secondary keys
+// may differ. It sets n's raft indexes through the created and modified pointers, calling since to
+// get the old row's CreateIndex.
 func replaceRow[T any](t ACLWriter, table, key string, n *T, created, modified *uint64, since func(*T) uint64) {
 	*created, *modified = t.index, t.index
 	if old, ok := get[*T](t, table, key); ok {
@@ -207,7 +207,8 @@ func (t ACLWriter) Bootstrap(token *acl.Token, reset uint64) error {
 	if err := t.PutToken(token, false); err != nil {
 		return err
 	}
-	// Write the index now, not at the end like raise, because the next entry of the transaction may be another bootstrap.
+	// Write the index now rather than at commit, as raise would: the next entry in this transaction
+	// may be another bootstrap.
 	t.putIndex(indexRow{Key: keyBootstrap, Index: t.index})
 	return nil
 }
@@ -219,13 +220,14 @@ func mayBootstrap(last *indexRow, reset uint64) error {
 	return nil
 }
 
-// HasToken reports whether a token with an accessor ID exists.
+// HasToken reports whether a token with the given accessor ID exists.
 func (t ACLWriter) HasToken(accessor string) bool {
 	_, ok := get[*acl.Token](t, tableTokens, idKey(accessor))
 	return ok
 }
 
-// PutToken creates a valid token or, with update, replaces the one with its accessor ID.
+// PutToken creates a token or, if update is true, replaces the token with the same accessor ID. The
+// token must already be validated.
 func (t ACLWriter) PutToken(in *acl.Token, update bool) error {
 	key := idKey(in.AccessorID)
 	_, exists := get[*acl.Token](t, tableTokens, key)
@@ -240,8 +242,8 @@ func (t ACLWriter) PutToken(in *acl.Token, update bool) error {
 	}
 	n := *in
 	replaceRow(t, tableTokens, key, &n, &n.CreateIndex, &n.ModifyIndex, func(old *acl.Token) uint64 { return old.CreateIndex })
-	// A new token does not change the rights of existing ones. Only the anonymous token was in
-	// use before it was written.
+	// A new token does not affect existing permissions. The exception is the anonymous token, which
+	// is in use even before it is stored.
 	if exists || strings.EqualFold(in.AccessorID, acl.AnonymousID) {
 		t.raise(keyACL)
 	}
@@ -256,7 +258,7 @@ func (t ACLWriter) DeleteToken(accessor string) {
 	}
 }
 
-// PutPolicy creates or replaces a valid policy.
+// PutPolicy creates or replaces a policy, which must already be validated.
 func (t ACLWriter) PutPolicy(in *acl.Policy) error {
 	key := idKey(in.ID)
 	if other, taken := first[*acl.Policy](t.reader(tablePolicies), tablePolicies, byName, idKey(in.Name)); taken && idKey(other.ID) != key {
@@ -268,14 +270,14 @@ func (t ACLWriter) PutPolicy(in *acl.Policy) error {
 	return nil
 }
 
-// DeletePolicy deletes a policy, if it exists. Links to it then grant nothing.
+// DeletePolicy deletes a policy, if it exists. Remaining references to it grant nothing.
 func (t ACLWriter) DeletePolicy(id string) {
 	if deleteRow[acl.Policy](t, tablePolicies, idKey(id)) {
 		t.changed(tablePolicies)
 	}
 }
 
-// PutRole creates or replaces a valid role.
+// PutRole creates or replaces a role, which must already be validated.
 func (t ACLWriter) PutRole(in *acl.Role) error {
 	key := idKey(in.ID)
 	if other, taken := first[*acl.Role](t.reader(tableRoles), tableRoles, byName, idKey(in.Name)); taken && idKey(other.ID) != key {

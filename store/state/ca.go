@@ -25,7 +25,7 @@ func (s *State) CA(ws memdb.WatchSet) *ca.State {
 	return c
 }
 
-// SetCA replaces the authority, if it still has the index of next.
+// SetCA replaces the stored CA state with next, provided that their indexes match (check-and-set).
 func (t *Txn) SetCA(next *ca.State) error {
 	if old, _ := get[*ca.State](t, tableCA, "the"); old.Clone().Index != next.Index {
 		return fault.Newf(fault.Unavailable, "the certificate authority was changed by another request meanwhile; try again")
@@ -37,7 +37,8 @@ func (t *Txn) SetCA(next *ca.State) error {
 	return nil
 }
 
-// HasMesh reports whether the snapshot has records that releases before the mesh cannot read.
+// HasMesh reports whether the snapshot contains service mesh records, which older releases cannot
+// read.
 func (s *Snapshot) HasMesh() bool {
 	for _, t := range tables() {
 		if _, some := first[any](s.tx, t.schema.Name, primary+"_prefix", ""); some && t.mesh {

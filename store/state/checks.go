@@ -11,7 +11,7 @@ import (
 
 const (
 	tableChecks = "checks"
-	byTarget    = "target" // node and service ID; without a service ID the node's own checks
+	byTarget    = "target" // node and service ID; node checks have an empty service ID
 	byStatus    = "status"
 	byService   = "service"
 )
@@ -31,7 +31,7 @@ func checkTable() table {
 
 func checkKey(node, id string) string { return joinKey(catalog.Fold(node), catalog.Fold(id)) }
 
-// NodeChecks returns all checks of a node and its services, by check ID.
+// NodeChecks returns all checks of a node and its services, sorted by check ID.
 func (s *State) NodeChecks(ws memdb.WatchSet, node string) (uint64, []*catalog.Check) {
 	tx := s.read(ws)
 	if n, ok := findNode(tx, node); ok {
@@ -48,8 +48,8 @@ func (s *State) NodeChecks(ws memdb.WatchSet, node string) (uint64, []*catalog.C
 	return indexAt(tx, ws, keyNodeChecks+catalog.Fold(node), absent), checks
 }
 
-// ServiceChecks returns the checks of a service's instances, without those of their nodes, by
-// node and check ID.
+// ServiceChecks returns the checks of a service's instances, excluding node checks, sorted by node
+// and check ID.
 func (s *State) ServiceChecks(ws memdb.WatchSet, name string) (uint64, []*catalog.Check) {
 	tx := s.read(ws)
 	checks := slices.AppendSeq([]*catalog.Check{}, matching[*catalog.Check](tx, tableChecks, byService, nameKey(name)))
@@ -57,8 +57,8 @@ func (s *State) ServiceChecks(ws memdb.WatchSet, name string) (uint64, []*catalo
 	return indexAt(tx, ws, keyOwnChecks+catalog.Fold(name), absent), checks
 }
 
-// ChecksInState returns all checks with a status, or with catalog.Any all checks, by node and
-// check ID.
+// ChecksInState returns the checks with the given status, sorted by node and check ID. catalog.Any
+// matches every check.
 func (s *State) ChecksInState(ws memdb.WatchSet, status catalog.Status) (uint64, []*catalog.Check) {
 	tx := s.read(ws)
 	if status == catalog.Any {
@@ -105,7 +105,7 @@ func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check) error {
 	return nil
 }
 
-// putCheck writes a check that differs from old, which is nil for a new one.
+// putCheck writes c in place of old, which must differ from c and is nil for a new check.
 func (t *Txn) putCheck(c, old *catalog.Check) {
 	c.CreateIndex, c.ModifyIndex = t.index, t.index
 	if old != nil {
@@ -124,8 +124,8 @@ func (t *Txn) putCheck(c, old *catalog.Check) {
 	}
 }
 
-// checkChanged raises the indexes of everything that shows a check, and feeds the instances
-// whose health it affects.
+// checkChanged raises the change index of every query that includes c, and publishes the affected
+// instances to the feed.
 func (t *Txn) checkChanged(c *catalog.Check) {
 	t.raise(keyChecks)
 	t.raise(keyNodeChecks + catalog.Fold(c.Node))

@@ -5,7 +5,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Cluster is the record of the raft cluster in the replicated state.
+// Cluster holds the raft cluster's identity and settings in the replicated state.
 type Cluster struct {
 	ID string // created once, at the first start
 	// Epoch increases when a user restores a snapshot. Indexes of different epochs are not
@@ -28,7 +28,7 @@ func clusterTable() table {
 	}
 }
 
-// Cluster returns the record of the cluster. Its ID is "" before the bootstrap.
+// Cluster returns the cluster record. Its ID is "" until the cluster is bootstrapped.
 func (s *State) Cluster() Cluster { return cluster(s.read(nil)) }
 
 func cluster(tx *memdb.Txn) Cluster {
@@ -38,8 +38,8 @@ func cluster(tx *memdb.Txn) Cluster {
 	return Cluster{}
 }
 
-// InitCluster sets the cluster's ID and expected number of servers, unless they are set, and
-// returns the ID.
+// InitCluster sets the cluster's ID and expected number of servers, keeping any value that is already
+// set. It returns the ID in effect.
 func (t *Txn) InitCluster(id string, expect int) string {
 	c := t.cluster()
 	if c.ID == "" {
@@ -52,7 +52,7 @@ func (t *Txn) InitCluster(id string, expect int) string {
 	return c.ID
 }
 
-// ReplaceCluster replaces the record of the cluster.
+// ReplaceCluster overwrites the entire cluster record, including its ID.
 func (t *Txn) ReplaceCluster(c Cluster) { t.putCluster(c) }
 
 func (t *Txn) cluster() Cluster {
@@ -64,8 +64,8 @@ func (t *Txn) cluster() Cluster {
 
 func (t *Txn) putCluster(c Cluster) { t.put(tableCluster, "the", &c) }
 
-// SetAutopilot replaces autopilot's configuration. With cas it does so only if the ModifyIndex
-// is still that of a, and returns whether it did.
+// SetAutopilot replaces the autopilot configuration and reports whether it did. If cas is true, the
+// update happens only if a.ModifyIndex matches the stored configuration.
 func (t *Txn) SetAutopilot(a catalog.Autopilot, cas bool) bool {
 	c := t.cluster()
 	old := c.Autopilot

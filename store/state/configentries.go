@@ -14,7 +14,7 @@ import (
 const (
 	tableConfig = "config-entries"
 	keyConfig   = "config-entries"  // any config entry
-	keyKind     = "config-entries/" // any of a kind, which is appended
+	keyKind     = "config-entries/" // any entry of one kind; the kind is appended
 )
 
 func configTable() table {
@@ -28,13 +28,13 @@ func configTable() table {
 
 func configKey(kind, name string) string { return joinKey(kind) + nameKey(name) }
 
-// ConfigEntries reads config entries.
+// ConfigEntries provides read access to the stored config entries.
 type ConfigEntries struct{ s *State }
 
-// ConfigEntries returns the reader of config entries.
+// ConfigEntries returns a reader for the config entries in s.
 func (s *State) ConfigEntries() ConfigEntries { return ConfigEntries{s} }
 
-// List returns the entries of a kind by name, or with "" all of them by kind and name.
+// List returns the entries of the given kind, or of all kinds if kind is "", sorted by kind and name.
 func (r ConfigEntries) List(ws memdb.WatchSet, kind string) (uint64, []*configentry.Entry) {
 	tx := r.s.read(ws)
 	if kind == "" {
@@ -43,7 +43,7 @@ func (r ConfigEntries) List(ws memdb.WatchSet, kind string) (uint64, []*configen
 	return indexAt(tx, ws, keyKind+kind, nil), slices.Collect(withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(kind)))
 }
 
-// Get returns an entry, or nil.
+// Get returns the entry with the given kind and name, or nil, and its index for blocking queries.
 func (r ConfigEntries) Get(ws memdb.WatchSet, kind, name string) (uint64, *configentry.Entry) {
 	tx := r.s.read(ws)
 	if e, ok := firstWatched[*configentry.Entry](tx, ws, tableConfig, primary, configKey(kind, name)); ok {
@@ -70,9 +70,9 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 // ConfigWriter changes config entries in a transaction.
 type ConfigWriter struct{ *Txn }
 
-// Put creates or replaces a valid entry. With cas it does so only if the entry's ModifyIndex is
-// that value, or for 0 if it does not exist, and returns false otherwise. copied entries are
-// not checked against the others, because those may not have been replicated yet.
+// Put creates or replaces an already validated entry. If cas is non-nil, Put returns false unless
+// *cas equals the stored ModifyIndex, or is 0 and the entry does not exist. If copied is true, the
+// entry is not checked against related entries, which may not have been replicated yet.
 func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool, error) {
 	e := *in
 	key := configKey(e.Kind, e.Name)
@@ -91,8 +91,8 @@ func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool
 	return true, t.changed(e.Kind, e.Name, copied)
 }
 
-// Delete deletes an entry, if it exists. With cas it returns false unless the entry's
-// ModifyIndex is that value.
+// Delete deletes an entry, if it exists. If cas is non-nil and differs from the entry's ModifyIndex,
+// Delete keeps the entry and returns false.
 func (t ConfigWriter) Delete(kind, name string, cas *uint64, copied bool) (bool, error) {
 	key := configKey(kind, name)
 	old, exists := get[*configentry.Entry](t, tableConfig, key)
@@ -122,8 +122,8 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 	return nil
 }
 
-// resolverChange returns the change of a service's resolver for the feed; e is nil if it was
-// deleted.
+// resolverChange builds the feed change for a service's resolver entry e, which is nil after a
+// deletion.
 func resolverChange(e *configentry.Entry, service string) catalog.Change {
 	if e != nil {
 		if r := e.Names(); r != nil {

@@ -27,10 +27,10 @@ func coordinateTable() table {
 	}
 }
 
-// coordinateKey returns a key that begins with nodeKey.
+// coordinateKey returns a coordinate's primary key. It begins with nodeKey to allow lookups by node.
 func coordinateKey(node, segment string) string { return nodeKey(node) + joinKey(segment) }
 
-// Coordinates returns the coordinates of all nodes, by node and segment.
+// Coordinates returns the coordinates of all nodes, sorted by node and segment.
 func (s *State) Coordinates(ws memdb.WatchSet) (uint64, []*catalog.NodeCoordinate) {
 	tx := s.read(ws)
 	return indexAt(tx, ws, keyCoordinates, nil), nodeCoordinates(tx, "")
@@ -50,7 +50,7 @@ func (s *State) NodeCoordinates(ws memdb.WatchSet, node string) (uint64, []*cata
 		return true
 	})
 	if len(out) == 0 {
-		// Coordinates exist only together with their node, so its index covers their deletion.
+		// Coordinates are deleted only with their node, so the node's index covers the deletion.
 		index = indexAt(tx, nil, keyNode+catalog.Fold(node), nil)
 	}
 	return index, out
@@ -64,9 +64,9 @@ func nodeCoordinates(tx *memdb.Txn, prefix string) []*catalog.NodeCoordinate {
 	return out
 }
 
-// Distances returns a function that returns the round-trip time between node from and another
-// one in seconds: 0 for from itself, +Inf for a node without coordinates. It returns nil if
-// from has no coordinates.
+// Distances returns a function that estimates the round-trip time, in seconds, between the given
+// source node and any other: 0 for the source itself, +Inf for a node without coordinates.
+// Distances returns nil if the source has no coordinates.
 func (s *State) Distances(from string) func(node string) float64 {
 	tx := s.read(nil)
 	here := nodeCoordinates(tx, nodeKey(from))

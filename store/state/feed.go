@@ -10,16 +10,17 @@ import (
 	"consul.internal/configentry"
 )
 
-// HoldFeed stops the feed until ReleaseFeed, which sends the whole state at once. It is used
-// while thousands of entries are applied before anything reads. Only the writer may call both.
+// HoldFeed pauses the feed until ReleaseFeed, which sends the whole state at once. Use it when
+// applying thousands of entries before there are any readers. Only the writer may call either
+// method.
 func (s *State) HoldFeed() { s.feedHeld = true }
 
-// FeedCatalogEarly makes a restore feed the catalog as soon as it is complete, although the
-// feed is held. The rest of a snapshot, mostly keys, can take a hundred times as long. The
-// batch has no index yet, and ReleaseFeed replaces it.
+// FeedCatalogEarly makes a restore send the catalog as soon as it is loaded, even though the feed
+// is held. The rest of a snapshot, mostly keys, can take a hundred times as long to load. The early
+// batch has no index and is superseded by the one from ReleaseFeed.
 func (s *State) FeedCatalogEarly() { s.feedEarly = s.feedHeld }
 
-// ReleaseFeed ends HoldFeed and FeedCatalogEarly.
+// ReleaseFeed undoes HoldFeed and FeedCatalogEarly, and sends the whole state to the feed.
 func (s *State) ReleaseFeed() {
 	s.feedHeld, s.feedEarly = false, false
 	if s.Index() > 0 {
@@ -29,7 +30,7 @@ func (s *State) ReleaseFeed() {
 
 func (s *State) feedAll() {
 	if s.history != nil {
-		s.history.Reset() // it has missed changes
+		s.history.Reset() // the history has missed changes
 	}
 	if !s.feedHeld {
 		s.feed(catalog.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
@@ -70,8 +71,8 @@ func allChanges(tx *memdb.Txn) []catalog.Change {
 	return changes
 }
 
-// checksAt iterates over the checks of a node and service ID. It skips those before them, and
-// leaves the cursor after them.
+// checksAt advances w to the checks with the given node and service ID and yields them, leaving w
+// just past the last one.
 func checksAt(w *cursor[*catalog.Check], node, serviceID string) iter.Seq[*catalog.Check] {
 	return func(yield func(*catalog.Check) bool) {
 		for ; w.ok; w.next() {

@@ -10,7 +10,7 @@ import (
 	"consul.internal/configentry"
 )
 
-// entryChanged updates the virtual addresses and the feed of the mesh for a config entry.
+// entryChanged updates the virtual addresses and the mesh feed after a config entry has changed.
 func (t ConfigWriter) entryChanged(kind, name string) {
 	switch kind {
 	case configentry.KindServiceResolver:
@@ -26,7 +26,7 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 	}
 }
 
-// changes returns the derived names of the row's service for the feed. r may be nil.
+// changes returns the feed changes for the derived names of r's service. r may be nil.
 func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []catalog.Change {
 	if r == nil {
 		return nil
@@ -38,7 +38,7 @@ func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) [
 	}
 	policy := func(entries ...*configentry.Entry) catalog.Change {
 		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
-		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })) // without it, proxies refuse
+		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })) // on error, text is empty and proxies fail closed
 		return set(catalog.Policy, r.Service, nil, catalog.Mesh{Entries: string(text)})
 	}
 	if r.Number == 0 {
@@ -56,7 +56,8 @@ func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) [
 	}
 }
 
-// onlyTLS returns the part of the entry of kind mesh that any peer can see. The rest needs mesh:read.
+// onlyTLS reduces the mesh config entry to its TLS settings, which any peer can observe. Reading the
+// rest requires mesh:read.
 func onlyTLS(e *configentry.Entry) *configentry.Entry {
 	if e == nil {
 		return nil

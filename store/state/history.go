@@ -9,7 +9,7 @@ import (
 // of the state. The history has no effect on the tables.
 func (s *State) KeepHistory(l *history.Log) { s.history = l }
 
-// History returns the log of KeepHistory, or nil.
+// History returns the log passed to KeepHistory, or nil.
 func (s *State) History() *history.Log { return s.history }
 
 // recordHistory records the changes of a transaction, unless it replays old log entries.
@@ -28,7 +28,7 @@ func (t *Txn) recordHistory() {
 	}
 }
 
-// exported returns a record as a type that package history knows.
+// exported converts an internal record to a type that package history understands.
 func exported(rec any) any {
 	if row, ok := rec.(*serviceRow); ok {
 		return &catalog.Instance{Node: &catalog.Node{Name: row.Node}, Service: row.Service}

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// indexRow has the index at which something that is read as a whole (a table, a service's
-// instances, a node's checks) last changed. Every blocking query watches exactly one such row,
-// so watching ten thousand instances costs no more than watching one.
+// indexRow records the raft index at which a query result (a table, a service's instances, a node's
+// checks) last changed. A blocking query watches this row instead of the records, so watching ten
+// thousand instances costs no more than watching one.
 //
-// The rows of a deleted service or node stay as tombstones, so that the index of a query for it
-// never decreases, and so that the deletion of another service does not wake it. Beyond
-// maxTombstones the oldest are deleted. The row keyFloor then has the highest deleted index,
-// which counts for everything without a row.
+// When a service or node is deleted, its rows remain as tombstones. This keeps the query's index from
+// decreasing, and keeps the deletion of another service from waking the query. Beyond maxTombstones,
+// the oldest are pruned. The keyFloor row records the highest pruned index, which stands in for any
+// missing row.
 type indexRow struct {
 	Key   string
 	Index uint64
@@ -37,7 +37,7 @@ const (
 	keyState       = "state/"        // checks with one status
 	keyCoordinates = "coordinates"   // any node's coordinates
 	keyFloor       = "tombstones-to" // highest index among deleted tombstones
-	keyTombstones  = "tombstones"    // its Index is the number of tombstones
+	keyTombstones  = "tombstones"    // special row whose Index field counts the tombstones
 	maxTombstones  = 4096            // about 400 KB; a deleted service or node has two or three
 	tombstoneIndex = "gone"
 	tableIndexes   = "indexes"
@@ -58,8 +58,8 @@ func indexTable() table {
 	}
 }
 
-// indexAt returns the index of a row and watches it. If the row does not exist it calls absent
-// instead, to watch something that changes when the row is created.
+// indexAt returns the index recorded under key and adds its row to ws. If the row does not exist, it
+// calls absent, if non-nil, which must watch something that changes when the row is created.
 func indexAt(tx *memdb.Txn, ws memdb.WatchSet, key string, absent func()) uint64 {
 	r, ok := first[*indexRow](tx, tableIndexes, primary, joinKey(key))
 	switch {
@@ -77,12 +77,12 @@ func indexAt(tx *memdb.Txn, ws memdb.WatchSet, key string, absent func()) uint64
 	return 1
 }
 
-// indexWriter collects the changes of index rows in a transaction.
+// indexWriter buffers a transaction's updates to index rows.
 type indexWriter struct {
 	records
-	index         uint64                  // of the current log entry
+	index         uint64                  // raft index of the entry being applied
 	raised        map[string]pendingIndex // index rows to write, by key
-	hasTombstones bool                    // raised has a tombstone
+	hasTombstones bool                    // whether raised contains a tombstone
 }
 
 // pendingIndex is the next value of an index row.
@@ -94,7 +94,7 @@ type pendingIndex struct {
 // raise sets a row's index to that of the current log entry.
 func (t *indexWriter) raise(key string) { t.raised[key] = pendingIndex{index: t.index} }
 
-// tombstone is raise for something that was deleted.
+// tombstone is like raise but also marks the row as belonging to a deleted object.
 func (t *indexWriter) tombstone(key string) {
 	t.raised[key] = pendingIndex{index: t.index, gone: true}
 	t.hasTombstones = true

@@ -18,7 +18,8 @@ type Inventory struct {
 // ws.
 func (s *State) Inventory(ws memdb.WatchSet) Inventory { return Inventory{s.read(ws), ws} }
 
-// Nodes returns all nodes by name, or the given one, each with its services and checks by ID.
+// Nodes returns the given node or, if node is "", all nodes sorted by name. Each includes its
+// services and checks, sorted by ID.
 func (r Inventory) Nodes(node string) (uint64, []*catalog.Inventory) {
 	index := max(indexAt(r.tx, r.ws, keyNodes, nil), indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyChecks, nil))
 	var nodes []*catalog.Node
@@ -38,7 +39,7 @@ func (r Inventory) Nodes(node string) (uint64, []*catalog.Inventory) {
 	return index, out
 }
 
-// Instances returns every instance of every service, without checks, by node and ID.
+// Instances returns all instances of all services, without checks, sorted by node and service ID.
 func (r Inventory) Instances() (uint64, []*catalog.Instance) {
 	out := []*catalog.Instance{}
 	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
@@ -61,7 +62,7 @@ func (r Inventory) Check(node, id string) (*catalog.Check, bool) {
 	return first[*catalog.Check](r.tx, tableChecks, primary, checkKey(r.nameOf(node), id))
 }
 
-// nameOf returns the name of a node that is given by name or ID.
+// nameOf resolves a node name or ID to the node's name. It returns an unknown node unchanged.
 func (r Inventory) nameOf(node string) string {
 	if n, ok := findNode(r.tx, node); ok {
 		return n.Name

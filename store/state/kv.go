@@ -16,8 +16,8 @@ const (
 	tableDelays = "lock-delays"
 )
 
-// keyTable uses each key itself as the primary key, so that all keys with a prefix are adjacent
-// and can be watched together.
+// keyTable defines the KV table. Its primary key is the raw KV key, so keys that share a prefix are
+// adjacent and can be watched together.
 func keyTable() table {
 	return table{
 		record: func() any { return new(kv.Entry) },
@@ -28,12 +28,12 @@ func keyTable() table {
 	}
 }
 
-// LockDelay prevents a key from being locked for a while after a session that held it has
-// ended. It exists until a command deletes it, because only the leader measures time.
+// LockDelay prevents a key from being locked for a while after the session holding it has ended. It
+// remains until a log command deletes it, because only the leader keeps time.
 type LockDelay struct {
 	Key   string
 	Delay time.Duration
-	Index uint64 // of the log entry that created it
+	Index uint64 // raft index at which the delay started
 }
 
 func delayTable() table {
@@ -45,13 +45,13 @@ func delayTable() table {
 	}
 }
 
-// Keys reads keys.
+// Keys provides read access to the key/value store.
 type Keys struct{ s *State }
 
-// Keys returns the reader of keys.
+// Keys returns a reader for the key/value store in s.
 func (s *State) Keys() Keys { return Keys{s} }
 
-// Get returns a key, or nil. The index is that of its last change or deletion.
+// Get returns the entry for key, or nil, and the index at which the key was last changed or deleted.
 func (r Keys) Get(ws memdb.WatchSet, key string) (uint64, *kv.Entry) {
 	tx := r.s.read(ws)
 	e, ok := firstWatched[*kv.Entry](tx, ws, tableKeys, primary, key)
@@ -69,8 +69,8 @@ func deletedAt(tx *memdb.Txn, key string) uint64 {
 	return prunedIndex(tx)
 }
 
-// List returns the keys with a prefix in byte order. The index is that of the last change or
-// deletion among them.
+// List returns the entries under prefix, sorted by key, and the index of the last change or deletion
+// under that prefix.
 func (r Keys) List(ws memdb.WatchSet, prefix string) (uint64, []*kv.Entry) {
 	var out []*kv.Entry
 	index := r.each(ws, prefix, func(e *kv.Entry) { out = append(out, e) })
@@ -80,7 +80,7 @@ func (r Keys) List(ws memdb.WatchSet, prefix string) (uint64, []*kv.Entry) {
 // Count returns the number of keys.
 func (r Keys) Count() int { return r.CountUnder("") }
 
-// CountUnder returns the number of keys with a prefix.
+// CountUnder returns the number of keys that start with prefix.
 func (r Keys) CountUnder(prefix string) (n int) {
 	for range withPrefix[*kv.Entry](r.s.read(nil), tableKeys, primary, prefix) {
 		n++
@@ -88,8 +88,8 @@ func (r Keys) CountUnder(prefix string) (n int) {
 	return n
 }
 
-// First returns up to most keys with a prefix, with a total length of up to size bytes, but at
-// least one if any exists.
+// First returns the first keys under prefix, limited to the given count and total size in bytes. The
+// first key is returned even if it alone exceeds the size.
 func (r Keys) First(prefix string, most, size int) (names []string) {
 	for e := range withPrefix[*kv.Entry](r.s.read(nil), tableKeys, primary, prefix) {
 		if size -= len(e.Key); len(names) == most || size < 0 && len(names) > 0 {
@@ -100,8 +100,8 @@ func (r Keys) First(prefix string, most, size int) (names []string) {
 	return names
 }
 
-// Names returns the keys with a prefix, cut after the first separator that follows it, without
-// duplicates. "" disables the separator.
+// Names returns the keys under prefix. If separator is not empty, each key is truncated after the
+// first separator that follows the prefix, and duplicates are removed.
 func (r Keys) Names(ws memdb.WatchSet, prefix, separator string) (uint64, []string) {
 	var out []string
 	index := r.each(ws, prefix, func(e *kv.Entry) { out = kv.AddName(out, e.Key, prefix, separator) })
@@ -145,8 +145,7 @@ type KeyWriter struct{ *Txn }
 // entry returns the current value of a key.
 func (t KeyWriter) entry(key string) (*kv.Entry, bool) { return get[*kv.Entry](t, tableKeys, key) }
 
-// put writes an entry in place of old, which may be nil. An entry without changes keeps its
-// index.
+// put writes e in place of old, which may be nil. An unchanged entry keeps its ModifyIndex.
 func (t KeyWriter) put(e, old *kv.Entry) *kv.Entry {
 	if len(e.Value) == 0 {
 		e.Value = nil
@@ -164,7 +163,7 @@ func (t KeyWriter) put(e, old *kv.Entry) *kv.Entry {
 	return e
 }
 
-// Set writes the value and flags of a key. A lock on it stays.
+// Set writes a key's value and flags, preserving any lock on the key.
 func (t KeyWriter) Set(op *kv.KeyOp) *kv.Entry {
 	old, ok := t.entry(op.Key)
 	e := &kv.Entry{Key: op.Key, Value: op.Value, Flags: op.Flags}
@@ -174,7 +173,8 @@ func (t KeyWriter) Set(op *kv.KeyOp) *kv.Entry {
 	return t.put(e, old)
 }
 
-// CAS writes a key if its ModifyIndex is op.Index, or for 0 if it does not exist.
+// CAS writes a key only if its ModifyIndex equals op.Index. An index of 0 means that the key must not
+// exist.
 func (t KeyWriter) CAS(op *kv.KeyOp) (*kv.Entry, bool) {
 	old, ok := t.entry(op.Key)
 	if ok && old.ModifyIndex != op.Index || !ok && op.Index != 0 || ok && op.Index == 0 {
@@ -183,7 +183,7 @@ func (t KeyWriter) CAS(op *kv.KeyOp) (*kv.Entry, bool) {
 	return t.Set(op), true
 }
 
-// Lock writes a key and acquires its lock. A session may do so again while it holds the lock.
+// Lock writes a key and acquires its lock. It also succeeds if the session already holds the lock.
 func (t KeyWriter) Lock(op *kv.KeyOp) (*kv.Entry, bool, error) {
 	if op.Session == "" {
 		return nil, false, fault.Newf(fault.Invalid, "missing session")
@@ -237,8 +237,8 @@ func (t KeyWriter) delete(e *kv.Entry) {
 	t.addTombstone(e.Key)
 }
 
-// DeleteCAS deletes a key if its ModifyIndex is index. It returns true if the key does not
-// exist.
+// DeleteCAS deletes a key only if its ModifyIndex equals index, and reports whether it succeeded.
+// Deleting a missing key counts as success.
 func (t KeyWriter) DeleteCAS(key string, index uint64) bool {
 	e, ok := t.entry(key)
 	if !ok {
@@ -251,20 +251,20 @@ func (t KeyWriter) DeleteCAS(key string, index uint64) bool {
 	return true
 }
 
-// DeleteTree deletes all keys with a prefix.
+// DeleteTree deletes all keys that start with prefix.
 func (t KeyWriter) DeleteTree(prefix string) {
 	for _, e := range t.tree(prefix) {
 		t.delete(e)
 	}
 }
 
-// tree returns the keys with a prefix.
+// tree returns the entries whose keys start with prefix.
 func (t KeyWriter) tree(prefix string) []*kv.Entry {
 	return slices.Collect(withPrefix[*kv.Entry](t.reader(tableKeys), tableKeys, primary, prefix))
 }
 
-// releaseLocks releases or deletes the keys that a session has locked, by its behavior, and
-// starts their lock delays.
+// releaseLocks unlocks or deletes the keys held by s, according to s.Behavior, and starts their lock
+// delays.
 func (t KeyWriter) releaseLocks(s *kv.Session) {
 	held := slices.Collect(matching[*kv.Entry](t.reader(tableKeys), tableKeys, bySession, sessionKey(s.ID)))
 	for _, e := range held {
@@ -279,7 +279,7 @@ func (t KeyWriter) releaseLocks(s *kv.Session) {
 	}
 }
 
-// EndDelays deletes lock delays, except those that were started again since.
+// EndDelays deletes the given lock delays, skipping any that have since been restarted.
 func (t KeyWriter) EndDelays(ended []LockDelay) {
 	for _, d := range ended {
 		if row, ok := get[*LockDelay](t, tableDelays, d.Key); ok && row.Index <= d.Index {

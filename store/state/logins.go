@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// The name of each table is also the key of its index.
+	// Each table name also serves as the key of that table's change index.
 	tableMethods  = "acl-auth-methods"
 	tableBindings = "acl-binding-rules"
 	byMethod      = "method"
@@ -35,22 +35,22 @@ func bindingTable() table {
 	}
 }
 
-// Methods returns all auth methods by name.
+// Methods returns all auth methods, sorted by name.
 func (r ACLs) Methods() (uint64, []*acl.AuthMethod) { return allOf[*acl.AuthMethod](r, tableMethods) }
 
-// Method returns the auth method with a name, or nil.
+// Method returns the auth method with the given name, or nil.
 func (r ACLs) Method(name string) *acl.AuthMethod {
 	m, _ := firstWatched[*acl.AuthMethod](r.tx, r.ws, tableMethods, primary, idKey(name))
 	return m
 }
 
-// Binding returns the binding rule with an ID, or nil.
+// Binding returns the binding rule with the given ID, or nil.
 func (r ACLs) Binding(id string) *acl.BindingRule {
 	b, _ := firstWatched[*acl.BindingRule](r.tx, r.ws, tableBindings, primary, idKey(id))
 	return b
 }
 
-// Bindings returns the binding rules of an auth method, or with "" all of them.
+// Bindings returns the binding rules of the given auth method, or all rules if method is "".
 func (r ACLs) Bindings(method string) (index uint64, all []*acl.BindingRule) {
 	index, found := allOf[*acl.BindingRule](r, tableBindings)
 	for _, b := range found {
@@ -61,14 +61,14 @@ func (r ACLs) Bindings(method string) (index uint64, all []*acl.BindingRule) {
 	return index, all
 }
 
-// PutMethod creates or replaces a valid auth method.
+// PutMethod creates or replaces an auth method, which must already be validated.
 func (t ACLWriter) PutMethod(in *acl.AuthMethod) {
 	n := *in
 	replaceRow(t, tableMethods, idKey(in.Name), &n, &n.CreateIndex, &n.ModifyIndex, func(old *acl.AuthMethod) uint64 { return old.CreateIndex })
 	t.raise(tableMethods)
 }
 
-// DeleteMethod deletes an auth method, its binding rules and the tokens of its logins.
+// DeleteMethod deletes an auth method, its binding rules and all tokens issued through it.
 func (t ACLWriter) DeleteMethod(name string) {
 	key := idKey(name)
 	if !deleteRow[acl.AuthMethod](t, tableMethods, key) {
@@ -111,8 +111,8 @@ func (t ACLWriter) DeleteBinding(id string) {
 	}
 }
 
-// Login creates the token of a login, unless the auth method has changed since it verified the
-// login.
+// Login stores a token issued by a login. It fails if the auth method has changed since it verified
+// the credentials.
 func (t ACLWriter) Login(in *acl.Token, methodIndex uint64) error {
 	m, ok := get[*acl.AuthMethod](t, tableMethods, idKey(in.AuthMethod))
 	if !ok || m.ModifyIndex != methodIndex {

@@ -7,9 +7,9 @@ import (
 	"consul.internal/catalog"
 )
 
-// updateNames updates the rows of service names for a changed instance. old is nil for a new
-// instance, row for a deleted one. It makes the new instance share equal values with the others
-// of its service.
+// updateNames updates the service name table after an instance changes. old is nil for a new
+// instance, and row is nil for a deleted one. To save memory, row is made to share equal values
+// with other instances of its service.
 func (t *Txn) updateNames(old, row *serviceRow) {
 	if old != nil {
 		t.counts.Add(old.Service, -1)
@@ -87,7 +87,7 @@ func (r *nameRow) hasTag(tag string) bool {
 	return false
 }
 
-// all iterates over the instances by node and service ID. A nil row has none.
+// all yields the instances, ordered by node and service ID. If r is nil, it yields nothing.
 func (r *nameRow) all() iter.Seq[*serviceRow] {
 	return func(yield func(*serviceRow) bool) {
 		if r == nil {
@@ -103,8 +103,7 @@ func (r *nameRow) all() iter.Seq[*serviceRow] {
 	}
 }
 
-// raiseNames raises the index of the list of services if the log entry as a whole has changed
-// that list.
+// raiseNames raises the service list's index if the log entry made a net change to that list.
 func (t *Txn) raiseNames() {
 	for key, old := range t.names {
 		now, _ := get[*nameRow](t, tableNames, key)
@@ -122,13 +121,13 @@ func (r *nameRow) sameListing(o *nameRow) bool {
 	return r.Name == o.Name && slices.Equal(r.tags, o.tags)
 }
 
-// rowList is an immutable list of instances, sorted by node and service ID, in chunks. A change
-// copies only one chunk, so that it is cheap also for a service with thousands of instances. No
-// chunk is empty.
+// rowList is an immutable list of instances, sorted by node and service ID and split into non-empty
+// chunks. An update copies only one chunk, so it is cheap even for a service with thousands of
+// instances.
 type rowList [][]*serviceRow
 
-// maxChunk bounds a chunk. A change copies that many pointers at most, and one slice header for
-// each chunk.
+// maxChunk is the maximum length of a rowList chunk. An update copies at most this many pointers,
+// plus one slice header per chunk.
 const maxChunk = 128
 
 // find returns the position of an instance, or where to insert it.
@@ -143,7 +142,7 @@ func (l rowList) find(row *serviceRow) (part, at int, found bool) {
 	return part, at, found
 }
 
-// insert returns a list with row, which replaces an instance of the same node and ID.
+// insert returns a copy of l with row added, replacing any instance with the same node and ID.
 func (l rowList) insert(row *serviceRow) rowList {
 	if len(l) == 0 {
 		return rowList{{row}}

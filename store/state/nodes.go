@@ -36,7 +36,7 @@ func uuidKey(id string) string   { return joinKey(strings.ToLower(id)) }
 
 func addressKey(a netip.Addr) string { return joinKey(a.Unmap().String()) }
 
-// Nodes returns all nodes by name.
+// Nodes returns all nodes, sorted by name.
 func (s *State) Nodes(ws memdb.WatchSet) (uint64, []*catalog.Node) {
 	tx := s.read(ws)
 	return indexAt(tx, ws, keyNodes, nil), slices.Collect(withPrefix[*catalog.Node](tx, tableNodes, primary, ""))
@@ -45,7 +45,8 @@ func (s *State) Nodes(ws memdb.WatchSet) (uint64, []*catalog.Node) {
 // Node returns a node by its name or its full ID.
 func (s *State) Node(name string) (*catalog.Node, bool) { return findNode(s.read(nil), name) }
 
-// NodeAt returns the first node by name with an address, or nil.
+// NodeAt returns the node with the given address, or nil. If several match, it returns the first in
+// name order.
 func (s *State) NodeAt(ws memdb.WatchSet, a netip.Addr) *catalog.Node {
 	n, _ := firstWatched[*catalog.Node](s.read(nil), ws, tableNodes, byAddress, addressKey(a))
 	return n
@@ -58,7 +59,8 @@ func findNode(tx *memdb.Txn, name string) (*catalog.Node, bool) {
 	return first[*catalog.Node](tx, tableNodes, byUUID, uuidKey(name))
 }
 
-// NodeServices returns a node, or nil, and its services by ID.
+// NodeServices returns a node and its services, sorted by ID. Both are nil if the node does not
+// exist.
 func (s *State) NodeServices(ws memdb.WatchSet, node string) (uint64, *catalog.Node, []*catalog.Service) {
 	tx := s.read(ws)
 	n, ok := findNode(tx, node)
@@ -98,7 +100,7 @@ func (t *Txn) ensureNode(in *catalog.Node, skipUpdate bool) (*catalog.Node, erro
 			return nil, fault.Newf(fault.Conflict, "node name %q is held by the living node %s (%s): choose another node_name, or stop that node", old.Name, old.ID, old.Address)
 		}
 		if same, ok := first[*catalog.Node](t.reader(tableNodes), tableNodes, byUUID, uuidKey(n.ID)); ok && nodeKey(same.Name) != nodeKey(n.Name) {
-			// The node was renamed: delete its services and checks with the old name.
+			// The node was renamed. Delete the old name along with its services and checks.
 			t.deleteNode(same)
 			n.CreateIndex = same.CreateIndex
 		}

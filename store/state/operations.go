@@ -13,8 +13,8 @@ import (
 // Operations executes the operations of a client's transaction.
 type Operations struct{ *Txn }
 
-// Apply executes all operations in order. If some fail, the error is a kv.Failed with all of
-// them, and the caller must abort.
+// Apply executes ops in order. If any fail, the error wraps a kv.Failed that lists every failure,
+// and the caller must abort the transaction.
 func (t Operations) Apply(ops []kv.Op) ([]kv.Result, error) {
 	var failed kv.Failed
 	var results []kv.Result
@@ -36,8 +36,8 @@ func (t Operations) Apply(ops []kv.Op) ([]kv.Result, error) {
 	return results, nil
 }
 
-// Try returns the errors that operations would have, without changing anything. It skips the
-// refused ones, and includes their errors.
+// Try performs a dry run of ops and returns the errors they would cause. Operations already listed in
+// refused are skipped, and their errors are merged into the result.
 func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
 	ops = slices.Clone(ops)
 	for _, f := range refused {
@@ -55,7 +55,7 @@ func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
 	return slices.SortedFunc(slices.Values(slices.Concat(refused, failed)), func(a, b kv.OpError) int { return a.OpIndex - b.OpIndex })
 }
 
-// Read executes operations that only read.
+// Read executes a read-only transaction against the current state.
 func (r Keys) Read(ops []kv.Op) ([]kv.Result, error) {
 	tx := r.s.read(nil)
 	return Operations{&Txn{s: r.s, indexWriter: indexWriter{records: records{tx: tx, base: tx}}}}.Apply(ops)
@@ -153,7 +153,7 @@ func (t Operations) change(op *kv.KeyOp) (e *kv.Entry, err error) {
 	return e, err
 }
 
-// verbName returns the name of a verb in errors.
+// verbName returns the word used for v in error messages.
 func verbName(v kv.Verb) string {
 	switch v {
 	case kv.Lock, kv.Unlock:
@@ -164,8 +164,8 @@ func verbName(v kv.Verb) string {
 	return "set"
 }
 
-// casFailed reports whether a CAS operation fails because of its index. have is 0 if the object
-// does not exist.
+// casFailed reports whether v is a CAS verb whose index check fails. The current index, have, is 0 if
+// the object does not exist.
 func casFailed(v kv.Verb, have, want uint64) bool {
 	return have != want && (v == kv.CAS || v == kv.DeleteCAS && have != 0)
 }

@@ -13,7 +13,7 @@ type OverviewFilter struct {
 	Check   func(*catalog.Check) bool
 }
 
-// OverviewIndex returns the index of the overview.
+// OverviewIndex returns the index of the last change to any node, service or check.
 func (s *State) OverviewIndex(ws memdb.WatchSet) uint64 {
 	tx := s.read(ws)
 	return max(indexAt(tx, ws, keyNodes, nil), indexAt(tx, ws, keyServices, nil), indexAt(tx, ws, keyChecks, nil))

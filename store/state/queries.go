@@ -14,7 +14,7 @@ import (
 const (
 	tableQueries = "queries"
 	keyQueries   = "queries" // any prepared query
-	byQueryName  = "name"    // without templates
+	byQueryName  = "name"    // excludes templates
 	byTemplate   = "template"
 	bySession    = "session"
 )
@@ -33,32 +33,31 @@ func queryTable() table {
 
 func queryKey(id string) string { return joinKey(strings.ToLower(id)) }
 
-// templateKey returns a key without a terminator, so that the longest template that is a prefix
-// of a name can be found. The colon gives the template without a name a key.
+// templateKey returns a template's index key. It has no terminator, which allows longest-prefix
+// lookups. The leading colon gives the unnamed template a non-empty key.
 func templateKey(name string) string { return ":" + catalog.Fold(name) }
 
-// Queries reads prepared queries.
+// Queries provides read access to the stored prepared queries.
 type Queries struct{ s *State }
 
-// Queries returns the reader of prepared queries.
+// Queries returns a reader for the prepared queries in s.
 func (s *State) Queries() Queries { return Queries{s} }
 
-// List returns all queries by ID.
+// List returns all queries, sorted by ID.
 func (r Queries) List(ws memdb.WatchSet) (uint64, []*prepared.Query) {
 	tx := r.s.read(ws)
 	return indexAt(tx, ws, keyQueries, nil), slices.Collect(withPrefix[*prepared.Query](tx, tableQueries, primary, ""))
 }
 
-// Get returns the query with an ID, or nil.
+// Get returns the query with the given ID, or nil.
 func (r Queries) Get(ws memdb.WatchSet, id string) (uint64, *prepared.Query) {
 	tx := r.s.read(ws)
 	q, _ := first[*prepared.Query](tx, tableQueries, primary, queryKey(id))
 	return indexAt(tx, ws, keyQueries, nil), q
 }
 
-// Find returns the query to execute for an ID or name, or nil: the query with that ID, else the
-// one with that name, else the template with the longest matching prefix. byID is true in the
-// first case.
+// Find resolves name to the query to execute, or nil. It tries query IDs first, then query names,
+// then the template with the longest matching prefix. byID reports whether name matched an ID.
 func (r Queries) Find(ws memdb.WatchSet, name string) (index uint64, q *prepared.Query, byID bool) {
 	tx := r.s.read(ws)
 	index = indexAt(tx, ws, keyQueries, nil)
@@ -77,7 +76,8 @@ func (r Queries) Find(ws memdb.WatchSet, name string) (index uint64, q *prepared
 // QueryWriter changes prepared queries in a transaction.
 type QueryWriter struct{ *Txn }
 
-// Put creates a valid query or, with update, replaces the one with its ID.
+// Put creates a query or, if update is true, replaces the query with the same ID. The query must
+// already be validated.
 func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 	q := in.Clone()
 	old, exists := get[*prepared.Query](t, tableQueries, queryKey(q.ID))
@@ -99,14 +99,14 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 	q.CreateIndex, q.ModifyIndex = t.index, t.index
 	if exists {
 		q.CreateIndex = old.CreateIndex
-		t.remove(tableQueries, queryKey(q.ID), old) // its other keys may differ
+		t.remove(tableQueries, queryKey(q.ID), old) // the old row's secondary keys may differ
 	}
 	t.put(tableQueries, queryKey(q.ID), q)
 	t.raise(keyQueries)
 	return nil
 }
 
-// sameName returns the queries and templates with the name of q.
+// sameName returns the stored queries and templates that have the same name as q.
 func (t QueryWriter) sameName(q *prepared.Query) (out []*prepared.Query) {
 	if q.Name == "" && !q.IsTemplate() {
 		return nil
@@ -121,7 +121,7 @@ func (t QueryWriter) sameName(q *prepared.Query) (out []*prepared.Query) {
 	return out
 }
 
-// Delete deletes a query.
+// Delete deletes the query with the given ID. It returns a fault.NotFound error if there is none.
 func (t QueryWriter) Delete(id string) error {
 	q, ok := get[*prepared.Query](t, tableQueries, queryKey(id))
 	if !ok {

@@ -25,7 +25,7 @@ func (t *Txn) EnsureRegistration(r *catalog.Registration) error {
 	return nil
 }
 
-// Deregister applies a deregistration. It ignores what does not exist.
+// Deregister removes the service, check or node that d names. A missing target is not an error.
 func (t *Txn) Deregister(d *catalog.Deregistration) error {
 	if err := d.Validate(); err != nil {
 		return err

@@ -8,14 +8,14 @@ import (
 	"consul.internal/catalog"
 )
 
-// serviceRow is a service on the node with this name.
+// serviceRow pairs a service instance with the name of its node.
 type serviceRow struct {
 	Node    string
 	Service *catalog.Service
 }
 
-// nameRow is a service name with its instances and all their tags. Snapshots only have the
-// name; the rest is rebuilt from the instances.
+// nameRow groups the instances and tags of one service name. Snapshots store only the name; the
+// rest is rebuilt from the instances.
 type nameRow struct {
 	Name string // as first registered
 	rows rowList
@@ -64,13 +64,13 @@ func (s *State) Services(ws memdb.WatchSet) (uint64, map[string][]string) {
 	return indexAt(tx, ws, keyNames, nil), out
 }
 
-// CatalogService returns a service's instances, without checks, by node and ID. With connect it
-// returns the proxies and native instances that serve it in the mesh.
+// CatalogService returns a service's instances, without checks, sorted by node and ID. If connect is
+// true, it returns the service's mesh proxies and native instances instead.
 func (s *State) CatalogService(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
 	return s.instances(ws, name, keyCatalog, connect, bareInstance)
 }
 
-// ServiceInstances is CatalogService with the checks of each instance and its node.
+// ServiceInstances is like CatalogService but includes each instance's service and node checks.
 func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
 	return s.instances(ws, name, keyHealth, connect, instance)
 }
@@ -104,13 +104,13 @@ func instance(tx *memdb.Txn, row *serviceRow) *catalog.Instance {
 	return i
 }
 
-// checksOf returns the checks of an instance's node, then its own.
+// checksOf returns an instance's node checks followed by its service checks.
 func checksOf(tx *memdb.Txn, row *serviceRow) []*catalog.Check {
 	checks := slices.AppendSeq([]*catalog.Check{}, matching[*catalog.Check](tx, tableChecks, byTarget, serviceKey(row.Node, "")))
 	return slices.AppendSeq(checks, matching[*catalog.Check](tx, tableChecks, byTarget, row.key()))
 }
 
-// bareInstance is the function bareInstance within a transaction.
+// bareInstance joins a service and its node, taking uncommitted writes into account.
 func (t *Txn) bareInstance(row *serviceRow) *catalog.Instance {
 	n, _ := get[*catalog.Node](t, tableNodes, nodeKey(row.Node))
 	return &catalog.Instance{Node: n, Service: row.Service}
@@ -152,7 +152,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 	if exists && (old.Service.Name != s.Name || !slices.Equal(old.Service.Tags, s.Tags)) {
 		t.relabelChecks(row)
 	}
-	t.tombstoneIfLast(old, exists) // last, after all calls that raise a row of the old name
+	t.tombstoneIfLast(old, exists) // must come last: a later raise for the old name would undo the tombstone
 }
 
 // relabelChecks copies a service's new name and tags to its checks.
@@ -164,8 +164,8 @@ func (t *Txn) relabelChecks(row *serviceRow) {
 	}
 }
 
-// instanceChanged feeds an instance, and raises the indexes of the queries that show it. With
-// record its service or node record has changed, otherwise only its checks.
+// instanceChanged queues an instance for the feed and raises the indexes of the queries that return
+// it. record is true if the service or node itself changed, and false if only checks did.
 func (t *Txn) instanceChanged(row *serviceRow, record bool) {
 	if !t.s.feedHeld {
 		t.instances.add(row.key())
@@ -199,7 +199,7 @@ func (t *Txn) deleteService(row *serviceRow) {
 	t.tombstoneIfLast(row, true)
 }
 
-// tombstoneIfLast makes the index rows of a service tombstones if its last instance is gone.
+// tombstoneIfLast turns a service's index rows into tombstones if its last instance is gone.
 func (t *Txn) tombstoneIfLast(old *serviceRow, existed bool) {
 	if !existed {
 		return

@@ -33,13 +33,13 @@ func sessionTable() table {
 
 func sessionKey(id string) string { return joinKey(strings.ToLower(id)) }
 
-// Sessions reads sessions.
+// Sessions provides read access to the stored sessions.
 type Sessions struct{ s *State }
 
-// Sessions returns the reader of sessions.
+// Sessions returns a reader for the sessions in s.
 func (s *State) Sessions() Sessions { return Sessions{s} }
 
-// Get returns the session with an ID, or nil.
+// Get returns the session with the given ID, or nil.
 func (r Sessions) Get(ws memdb.WatchSet, id string) (uint64, *kv.Session) {
 	tx := r.s.read(ws)
 	s, ok := firstWatched[*kv.Session](tx, ws, tableSessions, primary, sessionKey(id))
@@ -49,13 +49,13 @@ func (r Sessions) Get(ws memdb.WatchSet, id string) (uint64, *kv.Session) {
 	return indexAt(tx, ws, keySessions, nil), nil
 }
 
-// List returns all sessions by ID.
+// List returns all sessions, sorted by ID.
 func (r Sessions) List(ws memdb.WatchSet) (uint64, []*kv.Session) {
 	tx := r.s.read(ws)
 	return indexAt(tx, ws, keySessions, nil), slices.Collect(withPrefix[*kv.Session](tx, tableSessions, primary, ""))
 }
 
-// OfNode returns the sessions of a node by ID.
+// OfNode returns a node's sessions, sorted by ID.
 func (r Sessions) OfNode(ws memdb.WatchSet, node string) (uint64, []*kv.Session) {
 	tx := r.s.read(ws)
 	return indexAt(tx, ws, keyNodeSessions+catalog.Fold(node), nil), slices.Collect(matching[*kv.Session](tx, tableSessions, byNode, nodeKey(node)))
@@ -98,17 +98,17 @@ func (t SessionWriter) Create(in *kv.Session) error {
 	return nil
 }
 
-// noSession returns the output of a check that follows sessions of a name when there is none.
-// updateChecks compares it with stored outputs, so it must never change.
+// noSession returns the output of a session check when no session has the given name. The text must
+// never change, because updateChecks compares it with stored outputs.
 func noSession(name string) string { return fmt.Sprintf("there is no session with the name %q", name) }
 
-// nameExists reports whether a session with a name exists.
+// nameExists reports whether any session has the given name.
 func (t SessionWriter) nameExists(name string) bool {
 	_, ok := first[*kv.Session](t.reader(tableSessions), tableSessions, bySessionName, joinKey(name))
 	return ok
 }
 
-// updateChecks updates the checks that follow sessions of a name.
+// updateChecks updates the status of the session checks that track the given session name.
 func (t SessionWriter) updateChecks(name string) {
 	if name == "" {
 		return
@@ -122,7 +122,7 @@ func (t SessionWriter) updateChecks(name string) {
 		status, output = catalog.Critical, noSession(name)
 	}
 	for _, old := range checks {
-		// Turn only those checks passing that a session's end has turned critical: a client may also report their status.
+		// Clients may set the status too, so restore only checks that failed for lack of a session.
 		if status == catalog.Passing && old.Output != noSession(name) || old.Status == status {
 			continue
 		}
@@ -132,7 +132,7 @@ func (t SessionWriter) updateChecks(name string) {
 	}
 }
 
-// Destroy ends a session and releases its locks, if it exists.
+// Destroy ends the session with the given ID, if there is one, and releases its locks.
 func (t SessionWriter) Destroy(id string) {
 	if s, ok := get[*kv.Session](t, tableSessions, sessionKey(id)); ok {
 		t.destroy(s)
@@ -141,7 +141,7 @@ func (t SessionWriter) Destroy(id string) {
 
 func (t SessionWriter) destroy(s *kv.Session) {
 	if _, there := get[*kv.Session](t, tableSessions, sessionKey(s.ID)); !there {
-		return // already ended by a check that followed another ended session
+		return // already destroyed in a cascade through a session check
 	}
 	t.remove(tableSessions, sessionKey(s.ID), s)
 	t.raise(keySessions)

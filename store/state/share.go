@@ -8,8 +8,8 @@ import (
 	"consul.internal/catalog"
 )
 
-// Records decoded from the log and from snapshots have their own strings, lists and maps, most of
-// which are equal in many records. This file makes the records share them, to save memory.
+// Records decoded from the log or a snapshot each have their own copies of strings, slices and maps,
+// although many are identical. This file deduplicates them to save memory.
 
 // intern returns the shared copy of a string.
 func intern(s string) string {
@@ -19,15 +19,15 @@ func intern(s string) string {
 	return unique.Make(s).Value()
 }
 
-// share makes a new check use shared strings. Its node, service and tags are set by the
-// callers, from shared records.
+// share interns a new check's strings. It skips the node, service and tags, which callers take from
+// records that are already shared.
 func share(c *catalog.Check) {
 	c.Name, c.Type, c.Notes = intern(c.Name), intern(c.Type), intern(c.Notes)
 	c.Interval, c.Timeout = intern(c.Interval), intern(c.Timeout)
 	c.Status = catalog.Status(intern(string(c.Status)))
 }
 
-// share makes a new instance use the equal values of another one of its service.
+// share makes r reuse the values it has in common with another instance of the same service.
 func (r *serviceRow) share(like *serviceRow) {
 	s, o := r.Service, like.Service
 	if s == o {

@@ -11,7 +11,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// Snapshot is the state at one index. Later changes do not affect it.
+// Snapshot is an immutable, point-in-time view of the state.
 type Snapshot struct {
 	tx    *memdb.Txn
 	index uint64
@@ -49,7 +49,7 @@ type Restore struct {
 	db            *database
 	tx            *memdb.Txn
 	records       map[string]func() any
-	names         map[string]*nameRow // by key; each instance is a chunk of its own until join
+	names         map[string]*nameRow // by nameKey; until join runs, each instance is in its own chunk
 	catalogJoined bool                // join was called
 }
 
@@ -62,12 +62,12 @@ func inCatalog(table string) bool {
 	return false
 }
 
-// afterCatalog reports whether a table comes after those that DNS answers depend on.
+// afterCatalog reports whether, in a snapshot, table follows all the tables that DNS answers need.
 func afterCatalog(table string) bool {
 	return table == tableSessions || table == tableKeys || table == tableTombstones || table == tableDelays
 }
 
-// Restore begins a restore.
+// Restore starts building a replacement state. Call Add for each record, and then Commit.
 func (s *State) Restore() *Restore {
 	r := &Restore{
 		s: s, db: newDatabase(), records: map[string]func() any{}, names: map[string]*nameRow{},
@@ -88,7 +88,7 @@ func (r *Restore) Record(table string) (any, error) {
 	return record(), nil
 }
 
-// Add adds a record that Record has returned and the caller has filled.
+// Add inserts a record that the caller obtained from Record and filled in.
 func (r *Restore) Add(table string, record any) error {
 	if r.catalogJoined && inCatalog(table) {
 		return fmt.Errorf("the snapshot has records of table %s in more than one place: it is damaged, use another one", table)
@@ -136,8 +136,8 @@ func (r *Restore) name(name string) *nameRow {
 	return row
 }
 
-// join builds the rows of service names and makes the catalog's records share equal values,
-// once all of them were added. They are not changed afterwards.
+// join builds the service name rows and deduplicates values among the catalog records. It runs once
+// all of those records have been added; they are not modified afterwards.
 func (r *Restore) join() error {
 	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
 		n, ok := first[*catalog.Node](r.tx, tableNodes, primary, nodeKey(row.Node))
@@ -194,7 +194,7 @@ func (r *Restore) count() *catalog.Counts {
 	return c
 }
 
-// build returns the complete row with sorted instances and tags, or nil without instances.
+// build returns the finished row, with instances and tags sorted, or nil if r has no instances.
 func (r *nameRow) build() *nameRow {
 	rows := slices.SortedFunc(r.all(), (*serviceRow).compare)
 	if len(rows) == 0 {

@@ -21,7 +21,7 @@ type State struct {
 	history   *history.Log // optional
 }
 
-// database has the tables. A restore replaces it as a whole.
+// database holds the tables and the data cached from them. A restore replaces the whole database.
 type database struct {
 	*memdb.MemDB
 	replaced  chan struct{}   // closed when a restore replaces the database, so that every query runs again
@@ -60,19 +60,19 @@ func newDatabase() *database {
 // Index returns the index of the last committed transaction, or 0.
 func (s *State) Index() uint64 { return s.index.Load() }
 
-// Restored returns the lowest index that a read may report. It is 0 unless a user has restored
-// a snapshot since this server started. The records of a snapshot have old indexes, so a query
-// that waits for a later one would miss the restore. Each restore increases it.
+// Restored returns the lowest index that a read may report. It is 0 unless a user has restored a
+// snapshot since this server started, and increases with each restore. Restored records keep their
+// old indexes, so without this floor a blocking query would miss the restore.
 func (s *State) Restored() uint64 { return s.db.Load().restored }
 
-// Counts returns the number of objects in the catalog. They are updated with each change, so
+// Counts returns the number of objects in the catalog. The counts are maintained incrementally, so
 // the call is cheap.
 func (s *State) Counts(ws memdb.WatchSet) (index uint64, c catalog.Counts) {
 	db := s.db.Load()
 	ws.Add(db.replaced)
 	tx := db.Txn(false)
 	index = max(indexAt(tx, ws, keyNodes, nil), indexAt(tx, ws, keyServices, nil))
-	return index, *db.counts.Load() // loaded after the index, so that it is not older
+	return index, *db.counts.Load() // loaded last, so the counts are at least as new as index
 }
 
 // read begins a read transaction. ws may be nil.

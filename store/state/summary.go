@@ -10,20 +10,20 @@ import (
 	"consul.internal/catalog/summary"
 )
 
-// maxOutdated is the number of changed names above which the summary is counted from scratch.
-// Commits then stop noting names until the next read.
+// maxOutdated limits how many changed names are tracked. Beyond it, commits stop tracking names,
+// and the next read rebuilds the summary from scratch.
 const maxOutdated = 2048
 
-// summaryCache keeps the last summary, so that a read counts only what has changed since.
+// summaryCache keeps the last summary, so that a read recomputes only what has changed.
 type summaryCache struct {
-	counting sync.Mutex // held by a reader, so that concurrent readers share one count
+	counting sync.Mutex // serializes readers, so that they do not repeat each other's work
 	last     summary.Catalog
 
 	mu              sync.Mutex      // held during a commit, so that the names match the tables
-	services, nodes map[string]bool // names that changed since last; nil if all may have
+	services, nodes map[string]bool // names changed since the last summary; nil forces a full rebuild
 }
 
-// commit commits a transaction and notes the names that it has changed.
+// commit commits t and records which services and nodes it changed.
 func (c *summaryCache) commit(t *Txn, changes []catalog.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +52,7 @@ func (c *summaryCache) commit(t *Txn, changes []catalog.Change) {
 	}
 }
 
-// Summary returns all services and nodes with their health. OverviewIndex is its index.
+// Summary returns all services and nodes with their health. Use OverviewIndex to watch for changes.
 func (s *State) Summary() summary.Catalog {
 	db := s.db.Load()
 	c := &db.summary

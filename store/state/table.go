@@ -8,15 +8,15 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// table is a memdb table with a constructor for the records of snapshots.
+// table pairs a memdb schema with the record constructor used to decode snapshots.
 type table struct {
 	schema *memdb.TableSchema
 	record func() any // returns a pointer to an empty record
-	mesh   bool       // releases before the mesh do not know it
+	mesh   bool       // unknown to releases that predate the service mesh
 }
 
-// tables returns all tables in the order of a snapshot. Derived tables are saved too, so that a
-// restore needs no second pass.
+// tables returns all tables in snapshot order. Derived tables are saved too, so that a restore
+// needs no second pass.
 func tables() []table {
 	return []table{
 		clusterTable(),
@@ -35,14 +35,14 @@ func tables() []table {
 		methodTable(),
 		bindingTable(),
 		caTable(),
-		sessionTable(), // this and the following tables do not affect names; see afterCatalog
+		sessionTable(), // DNS does not depend on this or later tables; see afterCatalog
 		keyTable(),
 		tombstoneTable(),
 		delayTable(),
 	}
 }
 
-// Tables returns the names of all tables in the order of a snapshot.
+// Tables returns the names of all tables, in the order they appear in a snapshot.
 func Tables() []string {
 	var names []string
 	for _, t := range tables() {
@@ -62,8 +62,8 @@ func schema() *memdb.DBSchema {
 // primary is the name that memdb requires for the unique main index of a table.
 const primary = "id"
 
-// newIndex returns an index over records of type T. key returns a record's key in it, built by
-// joinKey; with ok = false the index does not contain the record.
+// newIndex defines a memdb index over records of type T. The key function returns a record's index
+// key, usually built with joinKey, or false to leave the record out of the index.
 func newIndex[T any](name string, unique bool, key func(T) (value string, ok bool)) *memdb.IndexSchema {
 	return &memdb.IndexSchema{Name: name, Unique: unique, AllowMissing: name != primary, Indexer: indexer[T]{key}}
 }
@@ -102,15 +102,15 @@ func indexSchemas(list ...*memdb.IndexSchema) map[string]*memdb.IndexSchema {
 	return m
 }
 
-// must panics on an error of memdb. Such errors only come from the name of a table or index
-// that does not exist, which every test finds. Continuing would make servers differ.
+// must panics on a memdb error. These arise only from an unknown table or index name, which any test
+// would catch. Continuing would let the servers' states diverge.
 func must(err error) {
 	if err != nil {
 		panic("state: " + err.Error())
 	}
 }
 
-// first returns the first record with a key of an index.
+// first returns the first record that matches key in the given index.
 func first[T any](tx *memdb.Txn, table, index, key string) (rec T, ok bool) {
 	raw, err := tx.First(table, index, key)
 	must(err)
@@ -120,7 +120,7 @@ func first[T any](tx *memdb.Txn, table, index, key string) (rec T, ok bool) {
 	return raw.(T), true
 }
 
-// firstWatched is first, and adds a channel to ws that is closed when the result may have
+// firstWatched is like first but also adds to ws a channel that is closed when the result may have
 // changed.
 func firstWatched[T any](tx *memdb.Txn, ws memdb.WatchSet, table, index, key string) (rec T, ok bool) {
 	ch, raw, err := tx.FirstWatch(table, index, key)
@@ -132,7 +132,7 @@ func firstWatched[T any](tx *memdb.Txn, ws memdb.WatchSet, table, index, key str
 	return raw.(T), true
 }
 
-// matching iterates over the records with a key of an index, in index order.
+// matching yields the records that match key in the given index, in index order.
 func matching[T any](tx *memdb.Txn, table, index, key string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it, err := tx.Get(table, index, key)
@@ -141,7 +141,7 @@ func matching[T any](tx *memdb.Txn, table, index, key string) iter.Seq[T] {
 	}
 }
 
-// withPrefix iterates over the records whose index key has a prefix; "" selects all.
+// withPrefix yields the records whose index key starts with prefix; "" selects all records.
 func withPrefix[T any](tx *memdb.Txn, table, index, prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it, err := tx.Get(table, index+"_prefix", prefix)

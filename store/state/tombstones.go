@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// tombstone has the index at which a key was deleted, so that the index of a query for it, or
-// for a prefix of it, increases then and never decreases. The leader deletes old tombstones.
-// The highest deleted index then counts for all keys without a tombstone.
+// tombstone records the index at which a key was deleted, so that the deletion raises, rather than
+// lowers, the index of queries for that key or its prefixes. The leader prunes old tombstones; the
+// highest pruned index then stands in for them.
 type tombstone struct {
 	Key   string
 	Index uint64
@@ -30,7 +30,7 @@ func tombstoneTable() table {
 	}
 }
 
-// ageKey returns a key that sorts the oldest first.
+// ageKey encodes index so that older tombstones sort first.
 func ageKey(index uint64) string { return fmt.Sprintf("%016x", index) }
 
 func prunedIndex(tx *memdb.Txn) uint64 {
@@ -41,12 +41,11 @@ func prunedIndex(tx *memdb.Txn) uint64 {
 }
 
 func (t KeyWriter) addTombstone(key string) {
-	t.removeTombstone(key) // its index changes
+	t.removeTombstone(key) // any existing tombstone has an outdated index
 	t.Txn.put(tableTombstones, key, &tombstone{Key: key, Index: t.index})
 }
 
-// removeTombstone deletes the tombstone of a key that was created again or gets a new
-// tombstone.
+// removeTombstone deletes a key's tombstone, if any, when the key is recreated or deleted again.
 func (t KeyWriter) removeTombstone(key string) {
 	if old, ok := get[*tombstone](t, tableTombstones, key); ok {
 		t.remove(tableTombstones, key, old)
@@ -61,8 +60,8 @@ func (r Keys) Tombstones() (count int) {
 	return count
 }
 
-// OldestTombstones returns the index of the count-th oldest tombstone. More tombstones may have
-// the same index.
+// OldestTombstones returns the highest index among the given number of oldest tombstones. Further
+// tombstones may share that index.
 func (r Keys) OldestTombstones(count int) (index uint64) {
 	for row := range withPrefix[*tombstone](r.s.read(nil), tableTombstones, byAge, "") {
 		if index = row.Index; count <= 1 {
@@ -73,7 +72,8 @@ func (r Keys) OldestTombstones(count int) (index uint64) {
 	return index
 }
 
-// PruneTombstones deletes up to most tombstones with an index up to upTo, the oldest first.
+// PruneTombstones deletes tombstones whose index is at most upTo, oldest first, up to the given
+// limit.
 func (t KeyWriter) PruneTombstones(upTo uint64, most int) {
 	var old []*tombstone
 	for row := range withPrefix[*tombstone](t.reader(tableTombstones), tableTombstones, byAge, "") {

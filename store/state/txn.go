@@ -10,15 +10,15 @@ import (
 	"consul.internal/configentry"
 )
 
-// Txn changes the state for one log entry, or for several successive ones (Next). All changes
-// are applied by Commit, or none with Abort.
+// Txn is a write transaction for one log entry, or for several consecutive entries (see Next). Commit
+// applies all of its changes, and Abort discards them.
 type Txn struct {
 	s *State
 	indexWriter
 
 	counts catalog.Counts
 
-	names   map[string]*nameRow // service names that the log entry has changed, with their former rows
+	names   map[string]*nameRow // previous rows of the service names that this log entry changed
 	removed []catalog.Change    // deletions, for the feed
 	// Keys of changed records, whose final values are sent to the feed.
 	nodes, instances ordered
@@ -26,19 +26,19 @@ type Txn struct {
 	mesh             ordered // services whose derived names have changed
 }
 
-// records are the tables as a transaction reads and writes them.
+// records is a transaction's view of the tables, with a write buffer in front of memdb.
 type records struct {
 	tx   *memdb.Txn
 	base *memdb.Txn // the state at Begin
-	// written has the records written so far, by table and primary key; nil for deleted ones.
-	// get reads from here and from base, because each read of memdb's write transaction makes
-	// memdb copy the path to a record again.
-	written map[string]map[string]any // newIndex table, and key in the primary index
-	// pending has the part of written that memdb does not have yet. A record that is written
-	// repeatedly is given to memdb once, when the table is searched or at the end.
+	// written holds the records written so far; nil marks a deletion. The get function reads from
+	// it and from base, because every read through memdb's write transaction makes memdb copy the
+	// tree path to a record again.
+	written map[string]map[string]any // by table and primary key
+	// pending holds the writes not yet flushed to memdb. A record written repeatedly is flushed
+	// only once, when its table is searched or at commit.
 	pending map[string]map[string]pendingRecord
-	// immediate are the tables whose records are given to memdb at once, because a record may
-	// need a unique key that another one has just released.
+	// immediate is the set of tables whose writes bypass the buffer, because one record may need a
+	// unique key that another has just released.
 	immediate map[string]bool
 }
 
@@ -48,10 +48,10 @@ type pendingRecord struct {
 	gone bool
 }
 
-// recs gives get access to the records of types that embed them.
+// recs lets the generic get function accept any type that embeds records.
 func (t *records) recs() *records { return t }
 
-// ordered is a set of keys that keeps their order of insertion.
+// ordered is a set of keys that preserves insertion order.
 type ordered struct {
 	seen map[string]bool
 	list []string
@@ -75,15 +75,15 @@ func (s *State) Begin(index uint64) *Txn {
 	return &Txn{s: s, counts: *db.counts.Load(), indexWriter: indexWriter{records: r, index: index, raised: map[string]pendingIndex{}}, names: map[string]*nameRow{}}
 }
 
-// Next continues with the log entry at a higher index. The resulting state is the same as with
-// a transaction for each entry.
+// Next advances the transaction to a later log entry. The resulting state is the same as if each
+// entry had its own transaction.
 func (t *Txn) Next(index uint64) {
 	t.endEntry()
 	t.index = index
 }
 
-// endEntry completes a log entry. Raised indexes can wait for the following entries, unless
-// there are tombstones: which of them are pruned depends on their order.
+// endEntry finishes the current log entry. Writing the index rows is deferred unless there are new
+// tombstones, because pruning depends on the order in which those are written.
 func (t *Txn) endEntry() {
 	t.raiseNames()
 	clear(t.names)
@@ -95,8 +95,8 @@ func (t *Txn) endEntry() {
 // Abort discards the transaction.
 func (t *Txn) Abort() { t.tx.Abort() }
 
-// Commit makes the transaction visible, wakes blocking queries and sends the changes to the
-// feed. A transaction without changes does neither.
+// Commit makes the transaction visible. If anything changed, it also wakes blocking queries and
+// sends the changes to the feed.
 func (t *Txn) Commit() {
 	t.endEntry()
 	t.writeIndexes()
@@ -141,7 +141,7 @@ func (t *Txn) changes() []catalog.Change {
 	return changes
 }
 
-// get returns the record with a primary key.
+// get returns the record with the given primary key, taking uncommitted writes into account.
 func get[T any](of interface{ recs() *records }, table, key string) (rec T, ok bool) {
 	t := of.recs()
 	raw, known := t.written[table][key]
@@ -152,7 +152,8 @@ func get[T any](of interface{ recs() *records }, table, key string) (rec T, ok b
 	return rec, ok
 }
 
-// reader returns a memdb transaction for reads by other indexes or by prefix.
+// reader returns a memdb transaction for prefix or secondary-index lookups in table, flushing the
+// table's pending writes first.
 func (t *records) reader(table string) *memdb.Txn {
 	if t.written[table] == nil {
 		return t.base
@@ -161,7 +162,7 @@ func (t *records) reader(table string) *memdb.Txn {
 	return t.tx
 }
 
-// put writes a record with its primary key.
+// put stores rec under the given primary key.
 func (t *records) put(table, key string, rec any) {
 	t.remember(table, key, rec)
 	if t.immediate[table] {
@@ -190,7 +191,7 @@ func (t *records) deferWrite(table, key string, l pendingRecord) {
 	of[key] = l
 }
 
-// flush gives memdb the pending records of a table.
+// flush applies a table's pending writes to memdb.
 func (t *records) flush(table string) {
 	of := t.pending[table]
 	if len(of) == 0 {

@@ -11,15 +11,15 @@ import (
 	"consul.internal/configentry"
 )
 
-// virtualRow is the virtual address of a service of the mesh.
+// virtualRow records a mesh service's virtual address.
 //
-// The row of catalog.AllServices has the number 0 and turns the table on. Only after it do
-// registrations give out addresses. A command that earlier releases cannot read creates it, so
-// that all servers apply each registration alike.
+// The row for catalog.AllServices has number 0 and enables the feature: registrations are assigned
+// addresses only once it exists. It is created by a command that older releases cannot read, which
+// ensures that all servers apply each registration identically.
 type virtualRow struct {
 	Service string   // case-folded
 	Number  uint32   // see catalog.VirtualAddress
-	Manual  []string `cbor:",omitempty"` // further addresses, which users assign
+	Manual  []string `cbor:",omitempty"` // additional addresses assigned by users
 }
 
 const (
@@ -40,7 +40,7 @@ func virtualTable() table {
 
 func (r *virtualRow) address() string { return catalog.VirtualAddress(r.Number).String() }
 
-// Virtual reports whether virtual addresses are on and, if not, whether an instance needs one.
+// Virtual reports whether virtual addresses are enabled and, if not, whether any instance needs one.
 func (s *State) Virtual(ws memdb.WatchSet) (on, needed bool) {
 	tx := s.read(ws)
 	if _, on = firstWatched[*virtualRow](tx, ws, tableVirtual, primary, nameKey(catalog.AllServices)); !on {
@@ -54,7 +54,7 @@ func (t *Txn) virtual(service string) *virtualRow {
 	return r
 }
 
-// EnableVirtual turns virtual addresses on, and gives them to the present services of the mesh.
+// EnableVirtual enables virtual addresses and assigns one to each existing mesh service.
 func (t *Txn) EnableVirtual() {
 	if t.virtual(catalog.AllServices) != nil {
 		return
@@ -69,8 +69,8 @@ func (t *Txn) EnableVirtual() {
 	}
 }
 
-// assignVirtual returns the row of a service, or nil while addresses are off. A new one gets the
-// lowest free number.
+// assignVirtual returns a service's row, creating it with the lowest free number if necessary. It
+// returns nil while virtual addresses are disabled.
 func (t *Txn) assignVirtual(service string) *virtualRow {
 	if service == "" || service == catalog.AllServices || t.virtual(catalog.AllServices) == nil {
 		return nil
@@ -90,7 +90,7 @@ func (t *Txn) assignVirtual(service string) *virtualRow {
 	return r
 }
 
-// tagVirtual adds the virtual address to a new record of a proxy or native instance.
+// tagVirtual adds the virtual address to s.TaggedAddresses if s is a proxy or a mesh-native instance.
 func (t *Txn) tagVirtual(s *catalog.Service) {
 	if r := t.assignVirtual(s.MeshService()); r != nil {
 		tagged := make(map[string]catalog.ServiceAddress, len(s.TaggedAddresses)+1)
@@ -121,11 +121,11 @@ func (t *Txn) releaseVirtual(service string) {
 // ManualResult is the result of SetManual.
 type ManualResult struct {
 	Found bool     // the service has a virtual address
-	From  []string // services that have lost an address
+	From  []string // services from which an address was taken
 }
 
-// SetManual replaces the addresses that users have assigned to a service, and takes them from
-// other services.
+// SetManual replaces a service's user-assigned addresses, removing them from any other service that
+// has them.
 func (t *Txn) SetManual(service string, addresses []string) (out ManualResult) {
 	own := t.virtual(service)
 	if out.Found = own != nil && own.Number != 0; !out.Found {

@@ -1,4 +1,4 @@
-// Package transport carries raft's messages between servers. Its connections name the server
-// that they are for, and Guard refuses messages while the disk hangs or a promise forbids a
-// vote.
+// Package transport carries raft messages between servers. Each connection identifies its intended
+// server by node ID. Guard rejects messages while the disk is hung, and vote requests that would
+// break a lease or bootstrap promise.
 package transport

@@ -10,14 +10,14 @@ import (
 // redialPause is the pause between attempts to replicate to a follower that is down.
 const redialPause = 200 * time.Millisecond
 
-// dialError is the error of a call for which no connection could be opened.
+// dialError marks a call that failed because no connection could be opened.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-// AppendEntries implements raft.Transport. It repeats a call with entries while the follower is
-// down, because raft would pause for up to 10 s after such errors. Heartbeats have no such pause:
-// a follower that is back would count as up to date, and answer from its old state.
+// AppendEntries implements raft.Transport. While a follower is down, it retries replication calls
+// itself, because raft would back off for up to 10 s. Heartbeats have no such backoff, so a
+// returning follower would appear up to date while still serving its old state.
 func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0
 	for {

@@ -22,24 +22,23 @@ const (
 	// transportConns is the number of idle connections that are kept to each server: one for
 	// the pipeline and others for votes.
 	transportConns = 3
-	// transportTimeout bounds a call to another server; raft extends it by the size of a
-	// snapshot.
+	// transportTimeout bounds a call to another server. For snapshots, raft scales it by their size.
 	transportTimeout = 10 * time.Second
-	// pipelineStall is how long a message may wait for room in a pipeline before that is closed;
-	// raft then continues with single calls. After a rejection raft stops reading the answers, so a
-	// full pipeline would block the replication to that follower forever.
+	// pipelineStall is how long a send may block on a full pipeline before the pipeline is closed
+	// and raft falls back to single calls. raft stops reading responses after a rejection, so a
+	// full pipeline would otherwise block replication to that follower forever.
 	pipelineStall = 2 * time.Second
 )
 
-// Layer opens and accepts raft's connections. Dial sends the node ID of the wanted server, so
-// that another server at that address can refuse. Addr is the address that other servers use.
+// Layer opens and accepts raft's connections. Dial sends the intended server's node ID, so that a
+// different server at that address can reject the connection. Addr returns the advertised address.
 type Layer interface {
 	net.Listener
 	Dial(ctx context.Context, addr, nodeID string) (net.Conn, error)
 }
 
-// ListenTCP returns a raft transport with a port of its own. advertise is the address that
-// other servers use; optional.
+// ListenTCP returns a raft transport that listens on a dedicated TCP port. If advertise is non-nil,
+// it is the address given to other servers.
 func ListenTCP(bind string, advertise net.Addr, logger *zap.Logger) (*raft.NetworkTransport, error) {
 	t, err := raft.NewTCPTransportWithLogger(bind, advertise, transportConns, transportTimeout, logx.HCLog(logger.Named("raft")))
 	if err != nil {
@@ -48,7 +47,7 @@ func ListenTCP(bind string, advertise net.Addr, logger *zap.Logger) (*raft.Netwo
 	return t, nil
 }
 
-// New returns a raft transport over the connections of a layer.
+// New returns a raft transport that uses layer for its connections.
 func New(layer Layer, logger *zap.Logger) raft.Transport {
 	return idTransport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streamLayer{layer}, MaxPool: transportConns, Timeout: transportTimeout, Logger: logx.HCLog(logger.Named("raft")),
@@ -88,7 +87,7 @@ func (t idTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, in *r
 	return t.NetworkTransport.TimeoutNow(id, joinID(id, addr), in, out)
 }
 
-// streamLayer makes a Layer a raft.StreamLayer.
+// streamLayer adapts a Layer to raft.StreamLayer.
 type streamLayer struct{ Layer }
 
 func (s streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -107,10 +106,11 @@ type Config struct {
 	Transport raft.Transport
 	Gate      *disklog.Gate                      // shut while the disk accepts no writes
 	Address   func(raft.ServerID) (string, bool) // returns a server's current address; optional
-	Votes     func(raft.RPC, func(raft.RPC))     // passes a vote request on or answers it; optional
+	Votes     func(raft.RPC, func(raft.RPC))     // optional; forwards a vote request to raft or answers it directly
 	Run       func(func()) bool                  // runs a goroutine that the owner waits for
 	Elections Elections                          // optional
-	// Redial reports whether the leader of a term still waits for a follower that is down. Optional.
+	// Redial reports whether the leader for term should keep retrying an unreachable follower. It
+	// may be nil.
 	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
 }
 
@@ -118,10 +118,9 @@ type Config struct {
 type Elections interface {
 	// Received is called with the term of each message from a leader, before raft receives it.
 	Received(term uint64)
-	// Follows reports whether this server is a follower in a term.
+	// Follows reports whether this server is a follower in the given term.
 	Follows(term uint64) bool
-	// Answered is called for each heartbeat that a follower has accepted, with the time when it
-	// was sent.
+	// Answered is called with the send time of each heartbeat that a follower has acknowledged.
 	Answered(id raft.ServerID, term uint64, sent time.Time)
 	// CheckCandidacy returns an error if this server must not request votes now.
 	CheckCandidacy() error
@@ -129,18 +128,18 @@ type Elections interface {
 	Revoke()
 }
 
-// Guard is the transport that raft uses. It replaces addresses by the current ones, refuses all
-// messages while the disk accepts no writes, and passes vote requests to Config.Votes.
+// Guard wraps raft's transport. It substitutes each server's current address, rejects all messages
+// while the disk is not accepting writes, and routes vote requests through Config.Votes.
 type Guard struct {
 	raft.Transport
 	cfg    Config
-	in     chan raft.RPC // received by raft
+	in     chan raft.RPC // incoming RPCs, consumed by raft
 	closed chan struct{}
 	keep   atomic.Bool
 
 	mu              sync.Mutex
 	pipelinesClosed bool
-	pipelines       map[*pipeline]struct{} // the open ones
+	pipelines       map[*pipeline]struct{} // currently open pipelines
 }
 
 var errNoPreVote = errors.New("bug: raft asked for a pre-vote, which the transport does not support")
@@ -159,7 +158,7 @@ func (d *Guard) KeepsTransport() bool { return d.keep.Load() }
 // Closed returns a channel that is closed by Close.
 func (d *Guard) Closed() <-chan struct{} { return d.closed }
 
-// Open delivers messages to raft until Close.
+// Open starts delivering incoming messages to raft. Delivery continues until Close.
 func (d *Guard) Open() {
 	d.cfg.Run(func() {
 		for {
@@ -191,8 +190,8 @@ func (d *Guard) received(call raft.RPC) {
 	}
 }
 
-// Deliver passes a message to raft. It does not block while raft hangs in a write, but answers
-// with an error.
+// Deliver passes a message to raft. If raft is stuck in a disk write, Deliver responds with an
+// error instead of blocking.
 func (d *Guard) Deliver(call raft.RPC) {
 	shut := d.cfg.Gate.Shutting()
 	select {
@@ -232,9 +231,10 @@ func (d *Guard) currentAddress(id raft.ServerID, addr raft.ServerAddress) raft.S
 // Consumer implements raft.Transport.
 func (d *Guard) Consumer() <-chan raft.RPC { return d.in }
 
-// SetHeartbeatHandler implements raft.Transport. handle runs beside raft's main loop, so it gets
-// only heartbeats that change neither term nor role. A deposed leader would otherwise append its
-// waiting writes under the term of its successor, and keep them in place of that one's entries.
+// SetHeartbeatHandler implements raft.Transport. The handler runs concurrently with raft's main
+// loop, so it is given only heartbeats that change neither term nor role. Otherwise a deposed
+// leader could append its pending writes under its successor's term, and keep them in place of the
+// successor's entries.
 func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 	d.Transport.SetHeartbeatHandler(func(call raft.RPC) {
 		if d.cfg.Gate.IsShut() {
@@ -246,8 +246,9 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 			d.Deliver(call)
 			return
 		}
-		// raft answers before handle returns, or never if it has shut down. The connection outlives
-		// a raft that is replaced, and the leader would wait for transportTimeout.
+		// raft responds before handle returns, or not at all if it has shut down. The connection
+		// outlives a replaced raft instance, so always respond, or the leader would wait for
+		// transportTimeout.
 		answer := make(chan raft.RPCResponse, 1)
 		handle(raft.RPC{Command: call.Command, RespChan: answer})
 		select {
@@ -272,22 +273,22 @@ func (d *Guard) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.pipelinesClosed {
-		_ = inner.Close() // has no errors
+		_ = inner.Close() // never fails
 		return nil, raft.ErrTransportShutdown
 	}
 	d.pipelines[p] = struct{}{}
 	return p, nil
 }
 
-// ClosePipelines closes all pipelines. Otherwise raft's shutdown can block forever: it waits
-// for the goroutine that sends to a pipeline, which waits for free space in it, but raft has
-// stopped reading the answers at the first bad one.
+// ClosePipelines closes all pipelines, so that raft's shutdown cannot deadlock. Shutdown waits for
+// the sending goroutine, which may be blocked on a full pipeline because raft stops reading
+// responses after the first failure.
 func (d *Guard) ClosePipelines() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.pipelinesClosed = true
 	for p := range d.pipelines {
-		_ = p.AppendPipeline.Close() // has no errors
+		_ = p.AppendPipeline.Close() // never fails
 	}
 }
 
@@ -365,8 +366,8 @@ func (d *Guard) Close() error {
 	return nil
 }
 
-// pipeline sends nothing while the gate is shut, because even an empty message tells a follower
-// that its leader is alive.
+// pipeline is a raft.AppendPipeline that sends nothing while the gate is shut, because even an
+// empty message tells a follower that its leader is alive.
 type pipeline struct {
 	raft.AppendPipeline
 	guard *Guard
@@ -376,7 +377,7 @@ func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.Append
 	if p.guard.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
 	}
-	stalled := time.AfterFunc(pipelineStall, func() { _ = p.AppendPipeline.Close() }) // has no errors
+	stalled := time.AfterFunc(pipelineStall, func() { _ = p.AppendPipeline.Close() }) // Close never fails
 	defer stalled.Stop()
 	return p.AppendPipeline.AppendEntries(in, out)
 }
