@@ -39,7 +39,8 @@ type DNS struct {
 	TTL string `json:"TTL" hcl:"TTL"` // duration; "" means the TTL in the agent's configuration
 }
 
-// Service specifies which instances a query selects. In a template, its strings may contain variables.
+// Service specifies which instances a query selects. In a template, its strings may contain
+// variables.
 type Service struct {
 	Service        string            `json:"Service" hcl:"Service"`
 	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // unsupported; rejected in new queries
