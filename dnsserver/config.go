@@ -21,14 +21,14 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Config configures a Server. Package configs decodes the keys of dns_config into the fields
-// with a tag. Addrs, TLSAddrs, Domain, AltDomain, Datacenter and Limits need a restart; all
+// Config configures a Server. Package configs decodes dns_config into the tagged fields.
+// Changing Addrs, TLSAddrs, Domain, AltDomain, Datacenter or Limits requires a restart; all
 // other fields can be reloaded.
 type Config struct {
 	Addrs    []string // host:port, each served over UDP and TCP; port 0 selects a free one
 	TLSAddrs []string // host:port for DNS over TLS; optional
 	Limits   Limits
-	Transfer transfer.Config // secondaries; needs Deps.Transfer
+	Transfer transfer.Config // zone transfers to secondaries; requires Deps.Transfer
 
 	zone.Settings `hcl:",inline"`
 	Sort          string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; own datacenter only)"`
@@ -49,23 +49,23 @@ const (
 	sortNear   = "near"
 )
 
-// SOA has the numbers of the SOA record, in seconds.
+// SOA holds the timer values of the SOA record, in seconds.
 type SOA = zone.SOA
 
 // Limits bounds the resources that clients can use.
 type Limits struct {
-	UDPInFlight      int           // UDP queries answered concurrently; when as many more are queued, the oldest is dropped
+	UDPInFlight      int           // maximum concurrent UDP queries, and queue length; a full queue drops its oldest query
 	TCPConns         int           // concurrent connections for each listening address
 	TCPConnsPerAddr  int           // concurrent connections from one client address
 	TCPIdle          time.Duration // how long a connection may be idle
-	QueryTimeout     time.Duration // for names of the server's own datacenter
-	RemoteTimeout    time.Duration // for names of remote datacenters
+	QueryTimeout     time.Duration // timeout for names in the local datacenter
+	RemoteTimeout    time.Duration // timeout for names in remote datacenters
 	DrainTimeout     time.Duration // how long Close waits for answers in progress
 	LogPanicInterval time.Duration // log at most one stack trace per interval
 }
 
-// connParts limits the connections of each address to one part in connParts of the file
-// descriptors that the process may open.
+// connParts caps the connections on each listening address at 1/connParts of the process's
+// file descriptor limit.
 const connParts = 16
 
 // DefaultConfig returns the default configuration.
@@ -84,7 +84,7 @@ func DefaultConfig() Config {
 			TCPConns:         1024,                   // each connection has a goroutine and 8 KiB of buffers
 			TCPConnsPerAddr:  128,                    // forwarders keep far fewer connections open
 			TCPIdle:          10 * time.Second,       // RFC 7766, section 6.2.3: seconds, not minutes
-			QueryTimeout:     100 * time.Millisecond, // docs/dns.md promises both
+			QueryTimeout:     100 * time.Millisecond, // this timeout and the next are documented in docs/dns.md
 			RemoteTimeout:    500 * time.Millisecond,
 			DrainTimeout:     2 * time.Second, // longer than any single answer takes
 			LogPanicInterval: time.Second,     // a flood must not fill the disk
@@ -92,16 +92,16 @@ func DefaultConfig() Config {
 	}
 }
 
-// recursion returns the default configuration for recursors. Queries that wait for the network
-// may take half of Limits.UDPInFlight, so that the other half stays free for the zone.
+// recursion returns the default recursor configuration. Forwarded queries may occupy at most
+// half of Limits.UDPInFlight, leaving the rest for queries in the zone.
 func recursion() recurse.Config {
 	c := recurse.DefaultConfig()
 	c.Limits.Waiting = udpInFlight() / 2
 	return c
 }
 
-// udpInFlight returns the default of Limits.UDPInFlight. Answers take microseconds; more
-// concurrent ones would only wait for a CPU.
+// udpInFlight returns the default for Limits.UDPInFlight. Answering takes microseconds, so a
+// higher limit would only leave more queries waiting for a CPU.
 func udpInFlight() int { return 256 * runtime.GOMAXPROCS(0) }
 
 // Validate returns all errors in the configuration.
@@ -199,8 +199,8 @@ func (c *Config) validateNames(bad func(string, ...any)) {
 // maxDomain is the maximum length of a domain. A longer one leaves no room for names below it.
 const maxDomain = 128
 
-// checkDomain returns an error if a domain cannot be the name of a zone. A leading and a
-// trailing dot are allowed.
+// checkDomain returns an error if s is not a valid zone name. A leading and a trailing dot are
+// allowed.
 func checkDomain(s string) error {
 	name := strings.TrimSuffix(strings.TrimPrefix(s, "."), ".")
 	if len(s) > maxDomain {
@@ -214,8 +214,8 @@ func checkDomain(s string) error {
 	return nil
 }
 
-// validDatacenter reports whether s is a valid name of a datacenter, which, unlike a host name,
-// may have underscores.
+// validDatacenter reports whether s is a valid datacenter name, which, unlike a host name, may
+// contain underscores.
 func validDatacenter(s string) bool {
 	return s != "" && catalog.ValidDNSLabel("x"+strings.ReplaceAll(s, "_", "-")+"x")
 }
@@ -224,7 +224,7 @@ func (c *Config) options() zone.Options {
 	return zone.Options{Settings: c.Settings, LocalTimeout: c.Limits.QueryTimeout}
 }
 
-// fixed returns an error that lists the changed settings in o that need a restart.
+// fixed returns an error listing the non-reloadable settings that differ between c and o, if any.
 func (c *Config) fixed(o *Config) error {
 	var names []string
 	note := func(name string, same bool) {

@@ -13,12 +13,12 @@ import (
 // HTTPS.
 type Direct struct{ s *Server }
 
-// NewDirect returns a Direct for s.
+// NewDirect returns a Direct that answers queries using s.
 func NewDirect(s *Server) Direct { return Direct{s} }
 
-// Message answers a query like one over TCP. The reply is nil if the message is not a query or
-// the server is closing. TTL is how long the client may cache the reply (RFC 8484, section
-// 5.1).
+// Message answers a query as if it had arrived over TCP. It returns the reply and how many
+// seconds the client may cache it (RFC 8484, section 5.1). The reply is nil if the message is
+// not a query or the server is closing.
 func (d Direct) Message(query []byte, from netip.Addr) (reply []byte, ttl uint32) {
 	s := d.s
 	if len(query) > maxTCPQuery || !s.begin() {

@@ -7,15 +7,15 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// openTLS binds the addresses for DNS over TLS (RFC 7858) and serves them like TCP. The
-// handshake counts towards the idle time. The caller holds s.mu.
+// openTLS starts the DNS-over-TLS listeners (RFC 7858), which are served like TCP listeners.
+// The handshake counts towards the idle timeout. The caller holds s.mu.
 func (s *Server) openTLS(ctx context.Context, cfg *Config) error {
 	for _, addr := range cfg.TLSAddrs {
 		var lc net.ListenConfig
 		l, err := lc.Listen(ctx, "tcp", addr)
 		if err != nil {
 			for _, l := range s.tlsListeners {
-				_ = l.Close() // err is returned instead
+				_ = l.Close() // the listen error takes precedence
 			}
 			s.tlsListeners = nil
 			return bindError("TLS", addr, err)
@@ -28,7 +28,7 @@ func (s *Server) openTLS(ctx context.Context, cfg *Config) error {
 	return nil
 }
 
-// TLSAddrs returns the addresses that are served as DNS over TLS.
+// TLSAddrs returns the addresses of the DNS-over-TLS listeners.
 func (s *Server) TLSAddrs() []net.Addr {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

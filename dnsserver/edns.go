@@ -16,8 +16,8 @@ import (
 // (RFC 1035, section 3.2.1).
 const rrFixed = 10
 
-// findOPT returns the offsets of the type field and of the end of the OPT record. Ok is false
-// if the message has none or is cut off.
+// findOPT locates the OPT record in msg and returns the offsets of its type field and its end.
+// It reports false if msg has no OPT record or is truncated.
 func findOPT(msg []byte) (at, end int, ok bool) {
 	if len(msg) < headerLen {
 		return 0, 0, false
@@ -45,8 +45,7 @@ func findOPT(msg []byte) (at, end int, ok bool) {
 	return 0, 0, false
 }
 
-// skipName returns the offset after the name at an offset of a message, or -1 if the message is
-// cut off.
+// skipName returns the offset just past the name starting at msg[at], or -1 if msg is truncated.
 func skipName(msg []byte, at int) int {
 	for at < len(msg) {
 		switch n := int(msg[at]); {
@@ -81,7 +80,7 @@ func unpackQuery(req []byte) (m dns.Msg, err error) {
 	return m, err
 }
 
-// withOptions returns a copy of the message whose OPT record has the options in keep only.
+// withOptions returns a copy of msg that retains only the EDNS options listed in keep.
 func withOptions(msg []byte, keep []uint16) (only []byte, ok bool) {
 	at, end, ok := findOPT(msg)
 	if !ok {
@@ -106,8 +105,8 @@ func withOptions(msg []byte, keep []uint16) (only []byte, ok bool) {
 	return append(only, msg[end:]...), true
 }
 
-// appendOPT adds an OPT record to a reply that has only a header, if the query has one (RFC
-// 6891, section 7).
+// appendOPT appends an OPT record to a header-only reply if the query uses EDNS (RFC 6891,
+// section 7).
 func appendOPT(reply, query []byte) []byte {
 	at, _, ok := findOPT(query)
 	if !ok {
@@ -120,8 +119,8 @@ func appendOPT(reply, query []byte) []byte {
 	return append(reply, 0, 0, 0, 0, 0, 0) // no flags, no options
 }
 
-// explainRefusal adds a text to the Extended DNS Error "prohibited". Without it the error would
-// look as if the client were refused, not the agent's token.
+// explainRefusal adds explanatory text to the Extended DNS Error "prohibited" if err is an ACL
+// token rejection. The bare code would suggest that the client itself was refused.
 func explainRefusal(own *dns.OPT, err error) {
 	if !tokenRefused(err) {
 		return
@@ -133,6 +132,6 @@ func explainRefusal(own *dns.OPT, err error) {
 	}
 }
 
-// tokenRefused reports whether a query failed because of the ACL token of this agent or of a
-// prepared query.
+// tokenRefused reports whether err means that the servers rejected the agent's or a prepared
+// query's ACL token.
 func tokenRefused(err error) bool { return view.Refused(err) || errors.Is(err, prepared.ErrRefused) }

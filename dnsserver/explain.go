@@ -18,44 +18,45 @@ import (
 type Explanation struct {
 	Name       string
 	Type       string
-	Kind       string // of the name: service, node, query, ...
-	Datacenter string // of the name
+	Kind       string // kind of name: service, node, query, ...
+	Datacenter string // datacenter that the name refers to
 	Label      string // name of the service, node or query
 	Tag        string
-	By         string // zone, recursors or nobody
+	By         string // source of the answer: "zone", "recursors" or "nobody: <reason>"
 	Stale      bool
-	Views      []ExplainedView     // what the answer was made from
-	Instances  []ExplainedInstance // of the service, in the answer or not
-	Status     string              // response code as in dig
-	Answer     string              // reply as in dig
+	Views      []ExplainedView     // view entries used to build the answer
+	Instances  []ExplainedInstance // the service's instances, including those left out of the answer
+	Status     string              // response code, as printed by dig
+	Answer     string              // full reply in dig's format
 	Note       string              `json:",omitempty"` // why there is no answer, or what could not be determined
 }
 
 // ExplainedView is an entry of the agent's view that was used for the answer.
 type ExplainedView = zone.Lookup
 
-// ExplainedInstance is an instance of the service, with the reason why the answer has it or
-// not.
+// ExplainedInstance describes a service instance and why it was included in or omitted from
+// the answer.
 type ExplainedInstance struct {
 	Node    string
 	ID      string
 	Address string
 	Port    int
 	Status  string
-	Given   bool   // the answer has it
-	Reason  string // why Given is true or false
+	Given   bool   // whether the answer includes the instance
+	Reason  string // why the instance was included or omitted
 }
 
-// explainedSize is the EDNS size of an explained query. Most resolvers use this value.
+// explainedSize is the EDNS UDP size that Explain assumes. Most resolvers advertise this value.
 const explainedSize = 1232
 
 // MaxExplained is the maximum number of instances in an Explanation.
 const MaxExplained = 4096
 
-// Addrs returns the addresses at which clients get the same answers.
+// Addrs returns the addresses that the underlying Server listens on.
 func (d Direct) Addrs() []netip.AddrPort { return d.s.Addrs() }
 
-// Explain answers a query like one over UDP with EDNS, and describes how the answer was made.
+// Explain answers a query as if it had arrived over UDP with EDNS, and describes how the answer
+// was built.
 func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr) (*Explanation, error) {
 	s := d.s
 	t, ok := dns.StringToType[strings.ToUpper(qtype)]
@@ -74,7 +75,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	m.SetQuestion(name, t)
 	m.SetEdns0(explainedSize, false)
 	live := *s.live.Load()
-	live.zone = live.zone.With(s.deps.Source, unshuffled) // for the same explanation each time
+	live.zone = live.zone.With(s.deps.Source, unshuffled) // keep the explanation deterministic
 	r := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap()})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
@@ -103,7 +104,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 // unshuffled is a zone.Shuffle that keeps the order.
 func unshuffled(int, func(i, j int)) {}
 
-// trace answers the query again with a source that records each lookup, and adds them to out.
+// trace repeats the query against a recording source and adds the recorded lookups to out.
 func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, out *Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()
@@ -127,7 +128,8 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 	}
 }
 
-// traceQuery adds the result of a prepared query to out. whole is r before it was shortened.
+// traceQuery adds the result of a prepared query to out. The whole argument is the untruncated
+// form of the reply r.
 func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
 	instances, datacenter, err := z.Prepared(ctx, name, from)
 	switch {
@@ -147,7 +149,7 @@ func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16,
 	}
 }
 
-// ExplainedOf returns an ExplainedInstance with the data of i, without Given and Reason.
+// ExplainedOf converts i to an ExplainedInstance, leaving Given and Reason unset.
 func ExplainedOf(i *catalog.Instance) ExplainedInstance {
 	return ExplainedInstance{
 		Node: i.Node.Name, ID: i.Service.ID, Address: cmp.Or(i.Service.Address, i.Node.Address), Port: i.Service.Port, Status: string(i.Status()),

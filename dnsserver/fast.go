@@ -15,44 +15,44 @@ import (
 	"consul.internal/view"
 )
 
-// The fast path answers two kinds of queries from prepared bytes: those that were answered
-// before, and those for names that certainly do not exist. The slow path answers all others and
-// defines what an answer is. Its answers are packed for the next query of the same kind, and
-// packed again after they have changed.
+// The fast path answers two kinds of queries from pre-encoded bytes: repeats of earlier queries,
+// and queries for names known not to exist. The slow path handles everything else and is the
+// reference for what an answer contains. Slow-path answers are packed for reuse, and repacked
+// when their data changes.
 
-// answerFast is the part of the fast path that survives a reload. It is nil if the source does not
-// report changes.
+// fast holds the fast-path state that survives a reload. Server.fast is nil if the source does
+// not report changes.
 type fast struct {
 	source     view.Cacheable
 	versions   *fastpath.Versions
-	responders sync.Pool // *responder, for single queries
+	responders sync.Pool // pool of *responder for unbatched queries
 
-	// datacenters has the datacenters of packed answers, indexed by Validity.Datacenter. The
-	// first one is the server's own, with an empty name. The list is replaced when it grows.
+	// datacenters maps Validity.Datacenter to a datacenter name. Index 0 is the local datacenter,
+	// whose name is "". The slice is copied on write.
 	datacenters atomic.Pointer[[]string]
-	mu          sync.Mutex // limitRate to extend datacenters
+	mu          sync.Mutex // serializes additions to datacenters
 
-	// packing marks queries whose answers are being packed, by a hash, so that two goroutines
-	// rarely pack the same answer.
+	// packing flags the answers currently being packed, indexed by a hash of the query, so that two
+	// goroutines rarely pack the same answer.
 	packing [256]atomic.Bool
-	// packAfter is when the next large answer may be packed, in nanoseconds since 1970 (see
-	// packPause).
+	// packAfter is the earliest time, in Unix nanoseconds, at which the next large answer may be
+	// packed (see packPause).
 	packAfter atomic.Int64
-	// replies has *fastpath.Reply, of some KiB each, to verify packed answers.
+	// replies pools the *fastpath.Reply values, a few KiB each, used to verify packed answers.
 	replies sync.Pool
 	// canceled is a canceled context, for lookups that must not wait.
 	canceled context.Context
 }
 
-// packed is the part of the fast path that belongs to one configuration.
+// packed holds the fast-path state that is rebuilt for each configuration.
 type packed struct {
 	table    *fastpath.Table
 	negative *fastpath.Negative
 	zone     *zone.Zone // like live.zone, but without the limits that apply to each reply
 }
 
-// maxDatacenters is how many datacenters the fast path supports. Names of others take the slow
-// path.
+// maxDatacenters is how many datacenters the fast path supports. Queries for any further
+// datacenters take the slow path.
 const maxDatacenters = 64
 
 func newFast(src zone.Source) *fast {
@@ -72,8 +72,8 @@ func newFast(src zone.Source) *fast {
 	return f
 }
 
-// datacenterID returns the index of a datacenter in f.datacenters. It reports false if the list
-// is full.
+// datacenterID returns the index of dc in f.datacenters, adding it if necessary. It reports
+// false if the list is full.
 func (f *fast) datacenterID(dc string) (uint8, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,22 +101,23 @@ type responder struct {
 	now          time.Time
 	ownValidity  view.Validity
 	validities   [maxDatacenters]view.Validity
-	haveValidity [maxDatacenters]bool // validities has the value for this batch
+	haveValidity [maxDatacenters]bool // whether validities[i] has been loaded for this batch
 	queries      [batch]fastpath.Query
 	probes       [batch]fastpath.Probe
 	slots        [batch]int8 // index in probes, or -1 if the slow path must answer
 	reply        fastpath.Reply
 	tally        tally
 	scratch      []byte // copy of a query for the observer, as the answer overwrites it
-	repacked     int    // answers packed again in this batch
+	repacked     int    // number of answers repacked in this batch
 }
 
-// Limits for answers that a responder packs again itself because they have just changed. The
-// slow path would cost twice as much, and the client would wait for another goroutine.
+// A responder repacks changed answers inline, within these limits. Deferring to the slow path
+// would cost twice as much and make the client wait for another goroutine.
 const (
-	// maxRepacked is the limit for a batch. The queries behind them have to wait.
+	// maxRepacked limits the answers repacked per batch, since each delays the rest of the batch.
 	maxRepacked = 8
-	// maxRepackSize is the largest answer, in bytes. Large ones take milliseconds.
+	// maxRepackSize is the size in bytes of the largest answer to repack inline. Packing a large
+	// answer takes milliseconds.
 	maxRepackSize = 2048
 )
 
@@ -126,8 +127,8 @@ func newResponder(s *Server) *responder {
 	return c
 }
 
-// read looks up all queries of a batch. The view is read once: all queries have arrived before,
-// so its state is new enough for each of them.
+// read parses and looks up a batch of queries. Reading the view's state once is enough, because
+// every query in the batch has already arrived.
 func (c *responder) read(msgs [][]byte) {
 	c.live, c.now = c.s.live.Load(), time.Now()
 	c.ownValidity = view.Validity{}
@@ -152,9 +153,9 @@ func (c *responder) read(msgs [][]byte) {
 	}
 }
 
-// answer overwrites the query i of the batch, at the start of msg, with its reply and returns
-// the reply's length. It returns 0 and leaves msg unchanged if the slow path must answer, and a
-// negative number if no reply is to be sent.
+// answer replies to the batch's i'th query, overwriting it in msg, and returns the reply's
+// length. It returns 0 and leaves msg unchanged if the slow path must answer, and a negative
+// number if no reply is to be sent.
 func (c *responder) answer(i int, msg []byte, from client) int {
 	if c.slots[i] < 0 {
 		return 0
@@ -229,8 +230,8 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	return c.limitRate(n, msg, q, rcodeNameError, guarded, from)
 }
 
-// refresh packs an outdated answer again from data in memory. It returns nil if the slow path
-// has to do so.
+// refresh repacks an outdated answer from in-memory data. It returns nil if the query must take
+// the slow path instead.
 func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry) *fastpath.Entry {
 	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.repacked == maxRepacked {
 		return nil
@@ -243,7 +244,7 @@ func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry) *fastpath.En
 	return nil
 }
 
-// refuse answers a client that has asked for too many names that do not exist.
+// refuse writes a REFUSED reply for a client that has queried too many nonexistent names.
 func (c *responder) refuse(msg []byte, q *fastpath.Query, guarded bool, from client) int {
 	n := q.Refuse(msg, &c.reply)
 	if n == 0 {
@@ -273,7 +274,7 @@ func (c *responder) limitRate(n int, msg []byte, q *fastpath.Query, rcode int, g
 	return n
 }
 
-// valid reports whether the data that an entry was made from is unchanged and up to date.
+// valid reports whether the data that e was built from is unchanged and not stale.
 func (c *responder) valid(e *fastpath.Entry) bool {
 	m := e.Validity()
 	if !c.s.fast.versions.Unchanged(&m) || m.Expires != 0 && c.now.Unix() >= m.Expires {
@@ -316,7 +317,8 @@ func (s *Server) answerFast(req, out []byte, from client) (resp []byte) {
 	return out[:max(n, 0)]
 }
 
-// countName counts the query i, n times, if the fast path has answered it.
+// countName records the batch's i'th query in the top-names statistics with weight n, if the
+// fast path answered it.
 func (c *responder) countName(i, length int, reply []byte, n int) {
 	if length > 0 {
 		q := &c.queries[i]
@@ -324,7 +326,8 @@ func (c *responder) countName(i, length int, reply []byte, n int) {
 	}
 }
 
-// recoverFast is deferred by the fast path. After a panic the slow path answers.
+// recoverFast recovers from a panic in the fast path and clears *resp, so that the slow path
+// answers instead. It must be deferred.
 func (s *Server) recoverFast(resp *[]byte) {
 	if v := recover(); v != nil {
 		s.panicked("on the fast path", v)
@@ -338,11 +341,11 @@ type tally struct {
 	truncated uint32
 	total     uint32
 	types     [len(timedTypes)]uint32
-	// other types, and queries for PTR records
+	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
 	others, reverse uint32
 }
 
-// arpa is the end of names for reverse lookups, in wire format.
+// arpa is the suffix of reverse-lookup names, in wire format.
 var arpa = []byte("\x04arpa\x00")
 
 // maxPackedRcode is a mask for the response codes of packed answers.
@@ -367,8 +370,8 @@ func (t *tally) add(q *fastpath.Query, rcode int, cut bool) {
 	t.others++
 }
 
-// flush adds the counts to those of the server. Each of the n queries of the batch gets an
-// equal share of the time.
+// flush adds the tally to the server's counters and resets it. The elapsed time is divided
+// evenly among the batch's n queries.
 func (t *tally) flush(s *Server, began time.Time, n int) {
 	if t.total == 0 {
 		return

@@ -22,18 +22,18 @@ type client struct {
 	port     uint16 // 0 if unknown
 	protocol observe.Protocol
 	tcp      bool // over TCP; the address cannot be forged
-	// encrypted says that observers on the network see the length of a reply only.
+	// encrypted is set for TLS and HTTPS, where an eavesdropper sees only the reply's length.
 	encrypted bool
-	// onWait is called before the query waits for another machine. Optional.
+	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
 }
 
 const (
-	// maxExternal is the maximum number of records from recursors in an answer without EDNS,
-	// which has 512 bytes. Aliases count, but leave room for one address.
+	// maxExternal limits the records taken from recursors for a non-EDNS (512-byte) answer. CNAMEs
+	// count towards the limit, but one address is always allowed after them.
 	maxExternal = 5
-	// maxTargets is how many targets of SRV records are looked up for one answer. It limits how
-	// many queries one client query can cause.
+	// maxTargets is the maximum number of SRV targets resolved for one answer. It bounds the
+	// upstream queries that a single client query can trigger.
 	maxTargets = 16
 )
 
@@ -52,7 +52,7 @@ func checkRecursors(cfg *Config) error {
 	return cfg.Recursion.CheckLoop(listening, localAddr)
 }
 
-// localAddr reports whether an interface of this machine has the address.
+// localAddr reports whether the address is assigned to a local interface.
 func localAddr(a netip.Addr) bool {
 	addrs, err := net.InterfaceAddrs()
 	return err == nil && slices.ContainsFunc(addrs, func(n net.Addr) bool {
@@ -86,7 +86,7 @@ func subnetOf(opt *dns.OPT) *dns.EDNS0_SUBNET {
 	return nil
 }
 
-// unforwardable reports whether a type is about a connection or a whole zone, not about a name.
+// unforwardable reports whether qtype is a meta or zone-transfer type that cannot be forwarded.
 func unforwardable(qtype uint16) bool {
 	switch qtype {
 	case dns.TypeNone, dns.TypeOPT, dns.TypeTKEY, dns.TypeTSIG, dns.TypeIXFR, dns.TypeAXFR:
@@ -95,7 +95,7 @@ func unforwardable(qtype uint16) bool {
 	return false
 }
 
-// forward sets r, the reply to m, to the answer of the recursors.
+// forward sends the query m to the recursors and fills in the reply r from their answer.
 func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	if unforwardable(m.Question[0].Qtype) {
 		r.Rcode = dns.RcodeNotImplemented
@@ -120,7 +120,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	if a.Stale {
 		s.count.stale.Add(1)
 	}
-	// The flags of the upstream describe its answer and are passed on.
+	// Pass the upstream's response code and flags through to the client.
 	r.Rcode = a.Msg.Rcode
 	r.Authoritative, r.RecursionAvailable = a.Msg.Authoritative, a.Msg.RecursionAvailable
 	r.AuthenticatedData = a.Msg.AuthenticatedData && (m.AuthenticatedData || opt != nil && opt.Do())
@@ -133,8 +133,8 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	s.fitForwarded(r, &a, opt, from)
 }
 
-// fitForwarded shortens a forwarded answer to the size that the client accepts. It always sets
-// the TC flag then, because the answer would be wrong without the missing records.
+// fitForwarded truncates a forwarded answer to the size that the client accepts. Dropping
+// records always sets the TC flag, because a partial answer would be wrong.
 func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from client) {
 	room := zone.RoomTCP(r.Question[0].Qtype)
 	if !from.tcp {
@@ -148,7 +148,7 @@ func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from 
 		room.Size -= dns.Len(own)
 	}
 	compress := r.Compress
-	r.Compress = true // as the upstream did; it may not fit otherwise
+	r.Compress = true // the upstream compressed the answer, which may not fit otherwise
 	cut, empty := zone.Fit(r, room)
 	r.Compress = compress || cut || r.Len() > room.Size
 	if cut {
@@ -183,7 +183,7 @@ func forwardedOPT(opt *dns.OPT, a *recurse.Answer) *dns.OPT {
 	return own
 }
 
-// refuse sets r to a refusal, for clients that may not use the recursors.
+// refuse turns r into a REFUSED reply, for clients that may not use the recursors.
 func refuse(r *dns.Msg, opt *dns.OPT) {
 	r.Rcode = dns.RcodeRefused
 	if opt != nil {
@@ -191,9 +191,8 @@ func refuse(r *dns.Msg, opt *dns.OPT) {
 	}
 }
 
-// resolveAliases adds records from the recursors for names outside the zone that an answer
-// refers to. It gives up after Limits.RemoteTimeout: a client that gets the alias alone
-// resolves the target itself.
+// resolveAliases asks the recursors for the out-of-zone CNAME and SRV targets in r and adds the
+// results. It gives up after Limits.RemoteTimeout, leaving the client to resolve the targets.
 func (s *Server) resolveAliases(r, m *dns.Msg, name zone.Name, opt *dns.OPT, live *live, from client) {
 	if r.Rcode != dns.RcodeSuccess || len(r.Answer) == 0 {
 		return
@@ -206,7 +205,7 @@ func (s *Server) resolveAliases(r, m *dns.Msg, name zone.Name, opt *dns.OPT, liv
 	defer cancel()
 	lookup := func(target string, qtype uint16) []dns.RR {
 		q := queryTo(dns.Question{Name: target, Qtype: qtype, Qclass: dns.ClassINET}, m, nil, from)
-		q.RD, q.Alias = true, true // the server needs the records itself
+		q.RD, q.Alias = true, true // this lookup is the server's own, so always request recursion
 		a := s.recursor.Ask(ctx, q)
 		if a.Msg == nil || a.Msg.Rcode != dns.RcodeSuccess {
 			return nil
@@ -225,7 +224,7 @@ func (s *Server) resolveAliases(r, m *dns.Msg, name zone.Name, opt *dns.OPT, liv
 			return
 		}
 		found := lookup(target, qtype)
-		if name.Kind != zone.Node { // records of a service's answer have the service's TTL
+		if name.Kind != zone.Node { // all records in a service answer use the service's TTL
 			setTTL(found, r.Answer[at].Header().Ttl)
 		}
 		r.Answer = slices.Insert(r.Answer, at+1, found...)
@@ -257,7 +256,7 @@ func (s *Server) resolveTargets(r *dns.Msg, live *live, lookup func(string, uint
 	var wg sync.WaitGroup
 	for i, target := range targets {
 		wg.Go(func() {
-			defer func() { // the recover of the query's goroutine does not apply here
+			defer func() { // the query goroutine's recover does not cover this goroutine
 				if v := recover(); v != nil {
 					s.panicked(target, v)
 				}
@@ -285,10 +284,10 @@ func hasRecords(rrs []dns.RR, name string) bool {
 	})
 }
 
-// lastAlias follows the CNAME records in rrs from a name. It returns the index and the target
-// of the last one, or "" if there is no alias or rrs has records of the target.
+// lastAlias follows the CNAME chain in rrs that starts at name, and returns the index and target
+// of the last CNAME. The target is "" if there is no CNAME or rrs already resolves the target.
 func lastAlias(rrs []dns.RR, name string) (at int, target string) {
-	for range rrs { // a chain cannot be longer; ends loops
+	for range rrs { // bound the iterations in case of a CNAME loop
 		i := slices.IndexFunc(rrs, func(rr dns.RR) bool {
 			return rr.Header().Rrtype == dns.TypeCNAME && catalog.EqualFold(rr.Header().Name, name)
 		})
@@ -304,8 +303,8 @@ func lastAlias(rrs []dns.RR, name string) (at int, target string) {
 	return at, target
 }
 
-// aliasChain returns the records of a name and type and the aliases that lead to them, without
-// duplicates.
+// aliasChain returns the CNAME chain that starts at name and the qtype records it leads to,
+// without duplicates.
 func aliasChain(rrs []dns.RR, name string, qtype uint16) []dns.RR {
 	wanted := map[string]bool{catalog.Fold(name): true}
 	var out []dns.RR

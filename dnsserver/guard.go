@@ -27,10 +27,10 @@ type Guard struct {
 // DefaultGuard returns the default limits.
 func DefaultGuard() Guard {
 	return Guard{
-		MaxUDP: 1232,  // passes all networks unfragmented (DNS Flag Day 2020)
-		Rate:   10000, // more than the machines of a network need for one name without a cache
-		// The search lists of resolvers add such names for each lookup. A resolver for many
-		// machines asks for some hundred different ones.
+		MaxUDP: 1232,  // avoids IP fragmentation (DNS Flag Day 2020)
+		Rate:   10000, // more than one network needs for a single name, even without caching
+		// Resolver search lists generate nonexistent names on every lookup, so a resolver shared by
+		// many machines legitimately queries a few hundred distinct names.
 		Unknown: 1000,
 		Exempt:  Loopback(),
 	}
@@ -63,44 +63,44 @@ func (g *Guard) trusts(a netip.Addr) bool {
 	return false
 }
 
-// exempts reports whether a client is exempt from the limits against forged addresses.
+// exempts reports whether a client is exempt from the anti-spoofing limits.
 func (g *Guard) exempts(from client) bool { return from.tcp || g.trusts(from.addr) }
 
-// guards has the state of the limits in Guard.
+// guards holds the runtime state that enforces the limits in Guard.
 type guards struct {
 	cookies *limit.Cookies
 	rates   *limit.Rates
 	unknown *limit.UnknownNames
 }
 
-// newGuards returns guards with a new cookie secret. Clients with a cookie of an earlier secret
-// get a new one.
+// newGuards returns guards with a random cookie secret. A client that presents a cookie made
+// with an earlier secret is issued a fresh cookie.
 func newGuards() guards {
 	var secret [16]byte
-	_, _ = rand.Read(secret[:]) // canceled fails
+	_, _ = rand.Read(secret[:]) // never fails
 	return guards{limit.NewCookies(secret), limit.NewRates(), limit.NewUnknownNames()}
 }
 
-// verdict counts a reply and says what to do with it. Name is the name in the question, folded
-// and in wire format.
+// verdict counts a reply against the rate limit and decides whether to send, truncate or drop
+// it. The query name must be case-folded and in wire format.
 func (g *guards) verdict(cfg *Guard, name []byte, rcode int, from netip.Addr, now time.Time) limit.Verdict {
 	if cfg.Rate == 0 {
 		return limit.Pass
 	}
-	if rcode == rcodeNameError || rcode == rcodeRefused { // one limit for all of them, as there can be any number
-		name = nil // there could be any number
+	if rcode == rcodeNameError || rcode == rcodeRefused { // clients can invent any number of such names
+		name = nil // share one limit per network
 	}
 	return g.rates.Take(g.rates.Key(limit.Network(from), name), cfg.Rate, now)
 }
 
-// unknownExceeded counts a name that does not exist, and reports whether the client has asked
-// for too many of them. Name is as in verdict.
+// unknownExceeded records a query for a nonexistent name, case-folded and in wire format, and
+// reports whether the client has exceeded Guard.Unknown.
 func (g *guards) unknownExceeded(cfg *Guard, name []byte, trusted bool, from netip.Addr, now time.Time) bool {
 	return cfg.Unknown > 0 && !trusted && !g.unknown.Take(limit.Network(from), name, cfg.Unknown, now)
 }
 
-// refuseUnknown turns an NXDOMAIN reply of the slow path into REFUSED if the client has asked
-// for too many names that do not exist.
+// refuseUnknown turns a slow-path NXDOMAIN reply into REFUSED if the client has queried too
+// many nonexistent names.
 func (s *Server) refuseUnknown(r *dns.Msg, opt *dns.OPT, from client) {
 	cfg := &s.live.Load().cfg.Guard
 	if r.Rcode != dns.RcodeNameError {
@@ -118,7 +118,7 @@ func (s *Server) refuseUnknown(r *dns.Msg, opt *dns.OPT, from client) {
 	}
 }
 
-// packedName returns the name in the question of a reply, folded and in wire format.
+// packedName returns r's question name, case-folded and in wire format.
 func packedName(r *dns.Msg, into *[maxQueryName]byte) []byte {
 	n, err := dns.PackDomainName(catalog.Fold(r.Question[0].Name), into[:], 0, nil, false)
 	if err != nil {
@@ -130,8 +130,8 @@ func packedName(r *dns.Msg, into *[maxQueryName]byte) []byte {
 // maxCookie is the length of the longest cookie (RFC 7873, section 4).
 const maxCookie = 40
 
-// cookieOf returns the cookie in an OPT record, or nil. Ok is false if its length is invalid
-// (RFC 7873, section 5.2.2).
+// cookieOf returns the cookie in opt, or nil if there is none. It reports false if the cookie's
+// length is invalid (RFC 7873, section 5.2.2).
 func cookieOf(opt *dns.OPT) (cookie []byte, ok bool) {
 	if opt == nil {
 		return nil, true
@@ -146,7 +146,7 @@ func cookieOf(opt *dns.OPT) (cookie []byte, ok bool) {
 	return nil, true
 }
 
-// apply reports whether the limits against forged addresses apply to a client.
+// apply reports whether the anti-spoofing limits apply to a client.
 func (g *guards) apply(cfg *Guard, opt *dns.OPT, from client) bool {
 	if cfg.exempts(from) {
 		return false
@@ -155,8 +155,8 @@ func (g *guards) apply(cfg *Guard, opt *dns.OPT, from client) bool {
 	return !ok || !g.cookies.Valid(cookie, from.addr, time.Now())
 }
 
-// sizeFor returns the maximum size of a reply over UDP, or 0 for a query without EDNS. Capped
-// says that the client accepts more.
+// sizeFor returns the maximum UDP reply size, or 0 for a query without EDNS. It also reports
+// whether Guard.MaxUDP lowered the size that the client advertised.
 func (g *guards) sizeFor(cfg *Guard, opt *dns.OPT, from client) (size int, capped bool) {
 	if opt == nil {
 		return 0, false
@@ -168,7 +168,7 @@ func (g *guards) sizeFor(cfg *Guard, opt *dns.OPT, from client) (size int, cappe
 	return size, false
 }
 
-// setCookie replaces the blank cookie from replyOPT.
+// setCookie replaces the placeholder that replyOPT put in r with the real cookie.
 func (g *guards) setCookie(r *dns.Msg, opt *dns.OPT, from client) {
 	came, _ := cookieOf(opt)
 	own := r.IsEdns0()
@@ -190,8 +190,8 @@ func blankCookie() *dns.EDNS0_COOKIE {
 	return &dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: hex.EncodeToString(make([]byte, limit.CookieLen))}
 }
 
-// limitRate counts a reply of the slow path and applies the rate limit. It returns the reply, a
-// truncated one, or an empty slice if no reply is to be sent.
+// limitRate applies the rate limit to a slow-path reply. It returns resp unchanged, a truncated
+// reply, or an empty slice if the reply must be dropped.
 func (s *Server) limitRate(r *dns.Msg, resp, out []byte, opt *dns.OPT, from client) []byte {
 	cfg := &s.live.Load().cfg.Guard
 	if !s.guards.apply(cfg, opt, from) {
@@ -217,5 +217,5 @@ func (s *Server) limitRate(r *dns.Msg, resp, out []byte, opt *dns.OPT, from clie
 	return resp
 }
 
-// maxQueryName has room for the longest name with all its bytes escaped.
+// maxQueryName is a buffer size large enough for the longest name with every byte escaped.
 const maxQueryName = 1024

@@ -12,11 +12,11 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// maxRcode is the number of response codes with a counter. BADVERS (16) is the last one that
-// the server sends.
+// maxRcode is the number of response codes that are counted. BADVERS (16) is the highest code
+// that the server sends.
 const maxRcode = 17
 
-// counters has the counters of a server. They never decrease.
+// counters holds the monotonic counters behind Server.Stats.
 type counters struct {
 	udp, tcp       atomic.Uint64
 	ignored        atomic.Uint64
@@ -31,23 +31,23 @@ type counters struct {
 	rcodes         [maxRcode]atomic.Uint64
 }
 
-// Stats has the counters of a Server since its start.
+// Stats is a snapshot of a Server's cumulative counters.
 type Stats struct {
-	UDP            uint64           // messages read
-	TCP            uint64           // messages read
+	UDP            uint64           // messages received over UDP
+	TCP            uint64           // messages received over TCP
 	Ignored        uint64           // messages that are not queries and get no reply
 	Dropped        uint64           // queries dropped because the queue was full
-	RefusedConns   uint64           // connections above a limit
+	RefusedConns   uint64           // connections refused because of a connection limit
 	Panics         uint64           // queries that hit a bug and were answered with SERVFAIL
 	Stale          uint64           // answers from data that may be outdated
 	Truncated      uint64           // answers with records left out for size
 	Limited        uint64           // replies truncated or dropped by the rate limit
-	UnknownRefused uint64           // queries refused because the client asked for too many names that do not exist
+	UnknownRefused uint64           // queries refused by the Guard.Unknown limit
 	Rcodes         [maxRcode]uint64 // replies by response code
-	Recursion      recurse.Stats    // names outside the zone
+	Recursion      recurse.Stats    // counters for forwarded queries
 }
 
-// Stats returns the counters.
+// Stats returns a snapshot of the server's counters.
 func (s *Server) Stats() Stats {
 	c := &s.count
 	st := Stats{
@@ -67,7 +67,7 @@ func (c *counters) rcode(code int) {
 	}
 }
 
-// timedTypes has the query types with a timer of their own. All others share the timer "other".
+// timedTypes lists the query types that get their own timer. The rest share the "other" timer.
 var timedTypes = [...]uint16{
 	dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypePTR, dns.TypeTXT, dns.TypeCNAME, dns.TypeNS, dns.TypeSOA, dns.TypeMX, dns.TypeHTTPS,
 }
@@ -80,7 +80,7 @@ type timers struct {
 	other     *metrics.Timer
 	reverse   *metrics.Timer
 	recursion *metrics.Timer
-	// latency by the path that answered
+	// Latency histograms for the fast and slow paths.
 	fast, full *metrics.Histogram
 }
 
@@ -128,7 +128,7 @@ func (t *timers) observe(r *dns.Msg, start time.Time) {
 	t.full.ObserveN(time.Since(start), 1)
 }
 
-// reverseZone is the end of names for reverse lookups.
+// reverseZone is the suffix of reverse-lookup names.
 const reverseZone = ".arpa."
 
 // publish registers the server's metrics.
@@ -156,7 +156,7 @@ func (s *Server) publish(r *metrics.Registry) {
 	})
 }
 
-// rcodeName returns the usual name of a response code.
+// rcodeName returns the mnemonic for a response code, such as "NXDOMAIN".
 func rcodeName(code int) string {
 	if code == dns.RcodeBadVers { // the library's name for this number is BADSIG
 		return "BADVERS"

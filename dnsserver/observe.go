@@ -26,8 +26,8 @@ func report(o *observe.Observer, w observe.Outputs, query, reply []byte, from cl
 // handler answers a message like Server.respond.
 type handler func(req, out []byte, from client) []byte
 
-// observe calls a handler and reports the exchange to the observer. Last is false if another
-// handler follows when this one returns nil.
+// observe calls h and reports the exchange to the observer if it is sampled. Unless last is
+// set, a nil reply is not reported, because the next handler will answer the query.
 func (s *Server) observe(h handler, last bool, req, out []byte, from client) []byte {
 	o := s.live.Load().observer
 	w := o.Sample()
@@ -42,7 +42,7 @@ func (s *Server) observe(h handler, last bool, req, out []byte, from client) []b
 	return resp
 }
 
-// countName counts a query of the slow path by its name.
+// countName records a slow-path query in the top-names statistics.
 func (s *Server) countName(r *dns.Msg) {
 	var name [maxQueryName]byte
 	if n := len(packedName(r, &name)); n > 0 {
@@ -51,7 +51,7 @@ func (s *Server) countName(r *dns.Msg) {
 	}
 }
 
-// publishAges sets the gauges for the age of the data, by datacenter.
+// publishAges updates the data age gauge for each datacenter.
 func (s *Server) publishAges(r *metrics.Registry) {
 	list := []string{""}
 	if s.fast != nil {

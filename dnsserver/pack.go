@@ -27,14 +27,14 @@ const (
 	plainOPT = 11
 )
 
-// packedTypes has the query types whose answers are packed. Packing all types would let clients
-// fill the table.
+// packedTypes lists the query types whose answers are packed. Packing all types would let
+// clients fill the table.
 var packedTypes = [...]uint16{
 	dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypeTXT, dns.TypeCNAME, dns.TypePTR,
 	dns.TypeNS, dns.TypeSOA, dns.TypeMX, dns.TypeHTTPS, dns.TypeSVCB,
 }
 
-// newPacked returns the fast path for a configuration, or nil if it cannot have one.
+// newPacked builds the fast-path state for cfg. It returns nil if the fast path cannot be used.
 func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
 	if s.fast == nil || cfg.DisableCompression {
 		return nil
@@ -52,10 +52,10 @@ func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
 		z.Domains = append(z.Domains, fold(cfg.AltDomain))
 	}
 	negative, err := fastpath.NewNegative(z)
-	if err != nil { // the domain has characters that the fast path does not support
-		return nil // a domain that no plain name can stand in
+	if err != nil {
+		return nil // the fast path cannot encode this domain
 	}
-	opt.ARecordLimit, opt.Unbounded = 0, true // each reply has its own random selection of records
+	opt.ARecordLimit, opt.Unbounded = 0, true // pack all records; each reply picks its own random subset
 	return &packed{
 		table:    fastpath.New(fastpath.DefaultConfig()),
 		negative: negative,
@@ -67,13 +67,13 @@ func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
 type recorder struct {
 	zone.Source
 	f          *fast
-	mu         sync.Mutex // the zone may look up several things concurrently
-	own        string     // the server's datacenter
+	mu         sync.Mutex // the zone may run lookups concurrently
+	own        string     // name of the local datacenter
 	validity   fastpath.Validity
-	lookups    int  // lookups for the answer
+	lookups    int  // number of lookups made for the answer
 	found      bool // the service, node or address exists
 	unpackable bool // the answer cannot be packed
-	shuffled   int  // instances that were shuffled
+	shuffled   int  // number of instances passed to shuffle
 }
 
 // shuffle counts the instances and keeps their order.
@@ -132,8 +132,7 @@ func (r *recorder) Address(ctx context.Context, dc string, a netip.Addr) (*view.
 	return v, st, err
 }
 
-// canonical returns the name that the fast path uses for a folded datacenter: "" for the
-// server's own.
+// canonical returns "" if dc is the local datacenter, as the fast path expects, and dc otherwise.
 func (r *recorder) canonical(dc string) string {
 	if catalog.EqualFold(dc, r.own) {
 		return ""
@@ -182,18 +181,17 @@ func (s *Server) repack(ctx context.Context, live *live, q *fastpath.Query, name
 	_ = live.packed.table.Put(q.Key[:q.KeyLen], answer, mark, s.fast.versions.Current)
 }
 
-// Answers for services with hundreds of instances take milliseconds to pack. After each of
-// them, packing large answers pauses for packPause times as long. This limits the cost of
-// services that change all the time to a twentieth of a CPU. The slow path answers in the
-// meantime.
+// Answers for services with hundreds of instances take milliseconds to pack. After such a slow
+// pack, no large answer is packed for packPause times its duration, which caps the cost of
+// constantly changing services at 5% of a CPU. The slow path answers in the meantime.
 const (
 	slowPacking = time.Millisecond
-	largeAnswer = 8 << 10 // takes about slowPacking
+	largeAnswer = 8 << 10 // size in bytes at which packing takes about slowPacking
 	packPause   = 19
 )
 
-// expensive reports whether packing an answer again would take long or probably fail. A query
-// without an earlier answer is always packed.
+// expensive reports whether repacking the answer to q is likely to be slow or to fail. It
+// reports false if q has not been packed before.
 func expensive(live *live, q *fastpath.Query) bool {
 	probe := [1]fastpath.Probe{{Key: q.Key[:q.KeyLen]}}
 	live.packed.table.Find(probe[:])
@@ -214,18 +212,17 @@ func (s *Server) packedEntry(live *live, q *fastpath.Query) *fastpath.Entry {
 
 var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
 
-// packer packs one answer.
+// packer holds the state for packing the answer to one query.
 type packer struct {
 	ctx  context.Context
 	s    *Server
 	live *live
 	q    *fastpath.Query
-	name string // folded
+	name string // case-folded query name
 }
 
-// pack returns the answer and its validity. An empty answer records that this one cannot be
-// packed, so that it is not tried again until the data changes. Ok is false if nothing is to be
-// stored.
+// pack returns the packed answer, its validity, and whether to store it in the table. An empty
+// answer marks the query as unpackable, which prevents retries until the data changes.
 func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool) {
 	none := fastpath.Validity{}
 	rec := &recorder{Source: p.s.deps.Source, f: p.s.fast, own: p.live.cfg.Datacenter}
@@ -243,7 +240,7 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		return nil, none, false // the set of datacenters may change
 	}
 	if nameError && (z.Remote(name) || p.absent()) {
-		return nil, none, false // there can be any number of names that do not exist
+		return nil, none, false // nonexistent names are unbounded and would fill the table
 	}
 	a := z.AnswerTo(p.ctx, name, p.q.Type, netip.Addr{})
 	if a.Err != nil || a.Stale || a.Scoped || !a.Authoritative {
@@ -259,7 +256,7 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	}
 	switch {
 	case rec.lookups > 0 && !rec.found && !name.Keywords && a.Rcode == dns.RcodeSuccess:
-		return nil, none, false // names below this one exist, and there can be any number of them
+		return nil, none, false // empty non-terminals are unbounded and would fill the table
 	case rec.lookups == 0:
 		if name.Kind != zone.Empty || z.Remote(name) {
 			return nil, none, false
@@ -284,11 +281,11 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	return answer, rec.validity, len(a.Answer) > 0 || ok
 }
 
-// packRetry is how long an answer that depends on several things takes the slow path before
-// packing is tried again. An attempt costs as much as an answer.
+// packRetry is how long to wait before trying again to pack an answer that needed several
+// lookups. Each attempt costs as much as a slow-path answer.
 const packRetry = 2 * time.Second
 
-// absent reports whether the name in the query certainly does not exist.
+// absent reports whether the query name is known not to exist.
 func (p *packer) absent() bool {
 	label, node, ok := p.live.packed.negative.Split(p.q)
 	kind := view.KindService
@@ -305,7 +302,7 @@ func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fas
 	several := kind == zone.Service && len(a.Answer) > 1
 	switch {
 	case a.Limited:
-		return nil, false // each reply leaves out other records
+		return nil, false // each reply omits a different set of records
 	case several && p.live.cfg.Sort == sortNear:
 		return nil, false // the order depends on more than the service
 	case several && shuffled != len(a.Answer):
@@ -340,7 +337,7 @@ func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fas
 // and names beyond the range of compression pointers are written in full.
 const sample = 32
 
-// firstOf returns an answer with the first n records of a and the additional records for them.
+// firstOf returns a copy of the reply reduced to its first n answers and their additional records.
 func firstOf(a *zone.Reply, n int) *zone.Reply {
 	b := *a
 	b.Answer, b.Extra = a.Answer[:n], nil
@@ -358,7 +355,7 @@ func firstOf(a *zone.Reply, n int) *zone.Reply {
 	return &b
 }
 
-// uniform reports whether an answer has address records only.
+// uniform reports whether the reply consists solely of answer records of the queried type.
 func (p *packer) uniform(a *zone.Reply) bool {
 	return len(a.Answer) > 0 && len(a.Ns) == 0 && len(a.Extra) == 0 &&
 		!slices.ContainsFunc(a.Answer, func(rr dns.RR) bool { return rr.Header().Rrtype != p.q.Type })
@@ -405,7 +402,7 @@ func packPlain(rr dns.RR) ([]byte, error) {
 // targets packs an SRV answer that has addresses for all targets.
 func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 	out := fastpath.Targets{Flags: fastpath.FlagAA, Lower: true}
-	groups := map[string]int{} // by target
+	groups := map[string]int{} // index in out.Groups, keyed by target name
 	folded := map[string]bool{}
 	for _, rr := range a.Answer {
 		srv, is := rr.(*dns.SRV)
@@ -420,7 +417,7 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 		if !known {
 			fold := catalog.Fold(srv.Target)
 			if folded[fold] {
-				return nil, errUnsupported // the same name in different case
+				return nil, errUnsupported // two targets differ only in case
 			}
 			folded[fold] = true
 			g = len(groups)
@@ -449,7 +446,7 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 	}
 	for _, g := range out.Groups {
 		if len(g.Addresses) == 0 {
-			return nil, errUnsupported // the recursors may have some
+			return nil, errUnsupported // the slow path may resolve this target through the recursors
 		}
 	}
 	return out.Pack()
@@ -459,7 +456,7 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 	for _, rr := range a.Answer {
 		if rr.Header().Rrtype == dns.TypeCNAME {
-			return nil, errUnsupported // the recursors may have its target
+			return nil, errUnsupported // the slow path may resolve the CNAME through the recursors
 		}
 	}
 	m := p.message(a)
@@ -481,7 +478,7 @@ func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 		if !is || len(a.Ns) > 1 {
 			return nil, errUnsupported
 		}
-		// A second message with another serial shows where the serial is.
+		// Locate the serial by packing again with its bits inverted and comparing the results.
 		other := *soa
 		other.Serial = ^soa.Serial
 		m.Ns = []dns.RR{&other}
@@ -499,8 +496,8 @@ func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 	return out.Pack()
 }
 
-// ownerOnly reports whether the only name in the records is the one in the question. Such an
-// answer is valid for any case of that name.
+// ownerOnly reports whether the records contain no name other than the query name. Such an
+// answer is valid however the query name is capitalized.
 func ownerOnly(a *zone.Reply) bool {
 	for _, list := range [][]dns.RR{a.Answer, a.Ns, a.Extra} {
 		for _, rr := range list {
@@ -528,8 +525,8 @@ func (p *packer) message(a *zone.Reply) *dns.Msg {
 	return m
 }
 
-// verify compares the packed answer with the DNS library's, in the order of the catalog and in
-// reverse.
+// verify reports whether the packed answer matches the DNS library's encoding, with the records
+// in both catalog order and reverse order.
 func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
 	reverse := func(n int, swap func(i, j int)) {
 		for i := range n / 2 {
@@ -575,7 +572,7 @@ func (p *packer) matches(answer fastpath.Answer, a *zone.Reply, order zone.Shuff
 		}
 	}
 	if most := p.live.cfg.ARecordLimit; most > 0 && most < len(a.Answer) && p.q.Type != dns.TypeSRV {
-		// The reply has ARecordLimit of the records only.
+		// The reply contains only the first ARecordLimit records.
 		m := p.message(a)
 		m.Answer = a.Answer[:most]
 		if want, err = m.Pack(); err != nil {

@@ -9,7 +9,7 @@ import (
 const (
 	// padBlock is the block size for padded replies (RFC 8467, section 4.1).
 	padBlock = 468
-	// optionLen is the length of an EDNS option's code and length.
+	// optionLen is the size of an EDNS option header: the code and length fields.
 	optionLen = 4
 )
 

@@ -31,10 +31,10 @@ func (r *reader) read() error {
 	r.s.count.udp.Add(uint64(r.Len()))
 	r.answer()
 	r.Flush()
-	// On a busy socket this loop would keep other goroutines, such as raft's and gossip's, from
-	// the CPU for a whole time slice of the scheduler. There is no need to yield if Read has
-	// waited, or if there are more CPUs than sockets. Yielding may take a time slice too; the
-	// socket's buffer must have room for what arrives meanwhile.
+	// On a busy socket, this loop would starve other goroutines, such as raft and gossip, for a
+	// whole scheduler time slice. Yielding is unnecessary if Read blocked or if there are more
+	// CPUs than sockets. A yield can itself last a time slice, so the socket buffer must be large
+	// enough for the queries that arrive meanwhile.
 	now := time.Now()
 	switch {
 	case waited:
@@ -46,7 +46,7 @@ func (r *reader) read() error {
 	return nil
 }
 
-// answer prepares the replies of the fast path and queues all other queries.
+// answer prepares fast-path replies for the batch and queues the rest for the slow path.
 func (r *reader) answer() {
 	done := 0
 	if r.s.fast != nil {
@@ -73,7 +73,7 @@ func (r *reader) answerFast() (done int) {
 	}
 	c.read(queries[:n])
 	observer := c.live.observer
-	pick := rand.IntN(n) // one random query counts for the batch, which is cheap and fair
+	pick := rand.IntN(n) // sample one query per batch for the top names: cheap and unbiased
 	for i := range n {
 		at := r.From(i)
 		from := client{addr: at.Addr().Unmap(), port: at.Port()}

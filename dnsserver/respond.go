@@ -23,14 +23,14 @@ const (
 	flagRD = 1 << 8
 	flagCD = 1 << 4
 
-	rcodeMask = 0xF // of the second byte of the flags
+	rcodeMask = 0xF // applies to the second flags byte
 
 	opcodeShift = 11
 	opcodeMask  = 0xF
 )
 
-// respond answers one message and returns the reply, in out if it fits, or nil if there is
-// none. It may be called concurrently.
+// respond returns the reply to req, or nil if none should be sent. The reply is stored in out
+// if it fits. respond may be called concurrently.
 func (s *Server) respond(req, out []byte, from client) []byte {
 	if resp := s.answerFast(req, out, from); resp != nil {
 		return resp
@@ -47,7 +47,7 @@ func (s *Server) answerSlow(req, out []byte, from client) []byte {
 	return resp
 }
 
-// handle answers a message on the slow path, which supports everything.
+// handle answers a message on the slow path, which accepts every kind of query.
 func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	if len(req) < headerLen {
 		s.count.ignored.Add(1)
@@ -132,8 +132,8 @@ func (s *Server) bare(req, out []byte, rcode int) []byte {
 	return appendOPT(out, req)
 }
 
-// failure returns a SERVFAIL reply. It has the question if that could be parsed, because
-// resolvers ignore replies without it.
+// failure returns a SERVFAIL reply. It echoes the question when possible, because resolvers
+// ignore replies that lack one.
 func (s *Server) failure(m *dns.Msg, req, out []byte, from client) []byte {
 	if len(m.Question) == 1 {
 		r := new(dns.Msg)
@@ -154,7 +154,7 @@ func (s *Server) failure(m *dns.Msg, req, out []byte, from client) []byte {
 func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.Msg {
 	question := m.Question[0]
 	r := &dns.Msg{}
-	r.SetReply(m) // id, question, RD and CD
+	r.SetReply(m) // copies the ID, question, RD and CD
 	r.Compress = !live.cfg.DisableCompression
 	recursion := s.recursor.Serves(from.addr)
 	r.RecursionAvailable = recursion
@@ -180,7 +180,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 		refuse(r, opt)
 		return r
 	}
-	// The zone applies the shorter QueryTimeout to names of the server's own datacenter.
+	// The zone applies the shorter QueryTimeout to names in the local datacenter.
 	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
 	cancel()
@@ -197,7 +197,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 	return r
 }
 
-// finish shortens a reply to the allowed size and adds its OPT record.
+// finish truncates a reply to the allowed size and adds its OPT record.
 func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, from client) {
 	var info uint16
 	switch {
@@ -241,8 +241,8 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	}
 }
 
-// clientOf returns the address of the client that a resolver asks for, if the query has it (RFC
-// 7871), or else the sender's.
+// clientOf returns the query's EDNS client subnet address (RFC 7871) if present, and the
+// sender's address otherwise.
 func clientOf(opt *dns.OPT, from client) netip.Addr {
 	if opt != nil {
 		if e := subnetOf(opt); e != nil {
@@ -254,8 +254,8 @@ func clientOf(opt *dns.OPT, from client) netip.Addr {
 	return from.addr.Unmap()
 }
 
-// optOf returns the OPT record of a query, or nil. Ok is false if there are several or its
-// owner is not the root (RFC 6891, section 6.1.1).
+// optOf returns m's OPT record, or nil if there is none. It reports false if m has several OPT
+// records or one whose owner name is not the root (RFC 6891, section 6.1.1).
 func optOf(m *dns.Msg) (opt *dns.OPT, ok bool) {
 	for _, rr := range m.Extra {
 		o, is := rr.(*dns.OPT)
@@ -270,9 +270,9 @@ func optOf(m *dns.Msg) (opt *dns.OPT, ok bool) {
 	return opt, true
 }
 
-// replyOPT returns the OPT record for a reply. It repeats the client's UDP size and client
-// subnet. The scope is 0, which means that the answer is valid for all subnets (RFC 7871,
-// section 7.2.1). Info is an Extended DNS Error (RFC 8914), or 0.
+// replyOPT returns the OPT record for a reply, echoing the client's UDP size and subnet. The
+// scope is 0, meaning that the answer is valid for all subnets (RFC 7871, section 7.2.1). A
+// nonzero info is added as an Extended DNS Error (RFC 8914).
 func replyOPT(opt *dns.OPT, info uint16) *dns.OPT {
 	own := &dns.OPT{Hdr: dns.RR_Header{Name: ".", Rrtype: dns.TypeOPT}}
 	own.SetUDPSize(max(opt.UDPSize(), zone.PlainSize))
@@ -293,7 +293,7 @@ func replyOPT(opt *dns.OPT, info uint16) *dns.OPT {
 	return own
 }
 
-// questionName returns the name that a query asks for, "" if it could not be decoded.
+// questionName returns m's query name, or "" if the question could not be decoded.
 func questionName(m *dns.Msg) string {
 	if len(m.Question) == 0 {
 		return ""
@@ -301,7 +301,7 @@ func questionName(m *dns.Msg) string {
 	return m.Question[0].Name
 }
 
-// panicked counts and logs a panic about a query. It logs at most one per
+// panicked counts a panic recovered while answering a query, and logs at most one panic per
 // Limits.LogPanicInterval.
 func (s *Server) panicked(query string, v any) {
 	s.count.panics.Add(1)

@@ -29,22 +29,22 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// Deps has the dependencies of a Server. The caller owns and closes them.
+// Deps holds the dependencies of a Server. The caller owns and closes them.
 type Deps struct {
 	Source  zone.Source
 	Logger  *zap.Logger
 	Shuffle zone.Shuffle                                   // optional; the default is math/rand
 	Execute zone.Execute                                   // optional; nil disables prepared queries
 	Hides   func(ctx context.Context, service string) bool // see zone.Options
-	// Datacenters lists all known datacenters, the nearest first. Optional; nil means the
-	// server's own datacenter only.
+	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
+	// known.
 	Datacenters func() []string
-	// Services lists the services of the server's datacenter (see zone.Options). Optional; nil
-	// disables the list.
+	// Services lists the local datacenter's services for DNS-SD browsing (see zone.Options). If
+	// nil, no services are listed.
 	Services func(context.Context) (names []string, stale bool, err error)
-	// Near is zone.Options.Near. It is used if Config.Sort is "near".
+	// Near supplies node distances when Config.Sort is "near"; see zone.Options.Near.
 	Near func() func(node string) (distance float64, known bool)
-	// Dial connects to recursors. Optional; the default is the network.
+	// Dial connects to recursors. If nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Transfer sends the zone to secondaries over the server's connections. Optional; nil
 	// disables zone transfers, as on agents that do not have the whole zone.
@@ -57,7 +57,7 @@ type Deps struct {
 	Metrics *metrics.Registry
 }
 
-// Server answers DNS queries over UDP, TCP and TLS, and those that Direct hands to it.
+// Server answers DNS queries over UDP, TCP and TLS. Other transports can use it through Direct.
 type Server struct {
 	deps Deps
 	live atomic.Pointer[live]
@@ -68,9 +68,9 @@ type Server struct {
 	timers   timers
 	guards   guards
 	fast     *fast        // nil if the source does not report changes
-	logged   atomic.Int64 // time of the last logged panic, in nanoseconds since 1970
+	logged   atomic.Int64 // time of the last logged panic, in Unix nanoseconds
 
-	ctx       context.Context // of all queries
+	ctx       context.Context // parent context of all queries
 	cancel    context.CancelCauseFunc
 	queue     *limit.Queue[udpQuery] // UDP queries for the slow path
 	bufs      sync.Pool              // *[]byte of udpBuffer bytes
@@ -78,13 +78,13 @@ type Server struct {
 
 	mu           sync.RWMutex
 	listeners    []*listener
-	tlsListeners []net.Listener // of DNS over TLS
+	tlsListeners []net.Listener // DNS-over-TLS listeners
 	conns        map[net.Conn]struct{}
 	closing      bool
 	lastRead     time.Time // time at which a closing server stops reading
 
-	readers sync.WaitGroup // of UDP sockets and TCP listeners
-	queries sync.WaitGroup // UDP queries and TCP connections
+	readers sync.WaitGroup // goroutines reading UDP sockets or accepting connections
+	queries sync.WaitGroup // goroutines serving UDP queries or TCP connections
 }
 
 // live is the part of a Server that Reload replaces.
@@ -96,7 +96,7 @@ type live struct {
 	observer *observe.Observer
 }
 
-// listener has the sockets of one address.
+// listener holds the UDP and TCP sockets bound to one address.
 type listener struct {
 	addr netip.AddrPort
 	udp  *udp.Socket
@@ -150,8 +150,8 @@ func (s *Server) compile(cfg Config) *live {
 	return &live{cfg: cfg, zone: zone.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
 }
 
-// Open binds all addresses, starts to serve them and returns. If one cannot be bound, it closes
-// the others and returns the error.
+// Open binds all addresses and serves them in the background. If any address cannot be bound,
+// it closes the sockets opened so far and returns the error.
 func (s *Server) Open(ctx context.Context) error {
 	cfg := &s.live.Load().cfg
 	s.mu.Lock()
@@ -166,7 +166,7 @@ func (s *Server) Open(ctx context.Context) error {
 		p, err := listen(ctx, addr, cfg.Addrs)
 		if err != nil {
 			for _, p := range s.listeners {
-				_ = p.udp.Close() // err is returned instead
+				_ = p.udp.Close() // the listen error takes precedence
 				_ = p.tcp.Close()
 			}
 			s.listeners = nil
@@ -180,9 +180,9 @@ func (s *Server) Open(ctx context.Context) error {
 		err = s.openTLS(ctx, cfg)
 	}
 	if err != nil {
-		_ = observer.Close() // err is returned instead
+		_ = observer.Close() // the original error takes precedence
 		for _, p := range s.listeners {
-			_ = p.udp.Close() // err is returned instead
+			_ = p.udp.Close() // the original error takes precedence
 			_ = p.tcp.Close()
 		}
 		s.listeners = nil
@@ -198,8 +198,8 @@ func (s *Server) Open(ctx context.Context) error {
 	return nil
 }
 
-// limited limits the number of connections of a listener. At the limit a new connection
-// replaces an idle one.
+// limited wraps l with the configured connection limits. At the limit, a new connection evicts
+// an idle one.
 func (s *Server) limited(l net.Listener, cfg *Config) net.Listener {
 	limits := connlimit.Limits{Total: connlimit.FileShare(connParts, cfg.Limits.TCPConns), PerAddress: cfg.Limits.TCPConnsPerAddr, Replace: true}
 	return connlimit.Limit(l, limits, func(netip.Addr) { s.count.refusedConns.Add(1) })
@@ -216,12 +216,12 @@ func (s *Server) Addrs() []netip.AddrPort {
 	return out
 }
 
-// Reload replaces the configuration. Queries in progress keep the old one. Settings that need a
-// restart keep their values, and a warning lists them.
+// Reload replaces the configuration. Queries in progress keep the old one. Changes to settings
+// that require a restart are ignored with a warning.
 //
-// After an error the old configuration is still in use, with one exception: if only the zone
-// transfers cannot be configured, or the old query log cannot be closed, the rest of the new
-// configuration is already in use.
+// On error, the old configuration normally stays in effect. However, if the error came from
+// configuring zone transfers or closing the old query log, the rest of the new configuration
+// has already been applied.
 func (s *Server) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -274,15 +274,14 @@ const (
 	maxLinger  = 100 * time.Millisecond
 )
 
-// linger extends the read deadline of a socket of a closing server. It reports false if
-// maxLinger is over.
+// linger extends c's read deadline during shutdown. It reports false once maxLinger has elapsed.
 func (s *Server) linger(c interface{ SetReadDeadline(time.Time) error }) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.extend(c)
 }
 
-// extend is linger for callers that hold s.mu.
+// extend is like linger, but the caller must hold s.mu.
 func (s *Server) extend(c interface{ SetReadDeadline(time.Time) error }) bool {
 	now := time.Now()
 	return now.Before(s.lastRead) && c.SetReadDeadline(now.Add(lingerTime)) == nil
@@ -290,8 +289,8 @@ func (s *Server) extend(c interface{ SetReadDeadline(time.Time) error }) bool {
 
 var errClosing = errors.New("the DNS query was stopped, because the DNS server is closing")
 
-// Close stops accepting queries and answers those that have arrived, for at most
-// Limits.DrainTimeout. It returns when all goroutines of the server have ended.
+// Close stops accepting queries and waits up to Limits.DrainTimeout for pending queries to be
+// answered. It returns once all of the server's goroutines have exited.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	first := !s.closing
@@ -329,7 +328,7 @@ func (s *Server) Close() error {
 		s.cancel(errClosing)
 		s.mu.Lock()
 		for c := range s.conns {
-			_ = c.Close() // ends the connection's goroutine
+			_ = c.Close() // unblocks the connection's goroutine
 		}
 		s.mu.Unlock()
 		<-done
@@ -346,7 +345,7 @@ func (s *Server) Close() error {
 	return errors.Join(errs...)
 }
 
-// bindTries is how often listen looks for a port that is free for both UDP and TCP.
+// bindTries is how many times listen tries to find a port that is free for both UDP and TCP.
 const bindTries = 10
 
 // listen binds an address over UDP and TCP.
@@ -370,21 +369,21 @@ func listen(ctx context.Context, addr string, all []string) (*listener, error) {
 			// A socket outside the runtime's network poller occupies a CPU while it is busy.
 			sock, err := udp.NewSocket(u, len(all) < runtime.GOMAXPROCS(0))
 			if err != nil {
-				_ = tcp.Close() // err is returned instead
+				_ = tcp.Close() // the socket error takes precedence
 				return nil, bindError("UDP", addr, err)
 			}
 			return &listener{addr: bound, udp: sock, tcp: tcp}, nil
 		}
-		_ = tcp.Close() // err is returned instead
+		_ = tcp.Close() // the UDP listen error takes precedence
 		if port != "0" || try == bindTries || !errors.Is(err, syscall.EADDRINUSE) {
 			return nil, bindError("UDP", addr, err)
 		}
 	}
 }
 
-// family returns "4", "6" or "", the suffix of the network name for a host. An unspecified
-// address (0.0.0.0 or ::) serves both families, as for HTTP, unless the list has an address of
-// the other family.
+// family returns the suffix ("4", "6" or "") to append to "tcp" or "udp" when binding host. As
+// with HTTP, a wildcard address (0.0.0.0 or ::) is dual-stack unless an address of the other
+// family is also configured.
 func family(host string, all []string) string {
 	ip, err := netip.ParseAddr(host)
 	own, other := "6", (*netip.Addr).Is4
@@ -404,7 +403,7 @@ func family(host string, all []string) string {
 	return ""
 }
 
-// bindError adds to an error the most likely cause and what to change.
+// bindError annotates a bind error with its likely cause and a suggested fix.
 func bindError(transport, addr string, err error) error {
 	hint, kind := "", fault.Unavailable
 	switch {

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// maxTCPQuery is the maximum length of a query over TCP. A name of 255 bytes with all
-	// existing options is far shorter.
+	// maxTCPQuery is the maximum length of a query over TCP. Even a query with a 255-byte name and
+	// every defined EDNS option is far shorter.
 	maxTCPQuery = 4096
-	// maxPipelined is the maximum number of queries of one connection that the slow path
-	// answers concurrently. Resolvers have fewer queries that wait for a recursor.
+	// maxPipelined is the maximum number of concurrent slow-path queries per connection. In
+	// practice, a resolver has fewer than this waiting on a recursor.
 	maxPipelined = 32
-	// lengthLen is the length of the field before each message (RFC 1035, section 4.2.2).
+	// lengthLen is the size of the length prefix on TCP messages (RFC 1035, section 4.2.2).
 	lengthLen = 2
 	// maxAcceptPause is the maximum pause after a failed accept, for example when the process
 	// has no free file descriptor.
@@ -62,17 +62,17 @@ type tcpConn struct {
 	limited  *connlimit.Conn // nil in tests
 	from     client
 	idle     time.Duration
-	inFlight chan struct{} // one element for each query on the slow path
+	inFlight chan struct{} // semaphore limiting concurrent slow-path queries
 	slow     sync.WaitGroup
 
 	mu   sync.Mutex // guards the fields below and writes to c
 	w    *bufio.Writer
-	busy int // queries that are being answered
-} // queries in progress
+	busy int // number of queries in progress
+}
 
-// serveConn answers the queries of one connection. Replies of the fast path to queries that
-// arrived together are sent with one write. Each query for the slow path has its own goroutine,
-// so that it does not delay the others (RFC 7766, section 7).
+// serveConn answers the queries on one connection. Fast-path replies to queries that arrived
+// together are sent in a single write. Each slow-path query runs in its own goroutine so that
+// it does not delay later queries (RFC 7766, section 7).
 func (s *Server) serveConn(c net.Conn) {
 	t := &tcpConn{
 		s: s, c: c, limited: connlimit.ConnOf(c), idle: s.live.Load().cfg.Limits.TCPIdle, inFlight: make(chan struct{}, maxPipelined),
@@ -166,8 +166,8 @@ func (t *tcpConn) answerSlow(query []byte) {
 	})
 }
 
-// begin counts a query in progress. Until end is called, the connection limiter does not
-// replace the connection.
+// begin marks the connection busy, so that the connection limiter does not evict it before the
+// matching call to end.
 func (t *tcpConn) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -201,8 +201,8 @@ func (t *tcpConn) flush() error {
 	return t.w.Flush()
 }
 
-// transferConn is the connection for a zone transfer. Each Write sends a whole message between
-// the replies to other queries.
+// transferConn lets a zone transfer share a tcpConn. Each Write sends one whole message, so
+// replies to other queries are interleaved only at message boundaries.
 type transferConn struct {
 	net.Conn
 	t *tcpConn

@@ -30,14 +30,14 @@ func (s *Server) configureTransfers(cfg *Config) error {
 	return s.deps.Transfer.Configure(t, cfg.options())
 }
 
-// serveTransfer answers an AXFR or IXFR query over TCP. Done is false if the query is something
-// else or transfers are disabled. After an error the connection is unusable.
+// serveTransfer answers an AXFR or IXFR query over TCP. It reports false for any other query, or
+// if transfers are disabled. After an error the connection is unusable.
 func (s *Server) serveTransfer(c net.Conn, query []byte, from client) (done bool, err error) {
 	t := s.deps.Transfer
 	if t == nil || !transfer.IsTransfer(query) || !t.On() {
 		return false, nil
 	}
-	defer func() { // the caller has no recover
+	defer func() { // the calling goroutine does not recover from panics
 		if v := recover(); v != nil {
 			s.panicked("a zone transfer", v)
 			done, err = true, errors.New("bug: a zone transfer caused a panic, which the log shows; please report it")
@@ -46,9 +46,9 @@ func (s *Server) serveTransfer(c net.Conn, query []byte, from client) (done bool
 	return true, t.Serve(s.ctx, c, query, from.addr)
 }
 
-// verifySecondary handles what only secondaries send: signed queries, and IXFR over UDP. If it
-// returns a reply, that is the answer. A non-nil signer has to sign the reply, whether it is
-// this one or another.
+// verifySecondary handles the messages specific to secondaries: signed queries and IXFR over
+// UDP. If it returns a nil reply, the caller answers the query normally. Either way, the reply
+// must be signed with the returned Signer, if any.
 func (s *Server) verifySecondary(m *dns.Msg, req []byte, from client) (*transfer.Signer, *dns.Msg) {
 	t := s.deps.Transfer
 	if t == nil || !t.On() {
@@ -64,8 +64,8 @@ func (s *Server) verifySecondary(m *dns.Msg, req []byte, from client) (*transfer
 	return signer, nil
 }
 
-// packSigned packs and signs a reply. A reply over UDP that is too large loses its records and
-// gets the TC flag (RFC 8945, section 5.3.1).
+// packSigned packs and signs a reply. An oversized UDP reply is sent without records and with
+// the TC flag set (RFC 8945, section 5.3.1).
 func packSigned(r *dns.Msg, signer *transfer.Signer, opt *dns.OPT, from client) ([]byte, error) {
 	size := dns.MinMsgSize
 	if opt != nil {

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// udpBuffer is the size of the buffers for a query or its reply. Larger replies are
-	// allocated.
+	// udpBuffer is the size of the pooled query and reply buffers. Larger replies are allocated
+	// separately.
 	udpBuffer = udp.Buffer
 	// udpReadBuffer is the size of a socket's receive buffer. It has room for about 5,000 small
 	// queries that arrive while the CPU is busy.
 	udpReadBuffer = 4 << 20
-	// readPause is the pause after an unexpected socket error, so that a persistent one does
-	// not occupy a CPU.
+	// readPause is the delay after an unexpected socket error, so that a persistent error does not
+	// cause a busy loop.
 	readPause = 5 * time.Millisecond
 	// yieldAfter is how long a busy socket is read before other goroutines get the CPU.
 	yieldAfter = 5 * time.Millisecond
 )
 
-// serveUDP reads a socket until the server closes, and then what has already arrived. Queries
-// that the fast path cannot answer are queued.
+// serveUDP answers queries on c until the server closes, then drains the socket. Queries that
+// the fast path cannot answer are queued for the slow path.
 func (s *Server) serveUDP(c *udp.Socket) {
 	r := newReader(s, c)
 	quiet := false // no query since the deadline was extended
@@ -50,8 +50,8 @@ type udpQuery struct {
 	from  netip.AddrPort
 	local udp.LocalAddr
 	query *[]byte
-	n     int // bytes of the query
-} // length of the query
+	n     int // length of the query in bytes
+}
 
 // enqueueUDP queues a query for the slow path.
 func (s *Server) enqueueUDP(c *udp.Socket, from netip.AddrPort, local udp.LocalAddr, query []byte) {

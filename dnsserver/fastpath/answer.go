@@ -8,23 +8,23 @@ import (
 
 // Answer is the packed part of a reply that follows the question. It is immutable.
 //
-// It begins with a header, whose fields have two bytes each and the order of the constants
-// below. The rest depends on the shape.
+// It begins with a header of two-byte fields at the offsets defined below. The layout of the
+// rest depends on the answer's shape: static, addresses or targets.
 type Answer []byte
 
 // Offsets of the header's fields.
 const (
 	atShape  = 2 * iota
 	atLower  // 1 if valid only for names in lower case
-	atFlags  // of the reply: AA and the response code
+	atFlags  // reply flags: AA and the response code
 	atCount  // number of records in the answer section
 	atNs     // static: number of records in the authority section
 	atExtra  // static: number of records in the additional section; targets: number of groups
 	atWidth  // addresses: length of a record
-	atMost   // addresses: maximum number in a reply; 0 means all
+	atMost   // addresses: maximum records per reply; 0 means no limit
 	atSerial // static: offset of the SOA serial in the body, or noSerial
-	atPlain  // static: length of the reply without compression; targets: of all records, without the owners of SRV records
-	atSize   // static: length of the reply; targets: of all records
+	atPlain  // static: uncompressed reply length; targets: uncompressed length of all records, excluding SRV owner names
+	atSize   // static: reply length; targets: total length of all records
 	atBody
 )
 
@@ -37,7 +37,7 @@ const (
 	// maxPointer is the largest offset that a compression pointer can have (RFC 1035, section
 	// 4.1.4).
 	maxPointer = 1<<14 - 1
-	// maxField is the largest value of a field.
+	// maxField is the largest value that fits in a two-byte header field.
 	maxField = 1<<16 - 1
 )
 
@@ -51,21 +51,21 @@ type Static struct {
 	Flags              uint16 // AA and the response code
 	Lower              bool   // valid only for names in lower case
 	Answers, Ns, Extra int    // number of records in each section
-	Body               []byte // what follows the question
-	Plain, Size        int    // length of the reply without and with compression, without OPT record
+	Body               []byte // wire-format records following the question
+	Plain, Size        int    // uncompressed and compressed reply length, excluding the OPT record
 	Serial             int    // offset of the SOA serial in Body, or -1
 }
 
 // Addresses is a reply whose records differ only in their addresses.
 type Addresses struct {
 	Flags uint16
-	Most  int // maximum number in a reply; 0 means all
-	// Records has the records in the order of the catalog. Their owner is a pointer to the
-	// question.
+	Most  int // maximum records per reply; 0 means no limit
+	// Records lists the wire-format records in catalog order. Each owner name is a compression
+	// pointer to the question.
 	Records [][]byte
 }
 
-// Targets is a reply of SRV records with the addresses and texts of their targets.
+// Targets is a reply consisting of SRV records plus their targets' address and TXT records.
 type Targets struct {
 	Flags   uint16
 	Lower   bool
@@ -75,11 +75,11 @@ type Targets struct {
 
 // Target is an SRV record. Several records may have the same target.
 type Target struct {
-	Record []byte // its owner is a pointer to the question; the target is not compressed
+	Record []byte // wire format; the owner name points to the question, and the target is uncompressed
 	Group  int    // index in Targets.Groups
 }
 
-// Group has the additional records of one target, without their owners.
+// Group holds the additional records for one SRV target, with their owner names omitted.
 type Group struct {
 	Addresses, Texts [][]byte
 }
@@ -135,8 +135,8 @@ func (s *Addresses) Pack() (Answer, error) {
 	return a, nil
 }
 
-// The header of a Targets answer is followed by two tables. For each record they have its
-// offset, length and group, and for each group its offset and numbers of records.
+// Entry sizes of the two tables that follow a Targets answer's header. A record entry stores
+// the record's offset, length and group; a group entry stores the group's offset and record counts.
 const (
 	recordEntry = 8
 	groupEntry  = 8
@@ -189,8 +189,8 @@ func (s *Targets) Pack() (Answer, error) {
 	return a, nil
 }
 
-// size returns the length of all records if the owner of each SRV record has the given length.
-// With plain the targets in the additional section are not compressed.
+// size returns the total length of all records, given the length of the SRV owner name. If
+// plain is set, names in the additional section are counted uncompressed.
 func (s *Targets) size(name int, plain bool) int {
 	total := 0
 	targets := make([]int, len(s.Groups))
@@ -218,9 +218,9 @@ func (a Answer) OnlySOA() bool {
 	return a.field(atShape) == shapeStatic && a.field(atSerial) != noSerial && a.field(atCount) == 0 && a.field(atNs) == 1 && a.field(atExtra) == 0
 }
 
-// Write overwrites the question at the start of msg with its reply and returns the reply's
-// length. Cut says that records were left out because of the size. If the slow path must
-// answer, ok is false and msg is unchanged.
+// Write overwrites the query at the start of msg with the reply. It returns the reply's length
+// and whether records were dropped to make it fit. If the slow path must answer, ok is false
+// and msg is unchanged.
 func (a Answer) Write(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	if a.field(atLower) != 0 && !q.Lower {
 		return 0, false, false

@@ -1,16 +1,16 @@
-// Package fastpath answers DNS queries from prepared bytes, without allocating.
+// Package fastpath answers DNS queries from pre-encoded bytes, without allocating.
 //
-// Parse reads a query of the usual form; all others take the slow path. An Answer
-// is the part of a reply after its question, packed once by a DNS library; Reply
-// writes it many times, each time with its records in another order and cut to the
-// size that the client accepts. A Negative writes replies for names that do not
-// exist.
+// Parse accepts only the common form of query; anything else takes the slow path.
+// An Answer is the part of a reply that follows the question. It is packed once by
+// a DNS library and written many times, each time with its records reshuffled and
+// truncated to the size that the client accepts. A Negative writes replies for
+// nonexistent names.
 //
-// A Table stores answers by their questions. Readers take no lock, since entries
-// are replaced as a whole. An entry is one block without pointers, which the
-// garbage collector need not scan. It is valid until the Stamps of what it was made
-// from change, or the session behind it falls silent.
+// A Table maps questions to answers. Readers take no lock, since entries are
+// replaced atomically. Each entry is a single pointer-free block, which the garbage
+// collector need not scan. An entry is valid until its counter in Versions changes
+// or the view session that supplied its data goes stale.
 //
-// The package has no sockets, and decides nothing that the slow path has not
-// decided before.
+// The package does no I/O and only reproduces decisions that the slow path has
+// already made.
 package fastpath

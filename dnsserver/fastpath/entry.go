@@ -7,23 +7,23 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Validity says when an answer becomes outdated.
+// Validity records what a packed answer depends on, so that outdated answers can be detected.
 type Validity struct {
-	Slot       uint32 // index of the version that changes with the answer's data
-	Version    uint32 // its value when the answer was made
-	Datacenter uint8  // number of the datacenter that the data is from
-	Session    uint64 // session of the view that the data is from
-	Expires    int64  // when the view must be asked again, in seconds since 1970; 0 means never
+	Slot       uint32 // index of the counter in Versions that tracks the answer's data
+	Version    uint32 // the counter's value when the answer was built
+	Datacenter uint8  // index of the datacenter that supplied the data
+	Session    uint64 // view session that supplied the data
+	Expires    int64  // Unix time at which the view must be consulted again; 0 means never
 }
 
 // Entry is a query with its packed answer. It is immutable.
 //
-// It is the header of a memory block that also has the key and the answer. A lookup therefore
-// waits for memory only once if the entry is not in the CPU's cache.
+// The struct is the header of a single memory block that also contains the key and the answer,
+// so looking up an entry that is not in the CPU cache stalls on memory only once.
 type Entry struct {
 	hash     uint64
 	validity Validity
-	size     uint32 // of the whole block
+	size     uint32 // size of the whole block in bytes
 	keyLen   uint16
 }
 
@@ -40,7 +40,7 @@ func newEntry(hash uint64, key, answer []byte, m Validity) (*Entry, error) {
 	if size > maxEntry || len(key) > 1<<16-1 {
 		return nil, fault.Newf(fault.Invalid, "a DNS answer of %d bytes is too large to be cached in encoded form; it is built for each query instead", len(answer))
 	}
-	block := make([]uint64, (size+word-1)/word) // without pointers, and aligned for Entry
+	block := make([]uint64, (size+word-1)/word) // pointer-free and suitably aligned for Entry
 	e := (*Entry)(unsafe.Pointer(unsafe.SliceData(block)))
 	e.hash, e.validity, e.size, e.keyLen = hash, m, uint32(size), uint16(len(key))
 	b := e.block()
@@ -56,7 +56,7 @@ func (e *Entry) key() []byte { return e.block()[headSize : headSize+int(e.keyLen
 // Answer returns the packed answer.
 func (e *Entry) Answer() []byte { return e.block()[headSize+int(e.keyLen):] }
 
-// Validity returns the validity of the answer.
+// Validity returns the conditions under which the entry's answer may still be served.
 func (e *Entry) Validity() Validity { return e.validity }
 
 func (e *Entry) matches(hash uint64, key []byte) bool {

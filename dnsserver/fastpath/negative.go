@@ -10,14 +10,14 @@ import (
 
 // Zone describes a zone for NewNegative.
 type Zone struct {
-	// Domains has the names of the zone, folded, with the final dot.
+	// Domains lists the zone's domain names, case-folded and fully qualified.
 	Domains []string
-	// Services and Nodes have the labels between the name of a service or node and the domain,
-	// such as "service" or "service.dc1".
+	// Services and Nodes list the label sequences that may appear between a service or node name
+	// and the domain, such as "service" or "service.dc1".
 	Services, Nodes []string
-	// Keywords has the labels that are never the name of a service or node.
+	// Keywords lists reserved labels, which are never treated as a service or node name.
 	Keywords []string
-	// TTL is the TTL of the SOA record. The other fields are its content.
+	// TTL is the SOA record's TTL; the rest are its timer fields. All are in seconds.
 	TTL, Refresh, Retry, Expire, Minimum uint32
 }
 
@@ -31,7 +31,7 @@ type Negative struct {
 
 type suffix struct {
 	name   []byte // in wire format
-	domain int    // length of the domain at its end
+	domain int    // length of the trailing domain part of name
 	node   bool
 }
 
@@ -41,7 +41,7 @@ var (
 	hostmasterLabel = []byte("\x0ahostmaster")
 )
 
-// NewNegative returns a Negative for a zone.
+// NewNegative precomputes the name suffixes and SOA record for negative replies in z.
 func NewNegative(z Zone) (*Negative, error) {
 	n := &Negative{ttl: z.TTL}
 	for _, w := range z.Keywords {
@@ -87,9 +87,8 @@ func packName(name string) ([]byte, error) {
 	return append(out, 0), nil
 }
 
-// Split returns the service or node that a query is for. If it does not exist, neither does the
-// name in the query. Ok is false for other names, and if the reply depends on the case of the
-// letters.
+// Split extracts the service or node name from q. If that service or node does not exist, the
+// answer is NXDOMAIN. Split reports false for any other form of name.
 func (n *Negative) Split(q *Query) (label []byte, node, ok bool) {
 	name := q.Name()
 	first := 1 + int(name[0])
@@ -143,8 +142,8 @@ func (n *Negative) Write(msg []byte, q *Query, r *Reply) (length int, ok bool) {
 	return n.WriteSOA(msg, q, r, rcodeNameError)
 }
 
-// WriteSOA overwrites a query for a service or node, or a name directly below one, with a reply
-// that has the SOA record only.
+// WriteSOA overwrites the query in msg with a reply containing only the SOA record. The query
+// must be for a service, a node, or a name directly below either.
 func (n *Negative) WriteSOA(msg []byte, q *Query, r *Reply, rcode int) (length int, ok bool) {
 	name := q.Name()
 	domain := 0
@@ -158,16 +157,16 @@ func (n *Negative) WriteSOA(msg []byte, q *Query, r *Reply, rcode int) (length i
 		}
 		at += 1 + int(name[at])
 	}
-	// The owner of the SOA record is in lower case. If the domain in the question is not, the
-	// reply needs the owner in full.
+	// The SOA owner name is lower case. If the question spells the domain differently, write the
+	// owner out in full instead of pointing to the question.
 	asked := msg[headerLen+len(name)-domain:]
 	own := []byte(nil)
 	if !q.Lower && !bytes.Equal(asked[:domain], name[len(name)-domain:]) {
 		if own = name[len(name)-domain:]; int(own[0])+2 < domain {
-			return 0, false // part of it may have the same case, and could be compressed
+			return 0, false // a suffix of the domain might match in case and be compressible
 		}
 	}
-	const rest = 2 + 2 + 4 + 2 + len(Negative{}.soa) // type, class, TTL, length, numbers
+	const rest = 2 + 2 + 4 + 2 + len(Negative{}.soa) // type, class, TTL, data length, serial and timers
 	first := len(owner)
 	if own != nil {
 		first = len(own)

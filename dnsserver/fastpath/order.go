@@ -6,17 +6,17 @@ import "math/rand/v2"
 // with more instances.
 const MaxRecords = 1 << 13
 
-// Order selects records in random order. The zero value is ready to use, by one goroutine at a
-// time.
+// Order selects records in random order. The zero value is ready to use. It is not safe for
+// concurrent use.
 type Order struct {
 	// Shuffle replaces the random order in tests.
 	Shuffle func(n int, swap func(i, j int))
-	index   []uint16 // the numbers from 0, in order between two calls of pick
+	index   []uint16 // the identity permutation; pick restores it before returning
 	picked  []uint16
 	groups  []uint16
 }
 
-// perGroup returns a slice with one number for each of n groups, all 0.
+// perGroup returns a zeroed scratch slice with one element for each of n groups.
 func (o *Order) perGroup(n int) []uint16 {
 	if len(o.groups) < n {
 		o.groups = make([]uint16, roundUp(n))
@@ -27,8 +27,8 @@ func (o *Order) perGroup(n int) []uint16 {
 	return p
 }
 
-// pick returns the first k numbers of a random permutation of n. N is at most MaxRecords. The
-// time depends on k only.
+// pick returns the first k elements of a random permutation of [0, n), in O(k) time. It
+// requires n <= MaxRecords.
 func (o *Order) pick(n, k int) []uint16 {
 	if len(o.index) < n {
 		o.index, o.picked = make([]uint16, roundUp(n)), make([]uint16, roundUp(n))
@@ -50,15 +50,15 @@ func (o *Order) pick(n, k int) []uint16 {
 		index[i], index[j] = index[j], index[i]
 	}
 	copy(picked, index)
-	// Restore index. A number that was moved is now among the first k, because each later
-	// position was swapped with one of those.
+	// Restore the identity permutation. Every swap involved one of the first k positions, so the
+	// picked values identify all the later positions that changed.
 	for i, v := range picked {
 		index[i], index[v] = uint16(i), v
 	}
 	return picked
 }
 
-// roundUp returns the capacity for n numbers. Most services are small.
+// roundUp rounds n up to a power of two, at least 64, which is enough for most services.
 func roundUp(n int) int {
 	size := 64
 	for size < n {

@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 )
 
-// owners writes the owners of additional records as pointers to the targets of SRV records. A
-// target beyond the range of pointers is written again. Its end is compressed if the first
-// target has the same (RFC 1035, section 4.1.4).
+// owners writes the owner names of additional records as compression pointers to SRV targets.
+// A target beyond pointer range is written out again, compressing any suffix that it shares
+// with the first target (RFC 1035, section 4.1.4).
 type owners struct {
 	first   []byte // target of the first SRV record
-	firstAt int    // its offset in the message
+	firstAt int    // message offset of the first target
 }
 
 func (a Answer) owners(order []uint16, q *Query) owners {
@@ -21,8 +21,8 @@ func (a Answer) owners(order []uint16, q *Query) owners {
 	return owners{record[targetAt:], q.End + targetAt}
 }
 
-// common returns the length of the part of a name that the first target does not have, and the
-// message offset of the rest, or 0 if they have only the root in common.
+// common finds the longest suffix that name shares with the first target. It returns the length
+// of the unshared prefix and the suffix's message offset, which is 0 if only the root is shared.
 func (o *owners) common(name []byte) (own, at int) {
 	for own = 0; name[own] != 0; own += 1 + int(name[own]) {
 		for at := 0; o.first[at] != 0; at += 1 + int(o.first[at]) {
@@ -34,7 +34,7 @@ func (o *owners) common(name []byte) (own, at int) {
 	return len(name), 0
 }
 
-// size returns the length of the owner for a target at the given offset.
+// size returns the encoded length of an owner name that refers to target at the given offset.
 func (o *owners) size(target []byte, at int) int {
 	if at <= maxPointer {
 		return len(owner)
@@ -46,7 +46,7 @@ func (o *owners) size(target []byte, at int) int {
 	return own + len(owner)
 }
 
-// write writes the owner and returns its length.
+// write encodes target into msg as an owner name and returns the number of bytes written.
 func (o *owners) write(msg, target []byte, at int) int {
 	own := 0
 	if at > maxPointer {

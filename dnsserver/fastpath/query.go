@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Offsets, lengths and bits of messages (RFC 1035, section 4.1.1).
+// DNS message field lengths and header flags (RFC 1035, section 4.1.1).
 const (
 	headerLen = 12
 	typeLen   = 2
@@ -26,26 +26,25 @@ const (
 	// optLen is the length of an OPT record without options (RFC 6891, section 6.1.2).
 	optLen = 11
 
-	// cookieLen is the length of a full DNS cookie (RFC 9018), clientLen that of the client's
-	// part.
+	// cookieLen is the length of a full DNS cookie (RFC 9018); clientLen is the length of its
+	// client part.
 	cookieLen    = 24
 	clientLen    = 8
 	optionCookie = 10
 	optionHead   = 4
 
-	// plainSize is the size in bytes that every client accepts.
+	// plainSize is the largest UDP reply, in bytes, that every client accepts.
 	plainSize = 512
 )
 
-// Query is a query that Parse has read. It can be reused.
+// Query is a DNS query decoded by Parse. It can be reused across calls.
 type Query struct {
-	// Key identifies the answer: the name, folded and in wire format, and the type. Its length
-	// is KeyLen.
+	// Key[:KeyLen] is the table key: the case-folded name in wire format, followed by the type.
 	Key    [maxName + typeLen]byte
 	KeyLen int
 	End    int    // offset of the end of the question
 	Type   uint16 // query type
-	Flags  uint16 // flags that the reply repeats: RD and CD
+	Flags  uint16 // flags echoed in the reply: RD and CD
 	EDNS   bool   // the query has an OPT record
 	Size   int    // UDP size from the OPT record, at least 512
 	// Cookie is the DNS cookie of the query. CookieLen is 0, clientLen or cookieLen.
@@ -57,8 +56,8 @@ type Query struct {
 // Name returns the name, folded and in wire format.
 func (q *Query) Name() []byte { return q.Key[:q.KeyLen-typeLen] }
 
-// lower folds the characters that names on the fast path may have: letters, digits, hyphen and
-// underscore. It is 0 for all others.
+// lower maps each byte allowed in fast-path names (letters, digits, hyphen and underscore) to
+// its lower-case form, and every other byte to 0.
 var lower = func() (t [256]byte) {
 	for c := byte('a'); c <= 'z'; c++ {
 		t[c], t[c-'a'+'A'] = c, c
@@ -70,8 +69,9 @@ var lower = func() (t [256]byte) {
 	return t
 }()
 
-// Parse reads a query of the usual form: one question of class IN with a plain name, and at
-// most an OPT record with a cookie. It reports false for all other messages, valid or not.
+// Parse decodes the common form of query into q: one class IN question with a simple name, and
+// an optional OPT record with no option other than a cookie. It reports false for any other
+// message, valid or not.
 func Parse(msg []byte, q *Query) bool {
 	// The shortest name has one letter.
 	if len(msg) < headerLen+3+fixedLen {
@@ -97,8 +97,8 @@ func Parse(msg []byte, q *Query) bool {
 	if !q.EDNS {
 		return len(rest) == 0
 	}
-	// The root name, type, size, extended response code and version 0, flags, length of the
-	// options.
+	// Check the OPT record. Its layout is: root name, type, UDP size, extended response code and
+	// version (both must be 0), flags, options length.
 	if len(rest) < optLen || rest[0] != 0 || binary.BigEndian.Uint16(rest[1:]) != typeOPT ||
 		rest[5] != 0 || rest[6] != 0 || int(binary.BigEndian.Uint16(rest[9:])) != len(rest)-optLen {
 		return false
@@ -110,8 +110,8 @@ func Parse(msg []byte, q *Query) bool {
 	return true
 }
 
-// readCookie reads a DNS cookie. It must be the only option and have one of the two usual
-// lengths.
+// readCookie parses a DNS cookie, which must be the only option in b and be clientLen or
+// cookieLen bytes long.
 func (q *Query) readCookie(b []byte) bool {
 	n := len(b) - optionHead
 	if n != clientLen && n != cookieLen || binary.BigEndian.Uint16(b) != optionCookie || int(binary.BigEndian.Uint16(b[2:])) != n {
@@ -133,7 +133,7 @@ func (q *Query) readName(b []byte) (rest []byte, ok bool) {
 		if n == 0 {
 			break
 		}
-		// Longer labels are invalid or compression pointers, which a question does not need.
+		// A length above 63 is either invalid or a compression pointer, which a question never needs.
 		if n > 63 || at+1+n >= len(b) || at+1+n >= maxName {
 			return nil, false
 		}
@@ -162,20 +162,20 @@ func (q *Query) readName(b []byte) (rest []byte, ok bool) {
 type Room struct {
 	Size    int  // in bytes, without the OPT record
 	Answers int  // records in the answer section
-	Plain   bool // count names without compression
+	Plain   bool // measure Size as if names were uncompressed
 }
 
-// Reply has the parts of a reply that do not depend on the Answer.
+// Reply holds the per-reply parameters that do not depend on the Answer.
 type Reply struct {
 	RA     bool            // recursion is available to the client
 	TC     bool            // set the TC flag if records are left out
-	Serial uint32          // of SOA records
-	Cookie [cookieLen]byte // for queries with a cookie
+	Serial uint32          // serial number to put in the SOA record
+	Cookie [cookieLen]byte // cookie to send if the query included one
 	Room   Room
 	Order  Order
 }
 
-// writeHeader turns the header of the query in msg into that of its reply.
+// writeHeader rewrites the query header in msg as a reply header.
 func (q *Query) writeHeader(msg []byte, r *Reply, flags uint16, an, ns, ar int) {
 	flags |= FlagQR | q.Flags
 	if r.RA {
@@ -210,10 +210,10 @@ func (q *Query) Truncate(msg []byte, r *Reply, rcode int) int {
 	return q.writeEmpty(msg, r, q.authority(rcode)|FlagTC|uint16(rcode))
 }
 
-// Refuse overwrites the query at the start of msg with a refusal, like Truncate.
+// Refuse is like Truncate but writes a REFUSED reply without the TC flag.
 func (q *Query) Refuse(msg []byte, r *Reply) int { return q.writeEmpty(msg, r, rcodeRefused) }
 
-// authority returns the AA flag if a response code is about the zone.
+// authority returns FlagAA, or 0 if rcode is REFUSED.
 func (q *Query) authority(rcode int) uint16 {
 	if rcode == rcodeRefused {
 		return 0
@@ -240,7 +240,7 @@ func (q *Query) OPTLen() int {
 	return optLen + optionHead + cookieLen
 }
 
-// Text returns the name in the usual notation.
+// Text returns the query name in dotted presentation format.
 func (q *Query) Text() string {
 	var b strings.Builder
 	for name := q.Name(); len(name) > 1; {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// Config limits a Table.
+// Config sets the memory limit of a Table.
 type Config struct {
 	Bytes int // approximate memory for all entries
 }
@@ -19,12 +19,12 @@ func DefaultConfig() Config {
 	}
 }
 
-// Table stores entries by their keys. Readers take no lock and never wait.
+// Table is a hash table of packed answers, keyed by query. Readers never lock or block.
 type Table struct {
 	cfg  Config
 	seed maphash.Seed
-	// slots is an open-addressing hash table. Its length is a power of two, and at most half of
-	// it is used, so that each search ends. It is replaced when it grows.
+	// slots is an open-addressing hash table. Its length is a power of two, and it is kept at most
+	// half full so that probing always terminates. Growing the table replaces the slice.
 	slots atomic.Pointer[[]atomic.Pointer[Entry]]
 
 	mu    sync.Mutex // held by writers
@@ -43,10 +43,10 @@ func New(cfg Config) *Table {
 	return t
 }
 
-// Probe is one of several lookups in a call of Find.
+// Probe is a single lookup in a batch passed to Find.
 type Probe struct {
 	Key   []byte
-	Entry *Entry // result; nil if there is none
+	Entry *Entry // set by Find; nil if Key was not found
 	hash  uint64
 }
 
@@ -117,8 +117,8 @@ func (t *Table) store(slots []atomic.Pointer[Entry], e *Entry) {
 	}
 }
 
-// rebuild removes invalid entries. If the others still take three quarters of the memory limit,
-// it also removes a random half of them. Readers use the old slots until it is done.
+// rebuild removes invalid entries. If the valid entries exceed three quarters of the memory
+// limit, it also evicts half of them at random. Readers use the old slots in the meantime.
 func (t *Table) rebuild(valid func(*Entry) bool) []atomic.Pointer[Entry] {
 	old := *t.slots.Load()
 	var kept []*Entry
@@ -134,7 +134,7 @@ func (t *Table) rebuild(valid func(*Entry) bool) []atomic.Pointer[Entry] {
 		kept = kept[:len(kept)/2]
 	}
 	n := minSlots
-	for n < 4*(len(kept)+1) { // room for as many new entries before the next rebuild
+	for n < 4*(len(kept)+1) { // let the entry count double before the next rebuild
 		n *= 2
 	}
 	slots := make([]atomic.Pointer[Entry], n)

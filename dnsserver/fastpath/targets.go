@@ -8,14 +8,14 @@ func (a Answer) record(i int) (record []byte, group int) {
 	return a[at : at+uint32(n)], int(binary.LittleEndian.Uint16(e[6:]))
 }
 
-// group returns the records of a group, and how many of them have addresses and texts.
+// group returns the encoded records of group i and its address and TXT record counts.
 func (a Answer) group(i int) (records []byte, addresses, texts int) {
 	e := a[atBody+recordEntry*a.field(atCount)+groupEntry*i:]
 	at := binary.LittleEndian.Uint32(e)
 	return a[at:], int(binary.LittleEndian.Uint16(e[4:])), int(binary.LittleEndian.Uint16(e[6:]))
 }
 
-// next splits the first record off the records of a group.
+// next splits a group's length-prefixed records into the first record and the rest.
 func next(records []byte) (record, rest []byte) {
 	n := 2 + int(binary.LittleEndian.Uint16(records))
 	return records[2:n], records[n:]
@@ -24,14 +24,15 @@ func next(records []byte) (record, rest []byte) {
 // plan says which parts of an Answer fit into the reply.
 type plan struct {
 	answers int
-	texts   int // number of texts, in the order of the groups
+	texts   int // number of TXT records to include, taken in group order
 	cut     bool
 	bytes   int // maximum length of the reply, without OPT
 }
 
-// fit selects what fits, with the same rules as the slow path: first it leaves out texts from
-// the end, then answers with the addresses of their targets. More says that the service has
-// more records than order; texts are left out then. Ok is false if not a single answer fits.
+// fit decides which records fit, using the slow path's rules: it drops TXT records from the end
+// first, then SRV records along with their targets' addresses. The more flag means that order
+// covers only some of the records, in which case all TXT records are omitted. fit reports
+// false if no SRV record fits.
 func (a Answer) fit(order []uint16, more bool, q *Query, r *Reply) (p plan, ok bool) {
 	whole := q.End + a.field(atSize)
 	size := whole
@@ -80,7 +81,7 @@ func (a Answer) fit(order []uint16, more bool, q *Query, r *Reply) (p plan, ok b
 	return p, true
 }
 
-// fitTexts adds the texts that fit in addition to all answers.
+// fitTexts adds to p as many TXT records as fit in the space left after all answers.
 func (a Answer) fitTexts(p *plan, order []uint16, size int, q *Query, r *Reply) {
 	places := r.Order.perGroup(a.field(atExtra))
 	names := a.owners(order, q)
@@ -116,7 +117,7 @@ func (a Answer) fitTexts(p *plan, order []uint16, size int, q *Query, r *Reply) 
 func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	count := a.field(atCount)
 	k := min(count, r.Room.Answers)
-	// No more than these can fit, so the others need no order.
+	// Do not shuffle more records than could possibly fit.
 	k = min(k, r.Room.Size/targetAt)
 	order := r.Order.pick(count, k)
 	p, ok := a.fit(order, k < count, q, r)

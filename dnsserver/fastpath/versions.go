@@ -5,9 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Versions counts the changes of services, nodes and addresses. Several names can share a
-// counter. An answer may then be made again without need, but an outdated answer is always
-// noticed.
+// Versions keeps change counters for services, nodes and addresses. Names may share a counter,
+// which can cause an unnecessary repack but never hides a change.
 type Versions struct {
 	seed   maphash.Seed
 	counts []atomic.Uint32
@@ -21,12 +20,12 @@ func NewVersions() *Versions {
 	return &Versions{maphash.MakeSeed(), make([]atomic.Uint32, versionSlots)}
 }
 
-// Of returns the index and the value of the counter for a name. Call it before reading the data
-// of the name.
+// Of returns the index and current value of a name's counter. Call it before reading the
+// name's data.
 func (s *Versions) Of(source string, kind uint8, name string) (dep, stamp uint32) {
 	var h maphash.Hash
 	h.SetSeed(s.seed)
-	_ = h.WriteByte(kind) // never fails, as nothing below does
+	_ = h.WriteByte(kind) // writes to a maphash.Hash never fail
 	_, _ = h.WriteString(source)
 	_ = h.WriteByte(0)
 	_, _ = h.WriteString(name)
@@ -34,14 +33,14 @@ func (s *Versions) Of(source string, kind uint8, name string) (dep, stamp uint32
 	return dep, s.counts[dep].Load()
 }
 
-// Changed counts a change. Call it after the change has become visible to readers.
+// Changed increments a name's counter. Call it after the change has become visible to readers.
 func (s *Versions) Changed(source string, kind uint8, name string) {
 	dep, _ := s.Of(source, kind, name)
 	s.counts[dep].Add(1)
 }
 
-// Unchanged reports whether the data of an answer is still the same.
+// Unchanged reports whether the version recorded in m is still current.
 func (s *Versions) Unchanged(m *Validity) bool { return s.counts[m.Slot].Load() == m.Version }
 
-// Current reports whether the data of an entry is still the same.
+// Current reports whether e's data is unchanged since e was packed.
 func (s *Versions) Current(e *Entry) bool { return s.Unchanged(&e.validity) }

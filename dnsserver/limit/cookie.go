@@ -16,8 +16,8 @@ const (
 
 const (
 	version = 1
-	// Maximum age of a cookie, maximum time in the future because of clock skew, and the age at
-	// which it is replaced (RFC 9018, section 4.3).
+	// A cookie expires after maxAge, may be dated up to maxAhead in the future to allow for clock
+	// skew, and is renewed after renewAge (RFC 9018, section 4.3). All three are in seconds.
 	maxAge   = uint32(time.Hour / time.Second)
 	maxAhead = uint32(5 * time.Minute / time.Second)
 	renewAge = uint32(30 * time.Minute / time.Second)
@@ -31,8 +31,8 @@ func NewCookies(secret [16]byte) *Cookies {
 	return &Cookies{binary.LittleEndian.Uint64(secret[:]), binary.LittleEndian.Uint64(secret[8:])}
 }
 
-// Valid reports whether this server made the cookie for this address in the last hour. A cookie
-// of another length is from another server.
+// Valid reports whether this server issued the cookie to the given address within the last
+// hour. A cookie that is not CookieLen bytes long cannot have come from this server.
 func (c *Cookies) Valid(cookie []byte, from netip.Addr, now time.Time) bool {
 	return len(cookie) == CookieLen && cookie[ClientLen] == version && c.age(cookie, now) <= maxAge+maxAhead &&
 		c.hash(cookie, from) == binary.LittleEndian.Uint64(cookie[ClientLen+8:])
@@ -44,8 +44,8 @@ func (c *Cookies) age(cookie []byte, now time.Time) uint32 {
 	return uint32(now.Unix()) + maxAhead - binary.BigEndian.Uint32(cookie[ClientLen+4:])
 }
 
-// Answer writes the cookie for a reply into out. It repeats a valid cookie until renewAge, and
-// otherwise makes a new one from the client's part.
+// Answer writes the reply cookie to out. It echoes a valid cookie younger than renewAge, and
+// otherwise generates a new one from the client cookie.
 func (c *Cookies) Answer(out *[CookieLen]byte, came []byte, valid bool, from netip.Addr, now time.Time) {
 	if valid && c.age(came, now) < renewAge+maxAhead {
 		copy(out[:], came)
@@ -57,7 +57,7 @@ func (c *Cookies) Answer(out *[CookieLen]byte, came []byte, valid bool, from net
 	binary.LittleEndian.PutUint64(out[ClientLen+8:], c.hash(out[:], from))
 }
 
-// hash returns SipHash-2-4 of the client's address and of the cookie without its hash.
+// hash returns the SipHash-2-4 of the cookie, excluding its hash field, and the client address.
 func (c *Cookies) hash(cookie []byte, from netip.Addr) uint64 {
 	var in [ClientLen + 8 + 16]byte
 	n := copy(in[:], cookie[:ClientLen+8])

@@ -2,33 +2,33 @@ package limit
 
 import "sync"
 
-// Queue distributes work to a limited number of goroutines. When all are busy, as many more
-// elements can wait. When these are too many, the oldest one is dropped, because its client is
+// Queue distributes work to a limited number of goroutines. When all are busy, elements wait in
+// a backlog with the same limit. A full backlog drops its oldest element, whose client will be
 // the first to give up.
 type Queue[T any] struct {
 	most    int
-	handoff chan T // to idle goroutines
+	handoff chan T // hands elements directly to idle goroutines
 	cpus    semaphore
 
 	mu      sync.Mutex
 	closed  bool
 	running int
-	idle    int // running goroutines that wait for work
+	idle    int // how many of the running goroutines are waiting for work
 	ring    []T // waiting elements; allocated when first needed
 	first   int
-	n       int // length of ring
+	n       int // number of elements in ring
 }
 
-// maxIdle is how many idle goroutines are kept. Their stacks have already grown, which would
-// take a fifth of the time of a DNS answer.
+// maxIdle is how many idle goroutines are kept for reuse. Growing a new goroutine's stack would
+// account for a fifth of the time spent answering a query.
 const maxIdle = 16
 
-// NewQueue returns a Queue that runs at most most goroutines.
+// NewQueue returns a Queue limited to the given number of worker goroutines.
 func NewQueue[T any](most int) *Queue[T] {
 	return &Queue[T]{most: most, handoff: make(chan T, maxIdle), cpus: newSemaphore()}
 }
 
-// Close ends the idle goroutines. Elements that are added later are still processed.
+// Close stops the idle goroutines. Elements added later are still processed.
 func (q *Queue[T]) Close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -40,8 +40,8 @@ func (q *Queue[T]) Close() {
 	}
 }
 
-// Add adds an element. If run is true, the caller must start a goroutine that processes it and
-// then calls Next. If full is true, an older element was dropped.
+// Add submits v for processing. If run is true, the caller must start a goroutine that processes
+// v and then calls Next. If full is true, the oldest element was evicted and is returned.
 func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -72,15 +72,15 @@ func (q *Queue[T]) Add(v T) (run bool, dropped T, full bool) {
 // released automatically after holdTime.
 func (q *Queue[T]) Acquire() (release func()) { return q.cpus.acquire() }
 
-// Active returns the number of elements that wait or are being processed.
+// Active returns the number of elements that are queued or being processed.
 func (q *Queue[T]) Active() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.running - q.idle + q.n
 }
 
-// Next returns the next element for a running goroutine, and may wait for one. If ok is false,
-// the goroutine must end.
+// Next returns the next element for a worker goroutine, possibly blocking until one arrives. If
+// ok is false, the goroutine must exit.
 func (q *Queue[T]) Next() (v T, ok bool) {
 	q.mu.Lock()
 	if q.n == 0 && !q.closed && q.idle < maxIdle {

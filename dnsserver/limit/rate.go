@@ -19,12 +19,12 @@ const (
 	Drop
 )
 
-// slip says that every second reply above the limit is truncated instead of dropped. A
-// truncated reply is as short as its query and therefore useless for amplification.
+// slip controls how often a reply over the limit is truncated rather than dropped: one in two.
+// A truncated reply is as short as its query and therefore useless for amplification.
 const slip = 2
 
-// Rates counts replies per second by key. If two keys share a slot, only the first one in a
-// second is counted.
+// Rates counts replies per second by key. If two keys collide in a slot, only the key seen
+// first in each second is counted.
 type Rates struct {
 	seed  maphash.Seed
 	slots [rateSlots]atomic.Uint64
@@ -35,15 +35,15 @@ const (
 	// take 128 KB.
 	rateSlots = 1 << 14
 
-	// A slot has, from the highest bit: a tag of its key, the second, and the count in that
-	// second.
+	// Each slot packs three fields, from high bits to low: a tag identifying the key, a timestamp
+	// in seconds, and the count for that second.
 	countBits  = 24
 	secondBits = 16
 	countMask  = 1<<countBits - 1
 	secondMask = 1<<secondBits - 1
 )
 
-// NewRates returns Rates without any counts.
+// NewRates returns an empty Rates with a random hash seed.
 func NewRates() *Rates { return &Rates{seed: maphash.MakeSeed()} }
 
 // Key returns the key for a network and a name. It uses a random seed, so that clients cannot
@@ -56,7 +56,7 @@ func (r *Rates) Key(network netip.Addr, what []byte) uint64 {
 	return maphash.Bytes(r.seed, b[:])
 }
 
-// Take counts a reply and returns its verdict for a limit per second.
+// Take counts a reply for key and returns the verdict, given a limit in replies per second.
 func (r *Rates) Take(key uint64, limit int, now time.Time) Verdict {
 	slot, mine := r.slot(key, now)
 	for {
@@ -83,22 +83,21 @@ func (r *Rates) Take(key uint64, limit int, now time.Time) Verdict {
 	}
 }
 
-// Exceeded reports whether a key has reached its limit in this second. It counts nothing.
+// Exceeded reports whether key has reached limit in the current second, without counting a reply.
 func (r *Rates) Exceeded(key uint64, limit int, now time.Time) bool {
 	slot, mine := r.slot(key, now)
 	was := slot.Load()
 	return was>>countBits == mine && int(was&countMask) >= limit
 }
 
-// slot returns the slot of a key, and the expected value of its bits above the count.
+// slot returns key's slot and the tag and timestamp bits that mark it as currently owned by key.
 func (r *Rates) slot(key uint64, now time.Time) (*atomic.Uint64, uint64) {
 	tag := key >> (countBits + secondBits)
 	return &r.slots[key%rateSlots], tag<<secondBits | uint64(now.Unix())&secondMask
 }
 
-// Network returns the network prefix of an address, which rate limits treat as one client: /24
-// for IPv4 and /56 for IPv6. A client with one address in it can usually send from all of them
-// (RFC 6177).
+// Network masks an address to the prefix that rate limits treat as one client: /24 for IPv4
+// and /56 for IPv6. A client can usually send from any address in its prefix (RFC 6177).
 func Network(a netip.Addr) netip.Addr {
 	n := 24
 	if !a.IsValid() {

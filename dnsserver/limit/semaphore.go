@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// holdTime is how long work may hold a CPU slot before it counts as waiting. It is several
-// times the duration of a DNS answer from memory. With one slot, 5,000 queries per second can
-// start to wait for a server or another datacenter.
+// holdTime is how long a query may hold a CPU slot before it is presumed blocked and the slot
+// is released. It is several times what an in-memory answer takes, yet lets each slot admit
+// 5,000 queries per second that block on a server or a remote datacenter.
 const holdTime = 200 * time.Microsecond
 
 type semaphore chan struct{}
 
-// newSemaphore returns a semaphore with a slot for each CPU but one. That one is for reading
-// sockets: the scheduler polls the network only when a CPU is idle, or every ten milliseconds,
-// and the receive buffer would overflow in that time.
+// newSemaphore returns a semaphore that leaves one CPU free for reading sockets. The scheduler
+// polls the network only when a CPU is idle or every ten milliseconds, which is long enough
+// for the receive buffer to overflow.
 func newSemaphore() semaphore { return make(semaphore, max(1, runtime.GOMAXPROCS(0)-1)) }
 
 // acquire waits for a slot and returns the function that releases it. The function may be

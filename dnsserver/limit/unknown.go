@@ -7,36 +7,36 @@ import (
 	"time"
 )
 
-// UnknownNames counts how many different names that do not exist each network asks for in a
-// second. A name counts once a second, so that a program with one wrong name does not look like
-// one that guesses names.
+// UnknownNames counts the distinct nonexistent names that each network queries per second.
+// Repeats are not counted, so a client retrying one wrong name is not mistaken for a client
+// guessing names.
 type UnknownNames struct {
 	seed     maphash.Seed
 	sketches [networks]sketch
 }
 
-// sketch counts different names. Each name sets one bit. Head has the same fields as a slot of
-// Rates, and its count is the number of bits that are set.
+// sketch estimates the number of distinct names by hashing each name to one bit. The head field
+// is laid out like a Rates slot, and its count is the number of bits set.
 type sketch struct {
 	head atomic.Uint64
 	bits [sketchBits / 64]atomic.Uint64
 }
 
 const (
-	// networks is the number of sketches, which take 270 KB. If two networks share one, only
-	// the first one in a second is counted.
+	// networks is the number of sketches, 270 KB in total. If two networks collide in a sketch,
+	// only the network seen first in each second is counted.
 	networks = 512
-	// sketchBits is large enough that with maxMarks names one in nine hits a bit that is
-	// already set. The limit is exceeded by that much.
+	// sketchBits is sized so that about one in nine of maxMarks names collides with an earlier
+	// name. A client can overshoot the limit by that fraction.
 	sketchBits = 4096
 	maxMarks   = sketchBits / 4
 )
 
-// NewUnknownNames returns UnknownNames without any counts.
+// NewUnknownNames returns an empty UnknownNames with a random hash seed.
 func NewUnknownNames() *UnknownNames { return &UnknownNames{seed: maphash.MakeSeed()} }
 
-// Take counts a folded name that does not exist. It reports false if the network has already
-// asked for about limit other such names in this second.
+// Take records a query for a nonexistent name, which must be case-folded. It reports false if
+// the network's estimated count for the current second has already reached limit.
 func (u *UnknownNames) Take(network netip.Addr, name []byte, limit int, now time.Time) bool {
 	a := network.As16()
 	key := maphash.Bytes(u.seed, a[:])
@@ -48,7 +48,7 @@ func (u *UnknownNames) Take(network netip.Addr, name []byte, limit int, now time
 			return true // another network uses the sketch in this second
 		}
 		if !s.head.CompareAndSwap(was, mine<<countBits) {
-			return true // another goroutine starts this second
+			return true // another goroutine is resetting the sketch
 		}
 		for i := range s.bits {
 			s.bits[i].Store(0)

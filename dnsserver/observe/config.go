@@ -6,7 +6,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Config configures the outputs. The zero value disables them.
+// Config configures dnstap and the query log. The zero value disables both.
 type Config struct {
 	Tap      Tap      `hcl:"dnstap" doc:"stream of all queries and answers; disabled unless socket is set"`
 	QueryLog QueryLog `hcl:"query_log" doc:"log of queries; disabled unless path or sample is set"`
@@ -26,11 +26,11 @@ type QueryLog struct {
 	MaxFiles int    `hcl:"rotate_max_files" doc:"number of old files to keep; 0 means all"`
 }
 
-// logSample is the default of QueryLog.Sample if only a path is set. At 10,000 queries per
-// second it results in 100 lines.
+// logSample is the default for QueryLog.Sample when only a path is set. At 10,000 queries per
+// second, it yields 100 log lines per second.
 const logSample = 100
 
-// rate returns how many queries there are for each line of the log, or 0 if it is disabled.
+// rate returns n such that one query in n is logged, or 0 if the log is disabled.
 func (l *QueryLog) rate() int {
 	if l.Path != "" && l.Sample == 0 {
 		return logSample

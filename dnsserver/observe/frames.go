@@ -13,9 +13,9 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Bidirectional Frame Streams, as dnstap uses them over a Unix socket. After both sides have
-// agreed on the content type, each frame follows its length. A length of 0 precedes a control
-// frame.
+// Constants for bidirectional Frame Streams, the protocol that dnstap uses over a Unix socket.
+// After a handshake on the content type, each frame is prefixed with its length. A length of 0
+// introduces a control frame.
 const (
 	controlAccept = 1
 	controlStart  = 2
@@ -25,15 +25,15 @@ const (
 
 	fieldContentType = 1
 	contentType      = "protobuf:dnstap.Dnstap"
-	// maxControl is the maximum length of a control frame, which has a few content types.
+	// maxControl limits the length of a control frame, which lists at most a few content types.
 	maxControl = 4096
-	// tapTimeout limits each step with the receiver, which is on the same machine.
+	// tapTimeout bounds each dial, handshake or write to the receiver, which runs locally.
 	tapTimeout = 5 * time.Second
 	// finishTimeout is how long a closing stream waits for the receiver to confirm.
 	finishTimeout = time.Second
 )
 
-// frames is an open stream.
+// frames is an established Frame Streams connection.
 type frames struct {
 	c net.Conn
 	w *bufio.Writer
@@ -50,7 +50,7 @@ func control(kind uint32, typed bool) []byte {
 	return b
 }
 
-// handshake opens a stream on a connection.
+// handshake performs the Frame Streams handshake on c and returns the started stream.
 func handshake(c net.Conn) (*frames, error) {
 	if err := c.SetDeadline(time.Now().Add(tapTimeout)); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (f *frames) write(frame []byte) error {
 	}
 	var n [4]byte
 	binary.BigEndian.PutUint32(n[:], uint32(len(frame)))
-	_, _ = f.w.Write(n[:]) // the next call returns the error
+	_, _ = f.w.Write(n[:]) // errors are sticky, so the next Write reports any failure
 	_, err := f.w.Write(frame)
 	return err
 }
@@ -105,8 +105,8 @@ func (f *frames) flush() error {
 }
 
 // finish sends all buffered frames and closes the stream.
-func (f *frames) finish() error { // nothing more is sent
-	defer func() { _ = f.c.Close() }() // it says no more
+func (f *frames) finish() error {
+	defer func() { _ = f.c.Close() }() // nothing is left to send, so the error is irrelevant
 	_ = f.c.SetDeadline(time.Now().Add(finishTimeout))
 	_, err := f.w.Write(control(controlStop, false))
 	if err = errors.Join(err, f.w.Flush()); err != nil {

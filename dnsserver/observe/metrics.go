@@ -6,15 +6,15 @@ import (
 	"consul.internal/internal/metrics"
 )
 
-// Limits for the metrics of frequent names. A name needs topLeast queries, so that a flood of
-// different names does not create as many series.
+// At most topShown names are exported as metrics, each with at least topLeast queries, so that a
+// flood of distinct names does not create a time series for each.
 const (
 	topShown = 10
 	topLeast = 100
 )
 
-// Publish sets the gauges for the most frequent names. The sink drops gauges that are no longer
-// set, because the names change.
+// Publish sets the gauges for the most frequent names. Because the names change over time, it
+// relies on the sink to expire gauges that are no longer updated.
 func (t *Top) Publish(r *metrics.Registry) {
 	sum := t.Summary(topShown, time.Now())
 	for _, c := range sum.Names {
@@ -25,7 +25,7 @@ func (t *Top) Publish(r *metrics.Registry) {
 	}
 }
 
-// Publish updates the counters of exchanges.
+// Publish exports the counts of written and dropped exchanges to r.
 func (o *Observer) Publish(r *metrics.Registry) {
 	c := o.Counts()
 	for _, v := range []struct {

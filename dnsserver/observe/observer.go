@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Deps has the dependencies of an Observer.
+// Deps holds the dependencies of an Observer.
 type Deps struct {
 	Logger   *zap.Logger
 	Identity string // identity of the server in dnstap frames
@@ -57,14 +57,13 @@ func Open(cfg Config, deps Deps) (*Observer, error) {
 	return o, nil
 }
 
-// Outputs are the outputs for one exchange.
+// Outputs records which outputs Sample selected for an exchange.
 type Outputs struct{ tap, log bool }
 
-// Any reports whether there is an output.
+// Any reports whether at least one output is selected.
 func (w Outputs) Any() bool { return w.tap || w.log }
 
-// Sample selects the outputs for the next exchange at random, according to the configured
-// samples.
+// Sample randomly selects the outputs for the next exchange, using the configured sampling rates.
 func (o *Observer) Sample() Outputs {
 	if o == nil {
 		return Outputs{}
@@ -75,7 +74,7 @@ func (o *Observer) Sample() Outputs {
 	}
 }
 
-// Record passes an exchange to the selected outputs. It never waits, and copies the messages.
+// Record queues a copy of e for each selected output. It never blocks.
 func (o *Observer) Record(w Outputs, e *Exchange) {
 	if w.tap {
 		o.tap.put(e)
@@ -85,10 +84,10 @@ func (o *Observer) Record(w Outputs, e *Exchange) {
 	}
 }
 
-// Counts has the number of exchanges that were written and dropped.
+// Counts reports how many exchanges each output has written and dropped.
 type Counts struct{ Tapped, TapDropped, Logged, LogDropped uint64 }
 
-// Counts returns the counters.
+// Counts returns a snapshot of the observer's counters.
 func (o *Observer) Counts() (c Counts) {
 	if o == nil {
 		return c
@@ -102,7 +101,8 @@ func (o *Observer) Counts() (c Counts) {
 	return c
 }
 
-// Close writes what is buffered, for at most a second, and stops. Later exchanges are lost.
+// Close flushes buffered exchanges, waiting at most a second, and stops the outputs. Exchanges
+// recorded afterwards are discarded.
 func (o *Observer) Close() error {
 	if o == nil {
 		return nil

@@ -21,7 +21,7 @@ type entry struct {
 	Answers int       `json:"answers"`
 	Bytes   int       `json:"bytes"`
 	Micros  int64     `json:"micros"`
-	Sample  int       `json:"sample"` // one of so many queries is logged
+	Sample  int       `json:"sample"` // sampling rate: one in every Sample queries is logged
 }
 
 var protocolNames = [...]string{UDP: "udp", TCP: "tcp", TLS: "tls", HTTPS: "https"}
@@ -47,11 +47,11 @@ func line(e *Exchange, sample int) entry {
 }
 
 const (
-	headerLen = 12 // of a message (RFC 1035, section 4.1.1)
+	headerLen = 12 // DNS message header length (RFC 1035, section 4.1.1)
 	rcodeMask = 0xF
 )
 
-// Status returns the name of a response code, as in dig.
+// Status returns the name of a response code, as printed by dig.
 func Status(rcode int) string {
 	if s, ok := dns.RcodeToString[rcode]; ok {
 		return s
@@ -77,7 +77,7 @@ func openLog(cfg QueryLog, log *zap.Logger) (*querylog, error) {
 	return l, err
 }
 
-// run writes entries until done is closed, and then those that are queued.
+// run writes entries until done is closed, then drains the queue.
 func (l *querylog) run(done <-chan struct{}) {
 	failing := false
 	for {

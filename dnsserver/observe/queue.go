@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Protocol is a transport protocol, with its number in dnstap.
+// Protocol identifies a transport protocol. The values match dnstap's SocketProtocol enum.
 type Protocol uint8
 
 // Transport protocols of a DNS server.
@@ -29,13 +29,13 @@ type Exchange struct {
 }
 
 const (
-	// queueLen and queueBytes limit the queue. It has room for a few seconds of usual load, or
-	// some ten milliseconds of a flood.
+	// queueLen and queueBytes size the queue for a few seconds of normal load, or tens of
+	// milliseconds of a flood.
 	queueLen   = 4096
 	queueBytes = 8 << 20
 )
 
-// queue has the exchanges that have not been written yet.
+// queue buffers exchanges until they are written.
 type queue struct {
 	ch      chan *Exchange
 	pool    sync.Pool // *Exchange
@@ -68,7 +68,7 @@ func (q *queue) put(e *Exchange) {
 	}
 }
 
-// release recycles an exchange from the queue and counts it.
+// release counts e as written or dropped and returns it to the pool.
 func (q *queue) release(e *Exchange, written bool) {
 	q.bytes.Add(-int64(len(e.Query) + len(e.Reply)))
 	if written {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// retryFirst and retryMost are the shortest and longest pause between attempts to connect.
+	// retryFirst and retryMost are the initial and maximum backoff between connection attempts.
 	retryFirst = 250 * time.Millisecond
 	retryMost  = 10 * time.Second
 )
@@ -23,7 +23,7 @@ type tap struct {
 	log      *zap.Logger
 	*queue
 
-	frame, message []byte // buffers
+	frame, message []byte // reusable encoding buffers
 }
 
 // run connects and sends exchanges until ctx is done. While there is no receiver, the oldest
@@ -68,17 +68,17 @@ func (t *tap) connect(ctx context.Context) (*frames, error) {
 	})
 	f, err := handshake(c)
 	if !stop() {
-		<-cut // an open stream sends what is queued, with its own deadlines
+		<-cut // wait for the callback, so it cannot override the deadlines of the final flush
 	}
 	if err != nil {
-		_ = c.Close() // err is returned instead
+		_ = c.Close() // the handshake error takes precedence
 		return nil, err
 	}
 	return f, nil
 }
 
-// send sends exchanges until done is closed, and then those that are queued. After an error,
-// buffered frames are lost without being counted, because it is unknown which have arrived.
+// send writes exchanges until done is closed, then drains the queue. Frames still buffered after
+// an error are not counted as dropped, because some of them may have been delivered.
 func (t *tap) send(f *frames, done <-chan struct{}) error {
 	for {
 		var e *Exchange
@@ -86,7 +86,7 @@ func (t *tap) send(f *frames, done <-chan struct{}) error {
 		case e = <-t.ch:
 		default:
 			if err := f.flush(); err != nil {
-				_ = f.c.Close() // err is returned instead
+				_ = f.c.Close() // the flush error takes precedence
 				return err
 			}
 			select {
@@ -98,7 +98,7 @@ func (t *tap) send(f *frames, done <-chan struct{}) error {
 		err := t.write(f, e)
 		t.release(e, err == nil)
 		if err != nil {
-			_ = f.c.Close() // err is returned instead
+			_ = f.c.Close() // the write error takes precedence
 			return err
 		}
 	}

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// A window has sets*ways names in 300 KB. With so many, the hundred most frequent names are
-	// never the least frequent ones in their set.
+	// A window tracks sets*ways names in 300 KB, which is enough to keep the hundred most frequent
+	// names from being evicted.
 	sets = 128
 	ways = 8
 	// windowTime is the length of a window. Summary covers the current and the previous one.
 	windowTime = 10 * time.Minute
-	// maxKey is the maximum length of a name and a type.
+	// maxKey is the maximum length of a key: a wire-format name plus a two-byte type.
 	maxKey = 255 + 2
 )
 
@@ -97,12 +97,12 @@ func (t *Top) rotate(now time.Time) {
 	}
 }
 
-// Summary has the most frequent queries.
+// Summary lists the most frequent queries over a recent period.
 type Summary struct {
-	Since     time.Time // start of the counts
+	Since     time.Time // start of the period
 	Seconds   float64   // length of the period
-	Questions uint64    // all queries
-	Names     []Count   // by frequency, the highest first
+	Questions uint64    // total number of queries in the period
+	Names     []Count   // most frequent first
 }
 
 // Count is the number of queries for a name and type.
@@ -110,8 +110,8 @@ type Count struct {
 	Name      string
 	Type      string
 	Questions uint64
-	Surplus   uint64 // Questions may be too high by this number
-	Status    string // of the last reply
+	Surplus   uint64 // maximum amount by which Questions is overestimated
+	Status    string // response code of the latest reply
 }
 
 func minTime(a, b time.Time) time.Time {

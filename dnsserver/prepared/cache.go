@@ -17,19 +17,20 @@ import (
 type Answer struct {
 	zone.Result
 	Index  uint64 // raft index of the result
-	Sorted bool   // the order is part of the result
-	// Lasts says that the result is the same for all clients until the index changes.
+	Sorted bool   // the instance order is significant and must not be shuffled
+	// Lasts is true if the result is valid for all clients until the index changes.
 	Lasts bool
-	// Cluster is the ID of the raft cluster that computed it, for Config.AwaitsRestore; optional.
+	// Cluster optionally identifies the raft cluster that computed the result; see
+	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
 }
 
-// ErrRefused is wrapped by errors of a Fetch whose ACL token is not valid or no longer is. The
-// cached result is then dropped.
+// ErrRefused is wrapped by a Fetch error when the query's ACL token is invalid. It causes the
+// cached result to be dropped.
 var ErrRefused = errors.New("the servers do not accept the ACL token of the prepared query: update the query with a valid Token")
 
-// Fetch executes a prepared query. If after is not 0, it is a blocking query that returns when
-// the index of the result exceeds after, or after a timeout.
+// Fetch executes a prepared query. A nonzero after argument makes it a blocking query, which
+// returns once the result's index exceeds that value or a timeout expires.
 type Fetch func(ctx context.Context, ask zone.PreparedQuery, after uint64) (Answer, error)
 
 // Cache executes prepared queries and caches their results. It is safe for concurrent use.
@@ -38,13 +39,13 @@ type Cache struct {
 	fetch Fetch
 
 	mu         sync.Mutex
-	entries    map[key]*list.Element // of *entry
+	entries    map[key]*list.Element // element values are *entry
 	lru        *list.List            // most recently used first
-	instances  int                   // in all entries
-	watched    int                   // entries that are watched
-	generation uint64                // increased by Forget
-	owner      string                // identifies the ACL token of the results
-	dirty      chan struct{}         // has one element if the file is outdated
+	instances  int                   // total number of instances across all entries
+	watched    int                   // number of watched entries
+	generation uint64                // incremented by Forget
+	owner      string                // identifies the ACL token used to fetch the results
+	dirty      chan struct{}         // signals that the cache file needs rewriting
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -78,9 +79,9 @@ func (c *Cache) Close() error {
 	return nil
 }
 
-// Execute returns the result of a prepared query. It comes from the cache if it is being
-// watched. Otherwise the query is executed, and if that fails, the cached result is returned
-// and marked as stale. Execute is a zone.Execute.
+// Execute returns the result of a prepared query. A watched result is served from the cache.
+// Otherwise Execute runs the query and, on failure, falls back to the cached result, marked as
+// stale. It can be used as a zone.Execute.
 func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
 	k := key{ask.Datacenter, ask.Name}
 	old, use, generation := c.get(k)
@@ -94,7 +95,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	defer cancel()
 	a, err := c.fetch(bounded, ask, 0)
 	switch {
-	case old.Stale && gone(a, err) && c.keeps(k): // like any other failure
+	case old.Stale && gone(a, err) && c.keeps(k): // treat as a failure and serve the stale result
 	case err == nil && len(a.Instances) == 0:
 		c.forget(k) // otherwise any name that a template matches would take memory
 		return a.Result, nil
@@ -112,7 +113,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 }
 
 // get returns the cached result of a query, marked as stale unless it is watched. If use is
-// true, the query need not be executed. Generation is for put.
+// true, the query need not be executed. The caller passes the returned generation to put.
 func (c *Cache) get(k key) (res zone.Result, use bool, generation uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -194,10 +195,11 @@ func invalidates(err error) bool {
 	return errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || errors.Is(err, ErrRefused)
 }
 
-// gone reports whether the result of a fetch says that the name has no answer.
+// gone reports whether a fetch returned no instances or an error that invalidates the cache entry.
 func gone(a Answer, err error) bool { return err == nil && len(a.Instances) == 0 || invalidates(err) }
 
-// keeps reports whether a cached result stays although the servers say that it is gone.
+// keeps reports whether to retain a cached result that the servers no longer have, because they
+// may be awaiting a restore.
 func (c *Cache) keeps(k key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,13 +207,13 @@ func (c *Cache) keeps(k key) bool {
 	return ok && c.cfg.AwaitsRestore != nil && c.cfg.AwaitsRestore(el.Value.(*entry).answer.Cluster)
 }
 
-// Forget drops all results, because the new owner's ACL token may not be allowed to read them.
+// Forget drops all results and records the new owner, whose ACL token may not allow reading them.
 func (c *Cache) Forget(owner string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.owner = owner
 	c.generation++
-	c.markDirty() // the file names the owner even if it has no results
+	c.markDirty() // rewrite the file for the new owner even if the cache is empty
 	for el := c.lru.Front(); el != nil; el = c.lru.Front() {
 		c.drop(el)
 	}

@@ -1,6 +1,6 @@
-// Package prepared caches the results of prepared queries for DNS. It watches the results of
-// queries in use, so that they are answered from memory, and keeps the last results for times
-// without a reachable server.
+// Package prepared caches the results of prepared queries for DNS. It watches queries that are in
+// use so that they can be answered from memory, and keeps the last known results to serve when
+// no server is reachable.
 //
 // Queries are executed by a Fetch function.
 package prepared

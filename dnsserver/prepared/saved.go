@@ -29,7 +29,7 @@ const (
 	maxFile   = 256 << 20 // more than the largest cache needs
 )
 
-// saved is a result in the file.
+// saved is the on-disk form of a cached result.
 type saved struct {
 	Datacenter string `cbor:"d"`
 	Name       string `cbor:"n"`
@@ -37,15 +37,15 @@ type saved struct {
 	Answer     Answer `cbor:"a"`
 }
 
-// Limits for writing the file.
+// Timing of cache file writes.
 const (
 	saveDelay = 500 * time.Millisecond // a new result is on disk within a second
-	saveShare = 20                     // writing takes at most one part in saveShare of the time
+	saveShare = 20                     // spend at most 1/saveShare of the time writing
 	saveRetry = 5 * time.Second        // pause after an error, such as a full disk
 )
 
-// Open loads results from the file at path, and saves them there from now on. Results of
-// another owner are dropped. If the file is damaged, Open logs a warning and starts with an
+// Open loads results from the file at path and starts saving changes to it. Results saved by a
+// different owner are dropped. If the file is corrupt, Open logs a warning and starts with an
 // empty cache.
 func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) error {
 	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
@@ -69,7 +69,7 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 	return nil
 }
 
-// save writes the file after changes, and a last time on Close.
+// save rewrites the file after changes, and flushes any pending changes on Close.
 func (c *Cache) save(path string, log *zap.Logger) {
 	pause, failing := saveDelay, false
 	for ended := false; !ended; {
@@ -157,7 +157,7 @@ func readFile(path string) ([]saved, error) {
 	return decode(data)
 }
 
-// decode decodes the content of the file.
+// decode verifies and parses the contents of a cache file.
 func decode(data []byte) ([]saved, error) {
 	if len(data) < fileHead || !bytes.HasPrefix(data, []byte(fileMagic)) {
 		return nil, fault.Newf(fault.Invalid, "the file of cached query results is not in the format of this version; it is replaced by new results")

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// cache stores the most recently used answers. Their number and size are limited.
+// cache is an LRU cache of upstream answers, bounded by entry count and total size.
 type cache struct {
 	maxEntries, maxBytes int
 	maxStale             time.Duration
 
 	mu    sync.Mutex
-	epoch uint64 // increased by clear
+	epoch uint64 // incremented by clear
 	byKey map[string]*list.Element
 	lru   list.List // of *entry, the most recently used first
 	bytes int
@@ -22,9 +22,9 @@ type cache struct {
 type entry struct {
 	key     string
 	answer  reply
-	at      time.Time // time of the reply
-	expires time.Time // end of its lifetime
-	retry   time.Time // after a failed refresh, the time of the next one
+	at      time.Time // when the reply was received
+	expires time.Time // when the answer becomes stale
+	retry   time.Time // earliest time to retry after a failed refresh
 }
 
 // entryOverhead is the approximate size of an entry without its key and message: the structs
@@ -72,7 +72,7 @@ func (c *cache) put(epoch uint64, h *entry) {
 	}
 }
 
-// forget removes an answer that was replaced by one that cannot be cached.
+// forget removes the entry for key when an uncacheable answer supersedes it.
 func (c *cache) forget(epoch uint64, key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 // Config configures a Recursor. All fields except Limits can be reloaded.
 type Config struct {
-	Upstreams []netip.AddrPort // without any, recursion is disabled
+	Upstreams []netip.AddrPort // servers to forward to; empty disables recursion
 	Limits    Limits
 
 	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"time limit for the answer of one recursor"`
@@ -21,19 +21,19 @@ type Config struct {
 	Allow    []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks"`
 }
 
-// Limits limits the resources of a Recursor.
+// Limits bounds a Recursor's concurrency, cache size and timeouts.
 type Limits struct {
-	Waiting      int           // client queries that wait concurrently
-	InFlight     int           // concurrent lookups; equal queries share one
-	PerUpstream  int           // concurrent lookups at one upstream
-	Total        time.Duration // maximum time for a lookup at all upstreams
+	Waiting      int           // maximum number of client queries waiting for a lookup
+	InFlight     int           // maximum concurrent lookups; identical queries share a lookup
+	PerUpstream  int           // maximum concurrent lookups per upstream
+	Total        time.Duration // overall timeout for a lookup across all upstreams
 	CacheEntries int           // maximum number of cached answers
 	CacheBytes   int           // maximum size of the cache
 	MaxTTL       time.Duration // maximum lifetime of a positive answer
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
-	StaleAfter   time.Duration // how long a query waits if there is an expired answer
-	RecheckAfter time.Duration // after a failure, use the expired answer for so long without asking
+	StaleAfter   time.Duration // how long a query waits for a refresh before an expired answer is served
+	RecheckAfter time.Duration // how long to serve an expired answer after a failure before retrying
 }
 
 // Values of Config.Strategy: upstreams are asked in the configured order, or in random order.
@@ -53,10 +53,10 @@ func DefaultConfig() Config {
 		Limits: Limits{
 			Waiting:      512,              // each has a goroutine and two small buffers
 			InFlight:     256,              // each has a socket; a process may open at least 1,024 files
-			PerUpstream:  128,              // one slow upstream must not use all lookups
+			PerUpstream:  128,              // one slow upstream must not exhaust InFlight
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
 			CacheEntries: 20_000,           // names that a large site uses in a day
-			CacheBytes:   16 << 20,         // the same number of answers of 800 bytes
+			CacheBytes:   16 << 20,         // enough for CacheEntries answers of 800 bytes
 			MaxTTL:       24 * time.Hour,   // RFC 8767, section 4, requires a limit
 			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
 			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days
@@ -111,8 +111,8 @@ func (c *Config) Validate() error {
 }
 
 // CheckLoop returns an error if an upstream is an address that this agent listens on, because
-// queries would loop. Local reports whether an address belongs to the machine, for listeners on
-// all addresses.
+// queries would loop. For wildcard listeners, it calls local to check whether an address
+// belongs to this machine.
 func (c *Config) CheckLoop(listening []netip.AddrPort, local func(netip.Addr) bool) error {
 	for _, u := range c.Upstreams {
 		for _, l := range listening {
@@ -149,7 +149,7 @@ func ParseUpstream(s string) (netip.AddrPort, error) {
 	return u, usable(u)
 }
 
-// usable returns an error if an address cannot be that of a DNS server.
+// usable returns an error if u is not a valid address for a DNS server.
 func usable(u netip.AddrPort) error {
 	a := u.Addr()
 	switch {

@@ -17,31 +17,31 @@ const (
 	// udpBuffer is the size of the receive buffer. Some upstreams send more than ednsSize
 	// bytes.
 	udpBuffer = 4096
-	// maxUnexpected is the maximum number of datagrams that do not match a query. More than
-	// that look like an attempt to guess the reply, and the query is sent over TCP.
+	// maxUnexpected is the maximum number of mismatched datagrams tolerated per query. Reaching it
+	// suggests a spoofing attempt, so the query is retried over TCP.
 	maxUnexpected = 32
 )
 
 var (
-	// errUnexpected says that the upstream sent too many messages that do not match the query.
+	// errUnexpected means that the upstream sent too many messages that do not match the query.
 	errUnexpected = errors.New("the recursor sent too many messages that do not match the DNS query: check the DNS servers in recursors")
-	// errUnreadable says that the reply cannot be decoded. Waiting for another one is
-	// pointless.
+	// errUnreadable means that the matching reply could not be decoded, so there is no point in
+	// waiting for another.
 	errUnreadable = errors.New("the recursor's reply has invalid records: check the DNS servers in recursors")
 )
 
-// reply is the reply of an upstream.
+// reply is an upstream's response in wire format.
 type reply struct {
 	wire      []byte
-	truncated bool // it was truncated over UDP
-	// caseMismatch says that the name has another case than in the query, so the reply may be
-	// forged. It is not cached.
+	truncated bool // the upstream's UDP reply was truncated
+	// caseMismatch is set if the reply did not preserve the case of the query name. Such a reply
+	// may be forged and is not cached.
 	caseMismatch bool
 }
 
-// exchange sends a query to an upstream. It uses the client's protocol, but UDP if the upstream
-// has no TCP, and TCP after a truncated reply. If the upstream does not support EDNS, the query
-// is sent again without it.
+// exchange sends a query to an upstream over the same transport that the client used. It falls
+// back to UDP if TCP is unavailable, to TCP after a truncated reply, and to plain DNS if the
+// upstream does not support EDNS.
 func (r *Recursor) exchange(ctx context.Context, u *upstream, q *Query, spelled string) (*dns.Msg, reply, error) {
 	m, rep, err := r.tryOnce(ctx, u, q, spelled, true)
 	if err == nil && badEDNS(m) || errors.Is(err, errUnreadable) {
@@ -97,8 +97,8 @@ func (r *Recursor) dial(ctx context.Context, network string, u *upstream) (net.C
 	return c, func() { stop(); _ = c.Close() }, nil
 }
 
-// overUDP sends a query and returns the matching reply. If there is none after half of the
-// time, it sends the query again.
+// overUDP sends a query and returns the matching reply. It retransmits once, halfway to ctx's
+// deadline.
 func (r *Recursor) overUDP(ctx context.Context, u *upstream, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
 	c, done, err := r.dial(ctx, "udp", u)
 	if err != nil {
@@ -134,7 +134,7 @@ func (r *Recursor) overUDP(ctx context.Context, u *upstream, ask *dns.Msg, packe
 			case !ok:
 			case exact && !m.Truncated && n < len(buf):
 				return nil, nil, false, errUnreadable
-			default: // truncated off within a record, or the case differs: retry over TCP
+			default: // truncated mid-record, or the case differs: retry over TCP
 				m.Truncated = true
 				wire, err := m.Pack()
 				return m, wire, exact, err
@@ -151,7 +151,7 @@ func (r *Recursor) send(ctx context.Context, c net.Conn, packed []byte, until ti
 	if err := c.SetDeadline(until); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil { // SetDeadline may have replaced the one of a canceled ctx
+	if err := ctx.Err(); err != nil { // SetDeadline may have overwritten the deadline set on cancellation
 		return err
 	}
 	r.count.sent.Add(1)
@@ -189,8 +189,8 @@ func (r *Recursor) overTCP(ctx context.Context, u *upstream, ask *dns.Msg, packe
 	return m, wire, nil
 }
 
-// head decodes the header and the question of a message with invalid records. It returns nil if
-// they are invalid too.
+// head decodes only the header and question of a message whose records are malformed. It returns
+// nil if that fails too.
 func head(wire []byte) *dns.Msg {
 	const counts, end = 6, 12 // offset and end of the record counts in the header
 	if len(wire) < end {

@@ -11,24 +11,24 @@ import (
 )
 
 const (
-	// minLetters is the minimum number of letters that a name needs for loop detection. With
-	// ten letters, another client uses the same random case once in 1,024 queries. A looping
-	// query with fewer letters joins its own lookup and ends with it.
+	// minLetters is the minimum number of letters that a name needs for loop detection. With ten
+	// letters, another client picks the same random capitalization once in 1,024 queries. A looping
+	// query with fewer letters is coalesced with the original lookup and times out with it.
 	minLetters = 10
 	// loopWarning is the minimum interval between warnings about a loop.
 	loopWarning = time.Minute
 )
 
-// startLoopCheck chooses the case of a query's name and records the query until done is called.
-// A name that already has mixed case keeps it, because it may be part of a loop through another
-// server that recognizes it.
+// startLoopCheck randomizes the case of the query name and tracks the query until done is
+// called. A name already in mixed case is left alone, because another server may be relying on
+// that spelling to detect a loop.
 func (r *Recursor) startLoopCheck(q dns.Question) (spelled string, done func()) {
 	if q.Name != catalog.Fold(q.Name) && q.Name != strings.ToUpper(q.Name) {
 		return q.Name, func() {}
 	}
 	spelled, letters := randomizeCase(q.Name, r.deps.RandomBool)
 	for try := 0; letters >= minLetters && plain(spelled, q.Name) && try < 3; try++ {
-		spelled, _ = randomizeCase(q.Name, r.deps.RandomBool) // a case that clients use would detect nothing
+		spelled, _ = randomizeCase(q.Name, r.deps.RandomBool) // a spelling that ordinary clients use cannot identify a loop
 	}
 	if letters < minLetters || plain(spelled, q.Name) {
 		return spelled, func() {}
@@ -46,12 +46,12 @@ func (r *Recursor) startLoopCheck(q dns.Question) (spelled string, done func()) 
 	}
 }
 
-// plain reports whether clients would use this case as well.
+// plain reports whether a spelling is one that clients also use: unchanged or all lower case.
 func plain(spelled, asked string) bool {
 	return spelled == asked || spelled == catalog.Fold(spelled)
 }
 
-// isLoop reports whether a query was sent by this recursor and came back.
+// isLoop reports whether q is one of this recursor's own outstanding queries.
 func (r *Recursor) isLoop(q dns.Question) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,23 +11,23 @@ import (
 	"consul.internal/catalog"
 )
 
-// Query is a query to forward.
+// Query describes a client query to be forwarded to the upstreams.
 type Query struct {
-	Question dns.Question      // as in the client's query, with the case of its name
-	RD       bool              // without it the answer is neither cached nor taken from the cache
+	Question dns.Question      // the client's question, with the name's case preserved
+	RD       bool              // recursion desired; if false, the cache is bypassed
 	CD       bool              // checking disabled
 	DO       bool              // DNSSEC records are wanted
-	Subnet   *dns.EDNS0_SUBNET // of the client; optional
+	Subnet   *dns.EDNS0_SUBNET // EDNS client subnet; optional
 	TCP      bool              // try TCP first
-	Alias    bool              // for the target of an alias: use the first reply, whatever its response code
+	Alias    bool              // resolving a CNAME or SRV target: accept the first reply, whatever its response code
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently
 }
 
-// ednsSize is the UDP size in queries to upstreams. Such datagrams pass all networks
-// unfragmented (DNS Flag Day 2020). Larger answers are fetched over TCP.
+// ednsSize is the UDP size advertised to upstreams, chosen to avoid IP fragmentation (DNS Flag
+// Day 2020). Larger answers are fetched over TCP.
 const ednsSize = 1232
 
-// Flags in the keys of queries.
+// Flag bits used in cache and lookup keys.
 const (
 	keyCD = 1 << iota
 	keyDO
@@ -36,8 +36,8 @@ const (
 	keyNoRD
 )
 
-// key returns the cache key of a query. Answers for aliases have keys of their own, because
-// they may be from another upstream.
+// key returns the query's cache key. Alias lookups are cached separately, because their answers
+// may come from a different upstream.
 func (q *Query) key() string {
 	var b strings.Builder
 	name := catalog.Fold(q.Question.Name)
@@ -60,7 +60,7 @@ func (q *Query) key() string {
 	return b.String()
 }
 
-// lookupKey returns the key for sharing a lookup among equal queries.
+// lookupKey returns the key under which identical concurrent queries share a lookup.
 func (q *Query) lookupKey(epoch uint64, key string) string {
 	bits := byte(0)
 	if q.TCP {
@@ -96,7 +96,7 @@ func (q *Query) message(id uint16, spelled string, edns bool) *dns.Msg {
 	return m
 }
 
-// canonical returns a name with its escapes as dns.Msg has them.
+// canonical normalizes the escape sequences in name to the form that dns.Msg uses.
 func canonical(name string) string {
 	if !strings.Contains(name, `\`) {
 		return name
@@ -113,9 +113,9 @@ func canonical(name string) string {
 	return out
 }
 
-// randomizeCase gives each letter of a name a random case (draft-vixie-dnsext-dns0x20). A
-// forged reply has to match it, and a looping query is recognized by it. Letters is the number
-// of letters.
+// randomizeCase returns name with each letter's case randomized (draft-vixie-dnsext-dns0x20),
+// and the number of letters. The random spelling makes replies harder to forge and identifies
+// looping queries.
 func randomizeCase(name string, coin func() bool) (spelled string, letters int) {
 	b := []byte(name)
 	upper := 0
@@ -139,7 +139,8 @@ func randomizeCase(name string, coin func() bool) (spelled string, letters int) 
 	return string(b), letters
 }
 
-// answers reports whether m is a reply to ask, and whether its name has exactly the same case.
+// answers reports whether m is a reply to the given query, and whether it preserves the case of
+// the query name.
 func answers(m, ask *dns.Msg) (ok, exact bool) {
 	if !m.Response || m.Id != ask.Id || m.Opcode != dns.OpcodeQuery {
 		return false, false
@@ -158,7 +159,7 @@ func answers(m, ask *dns.Msg) (ok, exact bool) {
 	return true, got.Name == want.Name
 }
 
-// final reports whether a reply is an answer, so that no other upstream is asked.
+// final reports whether m is definitive (NOERROR or NXDOMAIN), so no other upstream need be tried.
 func final(m *dns.Msg) bool {
 	return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError
 }
@@ -227,8 +228,7 @@ func each(m *dns.Msg, f func(dns.RR)) {
 	}
 }
 
-// strip removes the records that are only for the connection to the upstream, and returns the
-// OPT record.
+// strip removes the hop-by-hop records (OPT, TSIG and SIG(0)) from m and returns the OPT record.
 func strip(m *dns.Msg) *dns.OPT {
 	opt := m.IsEdns0()
 	m.Extra = slices.DeleteFunc(m.Extra, func(rr dns.RR) bool {
@@ -238,8 +238,8 @@ func strip(m *dns.Msg) *dns.OPT {
 	return opt
 }
 
-// restoreCase replaces the random case of the query's name by the client's, also in names that
-// end with it. It reduces TTLs by age, or sets them to fixed if that is not nil.
+// restoreCase undoes case randomization in m, restoring the client's spelling of the query name
+// and its suffixes. It also reduces TTLs by age, or sets them to *fixed if fixed is non-nil.
 func restoreCase(m *dns.Msg, name string, age uint32, fixed *uint32) {
 	r := caseRestorer{from: labels(m.Question[0].Name), to: labels(name)}
 	each(m, func(rr dns.RR) {
@@ -272,7 +272,7 @@ func restoreCase(m *dns.Msg, name string, age uint32, fixed *uint32) {
 	m.Question[0].Name = name
 }
 
-// caseRestorer replaces the part of names that has the case of the query.
+// caseRestorer rewrites name suffixes from the randomized spelling back to the client's.
 type caseRestorer struct{ from, to []string }
 
 func labels(name string) []string { return dns.SplitDomainName(name) }

@@ -2,14 +2,14 @@ package recurse
 
 import "sync/atomic"
 
-// counters has the counters of a Recursor. They never decrease.
+// counters holds the monotonic counters behind Recursor.Stats.
 type counters struct {
 	queries, hits, stale, shared atomic.Uint64
 	failed, busy, loops, panics  atomic.Uint64
 	sent, truncated, unexpected  atomic.Uint64
 }
 
-// Stats has the counters of a Recursor since its start, and its current state.
+// Stats is a snapshot of a Recursor's cumulative counters and current state.
 type Stats struct {
 	Queries    uint64 // queries from clients
 	Hits       uint64 // answered from the cache with a fresh answer
@@ -17,7 +17,7 @@ type Stats struct {
 	Shared     uint64 // queries that shared a lookup
 	Failed     uint64 // queries without an answer from any upstream
 	Busy       uint64 // queries rejected by a limit
-	Loops      uint64 // queries of this recursor that came back
+	Loops      uint64 // forwarded queries that looped back to this recursor
 	Panics     uint64 // queries that hit a bug
 	Sent       uint64 // messages sent to upstreams
 	Truncated  uint64 // queries repeated over TCP after a truncated reply
@@ -27,7 +27,7 @@ type Stats struct {
 	InFlight   int    // lookups in progress
 }
 
-// Stats returns the counters.
+// Stats returns a snapshot of the recursor's counters and cache usage.
 func (r *Recursor) Stats() Stats {
 	c := &r.count
 	s := Stats{

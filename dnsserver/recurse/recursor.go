@@ -21,12 +21,12 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Deps has the dependencies of a Recursor. The caller owns them.
+// Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
 	Logger     *zap.Logger
-	Dial       func(ctx context.Context, network, address string) (net.Conn, error) // optional; the default is the network
+	Dial       func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a net.Dialer
 	ID         func() uint16                                                        // returns unpredictable message IDs; optional, the default is crypto/rand
-	RandomBool func() bool                                                          // selects the case of letters; optional, the default is random
+	RandomBool func() bool                                                          // coin flip for case randomization; optional, defaults to math/rand
 }
 
 // Recursor forwards queries to upstreams. It is safe for concurrent use.
@@ -36,7 +36,7 @@ type Recursor struct {
 	settings atomic.Pointer[settings]
 	cache    *cache
 	count    counters
-	warned   atomic.Int64 // time of the last warning about a loop, in nanoseconds since 1970
+	warned   atomic.Int64 // time of the last loop warning, in Unix nanoseconds
 
 	reloading sync.Mutex
 
@@ -48,24 +48,24 @@ type Recursor struct {
 	mu      sync.Mutex
 	closed  bool
 	lookups map[string]*lookup
-	sent    map[dns.Question]int // queries in progress by their spelling, to detect loops
+	sent    map[dns.Question]int // counts outstanding queries by randomized spelling, to detect loops
 }
 
-// settings has what Reload replaces.
+// settings holds the state that Reload replaces atomically.
 type settings struct {
 	cfg       Config
 	upstreams []*upstream
-	epoch     uint64 // of the cache, which is cleared when the upstreams change
+	epoch     uint64 // cache epoch; advances when the upstreams change
 }
 
-// lookup is a query to the upstreams, shared by equal queries. Res is valid after done is
-// closed.
+// lookup is an in-flight upstream query, shared by identical client queries. Its result is
+// valid once done is closed.
 type lookup struct {
 	done chan struct{}
 	res  result
 }
 
-// result is the result of a lookup.
+// result is the outcome of a lookup: a reply or an error.
 type result struct {
 	reply
 	err  error
@@ -73,18 +73,18 @@ type result struct {
 	ede  []dns.EDNS0 // Extended DNS Errors of the last failure
 }
 
-// Answer is the answer to a query.
+// Answer is the outcome of Recursor.Ask. Either Msg or Err is set.
 type Answer struct {
-	Msg       *dns.Msg    // nil without an answer; without OPT record; owned by the caller
+	Msg       *dns.Msg    // the reply minus its OPT record, or nil on failure; owned by the caller
 	OPT       *dns.OPT    // OPT record of the upstream, or nil
 	Truncated bool        // the upstream truncated its answer over UDP
-	Stale     bool        // expired, because no upstream answers
+	Stale     bool        // an expired answer, served because no upstream responded
 	Info      uint16      // Extended DNS Error (RFC 8914) for the client, or 0
-	EDE       []dns.EDNS0 // Extended DNS Errors of an upstream's failure
-	Err       error       // reason for having no answer
+	EDE       []dns.EDNS0 // Extended DNS Errors reported by a failing upstream
+	Err       error       // why Msg is nil
 }
 
-// Errors of a Recursor.
+// Errors reported in Answer.Err.
 var (
 	ErrOff  = fault.Newf(fault.NotFound, "no recursors are configured: set recursors to resolve names outside this agent's domain")
 	ErrLoop = fault.Newf(fault.Conflict, "loop: a recursor sent this agent's query back; remove resolvers that forward to this agent from recursors")
@@ -93,7 +93,7 @@ var (
 	errClosed = errors.New("the DNS query was not sent to a recursor: the agent is shutting down")
 )
 
-// New returns a Recursor.
+// New validates cfg and returns a Recursor with an empty cache.
 func New(cfg Config, deps Deps) (*Recursor, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -144,9 +144,9 @@ func compile(cfg Config, old *settings) *settings {
 	return s
 }
 
-// Reload replaces the configuration, except for the limits. Queries in progress keep the old
-// one. If the upstreams change, the cache is cleared, because other upstreams may have other
-// answers. After an error nothing has changed.
+// Reload replaces the configuration, except for Limits. Queries in progress keep the old
+// configuration. Changing the upstreams clears the cache, since the new ones may answer
+// differently. On error, the configuration is left unchanged.
 func (r *Recursor) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -162,7 +162,7 @@ func (r *Recursor) Reload(cfg Config) error {
 	return nil
 }
 
-// Close cancels all queries and waits until they have ended.
+// Close cancels all lookups and waits for them to finish.
 func (r *Recursor) Close() error {
 	r.mu.Lock()
 	r.closed = true
@@ -185,8 +185,8 @@ func (r *Recursor) Serves(asker netip.Addr) bool {
 // On reports whether upstreams are configured.
 func (r *Recursor) On() bool { return len(r.settings.Load().upstreams) > 0 }
 
-// Ask answers a query from the cache or by an upstream. It returns when ctx is done. The lookup
-// then continues for later queries.
+// Ask answers a query from the cache or an upstream. If ctx is done first, Ask returns early
+// and the lookup continues in the background for the benefit of later queries.
 func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	r.count.queries.Add(1)
 	set := r.settings.Load()
@@ -215,8 +215,8 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	case ok && res.err == nil:
 		return r.answer(&res.reply, &q, 0, nil)
 	case old != nil:
-		// Let later queries use the stale answer immediately. A client's own timeout and a
-		// reached limit do not count, as they are not failures of the upstreams.
+		// Let later queries use the stale answer immediately, unless the client gave up or a limit
+		// was hit, neither of which is an upstream failure.
 		if !ok && ctx.Err() == nil && !errors.Is(res.err, ErrBusy) {
 			r.cache.failed(key, time.Now().Add(r.limits.RecheckAfter))
 		}
@@ -319,7 +319,7 @@ func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
 	return res
 }
 
-// askUpstreams asks one upstream after the other.
+// askUpstreams tries each upstream in turn until one gives a usable answer.
 func (r *Recursor) askUpstreams(set *settings, q *Query) (*dns.Msg, result) {
 	ctx, cancel := context.WithTimeout(r.ctx, min(r.limits.Total, set.cfg.Timeout*time.Duration(len(set.upstreams))))
 	defer cancel()
@@ -398,7 +398,7 @@ func extended(m *dns.Msg) []dns.EDNS0 {
 // staleTTL is the TTL of stale answers in seconds (RFC 8767, section 5).
 const staleTTL uint32 = 30
 
-// fromCache returns a cached answer.
+// fromCache builds an Answer from a cache entry, adjusting its TTLs.
 func (r *Recursor) fromCache(h *entry, q *Query, stale bool) Answer {
 	if !stale {
 		return r.answer(&h.answer, q, uint32(time.Since(h.at)/time.Second), nil)
@@ -415,7 +415,7 @@ func (r *Recursor) fromCache(h *entry, q *Query, stale bool) Answer {
 	return a
 }
 
-// answer turns the message of an upstream into the answer for a client.
+// answer decodes an upstream's reply into an Answer for the client.
 func (r *Recursor) answer(rep *reply, q *Query, age uint32, ttl *uint32) Answer {
 	m := new(dns.Msg)
 	if err := m.Unpack(rep.wire); err != nil { // cannot happen: it was decoded before

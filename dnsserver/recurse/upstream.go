@@ -9,23 +9,23 @@ import (
 )
 
 const (
-	// maxSilent is how many consecutive queries an upstream may leave unanswered. A single one
-	// can be the fault of the queried name.
+	// maxSilent is the number of consecutive timeouts after which an upstream is deprioritized. A
+	// single timeout may be specific to the name queried.
 	maxSilent = 3
-	// silentFor is how long a silent upstream is then asked last. It is short, so that the
-	// upstream is soon used again when it works.
+	// silentFor is how long an unresponsive upstream is tried last. It is short so that a recovered
+	// upstream is soon back in use.
 	silentFor = 5 * time.Second
 	// udpFirstFor is how long UDP is tried first after a failed TCP connection.
 	udpFirstFor = time.Minute
 )
 
-// upstream is the state of an upstream server.
+// upstream tracks the load and health of one upstream server.
 type upstream struct {
 	addr      netip.AddrPort
 	busy      atomic.Int32
 	silent    atomic.Int32 // consecutive queries without a reply
-	lastUntil atomic.Int64 // end of the time in which it is asked last, in nanoseconds since 1970
-	noTCP     atomic.Int64 // end of the time in which UDP is tried first, in nanoseconds since 1970
+	lastUntil atomic.Int64 // try this upstream last until this time, in Unix nanoseconds
+	noTCP     atomic.Int64 // try UDP first until this time, in Unix nanoseconds
 }
 
 // connected records whether a TCP connection succeeded.
@@ -40,7 +40,7 @@ func (u *upstream) connected(ok bool, now time.Time) {
 // lacksTCP reports whether the last TCP connection failed less than udpFirstFor ago.
 func (u *upstream) lacksTCP(now time.Time) bool { return now.UnixNano() < u.noTCP.Load() }
 
-// acquire reserves one of limit concurrent queries. It reports false if all are in use.
+// acquire reserves a query slot. It reports false if the concurrency limit has been reached.
 func (u *upstream) acquire(limit int) bool {
 	if u.busy.Add(1) > int32(limit) {
 		u.busy.Add(-1)
@@ -51,7 +51,7 @@ func (u *upstream) acquire(limit int) bool {
 
 func (u *upstream) release() { u.busy.Add(-1) }
 
-// replied and timedOut record the result of a query.
+// replied marks the upstream as responsive, undoing the effect of timedOut.
 func (u *upstream) replied() { u.silent.Store(0); u.lastUntil.Store(0) }
 
 func (u *upstream) timedOut(now time.Time) {
@@ -60,7 +60,7 @@ func (u *upstream) timedOut(now time.Time) {
 	}
 }
 
-// order returns the upstreams in the order in which they are asked. Silent ones are last.
+// order returns the upstreams in the order to try them, with unresponsive upstreams last.
 func order(all []*upstream, random bool, now time.Time) []*upstream {
 	out := slices.Clone(all)
 	if random {

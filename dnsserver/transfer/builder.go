@@ -20,14 +20,14 @@ const (
 	labelService = "service"
 	labelNode    = "node"
 	labelNS      = "ns"
-	// metaSVCB is the prefix of the metadata that SVCB and HTTPS records are made from.
+	// metaSVCB prefixes the service metadata keys that define SVCB and HTTPS records.
 	metaSVCB = "svcb-"
-	// maxName is the maximum length of a name before the domain. All its forms must fit into
-	// 255 bytes (RFC 1035, section 2.3.4).
+	// maxName is the maximum length of a node, service, tag or datacenter name. Every DNS name
+	// derived from it must fit in 255 bytes (RFC 1035, section 2.3.4).
 	maxName = 100
 )
 
-// builder builds the records for the names in its own directory.
+// builder generates zone records from its private copy of the catalog.
 type builder struct {
 	dir     *view.Directory
 	zone    *zone.Zone
@@ -55,9 +55,9 @@ func newBuilder(opt zone.Options, visible *rights) *builder {
 	return m
 }
 
-// lookups has the services that were looked up for the records of a name.
+// lookups collects the services consulted while building a name's records.
 type lookups struct {
-	mu    sync.Mutex // the targets of a resolver are looked up concurrently
+	mu    sync.Mutex // a service resolver's targets are looked up concurrently
 	names map[string]bool
 }
 

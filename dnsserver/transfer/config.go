@@ -15,13 +15,13 @@ import (
 
 // Config says which secondaries may transfer the zone and which are notified of changes.
 type Config struct {
-	Allow     []netip.Prefix   // clients that need no key
-	Keys      []Key            // clients that sign with one of these keys may have any address
+	Allow     []netip.Prefix   // networks that may transfer the zone without a key
+	Keys      []Key            // TSIG keys that authorize transfers from any address
 	Notify    []netip.AddrPort // secondaries to notify
 	NotifyKey string           // name of the key that signs NOTIFY messages; optional if there is at most one key
-	// From has the addresses that the zone is served on. A NOTIFY message is sent from the one
-	// of the secondary's address family and scope, because secondaries check its source.
-	// Without such an address, the system chooses one.
+	// From lists the addresses that the zone is served on. Secondaries check the source of a NOTIFY,
+	// so it is sent from the address matching the secondary's family and scope. If none matches,
+	// the system chooses the source address.
 	From []netip.Addr
 }
 
@@ -39,16 +39,16 @@ const (
 	maxNotify = 64
 )
 
-// limits limits the resources for secondaries. It is not configurable.
+// limits bounds the resources spent on secondaries. The values are not configurable.
 type limits struct {
 	transfers    int           // concurrent transfers
-	queueTime    time.Duration // how long a transfer waits for others to end
-	message      time.Duration // time to send a message
-	total        time.Duration // time to send the whole zone
+	queueTime    time.Duration // how long a transfer waits for a free slot
+	message      time.Duration // timeout for sending one message
+	total        time.Duration // timeout for a whole transfer
 	catchUp      time.Duration // how long a transfer waits for recent changes
 	catchUpUDP   time.Duration // how long a reply over UDP waits for recent changes
-	journalBytes int           // size of the journal
-	pending      int           // changes that can wait for the follower
+	journalBytes int           // maximum size of the journal
+	pending      int           // maximum number of changes queued for the follower
 	refusals     time.Duration // minimum interval between log lines about refused transfers
 	notifyReply  time.Duration // how long to wait for the reply to a NOTIFY
 	notifyMin    time.Duration // minimum interval between NOTIFY messages to a secondary
@@ -57,16 +57,16 @@ type limits struct {
 
 func defaultLimits() limits {
 	return limits{
-		transfers:    4,                      // each takes a CPU for some seconds if the zone is large
-		queueTime:    5 * time.Second,        // shorter than the timeout of secondaries
-		message:      10 * time.Second,       // a message has 16 KiB
-		total:        15 * time.Minute,       // a version of the zone is kept in memory for so long
-		catchUp:      2 * time.Second,        // the follower takes milliseconds
-		catchUpUDP:   100 * time.Millisecond, // the source address may be forged, and few queries can wait
-		journalBytes: 16 << 20,               // hours of changes in a datacenter with few changes
-		pending:      1 << 16,                // some seconds at the highest rate of changes
+		transfers:    4,                      // each uses a CPU for several seconds if the zone is large
+		queueTime:    5 * time.Second,        // shorter than secondaries' own timeouts
+		message:      10 * time.Second,       // ample for a 16 KiB message
+		total:        15 * time.Minute,       // a transfer pins its zone version in memory for up to this long
+		catchUp:      2 * time.Second,        // the follower normally catches up in milliseconds
+		catchUpUDP:   100 * time.Millisecond, // short, so that spoofed queries cannot tie up the UDP workers
+		journalBytes: 16 << 20,               // hours of history in a quiet datacenter
+		pending:      1 << 16,                // a few seconds' worth at the peak change rate
 		refusals:     10 * time.Second,       // a flood must not fill the disk
-		notifyReply:  3 * time.Second,        // RFC 1996, section 3.6 does not specify it
+		notifyReply:  3 * time.Second,        // left unspecified by RFC 1996, section 3.6
 		notifyMin:    time.Second,            // each NOTIFY causes a query
 		notifyMax:    time.Minute,            // RFC 1996, section 3.6: 60 seconds
 	}
@@ -106,7 +106,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// DefaultAlgorithm is the algorithm of keys without one.
+// DefaultAlgorithm is the TSIG algorithm used for keys that do not specify one.
 const DefaultAlgorithm = "hmac-sha256"
 
 func algorithms() []string { return []string{dns.HmacSHA256, dns.HmacSHA384, dns.HmacSHA512} }
@@ -115,7 +115,7 @@ func (k Key) fqdn() string { return dns.CanonicalName(k.Name) }
 
 func (k Key) algorithm() string { return dns.CanonicalName(k.Algorithm) }
 
-// key returns the key with a canonical name, or nil.
+// key returns the key with the given canonical name, or nil.
 func (c *Config) key(name string) *Key {
 	i := slices.IndexFunc(c.Keys, func(k Key) bool { return k.fqdn() == name })
 	if i < 0 {
@@ -135,8 +135,8 @@ func (c *Config) signer() *Key {
 	return nil
 }
 
-// from returns the source address of NOTIFY messages to a secondary. If it is invalid, the
-// system chooses one.
+// from returns the source address for NOTIFY messages to a secondary, or the zero Addr to let
+// the system choose.
 func (c *Config) from(to netip.Addr) netip.Addr {
 	to = to.Unmap()
 	for _, a := range c.From {

@@ -1,9 +1,9 @@
-// Package transfer transfers the zone to secondaries. It supports AXFR (RFC 5936), IXFR (RFC
+// Package transfer serves zone transfers to secondaries. It supports AXFR (RFC 5936), IXFR (RFC
 // 1995) from a journal of recent changes, NOTIFY (RFC 1996) and TSIG (RFC 8945).
 //
-// The package keeps the records of all names, built with the same rules as DNS answers, and
-// applies each batch of changes. A transfer reads an immutable version of them. Without a
-// configuration it does nothing.
+// A Server maintains the records for every name, built by the same rules as DNS answers, and
+// updates them with each batch of catalog changes. Each transfer reads an immutable version of
+// the zone. An unconfigured Server does nothing.
 //
 // The server is never a secondary itself: it accepts neither transfers nor NOTIFY.
 package transfer

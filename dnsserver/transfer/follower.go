@@ -16,22 +16,22 @@ import (
 // version is the zone at one serial. It is immutable.
 type version struct {
 	soa     *dns.SOA
-	serial  uint64 // the serial of the SOA record is its lower half
+	serial  uint64 // catalog index; the SOA serial is its low 32 bits
 	names   names
 	blocks  *snapshot
-	records int // without the additional names of each record
+	records int // number of records, not counting copies under alternative names
 	journal journal
 	rights  *rights
 }
 
-// inbox has the batches that wait for the follower.
+// inbox holds the batches that the follower has yet to apply.
 type inbox struct {
 	batches []catalog.Batch
 	changes int
-	rebuild bool // rebuild from the whole state instead
+	rebuild bool // rebuild from a full snapshot instead of applying batches
 }
 
-// Apply passes on a batch of changes to the state. Batches must be in order. Apply never waits.
+// Apply queues a batch of catalog changes without blocking. Batches must be passed in order.
 func (s *Server) Apply(b catalog.Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,15 +57,14 @@ type follower struct {
 	builder *builder
 	table   *table
 	dirty   map[view.Subject]bool
-	// dependents has the services whose records also depend on another service, by that
-	// service.
+	// dependents maps a service name to the other services whose records depend on it.
 	dependents map[string]map[string]bool
 	records    int
 	journal    journal
 	rights     *rights
 }
 
-// follow runs until ctx is done.
+// follow applies queued changes and publishes new zone versions until ctx is done.
 func (s *Server) follow(ctx context.Context, opt zone.Options) {
 	if s.deps.Ready(ctx) != nil {
 		return // ctx is done
@@ -98,8 +97,8 @@ func (s *Server) follow(ctx context.Context, opt zone.Options) {
 	}
 }
 
-// rebuild builds all records from the whole state. It clears the journal, because earlier
-// versions may have been built with other rules.
+// rebuild regenerates all records from a full snapshot. It clears the journal, because earlier
+// versions may have been built under different rules.
 func (f *follower) rebuild(opt zone.Options, visible *rights) {
 	f.builder, f.table, f.records, f.rights = newBuilder(opt, visible), newTable(), 0, visible
 	f.dirty, f.dependents = map[view.Subject]bool{}, map[string]map[string]bool{}
@@ -108,9 +107,9 @@ func (f *follower) rebuild(opt zone.Options, visible *rights) {
 			f.dirty[sub] = true
 		}
 	})
-	index := f.s.deps.Index() // lookups before the state: later changes are in the inbox
+	index := f.s.deps.Index() // read before taking the snapshot; later changes arrive in the inbox
 	f.builder.dir.Apply(catalog.Batch{Index: index, Reset: true, Changes: f.s.deps.Snapshot()})
-	f.dirty[view.Subject{Kind: view.KindService, Name: catalog.ServiceConsul}] = true // builds the apex records in any case
+	f.dirty[view.Subject{Kind: view.KindService, Name: catalog.ServiceConsul}] = true // force the apex records to be built
 	f.refresh()
 	f.journal = journal{oldest: index + 1}
 }
@@ -118,7 +117,7 @@ func (f *follower) rebuild(opt zone.Options, visible *rights) {
 // apply applies a batch and reports whether any record changed.
 func (f *follower) apply(b catalog.Batch) bool {
 	if b.Index <= f.builder.dir.Index() {
-		return false // already in the whole state
+		return false // already included in the snapshot
 	}
 	f.builder.dir.Apply(b)
 	changes := f.refresh()
@@ -159,8 +158,8 @@ func (f *follower) refresh() (changes []change) {
 	return changes
 }
 
-// service builds the records of a service and records which other services they depend on.
-// Dependencies are never removed, which can only cause unnecessary work.
+// service builds a service's records and tracks the other services that they depend on.
+// Dependencies are never removed; at worst, an obsolete one causes a needless rebuild.
 func (f *follower) service(name string) *recordSet {
 	f.builder.lookups.take()
 	b := f.builder.service(name)
@@ -226,8 +225,8 @@ func (f *follower) replace(changes []change, k kind, name string, next *recordSe
 	return changes
 }
 
-// refer changes the number of references to a target by the given number, and returns it.
-// Targets without references are removed.
+// refer adjusts a target's reference count and returns the new count. The target is removed
+// when the count reaches zero.
 func (f *follower) refer(r record, by int) int {
 	key := string(kindAddr) + string(r)
 	refs := by
@@ -278,8 +277,8 @@ func (s *Server) publish(v *version, changed bool) {
 	s.deps.Logger.Debug("zone", zap.Uint64("serial", v.serial), zap.Int("records", v.records))
 }
 
-// current returns a version with all changes that the views had when it was called. After the
-// given time it returns the latest version, or nil.
+// current waits for a zone version that is at least as new as the DNS views were at the time of
+// the call. On timeout it returns the latest version, which may be nil.
 func (s *Server) current(ctx context.Context, wait time.Duration) *version {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

@@ -2,14 +2,14 @@ package transfer
 
 import "unsafe"
 
-// configuring is a record that was added or removed.
+// change is the addition or removal of one record.
 type change struct {
 	kind  kind
 	added bool
 	rec   record
 }
 
-// entry has the changes of a batch.
+// entry holds the record changes caused by one batch.
 type entry struct {
 	serial  uint64
 	changes []change
@@ -23,17 +23,17 @@ func (e *entry) bytes() int {
 	return n
 }
 
-// journal has recent changes up to a maximum size. It is immutable: push returns a new value,
-// and transfers keep theirs.
+// journal is a size-limited log of recent changes, used for IXFR. It is immutable: push returns
+// a new journal, so transfers in progress are unaffected.
 type journal struct {
 	entries []entry
-	oldest  uint64 // IXFR is possible from this serial on
+	oldest  uint64 // oldest serial from which IXFR is possible
 	bytes   int
 }
 
 // push appends an entry and drops the oldest ones if the journal is too large.
-func (j journal) push(e entry, most int) journal { // beyond the length of all other slices
-	j.entries = append(j.entries, e) // beyond what any reader's slice has
+func (j journal) push(e entry, most int) journal {
+	j.entries = append(j.entries, e) // safe: writes past the end of every reader's slice
 	j.bytes += e.bytes()
 	drop := 0
 	for drop < len(j.entries) && j.bytes > most {
@@ -46,8 +46,8 @@ func (j journal) push(e entry, most int) journal { // beyond the length of all o
 	return j
 }
 
-// since returns the combined changes after a serial. Ok is false if the journal does not go
-// back so far.
+// since returns the net changes after serial. It reports false if the journal does not reach
+// back that far.
 func (j journal) since(serial uint64) (removed, added []change, ok bool) {
 	if serial < j.oldest {
 		return nil, nil, false
@@ -57,7 +57,7 @@ func (j journal) since(serial uint64) (removed, added []change, ok bool) {
 		rec  record
 	}
 	sum := map[id]int{}
-	var order []id // for the same order each time
+	var order []id // keeps the output deterministic
 	for i := range j.entries {
 		if j.entries[i].serial <= serial {
 			continue

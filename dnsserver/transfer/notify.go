@@ -14,11 +14,11 @@ import (
 	"consul.internal/dnsserver/zone"
 )
 
-// secondary is a secondary that is notified of changes.
+// secondary sends NOTIFY messages to one secondary DNS server.
 type secondary struct {
 	s       *Server
 	to      netip.AddrPort
-	from    netip.Addr // if invalid, the system chooses one
+	from    netip.Addr // source address; the zero value lets the system choose
 	key     *Key       // nil disables signatures
 	domain  string
 	pending chan struct{}
@@ -38,7 +38,7 @@ func newSecondary(s *Server, to netip.AddrPort, cfg *Config, opt zone.Options) *
 	}
 }
 
-// trigger requests a NOTIFY message for the latest version. It never waits.
+// trigger schedules a NOTIFY message for the latest version. It never blocks.
 func (t *secondary) trigger() {
 	select {
 	case t.pending <- struct{}{}:
@@ -46,8 +46,7 @@ func (t *secondary) trigger() {
 	}
 }
 
-// run sends NOTIFY messages until ctx is done. It repeats each of them until the secondary
-// replies.
+// run sends NOTIFY messages until ctx is done, retrying with backoff until the secondary replies.
 func (t *secondary) run(ctx context.Context) {
 	pause, failing := t.s.limits.notifyMin, false
 	for {

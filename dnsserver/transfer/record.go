@@ -7,8 +7,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// kind is the kind of name that a record belongs to. It determines the additional names of the
-// record.
+// kind classifies a record's owner name. It determines the alternative names under which the
+// record is also published.
 type kind byte
 
 const (
@@ -18,8 +18,8 @@ const (
 	kindAddr    kind = 'a' // name that encodes an address, the target of SRV records
 )
 
-// record is an uncompressed record in wire format with the shortest of its names. As a string
-// it takes far less memory than a dns.RR and is comparable.
+// record is an uncompressed wire-format record, stored under its shortest owner name. A string
+// takes far less memory than a dns.RR and is comparable.
 type record string
 
 func pack(rr dns.RR) (record, bool) {
@@ -37,14 +37,14 @@ func (r record) unpack() dns.RR {
 	return rr
 }
 
-// recordSet has the sorted records of one name. It is immutable.
+// recordSet holds the sorted records for one name. It is immutable.
 type recordSet struct {
 	records []record
-	targets []record // sorted records of kindAddr, which several sets visible share
+	targets []record // sorted kindAddr records, which may be shared with other sets
 	refs    int      // for kindAddr: number of sets that share the record
 }
 
-// difference compares two sorted lists.
+// difference returns the records only in old and those only in next. Both must be sorted.
 func difference(old, next []record) (removed, added []record) {
 	for len(old) > 0 || len(next) > 0 {
 		switch {
@@ -59,11 +59,11 @@ func difference(old, next []record) (removed, added []record) {
 	return removed, added
 }
 
-// names generates the names of a record: the short one, one with the datacenter, and for SRV
-// records also those in the form of RFC 2782.
+// names generates a record's owner names: the short form, the datacenter-qualified form and, for
+// SRV records, the RFC 2782 forms.
 type names struct {
-	domain     string // canonical
-	datacenter string // folded; "" if names with it would have another meaning
+	domain     string // lower case and fully qualified
+	datacenter string // case-folded; "" if it cannot appear unambiguously in a DNS name
 }
 
 func (n *names) each(k kind, r record, yield func(dns.RR) bool) bool {
@@ -112,7 +112,7 @@ func (n *names) withDatacenter(rr dns.RR, owner string, k kind, yield func(dns.R
 	return yield(under(rr, what+"."+label+"."+n.datacenter+"."+n.domain))
 }
 
-// under returns a copy of a record with another name.
+// under returns a copy of rr with the given owner name.
 func under(rr dns.RR, owner string) dns.RR {
 	c := dns.Copy(rr)
 	c.Header().Name = owner

@@ -23,8 +23,9 @@ func newRights(filter view.Filter, err error) *rights {
 
 var errRightsChanged = errors.New("the zone transfer was stopped, because the rights of the agent's DNS token have changed; the secondary must request it again")
 
-// SetRights sets the rights of a guarded Server. After an error, no transfers are allowed.
-// Transfers in progress are aborted, because they may have names that are no longer visible.
+// SetRights sets which names secondaries may see when Deps.Guarded is set. A non-nil err
+// disallows all transfers. A change of rights aborts transfers in progress, because they may
+// include names that are no longer visible.
 func (s *Server) SetRights(filter view.Filter, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,8 +45,8 @@ func (s *Server) SetRights(filter view.Filter, err error) {
 	}
 }
 
-// context returns a context that is canceled with ctx and when the rights change, before
-// SetRights returns.
+// context returns a context that is canceled when ctx is done or the rights change. In the
+// latter case, it is canceled before SetRights returns.
 func (r *rights) context(ctx context.Context) (context.Context, func()) {
 	held, cancel := context.WithCancelCause(r.ctx)
 	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })

@@ -46,8 +46,8 @@ func (s *Server) On() bool {
 	return cfg.On()
 }
 
-// Serve answers a query for which IsTransfer is true over TCP. After an error the connection
-// must be closed.
+// Serve answers an AXFR or IXFR query received over TCP. If it returns an error, the caller
+// must close the connection.
 func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.Addr) error {
 	ctx, cancel := context.WithTimeout(ctx, s.limits.total)
 	defer cancel()
@@ -103,8 +103,8 @@ func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.
 	return err
 }
 
-// ServeUDP answers a query for which IsTransfer is true over UDP. The reply has only the SOA
-// record; a secondary with an older serial repeats the query over TCP (RFC 1995, section 2).
+// ServeUDP answers a transfer query received over UDP. The reply contains only the SOA record;
+// a secondary with an older serial retries over TCP (RFC 1995, section 2).
 func (s *Server) ServeUDP(ctx context.Context, m *dns.Msg, signer *Signer, from netip.Addr) *dns.Msg {
 	r := new(dns.Msg)
 	r.SetReply(m)
@@ -132,11 +132,11 @@ func (s *Server) ServeUDP(ctx context.Context, m *dns.Msg, signer *Signer, from 
 // send writes the transfer, and reports whether it was incremental.
 func (v *version) send(out *stream) (incremental bool, err error) {
 	old, asked := serialOf(out.query)
-	if asked && int32(v.soa.Serial-old) <= 0 { // RFC 1982: the secondary is up to date, or ahead because of another server
+	if asked && int32(v.soa.Serial-old) <= 0 { // RFC 1982: the secondary is up to date, or got a newer serial from another server
 		return true, errors.Join(out.add(v.soa), out.flush())
 	}
 	if asked {
-		// Restore the upper half of the index, which the serial does not have.
+		// Reconstruct the 64-bit index from the secondary's 32-bit serial.
 		removed, added, ok := v.journal.since(v.serial - uint64(v.soa.Serial-old))
 		if ok && len(removed)+len(added) < v.records {
 			return true, v.sendChanges(out, old, removed, added)
@@ -194,7 +194,7 @@ func (v *version) sendChanges(out *stream, old uint32, removed, added []change) 
 	return out.flush()
 }
 
-// put sends a record with each of its names.
+// put sends r once under each of its owner names.
 func (v *version) put(out *stream, k kind, r record) (err error) {
 	v.names.each(k, r, func(rr dns.RR) bool {
 		err = out.add(rr)
@@ -262,7 +262,7 @@ func (s *stream) write(m *dns.Msg) error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(s.limit)); err != nil {
 		return err
 	}
-	if s.ctx.Err() != nil { // SetWriteDeadline may have replaced the deadline of a canceled ctx
+	if s.ctx.Err() != nil { // SetWriteDeadline may have overwritten the deadline set on cancellation
 		return context.Cause(s.ctx)
 	}
 	_, err = s.conn.Write(append(out, body...))

@@ -17,26 +17,25 @@ import (
 	"consul.internal/view"
 )
 
-// Deps has the dependencies of a Server. The caller owns them.
+// Deps holds the dependencies of a Server. The caller retains ownership of them.
 type Deps struct {
 	Logger *zap.Logger
-	// Snapshot returns the whole state as changes.
+	// Snapshot returns the entire catalog as a list of changes.
 	Snapshot func() []catalog.Change
-	// Ready waits until the state is complete.
+	// Ready blocks until the catalog is fully loaded.
 	Ready func(context.Context) error
-	// Index returns the index of the last batch that DNS answers are made from. It must have
-	// been updated before Apply is called with the batch, and the state must already have the
-	// batch then.
+	// Index returns the index of the latest batch visible in DNS answers. Both Index and Snapshot
+	// must reflect a batch before it is passed to Apply.
 	Index func() uint64
-	// Guarded enables access control: no transfer is allowed before SetRights is called, and
-	// then only names that are visible.
+	// Guarded enables access control. Transfers are not allowed until SetRights is called, and then
+	// include only the names that the rights allow.
 	Guarded bool
-	// Dial connects to a secondary over UDP, from the given address if that is valid. Optional;
-	// the default is the network.
+	// Dial connects to a secondary over UDP, binding the source address if it is valid. If nil, a
+	// net.Dialer is used.
 	Dial func(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
 }
 
-// Counts has the counters of a Server since its start.
+// Counts is a snapshot of a Server's cumulative counters.
 type Counts struct {
 	Full, Incremental      uint64 // completed transfers
 	Refused                uint64 // queries without permission or with an invalid signature
@@ -48,7 +47,7 @@ type Counts struct {
 type Server struct {
 	deps   Deps
 	limits limits
-	slots  chan struct{} // one element for each transfer in progress
+	slots  chan struct{} // semaphore limiting concurrent transfers
 	wake   chan struct{} // signals that the inbox is not empty
 	count  struct{ full, incremental, refused, broken, told, untold atomic.Uint64 }
 	log    logLimiter
@@ -58,19 +57,19 @@ type Server struct {
 
 	configuring sync.Mutex // held by Configure and Close
 
-	cfg atomic.Pointer[Config] // lookups for each query on the slow path
+	cfg atomic.Pointer[Config] // atomic because every slow-path query reads it
 
 	mu          sync.Mutex // guards the fields below
 	run         *run       // nil if transfers are disabled
 	inbox       inbox
 	rights      *rights
 	version     *version
-	newVersion  chan struct{} // closed by the next version
+	newVersion  chan struct{} // closed and replaced when a version is published
 	secondaries []*secondary
 	closed      bool
 }
 
-// run has the goroutines for one configuration.
+// run tracks the goroutines started for one configuration.
 type run struct {
 	opt    zone.Options
 	cancel context.CancelFunc
@@ -96,8 +95,8 @@ func New(deps Deps) (*Server, error) {
 	return s, nil
 }
 
-// Configure sets or replaces the configuration and the options of the zone. After an error
-// nothing has changed.
+// Configure sets or replaces the transfer configuration and zone options. On error, the previous
+// settings stay in effect.
 func (s *Server) Configure(cfg Config, opt zone.Options) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -139,7 +138,7 @@ func (s *Server) running() bool {
 	return s.run != nil
 }
 
-// stop ends the goroutines of the current configuration. The caller holds s.change.
+// stop shuts down the current configuration's goroutines. The caller holds s.configuring.
 func (s *Server) stop() {
 	s.mu.Lock()
 	r := s.run
@@ -149,12 +148,13 @@ func (s *Server) stop() {
 		r.cancel()
 		r.wg.Wait()
 	}
-	s.mu.Lock() // the goroutine may have published a version before it ended
+	s.mu.Lock() // the follower may have published a version before exiting
 	s.version = nil
 	s.mu.Unlock()
 }
 
-// Close stops all goroutines. Transfers in progress end with their connections.
+// Close stops the background goroutines. Transfers in progress continue until their connections
+// are closed.
 func (s *Server) Close() error {
 	s.configuring.Lock()
 	defer s.configuring.Unlock()
@@ -166,7 +166,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// Counts returns the counters.
+// Counts returns a snapshot of the transfer and NOTIFY counters.
 func (s *Server) Counts() Counts {
 	c := &s.count
 	return Counts{c.full.Load(), c.incremental.Load(), c.refused.Load(), c.broken.Load(), c.told.Load(), c.untold.Load()}
@@ -181,7 +181,7 @@ func sameRules(a, b zone.Options) bool {
 		a.OnlyPassing == b.OnlyPassing && maps.Equal(a.ServiceTTL, b.ServiceTTL)
 }
 
-// logLimiter allows one log line per interval and counts the others.
+// logLimiter allows one log line per interval and counts the lines it suppresses.
 type logLimiter struct {
 	mu     sync.Mutex
 	last   time.Time

@@ -6,12 +6,11 @@ import (
 	"maps"
 )
 
-// shards is the number of parts of a table. A change copies one part, which has 200 of 200,000
-// names.
+// shards is the number of shards in a table. A change copies one shard, which is about 200
+// names in a zone of 200,000.
 const shards = 1024
 
-// table has the record sets by name. Snapshots are cheap: a part is copied before its first
-// change after a snapshot.
+// table maps names to record sets. Its shards are copied on write, which makes snapshots cheap.
 type table struct {
 	seed  maphash.Seed
 	parts [shards]map[string]*recordSet

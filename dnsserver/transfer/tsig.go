@@ -20,12 +20,12 @@ type Signer struct {
 	mac   string // MAC of the query or the previous message
 	later bool   // the first message has been signed
 	code  uint16 // TSIG error of the query; 0 means none
-	at    uint64 // time of the query's signature by the client's clock, in seconds since 1970
-	fudge uint16 // from the query
+	at    uint64 // when the client signed the query, in Unix seconds by its own clock
+	fudge uint16 // clock skew that the query allows, in seconds
 }
 
-// verify verifies the signature of a query, if it has one. If it is invalid, the Signer adds
-// the TSIG error to the reply (RFC 8945, section 5.2), and err is the reason.
+// verify checks the query's TSIG signature, if any. On failure it returns the reason along with
+// a Signer that adds the TSIG error to the reply (RFC 8945, section 5.2).
 func (c *Config) verify(m *dns.Msg, wire []byte) (*Signer, error) {
 	sig := m.IsTsig()
 	if sig == nil {
@@ -61,13 +61,13 @@ func (s *Signer) Pack(m *dns.Msg) ([]byte, error) {
 	}
 	m.SetTsig(dns.CanonicalName(s.key.Name), s.key.algorithm(), fudge, time.Now().Unix())
 	sig := m.IsTsig()
-	if s.code != 0 { // the client's time; otherwise the client would report a clock error
+	if s.code != 0 { // echo the client's time, or it would report a clock error instead
 		sig.Error, sig.TimeSigned, sig.Fudge = s.code, s.at, s.fudge
 	}
 	switch s.code {
 	case dns.RcodeBadKey, dns.RcodeBadSig:
 		return packUnsigned(m, sig)
-	case dns.RcodeBadTime: // with the server's time (RFC 8945, section 5.2.3)
+	case dns.RcodeBadTime: // include the server's time (RFC 8945, section 5.2.3)
 		sig.OtherLen, sig.OtherData = 6, fmt.Sprintf("%012x", time.Now().Unix())
 	}
 	out, mac, err := dns.TsigGenerate(m, s.key.Secret, s.mac, s.later)
@@ -78,8 +78,8 @@ func (s *Signer) Pack(m *dns.Msg) ([]byte, error) {
 	return out, nil
 }
 
-// packUnsigned encodes a reply that ends with a TSIG record without a signature. The library's
-// TsigGenerate would leave out its time.
+// packUnsigned encodes a reply whose TSIG record has no MAC. It avoids dns.TsigGenerate, which
+// would omit the record's timestamp.
 func packUnsigned(m *dns.Msg, sig *dns.TSIG) ([]byte, error) {
 	m.Extra = m.Extra[:len(m.Extra)-1]
 	out, err := m.Pack()
@@ -95,9 +95,9 @@ func packUnsigned(m *dns.Msg, sig *dns.TSIG) ([]byte, error) {
 	return append(out, record[:n]...), nil
 }
 
-// Verify verifies the signature of any query, because secondaries also sign the queries before
-// a transfer. Signer is nil if the query is not signed or no keys are configured. If bad is
-// true, the reply must be NOTAUTH.
+// Verify checks the TSIG signature on a query of any type, since secondaries also sign the
+// queries that precede a transfer. It returns a nil signer if the query is unsigned or no keys
+// are configured. If bad is true, the reply must be NOTAUTH.
 func (s *Server) Verify(m *dns.Msg, wire []byte, from netip.Addr) (signer *Signer, bad bool) {
 	cfg := s.config()
 	if m.IsTsig() == nil || len(cfg.Keys) == 0 {

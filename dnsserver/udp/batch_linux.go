@@ -28,13 +28,13 @@ type Batch struct {
 	receiving, sending func(fd uintptr) bool
 }
 
-// message is a struct mmsghdr.
+// message mirrors the kernel's struct mmsghdr.
 type message struct {
 	hdr unix.Msghdr
 	n   uint32
 }
 
-// NewBatch returns a Batch for a socket.
+// NewBatch allocates the buffers for batched reads and writes on s.
 func NewBatch(s *Socket) *Batch {
 	b := &Batch{s: s}
 	b.receiving, b.sending = b.receive, b.send
@@ -54,8 +54,8 @@ func NewBatch(s *Socket) *Batch {
 	return b
 }
 
-// Read replaces the content of the batch by the datagrams that have arrived. If there are none
-// it waits, and waited is true.
+// Read refills the batch with pending datagrams, blocking until there is at least one. It
+// reports whether it had to wait.
 func (b *Batch) Read() (waited bool, err error) {
 	b.n, b.ready, b.errno, b.waited = 0, 0, 0, false
 	for i := range BatchSize {
@@ -77,8 +77,8 @@ func (b *Batch) Read() (waited bool, err error) {
 	return b.waited, err
 }
 
-// receive reads the available datagrams. Done is false if there are none. The raw system call
-// is possible because it never blocks.
+// receive reads the pending datagrams and reports false if there are none. RawSyscall6 is safe
+// here because the call never blocks.
 func (b *Batch) receive(fd uintptr) (done bool) {
 	for {
 		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&b.in[0])), BatchSize, unix.MSG_DONTWAIT, 0, 0)
@@ -100,19 +100,19 @@ func (b *Batch) receive(fd uintptr) (done bool) {
 // Len returns the number of datagrams.
 func (b *Batch) Len() int { return b.n }
 
-// Query returns a datagram, cut to the size of the buffer.
+// Query returns the i'th datagram, truncated to Buffer bytes.
 func (b *Batch) Query(i int) []byte { return b.bufs[i][:min(b.in[i].n, Buffer)] }
 
-// Buffer returns the buffer of a datagram, which is also for its reply.
+// Buffer returns the i'th datagram's whole buffer, into which the caller writes the reply.
 func (b *Batch) Buffer(i int) []byte { return b.bufs[i] }
 
-// From returns the sender of a datagram.
+// From returns the sender of the i'th datagram.
 func (b *Batch) From(i int) netip.AddrPort { return b.peers[i].addr() }
 
 // LocalAddr returns the address that a datagram was sent to, for Socket.Write.
 func (b *Batch) LocalAddr(i int) LocalAddr { return b.peers[i].local }
 
-// Reply adds a reply with the first n bytes of a datagram's buffer.
+// Reply queues the first n bytes of Buffer(i) as the reply to the i'th datagram.
 func (b *Batch) Reply(i, n int) {
 	out := &b.out[b.ready].hdr
 	b.iovs[i].SetLen(n)
@@ -133,7 +133,7 @@ func (b *Batch) Flush() {
 	b.ready = 0
 }
 
-// send sends the remaining replies. Done is false if the socket's send buffer is full.
+// send transmits the remaining replies. It reports false if the socket's send buffer is full.
 func (b *Batch) send(fd uintptr) (done bool) {
 	for b.sent < b.ready {
 		n, _, errno := syscall.RawSyscall6(unix.SYS_SENDMMSG, fd, uintptr(unsafe.Pointer(&b.out[b.sent])), uintptr(b.ready-b.sent), unix.MSG_DONTWAIT, 0, 0)

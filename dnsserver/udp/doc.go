@@ -1,12 +1,12 @@
-// Package udp has UDP sockets that read and send datagrams in batches and reply from the
+// Package udp provides UDP sockets that read and send datagrams in batches and reply from the
 // address that a query was sent to.
 //
-// On Linux a Socket can be outside the runtime's network poller. The poller wakes an idle
-// thread for each datagram, even while another thread is already reading the socket, which was
-// a quarter of the cost of a DNS answer. It also checks for datagrams only when a CPU is idle,
-// or every ten milliseconds. A Socket outside the poller blocks its thread in the kernel when
-// there is nothing to read. Until the scheduler notices, this CPU is not available to other
-// goroutines, so there must be more CPUs than such sockets.
+// On Linux, a Socket can bypass the runtime's network poller. The poller wakes an idle thread for
+// each datagram, even while another thread is already reading the socket, which accounts for a
+// quarter of the cost of a DNS answer. It also checks for datagrams only when a CPU is idle, or
+// every ten milliseconds. An unpolled Socket instead blocks its thread in the kernel when there
+// is nothing to read. That CPU is unavailable to other goroutines until the scheduler notices,
+// so there must be more CPUs than unpolled sockets.
 package udp
 
 const (

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Socket is a UDP socket. Only one goroutine at a time may use a Batch of it; the other methods
-// are safe for concurrent use.
+// Socket is a UDP socket. Its methods are safe for concurrent use, but only one goroutine at a
+// time may access it through a Batch.
 type Socket struct {
-	// Set if the socket is in the runtime's network poller.
+	// c and raw are set only if the socket uses the runtime's network poller.
 	c   *net.UDPConn
 	raw syscall.RawConn
 
@@ -32,16 +32,16 @@ type Socket struct {
 	fdMu     sync.RWMutex // read-locked while the descriptors are in use
 	closed   atomic.Bool
 	base     time.Time
-	deadline atomic.Int64 // for reading, in nanoseconds after base; 0 means none
+	deadline atomic.Int64 // read deadline in nanoseconds since base; 0 means none
 
-	// For the goroutine that waits to read or send.
+	// Scratch arguments for ppoll, used only by the goroutine running the Batch.
 	fds     [2]unix.PollFd
 	timeout unix.Timespec
 }
 
-// NewSocket returns a Socket for a bound connection and takes ownership of c, even after an
-// error. If unpolled is true, the socket is outside the runtime's network poller. There must be
-// fewer such sockets than CPUs (GOMAXPROCS), as each can block one for a short time.
+// NewSocket wraps a bound connection and takes ownership of it, even on error. If unpolled is
+// true, the socket bypasses the runtime's network poller. There must be fewer unpolled sockets
+// than CPUs (GOMAXPROCS), since each can briefly tie up a CPU.
 func NewSocket(c *net.UDPConn, unpolled bool) (*Socket, error) {
 	s := &Socket{fd: -1, wake: -1, base: time.Now()}
 	raw, err := c.SyscallConn()
@@ -57,9 +57,9 @@ func NewSocket(c *net.UDPConn, unpolled bool) (*Socket, error) {
 		s.c, s.raw = c, raw
 		return s, nil
 	}
-	_ = c.Close() // closes only the descriptor in the poller
+	_ = c.Close() // the duplicated descriptor stays open
 	if err != nil {
-		_ = s.release() // err is returned instead
+		_ = s.release() // the setup error takes precedence
 		return nil, fmt.Errorf("could not set the options of a UDP socket for DNS: %w", err)
 	}
 	return s, nil
@@ -81,12 +81,12 @@ func (s *Socket) setup(fd int, unpolled bool) (err error) {
 		return err
 	}
 	s.v6 = family == unix.AF_INET6
-	// Without the option, replies to a wildcard socket could have another source address than
-	// the query's destination, and clients would ignore them.
+	// Without PKTINFO, a wildcard socket might reply from a different address than the query was
+	// sent to, and the client would ignore the reply.
 	switch {
 	case !s.wildcard:
 		return nil
-	case s.v6: // also for IPv4 if the socket accepts both
+	case s.v6: // also covers IPv4 on a dual-stack socket
 		return unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1)
 	default:
 		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_PKTINFO, 1)
@@ -166,12 +166,12 @@ func (s *Socket) Write(reply []byte, from *LocalAddr, to netip.AddrPort) error {
 	for {
 		_, err := unix.SendmsgN(s.fd, reply, from.control[:from.n], name, unix.MSG_DONTWAIT)
 		if !errors.Is(err, unix.EINTR) {
-			return err // also if the send buffer is full: the client retries
+			return err // includes a full send buffer; the client will retry
 		}
 	}
 }
 
-// read calls receive until it is done or the socket is closed.
+// read calls receive until it returns true, the deadline passes, or the socket is closed.
 func (s *Socket) read(receive func(fd uintptr) bool) error {
 	if s.raw != nil {
 		return s.raw.Read(receive)
@@ -217,7 +217,8 @@ func (s *Socket) wait() error {
 // buffer fills and new queries are lost.
 const sendTimeout = 10 * time.Millisecond
 
-// write calls send until it is done or takes too long.
+// write calls send until it returns true. An unpolled socket gives up if the send buffer stays
+// full for sendTimeout.
 func (s *Socket) write(send func(fd uintptr) bool) {
 	if s.raw != nil {
 		_ = s.raw.Write(send) // errors are ignored: the clients retry
@@ -245,7 +246,7 @@ type LocalAddr struct {
 	n       uint8
 }
 
-// received reads the length of the control message from a received header.
+// received validates the control message received with h and prepares it for use in the reply.
 func (o *LocalAddr) received(h *unix.Msghdr) {
 	o.n = 0
 	const index4, index6 = unix.SizeofCmsghdr, unix.SizeofCmsghdr + 16 // offsets of the interface index
@@ -265,7 +266,7 @@ func (o *LocalAddr) received(h *unix.Msghdr) {
 	}
 }
 
-// peer has the addresses of a datagram.
+// peer holds a datagram's source and destination addresses.
 type peer struct {
 	name  unix.RawSockaddrInet6
 	local LocalAddr

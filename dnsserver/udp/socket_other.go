@@ -7,7 +7,7 @@ import (
 	"net/netip"
 )
 
-// Socket is a UDP socket.
+// Socket is the portable fallback implementation, a thin wrapper around net.UDPConn.
 type Socket struct{ *net.UDPConn }
 
 // LocalAddr is empty: the system chooses the source address of replies.
@@ -16,7 +16,7 @@ type LocalAddr struct{}
 // NewSocket returns a Socket for a bound connection.
 func NewSocket(c *net.UDPConn, _ bool) (*Socket, error) { return &Socket{c}, nil }
 
-// Write sends a reply.
+// Write sends reply to the given address. The local address is ignored on this platform.
 func (s *Socket) Write(reply []byte, _ *LocalAddr, to netip.AddrPort) error {
 	_, err := s.WriteToUDPAddrPort(reply, to)
 	return err
@@ -32,7 +32,7 @@ type Batch struct {
 	out  int // length of the reply; 0 means none
 }
 
-// NewBatch returns a Batch for a socket.
+// NewBatch returns a Batch that reads from s.
 func NewBatch(s *Socket) *Batch { return &Batch{s: s} }
 
 // Read waits for a datagram.
@@ -51,13 +51,13 @@ func (b *Batch) Len() int { return b.some }
 // Query returns the datagram.
 func (b *Batch) Query(int) []byte { return b.buf[:b.n] }
 
-// Buffer returns the buffer of the datagram, which is also for its reply.
+// Buffer returns the datagram's whole buffer, into which the caller writes the reply.
 func (b *Batch) Buffer(int) []byte { return b.buf[:] }
 
 // From returns the sender of the datagram.
 func (b *Batch) From(int) netip.AddrPort { return b.from }
 
-// LocalAddr returns an empty value.
+// LocalAddr returns the zero LocalAddr, since destinations are not tracked on this platform.
 func (b *Batch) LocalAddr(int) LocalAddr { return LocalAddr{} }
 
 // Reply sets the reply to the first n bytes of the buffer.

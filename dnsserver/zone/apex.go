@@ -43,8 +43,7 @@ func (q *query) soa(zone string) (dns.RR, error) {
 func (q *query) apex() Reply {
 	switch q.qtype {
 	case dns.TypeSOA:
-		// The alternative domain is another name of the same zone: its SOA record is that of
-		// the primary domain.
+		// The alternative domain is an alias for the same zone, so it uses the primary domain's SOA.
 		soa, err := q.soa(q.z.primary.name)
 		if err != nil {
 			return Reply{Rcode: dns.RcodeServerFailure, Err: err}
@@ -101,7 +100,7 @@ func (q *query) nameservers() (ns, glue []dns.RR, err error) {
 			break
 		}
 	}
-	if len(ns) > 0 || len(servers) == 0 { // without servers the agent may lack the right to see them, but the zone exists
+	if len(ns) > 0 || len(servers) == 0 { // ACLs may hide every server; the zone still exists
 		return ns, glue, nil
 	}
 	target := labelNS + "." + q.name.Zone

@@ -9,14 +9,14 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Chaos has the answers to queries of class CHAOS about the server itself (RFC 4892). Queries
-// for empty fields are refused.
+// Chaos configures the answers to CHAOS-class queries about the server itself (RFC 4892). If a
+// field is empty, the corresponding query is refused.
 type Chaos struct {
 	Version  string `hcl:"version_bind" doc:"answer to version.bind in class CH; refused if empty"`
 	Hostname string `hcl:"hostname_bind" doc:"answer to hostname.bind and id.server in class CH; refused if empty"`
 }
 
-// Validate returns an error if a text does not fit into a TXT record.
+// Validate returns an error unless both fields are printable ASCII and fit in a TXT string.
 func (c *Chaos) Validate() error {
 	for _, text := range []string{c.Version, c.Hostname} {
 		if len(text) > maxString || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
@@ -26,7 +26,7 @@ func (c *Chaos) Validate() error {
 	return nil
 }
 
-// Answer answers a query of any class but IN.
+// Answer replies to a query whose class is not IN, refusing all but the configured CHAOS names.
 func (c *Chaos) Answer(q dns.Question) Reply {
 	text := ""
 	if q.Qclass == dns.ClassCHAOS {

@@ -15,12 +15,12 @@ import (
 
 // Labels that select several datacenters. A datacenter with such a name takes precedence.
 const (
-	labelAny = "any" // the agent's own if it has healthy instances, else the nearest one that has some
+	labelAny = "any" // the nearest datacenter with healthy instances, starting with the local one
 	labelAll = "all"
 )
 
-// datacenters returns the datacenters that a name selects: the agent's own, then the others by
-// distance. It reports false if the name is for a single datacenter.
+// datacenters expands "any" or "all" to the local datacenter followed by the remote ones, nearest
+// first. It reports false if the query names a single datacenter.
 func (q *query) datacenters() ([]string, bool) {
 	dc := q.name.Datacenter
 	if dc != labelAny && dc != labelAll || q.z.opt.Datacenters == nil || catalog.EqualFold(dc, q.z.opt.Datacenter) {
@@ -39,15 +39,15 @@ type lookupResult struct {
 	datacenter string
 	redirected bool // another datacenter redirected to this one
 	rules      *view.Rules
-	subset     string              // answerFrom the instances
-	instances  []*catalog.Instance // healthy
+	subset     string              // subset that the instances were selected from
+	instances  []*catalog.Instance // healthy instances only
 	state      view.State          // only Stale is set
 	err        error
 	panicked   any // panic value, if lookupSafely recovered one
 }
 
-// lookupSafely is lookup for new goroutines, where the recover of the query's goroutine does
-// not apply. The caller panics with lookupResult.bug instead.
+// lookupSafely is like lookup but captures a panic in lookupResult.panicked. It is for worker
+// goroutines; the caller re-panics on the query's goroutine, which has a recover handler.
 func lookupSafely(ctx context.Context, q *query, dc, service, subset string) (f lookupResult) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -127,7 +127,7 @@ func (q *query) merge(replies []Reply) Reply {
 	seen := map[string]bool{}
 	for _, r := range plain {
 		for _, rr := range r.Answer {
-			if text := rr.String(); !seen[text] && len(out.Answer) <= maxAnswers { // one more than fits into any message
+			if text := rr.String(); !seen[text] && len(out.Answer) <= maxAnswers { // allow one extra record so that Fit reports truncation
 				seen[text] = true
 				out.Answer = append(out.Answer, rr)
 			}

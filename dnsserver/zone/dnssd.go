@@ -13,7 +13,7 @@ import (
 	"consul.internal/view"
 )
 
-// Labels of DNS-SD (RFC 6763).
+// DNS-SD labels (RFC 6763).
 const (
 	labelUDP      = "_udp"
 	labelDNSSD    = "_dns-sd"
@@ -49,8 +49,8 @@ func (n *Name) parseBrowse(labels []string) bool {
 	return true
 }
 
-// browse answers queries for the list of service types, and for the domains to browse, which is
-// always this one.
+// browse answers DNS-SD queries that enumerate service types or browsing domains. The only
+// browsing domain is the zone itself.
 func (q *query) browse() Reply {
 	if q.qtype != dns.TypePTR && q.qtype != dns.TypeANY {
 		return q.nodata()
@@ -74,7 +74,7 @@ func (q *query) browse() Reply {
 	ttl := q.z.ttls.of("") // default for all services
 	for _, name := range names {
 		label := "_" + name
-		if len(r.Answer) > maxAnswers { // one more than fits into any message
+		if len(r.Answer) > maxAnswers { // allow one extra record so that Fit reports truncation
 			break
 		}
 		if len(label) <= maxLabel && catalog.ValidDNSLabel(name) && seen.add(catalog.Fold(name)) {
@@ -160,7 +160,8 @@ func (q *query) instance() Reply {
 	return q.nodata()
 }
 
-// browsedService returns the service of a DNS-SD name. If ok is false, the reply is the error.
+// browsedService looks up the service in a DNS-SD name. On failure it returns an error reply
+// and false.
 func (q *query) browsedService() (*view.Service, Reply, bool) {
 	svc, st, err := q.z.src.Service(q.ctx, q.name.Datacenter, q.name.Label)
 	if err != nil {

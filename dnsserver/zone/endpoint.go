@@ -17,8 +17,8 @@ const (
 	anyFamily = ipv4 | ipv6
 )
 
-// familyOf returns the address families for a query type. Ok is false for types other than A,
-// AAAA and ANY.
+// familyOf returns the address families for a query type. It reports false for types other than
+// A, AAAA and ANY.
 func familyOf(qtype uint16) (f family, ok bool) {
 	switch qtype {
 	case dns.TypeA:
@@ -38,8 +38,8 @@ func (f family) has(a netip.Addr) bool {
 	return f&ipv6 != 0
 }
 
-// endpoint is the address of an instance or a node: an IP address, a host name with the final
-// dot, or neither.
+// endpoint is the address of an instance or node: either an IP address or a fully qualified host
+// name. Both are empty if there is no usable address.
 type endpoint struct {
 	addr netip.Addr
 	host string
@@ -65,7 +65,7 @@ func tagged(get func(tag string) string, fam family, wan bool) (netip.Addr, bool
 	return netip.Addr{}, false
 }
 
-// wanHost returns the tagged WAN address if it is a host name, and else "".
+// wanHost returns addr, fully qualified, if wan is set and addr is a host name, and "" otherwise.
 func wanHost(addr string, wan bool) string {
 	if _, isIP := parseIP(addr); !wan || isIP {
 		return ""
@@ -73,7 +73,7 @@ func wanHost(addr string, wan bool) string {
 	return parseAddress(addr, anyFamily).host
 }
 
-// nodeEndpoint returns the address of a node.
+// nodeEndpoint returns a node's address in the given family, preferring its tagged addresses.
 func nodeEndpoint(n *catalog.Node, fam family, wan bool) endpoint {
 	if len(n.TaggedAddresses) > 0 {
 		if a, ok := tagged(func(t string) string { return n.TaggedAddresses[t] }, fam, wan); ok {

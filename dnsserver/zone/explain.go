@@ -43,7 +43,7 @@ func (k Kind) String() string {
 	return "nothing"
 }
 
-// Excluded returns why an instance is not among the candidates for an answer, or "" if it is.
+// Excluded returns the reason why instance i is ineligible for the answer, or "" if it is eligible.
 func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) string {
 	if r := svc.Rules; r != nil && name.Instance == "" && name.Kind != Mesh {
 		subset := r.DefaultSubset
@@ -80,8 +80,8 @@ func (z *Zone) records(ctx context.Context, name Name, qtype uint16, i *catalog.
 	return q.endpoints([]*catalog.Instance{i}, 0).Answer
 }
 
-// Verdict reports whether a reply has an instance, and explains why. Whole is the reply before
-// it was shortened.
+// Verdict reports whether the reply r includes instance i, and explains why. The whole argument
+// is the reply before truncation.
 func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16, svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
 	if why := z.Excluded(name, svc, i); why != "" {
 		return false, why
@@ -101,7 +101,7 @@ func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (inst
 	return res.Instances, catalog.Fold(res.Datacenter), nil
 }
 
-// CandidateVerdict is Verdict for an instance that is known to be a candidate.
+// CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.
 func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {

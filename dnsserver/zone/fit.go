@@ -11,8 +11,8 @@ import (
 // Room limits the size of a reply.
 type Room struct {
 	Size    int  // in bytes, without the OPT record
-	Answers int  // records in the answer section; aliases and one more record are always allowed
-	Plain   bool // count names without compression
+	Answers int  // maximum answer records; a CNAME chain plus one record is always allowed
+	Plain   bool // measure Size as if names were uncompressed
 }
 
 // Limits for the size of replies.
@@ -33,9 +33,8 @@ const (
 	maxSRV     = 1024
 )
 
-// RoomUDP returns the limits for a reply over UDP. Size is the UDP size from the query's OPT
-// record, or 0 without EDNS. Limit is the maximum number of answers in small messages, or 0 for
-// the default.
+// RoomUDP returns the limits for a UDP reply. The size argument is the query's EDNS UDP size, or
+// 0 without EDNS. The limit argument caps the answers in a 512-byte reply; 0 selects the default.
 func RoomUDP(size, limit int) Room {
 	r := Room{Size: min(max(size, PlainSize), maxUDP), Answers: maxAnswers, Plain: size == 0}
 	if r.Size == PlainSize {
@@ -55,10 +54,10 @@ func RoomTCP(qtype uint16) Room {
 	return Room{Size: maxTCP, Answers: maxAnswers}
 }
 
-// Fit removes whole records from m until it fits: first the authority section and TXT records
-// in the additional section, then answers with the addresses that belong to them. Cut says that
-// answers were removed. Empty says that only aliases are left, in which case the TC flag must
-// be set.
+// Fit removes whole records from m until it fits: first the authority section and additional
+// TXT records, then answers along with their addresses. The cut result reports whether answers
+// were removed. The empty result reports whether nothing but CNAMEs remains, in which case the
+// caller must set the TC flag.
 func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 	if room.Plain {
 		defer func(c bool) { m.Compress = c }(m.Compress)
@@ -81,7 +80,7 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 		return cut, false
 	}
 	extra = m.Extra
-	// Find the first number of answers that does not fit.
+	// Find the largest number of answers that fits.
 	n := sort.Search(len(all), func(k int) bool {
 		m.Answer, m.Extra = all[:k+1], addressesOf(all[:k+1], extra)
 		return m.Len() > room.Size
@@ -114,8 +113,8 @@ func CountAliases(answers []dns.RR) int {
 	return len(answers)
 }
 
-// dropText removes TXT records from the end of the additional section until the message fits.
-// It reports whether it does.
+// dropText removes TXT records from the end of the additional section until m fits in size
+// bytes, and reports whether it succeeded.
 func dropText(m *dns.Msg, size int) bool {
 	all, texts := m.Extra, 0
 	for _, rr := range all {
@@ -132,7 +131,7 @@ func dropText(m *dns.Msg, size int) bool {
 	return m.Len() <= size
 }
 
-// withTexts returns the records with only the first keep TXT records.
+// withTexts returns a copy of the records with the number of TXT records limited to keep.
 func withTexts(all []dns.RR, keep int) []dns.RR {
 	out := make([]dns.RR, 0, len(all))
 	for _, rr := range all {
@@ -147,8 +146,8 @@ func withTexts(all []dns.RR, keep int) []dns.RR {
 	return out
 }
 
-// addressesOf returns the records of extra that belong to the answers: those of their targets
-// and of the names that these are aliases of. It leaves out TXT records.
+// addressesOf returns the records in extra that resolve the answers' targets, following CNAMEs.
+// It omits TXT records.
 func addressesOf(answers, extra []dns.RR) []dns.RR {
 	if len(extra) == 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"consul.internal/view"
 )
 
-// Keywords of the service mesh.
+// Labels used in service mesh names.
 const (
 	labelConnect = "connect"
 	labelVirtual = "virtual"
@@ -20,12 +20,12 @@ const (
 	labelPeer    = "peer"
 )
 
-// parseMesh parses the labels on both sides of a keyword of the mesh. As in Consul, tags are
-// ignored, and so is a peer after connect.
+// parseMesh parses the labels before and after a mesh keyword. As in Consul, it ignores tags and
+// any peer name following "connect".
 func (n *Name) parseMesh(keyword string, what, where []string) {
 	if len(where) == 2 && where[1] == labelPeer {
 		if where = nil; keyword == labelVirtual {
-			n.Kind = Empty // there are no peers
+			n.Kind = Empty // cluster peering is not supported
 			return
 		}
 	}
@@ -40,7 +40,7 @@ func (n *Name) IsConnect() bool { return n.Mesh == labelConnect }
 // mesh answers queries for names of the service mesh.
 func (q *query) mesh() Reply {
 	if q.name.Mesh == labelIngress {
-		return q.missing() // there are no gateways
+		return q.missing() // ingress gateways are not supported
 	}
 	svc, st, err := q.z.src.Service(q.ctx, q.name.Datacenter, catalog.Endpoints.Of(q.name.Label))
 	if err != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
@@ -62,7 +62,7 @@ func (q *query) mesh() Reply {
 	return q.endpoints(instances, ttlOf(instances, q.z.ttls.of(q.name.Label)))
 }
 
-// virtual answers with the virtual address of a service, which may be nil, whatever its health.
+// virtual answers with a service's virtual IP address, regardless of health. svc may be nil.
 func (q *query) virtual(svc *view.Service) Reply {
 	if svc.Mesh() == nil || q.qtype != dns.TypeA && q.qtype != dns.TypeANY {
 		return q.nodata()

@@ -7,15 +7,15 @@ import (
 	"consul.internal/catalog"
 )
 
-// Service metadata that changes answers. Unlike new fields, metadata passes through all agents
-// and clients.
+// Service metadata keys that affect DNS answers. These are metadata rather than new fields so
+// that existing agents and clients pass them through.
 const (
 	metaTTL   = "dns-ttl"          // a duration such as 30s
 	metaLimit = "dns-answer-limit" // a number above 0
 )
 
-// ttlOf returns the shortest TTL that the metadata of the instances asks for, or otherwise if
-// there is none.
+// ttlOf returns the shortest dns-ttl in the instances' metadata, or the given default if no
+// instance sets one.
 func ttlOf(insts []*catalog.Instance, otherwise uint32) uint32 {
 	least, found := otherwise, false
 	for _, i := range insts {
@@ -34,8 +34,7 @@ func ttlOf(insts []*catalog.Instance, otherwise uint32) uint32 {
 	return least
 }
 
-// limitOf returns the smallest number of answers that the metadata of the instances allows, or
-// 0 for no limit.
+// limitOf returns the smallest dns-answer-limit in the instances' metadata, or 0 for no limit.
 func limitOf(insts []*catalog.Instance) int {
 	least := 0
 	for _, i := range insts {

@@ -12,7 +12,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// Kind is the kind of a name.
+// Kind classifies a query name by what it refers to.
 type Kind uint8
 
 // Kinds of names.
@@ -31,27 +31,27 @@ const (
 	Reverse // an address below in-addr.arpa or ip6.arpa
 )
 
-// Name is a parsed name.
+// Name is a query name broken into its components by Zone.Parse.
 type Name struct {
 	Kind       Kind
-	Domain     string // domain of the zone as in the query, with the final dot
-	Zone       string // the same, folded
-	Label      string // service, node or query; folded
-	Tag        string // answerFrom a service; folded
-	Datacenter string // folded; empty for the agent's own
+	Domain     string // the zone's domain as spelled in the query, fully qualified
+	Zone       string // Domain, case-folded
+	Label      string // service, node or prepared query name; case-folded
+	Tag        string // service tag to filter by; case-folded
+	Datacenter string // case-folded; empty means the local datacenter
 	Addr       netip.Addr
-	Owner      string // owner of the records: the name in the query, except for Addr
+	Owner      string // owner name for records: the query name, with its prefix case-folded for kind Addr
 	SRVOnly    bool   // short form of RFC 2782, which has SRV records only
 	Instance   string // DNS-SD name of the instance; folded
-	Port       uint16 // from queries for SVCB and HTTPS records; 0 means any
-	Scheme     string // protocol on that port; folded, without underscore
-	Keywords   bool   // all labels before the domain's are keywords
-	Arpa       bool   // below arpa, and not in a domain of the zone
-	Mesh       string // keyword of a name of kind Mesh
+	Port       uint16 // port given in an SVCB or HTTPS query name; 0 means any
+	Scheme     string // protocol given with Port; case-folded, without the underscore
+	Keywords   bool   // Label and Tag consist only of keywords
+	Arpa       bool   // under .arpa and outside the configured domains
+	Mesh       string // for kind Mesh: "connect", "virtual" or "ingress"
 }
 
-// Keywords. The rightmost one in a name separates the service, node or query from the
-// datacenter.
+// Reserved labels. The rightmost keyword in a name separates the service, node or query name
+// from the datacenter.
 const (
 	labelService = "service"
 	labelNode    = "node"
@@ -111,8 +111,7 @@ func (z *Zone) Parse(qname string) Name {
 	return n
 }
 
-// parseArpa parses a name below arpa. The names between arpa and the addresses are of kind
-// Empty.
+// parseArpa parses a name under .arpa. Partial addresses, such as 10.in-addr.arpa, have kind Empty.
 func (n *Name) parseArpa(folded []string) {
 	n.Kind, n.Zone, n.Arpa = Nothing, labelArpa+".", true
 	last := len(folded) - 2
@@ -233,7 +232,7 @@ func (n *Name) setService(what []string) {
 	case len(what) == 2 && rfc2782(what):
 		n.Label, n.Tag = what[0][1:], what[1][1:]
 		if n.Tag == "tcp" {
-			n.Tag = "" // all services have this protocol
+			n.Tag = "" // _tcp matches every service, so it is not a tag
 		}
 		if n.Label == "" {
 			n.Kind = Nothing
@@ -245,7 +244,7 @@ func (n *Name) setService(what []string) {
 	}
 }
 
-// protocol reports whether service names may exist below a label: _tcp, or a tag in its place.
+// protocol reports whether label can be the protocol part of an RFC 2782 name: _tcp or _<tag>.
 func protocol(label string) bool { return len(label) > 1 && label[0] == '_' }
 
 // rfc2782 reports whether two labels have the form _service._proto.
@@ -277,7 +276,7 @@ func parseHex(what []string) (netip.Addr, bool) {
 	return netip.AddrFromSlice(raw) // fails unless raw has 4 or 16 bytes
 }
 
-// reverse parses a complete name for a reverse lookup. The labels are folded.
+// reverse returns the address encoded in the case-folded labels of a full reverse-lookup name.
 func reverse(labels []string) (netip.Addr, bool) {
 	if len(labels) < 2 {
 		return netip.Addr{}, false
@@ -339,7 +338,7 @@ func unescape(label string) string {
 	return string(b)
 }
 
-// escape encodes a name in presentation format. It keeps the dots.
+// escape encodes a name in presentation format, leaving dots unescaped.
 func escape(name string) string {
 	plain := func(c byte) bool {
 		return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.'
@@ -365,8 +364,7 @@ func escape(name string) string {
 	return b.String()
 }
 
-// validName returns a name in presentation format, or "" if it is invalid or too long (RFC
-// 1035, section 2.3.4).
+// validName returns name unchanged, or "" if it is invalid or too long (RFC 1035, section 2.3.4).
 func validName(name string) string {
 	if _, ok := dns.IsDomainName(name); !ok || strings.HasPrefix(name, ".") || strings.Contains(name, "..") {
 		return ""

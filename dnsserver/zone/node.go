@@ -17,7 +17,7 @@ func (q *query) node() Reply {
 	q.note(st)
 	switch {
 	case n == nil && q.z.src.Below(q.ctx, q.name.Datacenter, q.name.Label):
-		return q.nodata() // such as rack7, if there is a node host.rack7
+		return q.nodata() // empty non-terminal, such as rack7 when host.rack7 exists
 	case n == nil:
 		return q.missing()
 	}
@@ -67,8 +67,8 @@ func (q *query) addr() Reply {
 // else with a service. The default TTL is 0, because addresses are reused.
 func (q *query) reverse() Reply {
 	a, st, err := q.z.src.Address(q.ctx, "", q.name.Addr)
-	// Most addresses are not in the catalog. If the agent may not read it, recursors still
-	// answer.
+	// Most addresses are not in the catalog, so treat missing read rights as a miss and let the
+	// recursors answer.
 	if err != nil && !errors.Is(err, view.ErrNoRights) {
 		return q.failed(err)
 	}

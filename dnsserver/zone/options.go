@@ -10,7 +10,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// SOA has the numbers of the zone's SOA record, in seconds.
+// SOA holds the timer values of the zone's SOA record, in seconds.
 type SOA struct {
 	Refresh uint32 `hcl:"refresh" doc:"seconds between checks for changes by secondaries"`
 	Retry   uint32 `hcl:"retry" doc:"seconds before a failed check is repeated"`
@@ -18,35 +18,35 @@ type SOA struct {
 	MinTTL  uint32 `hcl:"min_ttl" doc:"seconds for which resolvers may cache that a name does not exist"`
 }
 
-// Options configure a Zone. The caller has validated them.
+// Options configures a Zone. The caller is responsible for validating the values.
 type Options struct {
 	Settings
-	AllInstances bool // ignore the answer limits in the metadata of instances
-	Unbounded    bool // return more addresses and SRV records than fit into a message
-	// LocalTimeout limits the time for names of the agent's own datacenter; 0 means no limit.
+	AllInstances bool // ignore dns-answer-limit in service metadata
+	Unbounded    bool // do not cap address and SRV records at what fits in one message
+	// LocalTimeout bounds lookups in the local datacenter; 0 means no limit.
 	LocalTimeout time.Duration
-	// Datacenters lists all known datacenters, the nearest first. Optional; nil means the
-	// agent's own only.
+	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
+	// known.
 	Datacenters func() []string
-	// Services lists the services of the agent's datacenter. Stale says that the list may be
-	// outdated. Optional; nil disables browsing with DNS-SD.
+	// Services lists the local datacenter's services and reports whether the list may be outdated.
+	// If nil, DNS-SD browsing is disabled.
 	Services func(context.Context) (names []string, stale bool, err error)
-	// Near returns a function for the distance of nodes in the agent's datacenter, by folded
-	// name. Near instances come first in answers. Those with equal or unknown distance are in
-	// random order. Optional; if Near or the returned function is nil, the order is random.
+	// Near returns a function that maps a local node's case-folded name to its distance. Answers
+	// list the nearest instances first, in random order where distances are equal or unknown. If
+	// Near or the returned function is nil, the whole order is random.
 	Near func() func(node string) (distance float64, known bool)
-	// Execute executes prepared queries. Optional; nil disables them.
+	// Execute runs prepared queries. If nil, prepared queries are disabled.
 	Execute Execute
-	// Hides reports whether the ACLs hide a service. Its names of the mesh then fail, as in
-	// Consul. Optional.
+	// Hides reports whether ACLs hide a service, in which case queries for its mesh names fail, as
+	// in Consul. Optional.
 	Hides func(ctx context.Context, service string) bool
 }
 
-// Settings has the configured settings of a Zone. Fields with a tag are keys of dns_config.
+// Settings is the user-configurable part of Options. Tagged fields are decoded from dns_config.
 type Settings struct {
 	Domain            string // such as "consul."
 	AltDomain         string // optional second name of the zone
-	Datacenter        string // the agent's own
+	Datacenter        string // name of the local datacenter
 	TranslateWANAddrs bool   // use WAN addresses for nodes of remote datacenters
 
 	NodeTTL      time.Duration            `hcl:"node_ttl" doc:"TTL of node answers"`
@@ -60,8 +60,8 @@ type Settings struct {
 
 // domain is a domain name of the zone, prepared for comparison.
 type domain struct {
-	name   string   // folded, with the final dot
-	labels []string // folded
+	name   string   // case-folded and fully qualified
+	labels []string // the labels of name
 }
 
 func newDomain(s string) domain {
@@ -69,10 +69,10 @@ func newDomain(s string) domain {
 	return domain{name, dns.SplitDomainName(name)}
 }
 
-// ttls has the configured TTLs of services.
+// ttls indexes Settings.ServiceTTL by exact name and by prefix.
 type ttls struct {
 	exact  map[string]uint32
-	prefix map[string]uint32 // without the final *; "" is the default
+	prefix map[string]uint32 // keyed without the trailing *; the key "" holds the default
 }
 
 func newTTLs(m map[string]time.Duration) ttls {
@@ -88,8 +88,8 @@ func newTTLs(m map[string]time.Duration) ttls {
 	return t
 }
 
-// answerFrom returns the TTL for a folded service name: that of the name, else of the longest prefix,
-// else 0.
+// of returns the TTL for a case-folded service name. An exact match wins over the longest
+// matching prefix; with no match, the TTL is 0.
 func (t *ttls) of(service string) uint32 {
 	if v, ok := t.exact[service]; ok {
 		return v

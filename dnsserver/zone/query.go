@@ -16,23 +16,23 @@ import (
 
 // PreparedQuery identifies a prepared query to execute.
 type PreparedQuery struct {
-	Datacenter string     // where the query is defined; folded, empty for the agent's own
-	Name       string     // name or ID; folded
-	Client     netip.Addr // address of the client; may be invalid
+	Datacenter string     // case-folded datacenter that defines the query; empty means local
+	Name       string     // case-folded query name or ID
+	Client     netip.Addr // client address; zero if unknown
 }
 
-// Result is the result of a prepared query.
-type Result struct { // service of the instances
-	Service    string // datacenter of the instances
-	Datacenter string // that they are in
+// Result holds the instances selected by a prepared query.
+type Result struct {
+	Service    string // service that the instances belong to
+	Datacenter string // datacenter in which the instances were found
 	TTL        time.Duration
-	HasTTL     bool                // TTL is set; else the service's TTL applies
-	Instances  []*catalog.Instance // in the order of the answer
+	HasTTL     bool                // whether TTL is set; if not, the service's TTL applies
+	Instances  []*catalog.Instance // in answer order
 	Stale      bool
 }
 
-// Execute executes a prepared query. It returns the same errors as a Source, and fault.NotFound
-// if the query does not exist.
+// Execute runs a prepared query. It returns the same errors as a Source, and fault.NotFound if
+// the query does not exist.
 type Execute func(context.Context, PreparedQuery) (Result, error)
 
 // prepared answers queries for the name of a prepared query. The definition of the prepared
@@ -52,7 +52,7 @@ func (q *query) prepared() Reply {
 	}
 	q.note(view.State{Stale: res.Stale})
 	if st, err := q.z.src.State(q.ctx, ""); err == nil {
-		q.note(st) // results are not newer than the view
+		q.note(st) // if the view is stale, so is the result
 	}
 	if len(res.Instances) == 0 {
 		return q.missing()
@@ -61,11 +61,11 @@ func (q *query) prepared() Reply {
 	if res.HasTTL {
 		ttl = seconds(res.TTL)
 	}
-	q.name.Datacenter = catalog.Fold(res.Datacenter) // where the instances are
+	q.name.Datacenter = catalog.Fold(res.Datacenter) // may differ from the requested datacenter after failover
 	return q.endpoints(res.Instances, ttl)
 }
 
-// endpoints answers with instances, in their order.
+// endpoints builds the reply for insts, preserving their order.
 func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	if !q.z.opt.AllInstances {
 		q.limit = limitOf(insts)
@@ -96,9 +96,9 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	return q.nodata()
 }
 
-// parseQuery parses the labels on both sides of the keyword. What is a name that may have dots,
-// or _name._protocol with any protocol. Where is at most the name of a datacenter; <dc>.dc is
-// invalid here.
+// parseQuery parses the labels around the "query" keyword. The labels before it are a query
+// name, possibly dotted, or _name._protocol with any protocol. Only a datacenter name may follow
+// the keyword; the form <dc>.dc is invalid here.
 func (n *Name) parseQuery(what, where []string) {
 	if len(where) > 1 {
 		return

@@ -10,16 +10,15 @@ import (
 )
 
 const (
-	// maxRedirects is the maximum number of redirects between services. It ends loops.
+	// maxRedirects limits redirects between services, to guard against loops.
 	maxRedirects = 8
 	// maxTargets is the maximum number of failover targets that are looked up.
 	maxTargets = 32
 )
 
-// lookup returns the healthy instances of a service in a datacenter, or of one of its subsets;
-// "" is the default subset. It follows redirects of the service's resolver, but after a
-// redirect to another datacenter no further ones. It does not modify q and may be called
-// concurrently.
+// lookup returns the healthy instances in a subset of a service in dc; the subset "" selects the
+// default. It follows service resolver redirects up to and including the first that leads to
+// another datacenter. It does not modify q and may be called concurrently.
 func (q *query) lookup(ctx context.Context, dc, service, subset string) lookupResult {
 	f := lookupResult{datacenter: dc}
 	for range maxRedirects {
@@ -66,9 +65,8 @@ func (q *query) lookup(ctx context.Context, dc, service, subset string) lookupRe
 	return f
 }
 
-// lookupFailover is lookup for the service in the query. If it has no healthy instances, the
-// result is that of the first failover target with some. All targets are looked up
-// concurrently.
+// lookupFailover looks up the queried service. If no instance is healthy, it looks up all
+// failover targets concurrently and returns the first in order that has healthy instances.
 func (q *query) lookupFailover() lookupResult {
 	home := q.lookup(q.ctx, q.name.Datacenter, q.name.Label, "")
 	if home.err != nil || len(home.instances) > 0 || home.rules == nil || home.redirected {
@@ -108,13 +106,13 @@ func (q *query) lookupFailover() lookupResult {
 			return f
 		}
 		if f.err != nil {
-			home.err = f.err // instances may exist there
+			home.err = f.err // the unreachable target may have instances, so avoid NXDOMAIN
 		}
 	}
 	return home
 }
 
-// sameDatacenter reports whether two names are of the same datacenter; "" is the agent's own.
+// sameDatacenter reports whether a and b name the same datacenter; "" means the local one.
 func (z *Zone) sameDatacenter(a, b string) bool {
 	own := func(dc string) string {
 		if dc == "" {

@@ -27,13 +27,13 @@ func (q *query) service() Reply {
 	if len(f.instances) == 0 {
 		return q.noInstances(func(q *query) []*catalog.Instance { return q.lookupFailover().instances })
 	}
-	q.name.Datacenter = f.datacenter // datacenter of the instances
+	q.name.Datacenter = f.datacenter // may have changed through a redirect or failover
 	return q.endpoints(f.instances, ttlOf(f.instances, q.z.ttls.of(q.name.Label)))
 }
 
-// noInstances answers for a service name without instances. The name exists if there are names
-// below it: a dotted tag (02 of v1.02.db), a scheme with ports (_https.web) or a protocol of
-// RFC 2782 (_amqp.service). Look returns the instances for a name.
+// noInstances answers for a service name that matches no instances. It returns NODATA instead of
+// NXDOMAIN if longer names exist below it, as with a dotted tag (02.db, given v1.02.db), an SVCB
+// scheme (_https.web) or an RFC 2782 protocol (_amqp.service). It calls look to find instances.
 func (q *query) noInstances(look func(*query) []*catalog.Instance) Reply {
 	if q.name.Tag == "" {
 		if protocol(q.name.Label) && strings.HasPrefix(catalog.Fold(q.name.Owner), q.name.Label+".") {
@@ -70,7 +70,7 @@ func serviceText(owner string, insts []*catalog.Instance, ttl uint32) []dns.RR {
 	return out
 }
 
-// healthy returns the instances that may be in an answer, in random order.
+// healthy returns svc's healthy instances in random order, filtered by tag unless it is empty.
 func (z *Zone) healthy(svc *view.Service, tag string) []*catalog.Instance {
 	if svc == nil {
 		return nil
@@ -93,7 +93,7 @@ func (z *Zone) healthy(svc *view.Service, tag string) []*catalog.Instance {
 	return out
 }
 
-// healthyOf returns the instances that may be in the answer, in its order.
+// healthyOf returns svc's healthy instances that match the query's tag and port, in answer order.
 func (q *query) healthyOf(svc *view.Service) []*catalog.Instance {
 	insts := q.z.healthy(svc, q.name.Tag)
 	if q.name.Port != 0 {
@@ -103,8 +103,8 @@ func (q *query) healthyOf(svc *view.Service) []*catalog.Instance {
 	return insts
 }
 
-// nearestFirst sorts the instances by distance if Options.Near is set. Those of remote
-// datacenters keep their order.
+// nearestFirst sorts insts by distance if Options.Near is set. It does nothing for remote
+// datacenters.
 func (q *query) nearestFirst(insts []*catalog.Instance) {
 	if q.z.opt.Near == nil || len(insts) < 2 || q.z.Remote(q.name) {
 		return
@@ -138,7 +138,7 @@ func (q *query) port(i *catalog.Instance) int {
 
 // addresses returns address records for the instances, without duplicates.
 func (q *query) addresses(insts []*catalog.Instance, fam family, ttl uint32) []dns.RR {
-	limit := q.z.recordLimit(maxAnswers) + 1 // one more than fits into any message, so that Fit sets the TC flag
+	limit := q.z.recordLimit(maxAnswers) + 1 // allow one extra record so that Fit reports truncation
 	if q.z.opt.ARecordLimit > 0 {
 		limit = min(limit, q.z.opt.ARecordLimit)
 	}
@@ -160,8 +160,8 @@ func (q *query) addresses(insts []*catalog.Instance, fam family, ttl uint32) []d
 	return out
 }
 
-// aliasOf returns the host name that the service is an alias of. It is "" if an instance has an
-// IP address, because a name with a CNAME record must not have others.
+// aliasOf returns the host name to use as the service's CNAME target. It returns "" if any
+// instance has an IP address, because a CNAME cannot coexist with other records.
 func (q *query) aliasOf(insts []*catalog.Instance) string {
 	host := ""
 	for _, i := range insts {
@@ -176,7 +176,7 @@ func (q *query) aliasOf(insts []*catalog.Instance) string {
 	return host
 }
 
-// alias answers with a CNAME record. It adds the records of the target if that is in the zone.
+// alias answers with a CNAME pointing to host, plus host's records if it is in the zone.
 func (q *query) alias(host string, ttl uint32) Reply {
 	r := Reply{Answer: []dns.RR{&dns.CNAME{Hdr: header(q.name.Owner, dns.TypeCNAME, ttl), Target: host}}}
 	more, end := q.follow(host, q.qtype, q.chain-1, ttl)
@@ -201,13 +201,13 @@ func (q *query) alias(host string, ttl uint32) Reply {
 type chainEnd uint8
 
 const (
-	endOpen   chainEnd = iota // at a name that the client has to resolve
-	endFound                  // at records of the type
-	endNoData                 // at a name of the zone without such records
+	endOpen   chainEnd = iota // the client must resolve the final name itself
+	endFound                  // the final name has records of the requested type
+	endNoData                 // the final name is in the zone but has no records of the requested type
 )
 
-// follow returns the records of a target if it is in the zone. They get the TTL of the record
-// that refers to them.
+// follow resolves target if it is in the zone. The returned records inherit ttl from the
+// referring record.
 func (q *query) follow(target string, qtype uint16, chain int, ttl uint32) ([]dns.RR, chainEnd) {
 	if chain <= 0 || qtype == dns.TypeCNAME {
 		return nil, endOpen
@@ -225,7 +225,7 @@ func (q *query) follow(target string, qtype uint16, chain int, ttl uint32) ([]dn
 	}
 	q.stale = q.stale || sub.stale
 	end := endFound
-	if len(r.Ns) > 0 { // these names have authority records in negative answers only
+	if len(r.Ns) > 0 { // for these kinds of name, an authority section implies a negative answer
 		end = endNoData
 	}
 	var out []dns.RR
@@ -261,7 +261,7 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 			continue
 		}
 		if len(r.Answer) > most || q.limit > 0 && len(r.Answer) == q.limit {
-			break // one more than fits into any message, so that Fit sets the TC flag
+			break // limit reached; one record beyond the maximum makes Fit report truncation
 		}
 		r.Answer = append(r.Answer, &dns.SRV{
 			Hdr:      header(q.name.Owner, dns.TypeSRV, ttl),
@@ -290,8 +290,7 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 	return r
 }
 
-// recordLimit returns the maximum number of records of a service: n, or no limit with
-// Options.Unbounded.
+// recordLimit returns n, or an effectively infinite limit if Options.Unbounded is set.
 func (z *Zone) recordLimit(n int) int {
 	if z.opt.Unbounded {
 		return math.MaxInt - 1
@@ -303,8 +302,8 @@ func (z *Zone) recordLimit(n int) int {
 // more targets are followed. It is twice the number of addresses in the largest answer.
 const maxExtra = 2 * maxSRV
 
-// appendOwners appends the records in more to extra, but not those of names that already have
-// records. It adds the new names to names.
+// appendOwners appends a target's records to extra, skipping owner names that an earlier target
+// already contributed. It adds each new owner to the names set.
 func appendOwners(extra, more []dns.RR, target string, names *dedup[string]) []dns.RR {
 	fresh := map[string]bool{target: true}
 	for _, rr := range more {
@@ -354,7 +353,7 @@ func newDedup[T comparable](n int) *dedup[T] {
 	return &dedup[T]{}
 }
 
-// add adds v and reports whether it is new.
+// add inserts v and reports whether it was not already present.
 func (s *dedup[T]) add(v T) bool {
 	if s.set == nil {
 		if slices.Contains(s.list, v) {

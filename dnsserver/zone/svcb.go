@@ -12,8 +12,8 @@ import (
 	"consul.internal/catalog"
 )
 
-// Service metadata that SVCB and HTTPS records are made from (RFC 9460). A service without any
-// of it has no such records.
+// Service metadata keys that define SVCB and HTTPS records (RFC 9460). An instance gets such a
+// record only if it sets at least one of these keys.
 const (
 	metaALPN     = "svcb-alpn"     // protocols separated by commas, such as h2,http/1.1
 	metaPriority = "svcb-priority" // 1 to 65535; clients try the lowest first
@@ -25,8 +25,8 @@ const https = "https"
 
 func isSVCB(qtype uint16) bool { return qtype == dns.TypeSVCB || qtype == dns.TypeHTTPS }
 
-// parsePort reads the labels _port._scheme before the name of a service, which queries for SVCB
-// and HTTPS records can have (RFC 9460, section 2.3). It returns the remaining labels.
+// parsePort consumes the optional _port._scheme prefix used in SVCB and HTTPS queries (RFC 9460,
+// section 2.3) and returns the remaining labels.
 func (n *Name) parsePort(labels []string) []string {
 	if len(labels) < 2 || !rfc2782(labels[:2]) {
 		return labels
@@ -39,8 +39,8 @@ func (n *Name) parsePort(labels []string) []string {
 	return labels[2:]
 }
 
-// svcbRecords answers with an SVCB or HTTPS record for each instance that has the metadata for
-// it, and with the addresses of their targets.
+// svcbRecords answers with an SVCB or HTTPS record for each instance that has svcb-* metadata,
+// plus the targets' addresses.
 func (q *query) svcbRecords(insts []*catalog.Instance, ttl uint32) Reply {
 	if q.name.Scheme != "" && (q.name.Scheme == https) != (q.qtype == dns.TypeHTTPS) {
 		return q.nodata()
@@ -50,7 +50,7 @@ func (q *query) svcbRecords(insts []*catalog.Instance, ttl uint32) Reply {
 	targets := newDedup[string](len(insts))
 	for _, i := range insts {
 		if len(r.Answer) > maxSRV || q.limit > 0 && len(r.Answer) == q.limit {
-			break // one more than fits into any message, so that Fit sets the TC flag
+			break // limit reached; one record beyond maxSRV makes Fit report truncation
 		}
 		e := q.endpoint(i, anyFamily)
 		target := q.target(i, e)
@@ -76,8 +76,8 @@ func (q *query) svcbRecords(insts []*catalog.Instance, ttl uint32) Reply {
 	return r
 }
 
-// svcbRecord returns the record of an instance. It reports false if the instance has none of
-// the metadata.
+// svcbRecord builds an instance's SVCB record. It reports false if the instance has no svcb-*
+// metadata.
 func (q *query) svcbRecord(i *catalog.Instance, target string, ttl uint32) (*dns.SVCB, bool) {
 	meta := i.Service.Meta
 	alpn, priority, ech := meta[metaALPN], meta[metaPriority], meta[metaECH]
@@ -94,7 +94,7 @@ func (q *query) svcbRecord(i *catalog.Instance, target string, ttl uint32) (*dns
 			protocols = append(protocols, p)
 		}
 	}
-	// Parameters must be in the order of their numbers.
+	// Parameters must be in ascending key order.
 	if len(protocols) > 0 {
 		b.Value = append(b.Value, &dns.SVCBAlpn{Alpn: protocols})
 	}

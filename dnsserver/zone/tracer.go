@@ -11,7 +11,7 @@ import (
 	"consul.internal/view"
 )
 
-// Lookup is a lookup that an answer is made from.
+// Lookup records one call to a Source made while building an answer.
 type Lookup struct {
 	Kind       string
 	Datacenter string
@@ -19,16 +19,16 @@ type Lookup struct {
 	Source     string // how the data is kept up to date
 	Index      uint64
 	Stale      bool
-	AgeMillis  int64 // time since the data was certainly up to date; 0 means now
+	AgeMillis  int64 // time since the data was last confirmed; 0 means it is current
 	Error      string
 }
 
 // Tracer is a Source that records all lookups.
 type Tracer struct {
 	Source
-	Datacenter   string        // the agent's own
-	Lookups      []Lookup      // in the order of the lookups
-	FirstService *view.Service // result of the first lookup of a service
+	Datacenter   string        // name of the local datacenter
+	Lookups      []Lookup      // recorded lookups, oldest first
+	FirstService *view.Service // result of the first service lookup
 	asked        bool
 	mu           sync.Mutex // lookups may be concurrent
 }

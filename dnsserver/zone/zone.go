@@ -12,19 +12,18 @@ import (
 	"consul.internal/view"
 )
 
-// Source provides the data of the catalog. An empty datacenter is the agent's own.
+// Source provides catalog data. An empty datacenter argument means the local datacenter.
 //
-// If a name does not exist, the value is nil without an error. Errors fault.NotFound, for an
-// unknown datacenter, and fault.Denied are answered as if the name did not exist. All other
-// errors mean that there is no answer at present. A source that has to fetch data returns when
-// ctx is done, with outdated data marked as stale if it has any.
+// Looking up a nonexistent name returns nil and no error. The errors fault.NotFound (unknown
+// datacenter) and fault.Denied are answered as if the name did not exist. Any other error is a
+// temporary failure. A Source that has to fetch data must return when ctx is done, falling back
+// to its last known data, marked as stale.
 type Source interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Node(ctx context.Context, datacenter, name string) (*view.Node, view.State, error)
 	Address(ctx context.Context, datacenter string, a netip.Addr) (*view.Address, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)
-	// Below reports whether there is a node whose name ends with a dot and the given folded
-	// name.
+	// Below reports whether any node name ends in "."+name. The name must be case-folded.
 	Below(ctx context.Context, datacenter, name string) bool
 }
 
@@ -60,7 +59,7 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 	return z
 }
 
-// With returns a copy of the zone with another source and shuffle.
+// With returns a copy of z that uses the given source and shuffle function.
 func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 	other := *z
 	other.src, other.shuffle = src, shuffle
@@ -76,16 +75,16 @@ type Reply struct {
 	Extra         []dns.RR // without an OPT record
 	Stale         bool     // the data may be outdated
 	Scoped        bool     // the answer depends on the client
-	Limited       bool     // the metadata of instances limits the number of answers
+	Limited       bool     // dns-answer-limit metadata caps the number of answers
 	Err           error    // reason for SERVFAIL
 }
 
-// Answer answers a query of class IN for a parsed name.
+// Answer builds the reply to a class IN query for a parsed name.
 func (z *Zone) Answer(ctx context.Context, name Name, qtype uint16) Reply {
 	return z.AnswerTo(ctx, name, qtype, netip.Addr{})
 }
 
-// AnswerTo is Answer for a known client address.
+// AnswerTo is like Answer but also takes the client's address, which prepared queries may use.
 func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client netip.Addr) Reply {
 	if name.Kind == Outside {
 		return Reply{Rcode: dns.RcodeRefused}
@@ -101,7 +100,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	}
 	r := q.answer()
 	r.Scoped = name.Kind == Query
-	r.Authoritative = true // failures too, as the server is authoritative for the name
+	r.Authoritative = true // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited = q.stale, q.limit > 0
 	return r
 }
@@ -111,17 +110,17 @@ func (z *Zone) Remote(n Name) bool {
 	return n.Datacenter != "" && !catalog.EqualFold(n.Datacenter, z.opt.Datacenter)
 }
 
-// maxChain is the maximum length of a chain of aliases in the zone. It ends loops.
+// maxChain limits the length of an in-zone CNAME chain, to guard against loops.
 const maxChain = 3
 
-// query is a query that is being answered.
+// query holds the state for answering a single DNS question.
 type query struct {
 	z         *Zone
 	ctx       context.Context
 	remoteCtx context.Context // for lookups in remote datacenters
 	name      Name
 	qtype     uint16
-	client    netip.Addr // invalid if unknown
+	client    netip.Addr // zero if unknown
 	chain     int        // how many names may still be followed, including this one
 	stale     bool       // the answer has outdated data
 	limit     int        // maximum number of answers from service metadata; 0 means no limit
@@ -169,8 +168,8 @@ func (q *query) answer() Reply {
 	return q.missing()
 }
 
-// missing answers that the name does not exist. A name that has only keywords exists without
-// records.
+// missing returns NXDOMAIN, or NODATA if the name consists only of keywords, since such names
+// always exist.
 func (q *query) missing() Reply {
 	if q.name.Keywords {
 		return q.nodata()
@@ -178,7 +177,8 @@ func (q *query) missing() Reply {
 	return q.negative(dns.RcodeNameError)
 }
 
-// nodata answers that the name has no records of the type (RFC 2308, section 2.2).
+// nodata replies that the name exists but has no records of the queried type (RFC 2308,
+// section 2.2).
 func (q *query) nodata() Reply { return q.negative(dns.RcodeSuccess) }
 
 func (q *query) negative(rcode int) Reply {
@@ -189,7 +189,7 @@ func (q *query) negative(rcode int) Reply {
 	return Reply{Rcode: rcode, Ns: []dns.RR{soa}}
 }
 
-// failed answers after an error of the source.
+// failed converts a Source error into an NXDOMAIN or SERVFAIL reply.
 func (q *query) failed(err error) Reply {
 	if errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) {
 		return q.negative(dns.RcodeNameError)
@@ -197,10 +197,10 @@ func (q *query) failed(err error) Reply {
 	return Reply{Rcode: dns.RcodeServerFailure, Err: err}
 }
 
-// note records whether data of the reply is outdated.
+// note marks the reply as stale if st is stale.
 func (q *query) note(st view.State) { q.stale = q.stale || st.Stale }
 
-// datacenterOf returns the datacenter of a name.
+// datacenterOf returns the datacenter that n refers to, defaulting to the local one.
 func (z *Zone) datacenterOf(n Name) string {
 	if z.Remote(n) {
 		return n.Datacenter
