@@ -6,10 +6,9 @@ import (
 	"consul.internal/catalog"
 )
 
-// Apply applies a batch. It ignores a batch whose index is not higher than the
-// directory's, unless it is a reset: that replaces everything, and a restored state may
-// have a lower index. Each changed name is replaced once, so that a reader sees it
-// before or after the batch. Several names are replaced one after the other.
+// Apply updates the directory with a batch of changes. A batch whose index is not above the
+// directory's is ignored unless it is a reset, which replaces everything and may have a lower
+// index after a restore. Each name is updated atomically, but the batch as a whole is not.
 func (d *Directory) Apply(b catalog.Batch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -34,12 +33,12 @@ func (d *Directory) Apply(b catalog.Batch) {
 	d.wake()
 }
 
-// update collects the changes of a batch by name, before readers see any.
+// update stages a batch's changes by name until they are published to readers.
 type update struct {
 	d        *Directory
 	services map[string]edits[catalog.Instance]
-	rules    map[string]*Rules        // nil removes them
-	nodes    map[string]*catalog.Node // nil removes it
+	rules    map[string]*Rules        // a nil value removes the service's rules
+	nodes    map[string]*catalog.Node // a nil value removes the node
 	addrs    map[netip.Addr]*addrEdits
 }
 
@@ -48,8 +47,8 @@ type addrEdits struct {
 	services edits[catalog.Instance]
 }
 
-// clear removes all names. Those that the batch sets again are never missing for
-// readers.
+// clear stages the removal of all names. Names that the batch then re-adds stay visible to
+// readers throughout.
 func (u *update) clear() {
 	for n := range u.d.nodes.values() {
 		u.dropNode(catalog.Fold(n.Node.Name))
@@ -230,7 +229,7 @@ func (u *update) publish(index uint64) {
 		} else {
 			u.d.addrs.store(a, next)
 		}
-		if len(u.d.listeners) > 0 { // the text costs an allocation
+		if len(u.d.listeners) > 0 { // avoid allocating the address string if nobody is listening
 			u.d.listeners.notify(KindAddress, AddressSubject(a).Name)
 		}
 	}
@@ -242,7 +241,7 @@ func instanceKey(i *catalog.Instance) key {
 
 func nodeKey(n *catalog.Node) key { return key{node: catalog.Fold(n.Name)} }
 
-// parseAddr parses an address as reverse lookups need it. It returns false for host
+// parseAddr parses and normalizes an IP address for reverse lookups. It reports false for host
 // names.
 func parseAddr(s string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(s)

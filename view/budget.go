@@ -5,24 +5,24 @@ import (
 	"sync"
 )
 
-// BudgetConfig limits what all mirrors of an agent keep together.
+// BudgetConfig limits the combined resources of all of an agent's mirrors.
 type BudgetConfig struct {
-	Subscriptions int // maximum number of subscriptions; other names are asked for at each lookup
+	Subscriptions int // maximum number of subscriptions; names beyond it are fetched on every lookup
 	Names         int // maximum number of names, with or without a subscription
-	Bytes         int // approximate memory for the names
+	Bytes         int // approximate memory limit for cached names
 }
 
-// DefaultBudgetConfig returns the values of an agent.
+// DefaultBudgetConfig returns the default limits for an agent.
 func DefaultBudgetConfig() BudgetConfig {
 	return BudgetConfig{
-		Subscriptions: 4096,     // far more names than the programs of one machine use, and fewer than a server accepts
-		Names:         10000,    // the names of a day
+		Subscriptions: 4096,     // far more than one machine's applications use, but below the server's limit
+		Names:         10000,    // about a day's worth of distinct names
 		Bytes:         64 << 20, // small compared with the agent's other memory
 	}
 }
 
-// Budget limits the names of several mirrors. When it is used up, the least recently
-// used names are removed, whichever mirror has them.
+// Budget enforces limits shared by several mirrors. When a limit is exceeded, the least recently
+// used names are evicted, whichever mirror they belong to.
 type Budget struct {
 	cfg BudgetConfig
 
@@ -32,7 +32,7 @@ type Budget struct {
 	subscribed map[*entry]struct{}
 }
 
-// NewBudget returns an unused Budget.
+// NewBudget returns an empty Budget with the given limits.
 func NewBudget(cfg BudgetConfig) *Budget {
 	return &Budget{cfg: cfg, bytes: map[*entry]int{}, subscribed: map[*entry]struct{}{}}
 }
@@ -55,10 +55,10 @@ func (b *Budget) unsubscribe(e *entry) {
 	delete(b.subscribed, e)
 }
 
-// leastUsed returns the least recently used subscription among a few random ones that
-// mayGo accepts, or nil.
+// leastUsed samples a few subscriptions at random and returns the least recently used one that
+// satisfies mayGo, or nil.
 func (b *Budget) leastUsed(mayGo func(*entry) bool) *entry {
-	const sample = 16 // finds one that is rarely used, and is cheap enough for each lookup
+	const sample = 16 // large enough to find a cold entry, cheap enough to run on every lookup
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var least *entry
@@ -74,8 +74,8 @@ func (b *Budget) leastUsed(mayGo func(*entry) bool) *entry {
 	return least
 }
 
-// charge sets the memory of an entry. It returns the entries that must be removed
-// because the budget is exceeded. Each one counts until release is called for it.
+// charge records e's memory usage and returns the entries to evict if the budget is exceeded.
+// Those entries keep counting against the budget until they are released.
 func (b *Budget) charge(e *entry, bytes int) []*entry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -84,7 +84,7 @@ func (b *Budget) charge(e *entry, bytes int) []*entry {
 	if len(b.bytes) <= b.cfg.Names && b.total <= b.cfg.Bytes {
 		return nil
 	}
-	// Sorting is expensive, so it frees 1/64 more than necessary.
+	// Evict to 1/64 below the limits, to amortize the cost of sorting.
 	names, total := b.cfg.Names-b.cfg.Names/64, b.cfg.Bytes-b.cfg.Bytes/64
 	all := make([]*entry, 0, len(b.bytes))
 	age := make(map[*entry]int64, len(b.bytes))

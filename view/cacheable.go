@@ -7,36 +7,34 @@ import (
 	"time"
 )
 
-// Validity describes which cached answers of a view are valid now.
+// Validity tells a cache which of the answers it got from a view are still valid.
 type Validity struct {
-	Index uint64 // as in State
-	// Session is the session of the answers that are up to date now; 0 while the view
-	// may be outdated or is not loaded.
+	Index uint64 // the view's current index; see State.Index
+	// Session identifies the current session; only answers obtained in it are valid. It is 0 while
+	// the view is stale or not yet loaded.
 	Session uint64
 	// Touch is how often a cached answer that is in use must be looked up again, so
 	// that the view keeps its subscription; 0 means never.
 	Touch time.Duration
 }
 
-// Cacheable is a view whose answers can be cached. It announces changes, and none of
-// its methods wait.
+// Cacheable is a view whose answers can be cached. It reports changes, and none of its methods
+// block.
 type Cacheable interface {
-	// Validity returns which answers for a datacenter are valid; "" is the agent's own.
+	// Validity returns the current validity for a datacenter; "" means the local datacenter.
 	Validity(datacenter string) Validity
-	// Lacks reports whether a service or node certainly does not exist; for a node, no
-	// name below it may exist either. name is folded. After false, the view must be
-	// queried.
+	// Lacks reports whether the case-folded service or node name is known not to exist. For a node,
+	// no name may exist below it either. A false result is inconclusive and requires a full lookup.
 	Lacks(datacenter string, k Kind, name []byte) bool
-	// OnChange registers a function that is called after a subject has changed, before
-	// the change counts as applied. It must return at once and must not call the view.
+	// OnChange registers a callback that runs after a subject changes, but before the change counts
+	// as applied. The callback must not block or call into the view.
 	OnChange(changed func(datacenter string, s Subject))
 }
 
-// localSession is the first session of a Local. A new filter starts another one.
+// localSession is a Local's initial session ID. Each filter change increments the ID.
 const localSession = 1
 
-// listeners are called for each change. The slice is immutable; it is replaced to add
-// one.
+// listeners is a copy-on-write list of change callbacks.
 type listeners []func(Subject)
 
 func (l listeners) with(changed func(Subject)) listeners { return append(slices.Clone(l), changed) }
@@ -47,11 +45,11 @@ func (l listeners) notify(k Kind, name string) {
 	}
 }
 
-// nameHashes are the hashes of the names of a Directory.
+// nameHashes holds hashes of a Directory's names, for lock-free checks that a name is absent.
 type nameHashes struct {
 	seed            maphash.Seed
 	services, nodes *nameSet
-	parents         *nameSet // of nodes whose names have dots
+	parents         *nameSet // parent names of dotted node names
 }
 
 func newKnown() nameHashes {
@@ -74,7 +72,7 @@ func (n *nameHashes) add(kind Kind, name string) { n.set(kind).add(maphash.Strin
 
 func (n *nameHashes) remove(kind Kind, name string) { n.set(kind).remove(maphash.String(n.seed, name)) }
 
-// lacks reports whether a name certainly does not exist.
+// lacks reports whether a name is known not to exist.
 func (n *nameHashes) lacks(kind Kind, name []byte) bool {
 	s := n.set(kind)
 	if s == nil {
@@ -125,23 +123,24 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	return Validity{st.Index, st.Session, m.cfg.Idle / touchesPerIdle}
 }
 
-// touchesPerIdle is how many times a name in use is looked up in MirrorConfig.Idle, so
-// that it never counts as idle or as one of the least used.
+// touchesPerIdle is how many times per MirrorConfig.Idle a cached name must be looked up again,
+// so that a name in use is never treated as idle or least recently used.
 const touchesPerIdle = 10
 
-// cacheHints are what a Mirror needs to implement Cacheable.
+// cacheHints holds the state that a Mirror needs to implement Cacheable.
 type cacheHints struct {
-	mentioned *nameSet                // hashes of names that exist by an event, even if the name index lacks them
+	mentioned *nameSet                // hashes of names known from events to exist, even if not yet in the name index
 	absence   atomic.Pointer[absence] // nil without a name index
 	listeners listeners               // guarded by the mirror's mu
 }
 
-// absence is a name index for readers without a lock. Only hashes changes.
+// absence exposes the name index to lock-free readers. It is immutable except for the contents
+// of hashes.
 type absence struct {
 	hashes  *nameSet
-	proof   *value // the value of all missing names
+	proof   *value // shared result for all nonexistent names
 	dropped Token  // copy of nameIndex.dropped
-	parents bool   // there are nodes whose names have dots
+	parents bool   // whether any node name contains a dot
 }
 
 // Lacks implements Cacheable.
@@ -154,7 +153,7 @@ func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	if m.confirm.mayAsk(hash, now) {
 		return false
 	}
-	// A name with an entry is looked up there, whatever the index says.
+	// A name's own entry takes precedence over the name index.
 	return !a.proof.state(now, m.cfg.StaleAfter).Stale && !a.proof.resume().before(a.dropped) &&
 		!a.hashes.has(hash) && !m.cache.mentioned.has(hash) && !(k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name)))
 }

@@ -6,7 +6,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// changes returns the changes that create the service.
+// changes returns the changes needed to build s from scratch.
 func (s *Service) changes() []catalog.Change {
 	if s == nil {
 		return nil
@@ -21,7 +21,7 @@ func (s *Service) changes() []catalog.Change {
 	return out
 }
 
-// changes returns the changes that create the address.
+// changes returns the changes needed to build the Address from scratch.
 func (a *Address) changes() []catalog.Change {
 	if a == nil {
 		return nil
@@ -44,8 +44,8 @@ func goneInstance(i *catalog.Instance) catalog.Change {
 	}}
 }
 
-// difference returns the changes that turn old into now. Instances with the same
-// pointer are equal.
+// difference returns the changes between two versions of a service. Instances are compared by
+// pointer.
 func difference(old, now *Service) []catalog.Change {
 	var out []catalog.Change
 	if old.Rules != now.Rules {
@@ -78,8 +78,8 @@ func difference(old, now *Service) []catalog.Change {
 	return out
 }
 
-// memberChanges returns a change for each of the keys: the instance's present content,
-// or its removal. The empty key is the rules.
+// memberChanges returns one change per key, carrying the instance's current content or its
+// removal. The zero key stands for the service's rules.
 func memberChanges(now *Service, keys map[key]struct{}) []catalog.Change {
 	out := make([]catalog.Change, 0, len(keys))
 	for k := range keys {
@@ -99,8 +99,8 @@ func memberChanges(now *Service, keys map[key]struct{}) []catalog.Change {
 	return out
 }
 
-// Maximum sizes of one part of a large event. A message of the transport must hold a
-// part: 256 instances of 4 KB, or 64 K hashes of 9 bytes, are well below 4 MB.
+// Size limits for one part of a large event. A part must fit in a single transport message: 256
+// instances of 4 KB, or 64 K hashes of 9 bytes, are well below 4 MB.
 const (
 	partChanges = 256
 	partHashes  = 64 << 10
@@ -134,7 +134,7 @@ func cut[T any](s []T, n int) (head, rest []T) {
 	return s[:n:n], s[n:]
 }
 
-// weigh returns about how much memory the content of a change takes.
+// weigh estimates the memory used by c, in bytes.
 func weigh(c catalog.Change) int {
 	const change = 32 // the change itself, or its place in a list
 	n := change
@@ -153,7 +153,7 @@ func weigh(c catalog.Change) int {
 	return n
 }
 
-// Sizes of the types themselves and of an entry of a map, rounded up.
+// Approximate sizes in bytes of the catalog structs and of a map entry, rounded up.
 const (
 	sizeNode    = 160
 	sizeService = 480

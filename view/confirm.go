@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// confirmer decides whether a server is asked for a name that the name index lacks. The
-// name may be new. A flood of such names is answered from the index, and so is a name
-// that was asked for lately. It takes no lock.
+// confirmer decides whether to check with a server when a name is missing from the name index,
+// in case it was just registered. Lookups over the rate limit, and repeats of a recently checked
+// name, are answered from the index alone. It is lock-free.
 type confirmer struct {
-	limit    int           // names per second; 0 disables it
-	pause    time.Duration // between two questions for the same name
-	disabled atomic.Bool   // the name index is always up to date
+	limit    int           // maximum checks per second; 0 disables checks
+	pause    time.Duration // minimum interval between checks of the same name
+	disabled atomic.Bool   // set when the name index is always current, making checks unnecessary
 	second   atomic.Int64
-	asked    atomic.Int64 // in that second
+	asked    atomic.Int64 // number of checks made in the current second
 	recent   [256]struct{ hash, second atomic.Uint64 }
 }
 
-// mayAsk reports whether the server may be asked for a name now.
+// mayAsk reports whether the name with the given hash may be checked with a server now.
 func (c *confirmer) mayAsk(hash uint64, now time.Time) bool {
 	if c.limit == 0 || c.disabled.Load() || c.second.Load() == now.Unix() && c.asked.Load() >= int64(c.limit) {
 		return false
@@ -26,7 +26,7 @@ func (c *confirmer) mayAsk(hash uint64, now time.Time) bool {
 	return r.hash.Load() != hash || now.Unix()-int64(r.second.Load()) >= int64(c.pause/time.Second)
 }
 
-// note records that the server is asked for a name.
+// note records a check of the name with the given hash.
 func (c *confirmer) note(hash uint64, now time.Time) {
 	if c.second.Swap(now.Unix()) != now.Unix() {
 		c.asked.Store(0)

@@ -10,27 +10,28 @@ import (
 	"consul.internal/catalog"
 )
 
-// Service is a service with its instances. It is immutable.
+// Service is an immutable snapshot of a service's instances and resolver rules.
 type Service struct {
-	Name      string              // as the first instance spells it, else as the resolver does
+	Name      string              // original spelling, taken from the first instance or else the resolver
 	Instances []*catalog.Instance // sorted by node name and service ID; empty only if there are rules
-	Rules     *Rules              // of the resolver; nil without one
-	Index     uint64              // of the last batch that changed it
+	Rules     *Rules              // compiled service resolver, or nil
+	Index     uint64              // index of the last batch that changed the service
 }
 
-// Node is a node with the index of its last change. It is immutable.
+// Node pairs a catalog node with the index of its last change. It is immutable.
 type Node struct {
 	Node  *catalog.Node
-	Index uint64 // of the last batch that changed it
+	Index uint64 // index of the last batch that changed the node
 }
 
-// Address has the nodes and instances with the same IP address. It is immutable.
+// Address lists the nodes and instances that share an IP address. It is immutable.
 type Address struct {
 	Nodes    []*catalog.Node     // sorted by name
-	Services []*catalog.Instance // with an address of their own; sorted by node name and service ID
+	Services []*catalog.Instance // instances that set this as their service address; sorted by node name and service ID
 }
 
-// Directory has all names of one datacenter. Use NewDirectory to create one.
+// Directory is an in-memory index of all services, nodes and addresses in one datacenter. Use
+// NewDirectory to create one.
 type Directory struct {
 	services table[string, Service]
 	nodes    table[string, Node]
@@ -41,7 +42,7 @@ type Directory struct {
 
 	mu        sync.Mutex // held by Apply; guards the fields below
 	instances map[string]map[string]*catalog.Instance
-	parents   map[string]int // number of nodes with names below a name
+	parents   map[string]int // number of nodes below each parent name
 	applied   chan struct{}  // closed by the next Apply; nil if nothing waits for it
 	listeners listeners
 }
@@ -51,27 +52,26 @@ func NewDirectory() *Directory {
 	return &Directory{instances: map[string]map[string]*catalog.Instance{}, parents: map[string]int{}, names: newKnown()}
 }
 
-// Service returns a service, or nil. Upper and lower case are equal.
+// Service returns the named service, or nil. The lookup is case-insensitive.
 func (d *Directory) Service(name string) *Service { return d.services.load(catalog.Fold(name)) }
 
-// Node returns a node, or nil. Upper and lower case are equal.
+// Node returns the named node, or nil. The lookup is case-insensitive.
 func (d *Directory) Node(name string) *Node { return d.nodes.load(catalog.Fold(name)) }
 
-// Address returns the nodes and instances with an address, or nil.
+// Address returns the nodes and instances that use the given IP address, or nil.
 func (d *Directory) Address(a netip.Addr) *Address { return d.addrs.load(a.Unmap().WithZone("")) }
 
-// Services iterates over all services, in no order. It may miss changes that are made
-// meanwhile.
+// Services iterates over all services in no particular order. It may miss concurrent changes.
 func (d *Directory) Services() iter.Seq[*Service] { return d.services.values() }
 
-// Nodes iterates over all nodes, in no order. It may miss changes that are made
-// meanwhile.
+// Nodes iterates over all nodes in no particular order. It may miss concurrent changes.
 func (d *Directory) Nodes() iter.Seq[*Node] { return d.nodes.values() }
 
 // Index returns the index of the last applied batch.
 func (d *Directory) Index() uint64 { return d.index.Load() }
 
-// Ready reports whether SetReady was called. Before that, a missing name may exist.
+// Ready reports whether SetReady has been called. Until then, a name missing from the directory
+// may still exist in the catalog.
 func (d *Directory) Ready() bool { return d.ready.Load() }
 
 // SetReady marks the directory as complete. Call it when the catalog's whole state has
@@ -83,7 +83,7 @@ func (d *Directory) SetReady() {
 	d.wake()
 }
 
-// wake wakes all calls of WaitIndex. mu is held.
+// wake unblocks all WaitIndex callers. The caller holds d.mu.
 func (d *Directory) wake() {
 	if d.applied != nil {
 		close(d.applied)
@@ -91,8 +91,8 @@ func (d *Directory) wake() {
 	}
 }
 
-// WaitIndex waits until a batch of this or a later index has been applied. It returns
-// the context's error if that ends first.
+// WaitIndex blocks until the directory has reached the given index. If ctx is done first, it
+// returns the context's cause.
 func (d *Directory) WaitIndex(ctx context.Context, index uint64) error {
 	for {
 		d.mu.Lock()

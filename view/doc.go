@@ -1,14 +1,13 @@
-// Package view has the names of a datacenter's catalog in memory, as DNS needs them.
-// Readers get immutable values and never wait for a writer.
+// Package view keeps a datacenter's catalog in memory, indexed for DNS lookups. Readers get
+// immutable values and never wait for a writer.
 //
-// A Directory has all names. One writer applies the catalog's batches of changes in
-// order, and each batch replaces exactly the names that it changes.
+// A Directory holds every name. A single writer applies batches of catalog changes in order, and
+// each batch replaces only the names that it changes.
 //
-// A Feed serves subscriptions to the names of a Directory. A session first gets the
-// content of each name, then its changes, and regular heartbeats. A Mirror subscribes
-// to the names that callers look up. It gets its sessions from a Source, and returns
-// the last known answers while there is none. The Source chooses the server of a
-// session.
+// A Feed serves subscriptions to the names in a Directory. A session receives each name's full
+// content first, followed by changes and periodic heartbeats. A Mirror is the subscribing side:
+// it subscribes to the names that callers look up, and serves the last known answers while
+// disconnected. It opens sessions through a Source, which picks the server.
 //
-// The package gets the rights of a token from its caller, and does not know DNS messages.
+// The package relies on its caller to resolve ACL tokens, and does not handle DNS messages.
 package view

@@ -12,33 +12,33 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// FeedConfig has the intervals and limits of a Feed.
+// FeedConfig sets the intervals and limits of a Feed.
 type FeedConfig struct {
-	Heartbeat   time.Duration // interval of heartbeats
-	Hold        time.Duration // how long a subscription waits for a server that is behind the subscriber
-	Subjects    int           // maximum number of subscriptions of a session
+	Heartbeat   time.Duration // time between heartbeats
+	Hold        time.Duration // how long a subscription waits for this server to catch up with the subscriber
+	Subjects    int           // maximum number of subscriptions per session
 	Sessions    int           // maximum number of sessions
-	RingBatches int           // a subscriber that missed more batches gets the whole content again
-	RingBytes   int           // approximate memory for these batches
+	RingBatches int           // batches of history to keep; a subscriber that is further behind gets a full resend
+	RingBytes   int           // approximate memory limit for the batch history
 }
 
-// DefaultFeedConfig returns the values for the servers of a datacenter.
+// DefaultFeedConfig returns the default Feed settings for a server.
 func DefaultFeedConfig() FeedConfig {
 	return FeedConfig{
-		Heartbeat:   200 * time.Millisecond, // after three missed ones, another server answers within a second, over a WAN too
-		Hold:        time.Second,            // a server that is further behind is a bad source
-		Subjects:    1<<16 + 512,            // the subscriptions of a server in another datacenter, and names that it asks for once
-		Sessions:    1 << 16,                // more than the agents of one datacenter
-		RingBatches: 16384,                  // some seconds at the highest write rate, hours at a usual one
+		Heartbeat:   200 * time.Millisecond, // allows failover within a second after three missed heartbeats, even over a WAN
+		Hold:        time.Second,            // if this server lags more, the subscriber should use another
+		Subjects:    1<<16 + 512,            // enough for a remote server's subscriptions plus its one-off lookups
+		Sessions:    1 << 16,                // more than the number of agents in a datacenter
+		RingBatches: 16384,                  // seconds of history at the peak write rate, hours at a typical rate
 		RingBytes:   8 << 20,                // small compared with the catalog
 	}
 }
 
-// FeedDeps are the dependencies of a Feed. All functions but FilterFor must not block,
-// because the writer waits for them.
+// FeedDeps holds the dependencies of a Feed. Only FilterFor may block; the other functions run
+// under the lock that the writer needs.
 type FeedDeps struct {
-	// Origin returns the cluster and epoch that the indexes of batches belong to. It
-	// returns new values before Apply gets the first batch of another epoch.
+	// Origin returns the cluster and epoch that batch indexes belong to. It must reflect a new epoch
+	// before that epoch's first batch is passed to Apply.
 	Origin func() (cluster string, epoch uint64)
 	// LeaderAge returns the time since this server heard from a leader; 0 on the
 	// leader.
@@ -46,37 +46,37 @@ type FeedDeps struct {
 	// Applied returns the index of the last applied log entry. It may be higher than
 	// that of the last batch, because some entries change no names. Optional.
 	Applied func() uint64
-	// FilterFor returns the names that a subscriber may read. It may block. nil allows
-	// all.
+	// FilterFor resolves a subscriber's ACL token to a Filter. It may block. If nil, subscribers may
+	// read all names.
 	FilterFor FilterFunc
 }
 
-// Feed serves subscriptions to the names of a Directory. The writer calls Feed.Apply,
-// so that the feed knows exactly what each batch changes. Events are created when a
-// session takes them. A slow subscriber therefore costs nothing: it gets a subject that
-// changed many times only once, in its latest state.
+// Feed serves subscriptions to the names in a Directory. All writes go through Feed.Apply, so the
+// feed knows exactly what each batch changes. Events are built only when a session is ready to
+// send them, so a slow subscriber builds up no backlog: repeated changes to a subject are
+// coalesced into its latest state.
 type Feed struct {
 	cfg  FeedConfig
 	deps FeedDeps
 	dir  *Directory
-	wg   sync.WaitGroup // of runMarker
+	wg   sync.WaitGroup // tracks the runMarker goroutine
 
 	mu            sync.Mutex // guards the fields below and all sessions
 	life          Token      // Cluster, Epoch and Index of the last batch
 	ring          ring
 	names         nameAnnouncement
 	marker        marker
-	counts        map[uint64]int // number of names for each hash of the name index; almost always 1
+	counts        map[uint64]int // reference count for each hash in the name index; almost always 1
 	replies       replyCache
 	allNames      []uint64 // sorted keys of counts; nil after a change
 	subscriptions map[Subject]map[*feedSubscription]struct{}
 	sessions      map[*feedSession]struct{}
-	waiting       map[*feedSession]struct{} // those with subscriptions that wait until this server has caught up
-	rightsVersion uint64                    // number of calls of Reauthorize
+	waiting       map[*feedSession]struct{} // sessions with subscriptions waiting for this server to catch up
+	rightsVersion uint64                    // incremented by each Reauthorize call
 	closed        bool
 }
 
-// NewFeed returns a Feed for a directory, which may already have names.
+// NewFeed returns a Feed that serves dir, which need not be empty.
 func NewFeed(cfg FeedConfig, deps FeedDeps, dir *Directory) *Feed {
 	f := &Feed{
 		cfg: cfg, deps: deps, dir: dir,
@@ -92,8 +92,8 @@ func NewFeed(cfg FeedConfig, deps FeedDeps, dir *Directory) *Feed {
 	return f
 }
 
-// Apply applies a batch to the directory and marks the changed names for their
-// subscribers. Call it instead of Directory.Apply.
+// Apply writes a batch to the directory and notifies subscribers of the changed names. Call it
+// instead of Directory.Apply.
 func (f *Feed) Apply(b catalog.Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,7 +110,7 @@ func (f *Feed) Apply(b catalog.Batch) {
 	f.life = Token{cluster, epoch, b.Index}
 	if whole {
 		f.countNames()
-		f.replies = replyCache{} // its indexes may be those of another epoch
+		f.replies = replyCache{} // cached replies may refer to indexes from the old epoch
 		f.names.changed, f.marker.now, f.marker.next, f.marker.done = 0, nil, nil, f.life
 		for s := range f.sessions {
 			s.restart()
@@ -129,18 +129,18 @@ func (f *Feed) Apply(b catalog.Batch) {
 	f.settle()
 }
 
-// nameAnnouncement limits how often subscribers of the name index are informed.
+// nameAnnouncement rate-limits notifications to subscribers of the name index.
 type nameAnnouncement struct {
-	changed uint64      // index of the last batch with a new or removed name
+	changed uint64      // index of the last batch that added or removed a name
 	next    time.Time   // earliest time of the next announcement
 	later   *time.Timer // timer of a delayed announcement, or nil
 }
 
 const (
-	// nameCost is the pause between announcements for each subscriber. It is ten times
-	// the cost of sending one, so 10,000 subscribers are informed once a second.
+	// nameCost is the delay that each subscriber adds between announcements. It is ten times the
+	// cost of notifying one subscriber, and means that 10,000 are notified once a second.
 	nameCost = 100 * time.Microsecond
-	// nameBurst is the number of subscribers that are always informed at once.
+	// nameBurst is the subscriber count up to which announcements are never delayed.
 	nameBurst = 50
 )
 
@@ -165,9 +165,9 @@ func (f *Feed) announce() {
 	}
 }
 
-// touched has the names that a batch changes.
+// touched collects the subjects that a batch changes.
 type touched struct {
-	present map[Subject]bool // whether it existed before the batch
+	present map[Subject]bool // whether each subject existed before the batch
 	members []member         // changed instances and rules; may contain duplicates
 }
 
@@ -217,7 +217,7 @@ func (f *Feed) touchNode(t *touched, c catalog.Change) {
 func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
 	s := Subject{KindService, catalog.Fold(i.Service.Name)}
 	f.note(t, s)
-	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) { // the instance before and after the change is mostly the same member
+	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) { // an instance's old and new versions usually map to the same member
 		t.members = append(t.members, m)
 	}
 	if name := endpointsOf(i); name != "" {
@@ -270,7 +270,7 @@ func (f *Feed) recount(t *touched) (added, removed []uint64) {
 			gone = slices.AppendSeq(gone, s.hashes())
 		}
 	}
-	// Removals are last, so that a hash that is removed and added is in neither list.
+	// Process removals last, so that a hash that is both removed and added appears in neither list.
 	for _, h := range gone {
 		if f.counts[h]--; f.counts[h] <= 0 {
 			delete(f.counts, h)
@@ -321,7 +321,8 @@ func (f *Feed) everyName() []uint64 {
 	return f.allNames
 }
 
-// Session opens a session whose Recv blocks. It ends with ctx, Close, or the Feed.
+// Session opens a session with a blocking Recv. The session ends when ctx is done or when it or
+// the Feed is closed.
 func (f *Feed) Session(ctx context.Context) (Session, error) {
 	return sessionOf(f.polled(ctx))
 }
@@ -330,12 +331,12 @@ func (f *Feed) polled(ctx context.Context) (*polled, error) {
 	return newPolled(ctx, f.cfg.Heartbeat, func(wake func()) (*feedSession, error) { return f.subscribe(ctx, wake) })
 }
 
-// Subscribe opens a session for a transport. wake is called while the Feed is locked:
-// it must return at once and must not call the session.
+// Subscribe opens a non-blocking session for a transport to drive. The wake callback signals that
+// an event may be ready. It runs with the Feed locked, so it must not block or call the session.
 func (f *Feed) Subscribe(ctx context.Context, wake func()) (Subscriber, error) {
 	s, err := f.subscribe(ctx, wake)
 	if err != nil {
-		return nil, err // not a nil *feedSession in an interface
+		return nil, err // avoid returning a typed nil
 	}
 	return s, nil
 }
@@ -349,7 +350,7 @@ func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error)
 		return nil, errFeedClosed
 	}
 	if len(f.sessions) >= f.cfg.Sessions {
-		const after = 5 * time.Second // sessions end rarely
+		const after = 5 * time.Second // sessions are long-lived, so retrying sooner is unlikely to help
 		return nil, &LaterError{fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; add a server with read_replica = true", len(f.sessions)), after}
 	}
 	f.sessions[s] = struct{}{}
@@ -371,27 +372,27 @@ func (f *Feed) Close() error {
 	}
 	f.mu.Unlock()
 	for _, s := range all {
-		_ = s.Close() // always nil
+		_ = s.Close() // never fails
 	}
 	f.wg.Wait()
 	return nil
 }
 
-// FeedStats are statistics of a Feed.
+// FeedStats describes the current load on a Feed.
 type FeedStats struct {
 	Sessions int
-	Subjects int // with at least one subscription
-	Batches  int // changes that are kept for subscribers that reconnect
+	Subjects int // subjects with at least one subscriber
+	Batches  int // batches retained for reconnecting subscribers
 }
 
-// Stats returns the present statistics.
+// Stats returns the current session, subject and batch counts.
 func (f *Feed) Stats() FeedStats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return FeedStats{Sessions: len(f.sessions), Subjects: len(f.subscriptions), Batches: len(f.ring.entries)}
 }
 
-// instance returns an instance by the folded names of its node and service ID, or nil.
+// instance returns the instance with the given case-folded node name and service ID, or nil.
 func (d *Directory) instance(node, id string) *catalog.Instance {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -20,10 +20,10 @@ type feedSession struct {
 	outbox[*feedSubscription]
 
 	subscriptions map[Subject]*feedSubscription
-	waiting       []*feedSubscription // their position is ahead of this server's
+	waiting       []*feedSubscription // subscriptions whose position is ahead of this server's
 }
 
-// feedSubscription is a subscription of one session to one subject.
+// feedSubscription is one session's subscription to one subject.
 type feedSubscription struct {
 	subscription
 	session *feedSession
@@ -33,17 +33,17 @@ type feedSubscription struct {
 	revised bool // the filter has changed since the last event
 	service *Service
 	sent    any    // the version that was sent last; see change.to
-	index   uint64 // the name index was sent up to here
+	index   uint64 // position up to which name index changes have been sent
 	sum     uint64 // Ask.Sum, until the first event is sent
 }
 
-// Send handles an Ask.
+// Send starts, replaces or stops a subscription, as the Ask requests.
 func (s *feedSession) Send(a Ask) error {
 	f := s.feed
 	filter, rights, err := s.filterOf(a)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for err == nil && rights != f.rightsVersion { // rights have changed meanwhile
+	for err == nil && rights != f.rightsVersion { // ACLs changed while the token was being resolved
 		f.mu.Unlock()
 		filter, rights, err = s.filterOf(a)
 		f.mu.Lock()
@@ -63,7 +63,7 @@ func (s *feedSession) Send(a Ask) error {
 	if err != nil {
 		why := endWithoutFilter(err)
 		if a.Subject != probeSubject() && !s.canAnswer(a.From) {
-			why = Event{End: EndUnavailable} // the token may be in the part of the log that is missing here
+			why = Event{End: EndUnavailable} // the ACL token may be in log entries that this server has not applied yet
 		}
 		why.Subject, why.Seq, why.Token = a.Subject, a.Seq, f.life
 		return s.end(why)
@@ -85,8 +85,8 @@ func (s *feedSession) Send(a Ask) error {
 	return nil
 }
 
-// filterOf returns the filter for an Ask, and the number of changes of rights before
-// it. mu is not held.
+// filterOf resolves the Ask's ACL token to a filter. It also returns the rightsVersion read
+// beforehand, so that the caller can detect a concurrent change. The feed's mu must not be held.
 func (s *feedSession) filterOf(a Ask) (filter Filter, rights uint64, err error) {
 	if a.Stop {
 		return filter, s.feed.currentRights(), nil
@@ -96,7 +96,7 @@ func (s *feedSession) filterOf(a Ask) (filter Filter, rights uint64, err error) 
 	return filter, rights, err
 }
 
-// canAnswer reports whether this server has everything up to a subscriber's position.
+// canAnswer reports whether this server has caught up with a subscriber's position.
 func (s *feedSession) canAnswer(from Token) bool {
 	f := s.feed
 	now := f.marker.done
@@ -131,26 +131,26 @@ func (s *feedSession) drop(sub *feedSubscription) {
 // subscription waits for this server to catch up.
 func (s *feedSession) markChanged(sub *feedSubscription) {
 	if sub.subject == probeSubject() {
-		s.markNames() // the answer confirms new names too
+		s.markNames() // the probe's reply implies that the name index is current too
 	}
 	if sub.answered || !slices.Contains(s.waiting, sub) {
 		s.mark(sub)
 	}
 }
 
-// markNames marks the name index if there are names that were not announced yet.
+// markNames queues a name index update if the subscriber is missing recent changes to it.
 func (s *feedSession) markNames() {
 	if sub := s.subscriptions[Subject{Kind: KindIndex}]; sub != nil && sub.answered && sub.index < s.feed.names.changed {
 		s.mark(sub)
 	}
 }
 
-// restart sends all subjects again, because the indexes of another epoch have begun.
+// restart resends every subject in full after a reset or a change of epoch.
 func (s *feedSession) restart() {
 	s.parts, s.beat = nil, nil
 	for _, sub := range s.subscriptions {
 		if !sub.answered {
-			continue // it is marked already, or waits
+			continue // already queued, or waiting for this server to catch up
 		}
 		sub.answered, sub.from, sub.service = false, Token{}, nil
 		s.markChanged(sub)
@@ -169,13 +169,13 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 	now := time.Now()
 	s.retry(now)
 	if beat {
-		s.markNames() // a heartbeat confirms new names too
+		s.markNames() // a heartbeat implies that the name index is current too
 	}
 	for {
 		if e, ok := s.due(now, beat, s.heartbeat); ok {
 			return e, true, time.Time{}, nil
 		}
-		beat = false // it is queued now
+		beat = false // due has queued the heartbeat
 		sub, ok := s.take()
 		if !ok {
 			break
@@ -200,7 +200,8 @@ func (s *feedSession) heartbeat(now time.Time) *pendingBeat {
 	return p
 }
 
-// retry checks the subscriptions that wait until this server has caught up.
+// retry resumes the waiting subscriptions that this server has caught up with, and ends any that
+// have timed out.
 func (s *feedSession) retry(now time.Time) {
 	if len(s.waiting) == 0 {
 		return
@@ -212,7 +213,7 @@ func (s *feedSession) retry(now time.Time) {
 			s.markChanged(sub)
 		case !now.Before(sub.deadline):
 			s.drop(sub)
-			s.ends = append(s.ends, Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable}) // no limit is needed: there are no more than waited
+			s.ends = append(s.ends, Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable}) // bounded by len(s.waiting), so skip the maxEnds check
 		}
 	}
 	if len(s.waiting) == 0 {
@@ -228,7 +229,7 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		return nil
 	}
 	if sub.subject.Kind == KindService && sub.answered && sub.service == nil && sub.filter.service(f.dir.Service(sub.subject.Name)) == nil {
-		return nil // a change of a hidden service is not revealed
+		return nil // do not reveal that a hidden service changed
 	}
 	what, shared := s.change(sub)
 	a := f.replies.get(what)
@@ -243,8 +244,8 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
 }
 
-// change returns the change that a subscriber has not received yet. shared is false if
-// the reply depends on what the subscriber has from an earlier session.
+// change returns the reply cache key for the update that sub needs. The reply cannot be shared
+// if it depends on content that the subscriber kept from an earlier session.
 func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 	f := s.feed
 	c = change{subject: sub.subject, rules: sub.filter.Rules}
@@ -311,7 +312,7 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	case sub.filter.allowsAll():
 		return false
 	case sub.subject.Kind == KindIndex:
-		return true // it can subscribe to names one by one
+		return true // the subscriber can still subscribe to individual names
 	case !sub.revised:
 		return false
 	}
@@ -331,7 +332,7 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 // resumes reports whether a subscriber has content from an earlier session, and the ring has
 // all changes since then.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
-	// With filters, that content may lack names that the subscriber may read now.
+	// With ACL filtering, the old content may omit names that have since become readable.
 	return s.feed.deps.FilterFor == nil && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
 }
 
@@ -340,8 +341,7 @@ func (s *feedSession) hasSum(sub *feedSubscription) bool {
 	return sub.sum != 0 && !sub.whole && sub.from.sameLife(s.feed.life)
 }
 
-// upToDate reports whether a subscriber that reconnects already has the change at
-// index.
+// upToDate reports whether a reconnecting subscriber already has the change at the given index.
 func (s *feedSession) upToDate(sub *feedSubscription, index uint64) bool {
 	return s.resumes(sub) && index <= sub.from.Index
 }
@@ -360,7 +360,7 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	case !sub.answered && s.resumes(sub):
 		e.Changes = memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index))
 	case s.hasSum(sub) && sub.sum == now.sum():
-		if now.Rules != nil { // their content is not in the sum
+		if now.Rules != nil { // the sum does not cover the rules' content
 			e.Changes = []catalog.Change{now.Rules.change(now.Name)}
 		}
 	default:
@@ -371,8 +371,8 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	}
 }
 
-// namesFrom returns the index up to which a subscriber has the name index. It returns false
-// if the ring lacks changes since then.
+// namesFrom returns the log position of the subscriber's copy of the name index. It reports
+// false if the ring does not reach back that far.
 func (s *feedSession) namesFrom(sub *feedSubscription) (uint64, bool) {
 	r := &s.feed.ring
 	switch {
@@ -425,7 +425,7 @@ func (s *feedSession) Close() error {
 		f := s.feed
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		s.waiting, s.queue = nil, nil // drop needs no search then
+		s.waiting, s.queue = nil, nil // clear these first so that drop need not search them
 		for _, sub := range s.subscriptions {
 			s.drop(sub)
 		}

@@ -8,22 +8,21 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Filter has the names of a datacenter that a token may read. The zero Filter allows
-// all.
+// Filter decides which names an ACL token may read. The zero Filter allows all names.
 type Filter struct {
-	// Service and Node report whether a name, as the catalog spells it, may be read.
-	// Either both are set or none.
+	// Service and Node report whether a name, as spelled in the catalog, may be read. Set both or
+	// neither.
 	Service, Node func(name string) bool
 	// Intentions reports whether the catalog.Policy of a service may be read; nil allows all.
 	Intentions func(service string) bool
-	// DefaultDeny is set if the default policy of the ACLs is deny.
+	// DefaultDeny is set if the default ACL policy is "deny".
 	DefaultDeny bool
 	// Rules identifies the rights: filters with equal Rules allow the same names.
 	Rules string
 }
 
-// FilterFunc returns the filter for a token. An error of kind Denied means that the
-// token is not valid, any other that its rights are not known now.
+// FilterFunc resolves an ACL token to a Filter. A fault.Denied error means that the token is
+// invalid; any other error means that its rights cannot be determined right now.
 type FilterFunc func(ctx context.Context, secret string) (Filter, error)
 
 // allowsAll reports whether all names may be read.
@@ -81,7 +80,7 @@ func (f *Filter) address(a *Address) *Address {
 	return out
 }
 
-// filterFor returns the filter for a token. It may take long, so mu is not held.
+// filterFor resolves an ACL token to a Filter. It may block, so f.mu must not be held.
 func (f *Feed) filterFor(ctx context.Context, secret string) (Filter, error) {
 	if f.deps.FilterFor == nil {
 		return Filter{}, nil
@@ -89,8 +88,7 @@ func (f *Feed) filterFor(ctx context.Context, secret string) (Filter, error) {
 	return f.deps.FilterFor(ctx, secret)
 }
 
-// endWithoutFilter returns the event that ends a subscription for an error of a
-// FilterFunc.
+// endWithoutFilter converts a FilterFunc error into the event that ends the subscription.
 func endWithoutFilter(err error) Event {
 	if fault.Of(err) == fault.Denied {
 		return Event{End: EndDenied, Refused: RefusedToken}
@@ -98,8 +96,8 @@ func endWithoutFilter(err error) Event {
 	return Event{End: EndUnavailable}
 }
 
-// Reauthorize determines the filters of all subscriptions again. Call it when rights
-// have changed. Subscribers lose at once what they may not read any more.
+// Reauthorize recomputes the filter of every subscription. Call it when ACLs change. Subscribers
+// immediately lose any data that they may no longer read.
 func (f *Feed) Reauthorize(ctx context.Context) {
 	if f.deps.FilterFor == nil {
 		return
@@ -140,8 +138,8 @@ func (f *Feed) applyFilter(all []*feedSubscription, filter Filter, err error) {
 	}
 }
 
-// deny ends a subscription. It may queue more than maxEnds events, but never more than
-// there were subscriptions.
+// deny ends a subscription with the given event. It ignores maxEnds, since it queues at most one
+// event per existing subscription.
 func (s *feedSession) deny(sub *feedSubscription, why Event) {
 	s.drop(sub)
 	why.Subject, why.Seq = sub.subject, sub.seq
@@ -149,7 +147,7 @@ func (s *feedSession) deny(sub *feedSubscription, why Event) {
 	s.wake()
 }
 
-// currentRights returns the number of changes of rights so far.
+// currentRights reads f.rightsVersion under the lock.
 func (f *Feed) currentRights() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

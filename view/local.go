@@ -11,30 +11,30 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// ErrNotReady is the error for a missing name before the catalog is loaded: the name
-// may exist.
+// ErrNotReady is returned when a name is not found but may still exist, because the catalog has
+// not been loaded yet.
 var ErrNotReady = fault.Newf(fault.Unavailable, "the catalog of this datacenter has not been loaded yet; try again shortly")
 
-// ErrNoRights is the error while the rights of the agent's DNS token are not known.
+// ErrNoRights is returned while the permissions of the agent's DNS token are unknown.
 var ErrNoRights = fault.Newf(fault.Unavailable, "the rights of this agent's DNS token are not known yet; DNS answers resume when a server has resolved the token")
 
 // State describes how up to date an answer is.
 type State struct {
-	Index uint64        // the answer has all changes up to this index
+	Index uint64        // the answer reflects all changes up to this index
 	Stale bool          // the view has lost its source, so the answer may be outdated
 	Age   time.Duration // time since the answer was last confirmed
-	// Session is the session that keeps the answer up to date (see Validity); 0 if none
-	// does.
+	// Session identifies the session that keeps the answer current (see Validity), or is 0 if there
+	// is none.
 	Session uint64
-	From    string // describes the server of that session, for users
+	From    string // human-readable description of the server that supplied the answer
 }
 
-// Local answers lookups for the agent's own datacenter from a Directory. Its methods
-// never wait; they have a context because those of Mirror do.
+// Local answers lookups for the local datacenter from a Directory. Its methods never block; they
+// take a context only to match Mirror.
 //
-// A missing name is a nil value without an error. The error for another datacenter is
-// fault.NotFound. Before the directory is ready, names that it has are returned, and
-// the error for others is ErrNotReady.
+// Looking up a nonexistent name returns nil and no error. Lookups in any other datacenter fail
+// with fault.NotFound. Until the directory is ready, names that are not loaded yet fail with
+// ErrNotReady.
 type Local struct {
 	datacenter string
 	dir        *Directory
@@ -43,21 +43,21 @@ type Local struct {
 	filter     *atomic.Pointer[localFilter] // nil allows all names
 }
 
-// localFilter is the filter of a Local, or the error of all lookups. Each one has
-// another session.
+// localFilter holds a Local's filter, or the error that all lookups return. Each new localFilter
+// gets a new session ID, which invalidates cached answers.
 type localFilter struct {
 	filter  Filter
 	err     error
 	session uint64
 }
 
-// NewLocal returns a Local for the datacenter of dir.
+// NewLocal returns a Local that serves the given datacenter from dir.
 func NewLocal(datacenter string, dir *Directory) *Local {
 	return &Local{datacenter: datacenter, dir: dir, age: func() time.Duration { return 0 }}
 }
 
-// Aging marks answers as stale while age returns more than after. age is the time since
-// the directory's content was last confirmed. It returns l.
+// Aging makes l mark answers as stale whenever age() exceeds the given threshold, and returns l.
+// The age function reports the time since the directory's content was last confirmed.
 func (l *Local) Aging(age func() time.Duration, after time.Duration) *Local {
 	l.age, l.staleAfter = age, after
 	return l
@@ -71,9 +71,8 @@ func (l *Local) Filtered() *Local {
 	return l
 }
 
-// SetFilter sets the names that a Local returns after Filtered was called. With an
-// error, which should be an ErrNoRights, all lookups fail with it. Cached answers
-// become invalid.
+// SetFilter restricts the names that l returns and invalidates cached answers. Filtered must have
+// been called first. A non-nil err, which should match ErrNoRights, makes all lookups fail.
 func (l *Local) SetFilter(filter Filter, err error) {
 	old := l.filter.Load()
 	if err == nil && old.err == nil && filter.Rules == old.filter.Rules {
@@ -82,7 +81,7 @@ func (l *Local) SetFilter(filter Filter, err error) {
 	l.filter.Store(&localFilter{filter, err, old.session + 1})
 }
 
-// currentFilter returns the present filter.
+// currentFilter returns the active filter, which allows everything if l is unfiltered.
 func (l *Local) currentFilter() localFilter {
 	if l.filter == nil {
 		return localFilter{session: localSession}
@@ -90,17 +89,17 @@ func (l *Local) currentFilter() localFilter {
 	return *l.filter.Load()
 }
 
-// Service returns a service; an empty datacenter is the agent's own.
+// Service looks up a service by name. An empty datacenter means the local one.
 func (l *Local) Service(_ context.Context, datacenter, name string) (*Service, State, error) {
 	return answer(l, datacenter, l.dir.Service, name, (*Filter).service)
 }
 
-// Node returns a node; an empty datacenter is the agent's own.
+// Node looks up a node by name. An empty datacenter means the local one.
 func (l *Local) Node(_ context.Context, datacenter, name string) (*Node, State, error) {
 	return answer(l, datacenter, l.dir.Node, name, (*Filter).node)
 }
 
-// Address returns the nodes and instances with an IP address.
+// Address returns the nodes and instances that use the given IP address.
 func (l *Local) Address(_ context.Context, datacenter string, a netip.Addr) (*Address, State, error) {
 	return answer(l, datacenter, l.dir.Address, a, (*Filter).address)
 }

@@ -2,24 +2,24 @@ package view
 
 import "slices"
 
-// marker marks changed subjects for their subscribers. If there are many subscribers, a
-// goroutine does it after the commit, so that the commit does not wait.
+// marker tracks the fan-out of changes to subscribers. Subjects with many subscribers are handled
+// by a background goroutine, so that they do not delay the commit.
 type marker struct {
-	now     *marking  // in progress
-	next    []marking // the oldest first
+	now     *marking  // fan-out in progress, or nil
+	next    []marking // queued fan-outs, oldest first
 	running bool
-	done    Token // all subscribers are marked for the changes up to here
+	done    Token // position up to which all subscribers have been notified
 }
 
 type marking struct {
 	subject Subject
-	index   uint64 // of the batch
+	index   uint64 // index of the batch that changed the subject
 }
 
-// markStep is how many subscribers are marked before the feed is unlocked for a moment.
+// markStep is how many subscribers are notified before the feed's lock is briefly released.
 const markStep = 256
 
-// oldest returns the oldest change that is not marked for all subscribers, or nil.
+// oldest returns the oldest change whose fan-out is unfinished, or nil.
 func (m *marker) oldest() *marking {
 	if m.now == nil && len(m.next) > 0 {
 		return &m.next[0]
@@ -27,7 +27,7 @@ func (m *marker) oldest() *marking {
 	return m.now
 }
 
-// markChanged marks a subject for its subscribers, in the background if there are many.
+// markChanged notifies a subject's subscribers of a change, in the background if there are many.
 func (f *Feed) markChanged(subject Subject) {
 	if len(f.subscriptions[subject]) <= markStep {
 		for sub := range f.subscriptions[subject] {
@@ -55,7 +55,7 @@ func (f *Feed) runMarker() {
 		for sub := range f.subscriptions[now.subject] {
 			sub.session.markChanged(sub)
 			if n++; n%markStep == 0 {
-				f.mu.Unlock() // for the next commit
+				f.mu.Unlock() // let a waiting commit proceed
 				f.mu.Lock()
 			}
 		}
@@ -65,8 +65,7 @@ func (f *Feed) runMarker() {
 	f.marker.running = false
 }
 
-// settle updates the index up to which all subscribers are marked, and wakes the
-// sessions that wait for it.
+// settle advances marker.done and wakes the sessions that are waiting for this server to catch up.
 func (f *Feed) settle() {
 	f.marker.done = f.life
 	if s := f.marker.oldest(); s != nil {

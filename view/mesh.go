@@ -2,10 +2,10 @@ package view
 
 import "consul.internal/catalog"
 
-// The data of the service mesh are services with names of a catalog.Derived kind. Their
-// instances keep the names that they were registered with.
+// Service mesh data is stored as pseudo-services under derived names (see catalog.Derived).
+// Their instances keep the names that they were registered with.
 
-// Mesh returns the content of a derived name, or nil. s may be nil.
+// Mesh returns the mesh data stored under a derived name, or nil. The receiver may be nil.
 func (s *Service) Mesh() *catalog.Mesh {
 	if s == nil || s.Rules == nil {
 		return nil
@@ -13,12 +13,13 @@ func (s *Service) Mesh() *catalog.Mesh {
 	return s.Rules.Mesh
 }
 
-// NewService returns a service that is in no view. r may be nil.
+// NewService returns a standalone Service that belongs to no view. The resolver r may be nil.
 func NewService(name string, instances []*catalog.Instance, r *catalog.Resolver) *Service {
 	return &Service{Name: name, Instances: instances, Rules: newRules(r)}
 }
 
-// endpointsOf returns the folded catalog.Endpoints name that has an instance, or "".
+// endpointsOf returns the case-folded catalog.Endpoints name under which i is listed, or "" if
+// i is not a mesh endpoint.
 func endpointsOf(i *catalog.Instance) string {
 	if to := i.Service.MeshService(); to != "" {
 		return catalog.Endpoints.Of(catalog.Fold(to))
@@ -26,7 +27,7 @@ func endpointsOf(i *catalog.Instance) string {
 	return ""
 }
 
-// IsPolicy reports whether a subject is of the kind catalog.Policy.
+// IsPolicy reports whether s is a derived name of kind catalog.Policy.
 func (s Subject) IsPolicy() bool {
 	_, ok := catalog.Policy.Cut(s.Name)
 	return ok && s.Kind == KindService
@@ -59,7 +60,8 @@ func (f *Filter) derived(s *Service) *Service {
 	return out
 }
 
-// policy hides a policy or adds the default of the ACLs, which is not in the replicated state.
+// policy returns nil if the token may not read the service's intentions. Otherwise it returns s,
+// adding the default ACL policy to the wildcard entry because that setting is not replicated.
 func (f *Filter) policy(service string, s *Service) *Service {
 	switch {
 	case f.Intentions != nil && !f.Intentions(service):

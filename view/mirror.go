@@ -17,29 +17,29 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// MirrorConfig has the token, intervals and limits of a Mirror.
+// MirrorConfig sets the ACL token, intervals and limits of a Mirror.
 type MirrorConfig struct {
 	Datacenter  string
-	Secret      string // the ACL token of all subscriptions
-	CheckSecret bool   // a Relay serves only subscribers with the same token, or by MayShare
-	// MayShare reports whether names that were read with the token own may be relayed to a
-	// subscriber with another one. Its errors are those of a FilterFunc. Optional.
+	Secret      string // ACL token used for all subscriptions
+	CheckSecret bool   // restrict a Relay to subscribers that use Secret or are approved by MayShare
+	// MayShare reports whether data read with the mirror's ACL token may be relayed to a subscriber
+	// that uses a different token. Errors have the same meaning as for FilterFunc. Optional.
 	MayShare   func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
 	Wait       time.Duration // how long a lookup waits for a name that is not known yet
-	Heartbeat  time.Duration // interval of the servers' heartbeats
+	Heartbeat  time.Duration // expected time between server heartbeats
 	StaleAfter time.Duration // age at which an answer counts as stale
 	Idle       time.Duration // how long an unused name keeps its subscription
-	Pending    int           // maximum number of names that wait for their first answer
-	RetryMax   time.Duration // maximum pause between two sessions, unless there are many Members
+	Pending    int           // maximum number of names awaiting their first answer
+	RetryMax   time.Duration // maximum reconnect backoff; raised in large datacenters (see MirrorDeps.Members)
 	Connect    time.Duration // timeout for opening a session
-	// Confirm is the number of lookups per second that ask a server although the name
-	// index lacks the name, which may be new. 0 disables them.
+	// Confirm is how many lookups per second may check with a server when a name is missing from
+	// the name index, in case it was just registered. Zero disables these checks.
 	Confirm int
-	// ConfirmPause is the minimum time between two such lookups of the same name.
+	// ConfirmPause is the minimum interval between Confirm checks of the same name.
 	ConfirmPause time.Duration
 }
 
-// DefaultMirrorConfig returns the values for an agent's own datacenter.
+// DefaultMirrorConfig returns the default settings for mirroring the local datacenter.
 func DefaultMirrorConfig(datacenter string) MirrorConfig {
 	return MirrorConfig{
 		Datacenter: datacenter,
@@ -47,17 +47,17 @@ func DefaultMirrorConfig(datacenter string) MirrorConfig {
 		Heartbeat:  200 * time.Millisecond, // as in DefaultFeedConfig
 		StaleAfter: 2 * time.Second,        // longer than an election
 		Idle:       10 * time.Minute,       // longer than the usual time between two uses of a name
-		Pending:    1024,                   // more than a burst of new names
-		RetryMax:   time.Second,            // names are up to date a second after the servers are back
-		Connect:    time.Second,            // as RetryMax
+		Pending:    1024,                   // enough to absorb a burst of new names
+		RetryMax:   time.Second,            // recover within a second of the servers coming back
+		Connect:    time.Second,            // same rationale as RetryMax
 	}
 }
 
-// RemoteMirrorConfig returns the values for a remote datacenter.
+// RemoteMirrorConfig returns the default settings for mirroring a remote datacenter.
 func RemoteMirrorConfig(datacenter string) MirrorConfig {
 	c := DefaultMirrorConfig(datacenter)
-	c.Wait = 450 * time.Millisecond // a query for a remote datacenter may take 500 ms; the rest is for a busy machine
-	c.Confirm = 5                   // enough for lookups by people; a flood of names is answered from the index
+	c.Wait = 450 * time.Millisecond // just under the 500 ms remote query timeout, leaving slack for a busy machine
+	c.Confirm = 5                   // enough for interactive lookups; a flood is answered from the name index
 	c.Connect = 3 * time.Second     // TCP and TLS take three round trips
 	return c
 }
@@ -66,27 +66,27 @@ func RemoteMirrorConfig(datacenter string) MirrorConfig {
 type MirrorDeps struct {
 	Source Source
 	Budget *Budget // shared by all mirrors of the agent
-	Saved  Storage // optional; nil saves nothing
+	Saved  Storage // optional; nil disables persistence
 	Logger *zap.Logger
-	// Members returns the number of agents in the datacenter. If there are few, they
-	// hear of new names at once, and Confirm has no effect. Optional.
+	// Members returns the number of agents in the datacenter. In a small datacenter, new names are
+	// announced immediately, so MirrorConfig.Confirm is ignored. Optional.
 	Members func() int
-	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the
-	// mirror's token. It returns the error that callers get. It must not call the
-	// mirror. Without it, callers get err.
+	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the mirror's token,
+	// and returns the error to report to lookups. It must not call into the mirror. If Refused is
+	// nil, the error is reported unchanged.
 	Refused func(datacenter string, err error) error
-	// Replaced is called when the servers are a new cluster, or have restored a
-	// snapshot. It must not block or call the mirror. Optional.
+	// Replaced is called when the servers have been replaced by a new cluster or have restored a
+	// snapshot. It must not block or call into the mirror. Optional.
 	Replaced func()
 }
 
-// Mirror has the names of one datacenter that callers have looked up. It subscribes to
-// them through a Source, and returns the last known answers while there is no session.
-// It has the same methods for lookups as Local.
+// Mirror caches the names that callers have looked up in one datacenter. It keeps them current by
+// subscribing through a Source, and serves the last known answers while disconnected. Its lookup
+// methods match those of Local.
 type Mirror struct {
 	cfg  MirrorConfig
 	deps MirrorDeps
-	life context.Context // ends with Close
+	life context.Context // canceled by Close
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
@@ -94,17 +94,17 @@ type Mirror struct {
 	conn   connector
 	cache  cacheHints
 
-	sweepWanted chan struct{} // has room for one
+	sweepWanted chan struct{} // requests a sweep; capacity 1
 
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
-	pending       map[*entry]struct{} // entries without a first answer
+	pending       map[*entry]struct{} // entries awaiting their first answer
 	index         nameIndex
 	reach         reach
 	history       history
-	floor         Token  // highest position of any server; a server that is behind it must not answer for a new name
-	last          *value // latest confirmation by a server; nil before the first
-	rightsVersion uint64 // number of calls of Relay.Reauthorize
+	floor         Token  // highest position seen from any server; a new name's first answer must not be older
+	last          *value // latest confirmation from a server, or nil if there is none yet
+	rightsVersion uint64 // incremented by each Relay.Reauthorize call
 	open          bool
 	opened        bool
 	stats         MirrorStats
@@ -113,21 +113,21 @@ type Mirror struct {
 	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
 }
 
-// MirrorStats are statistics of a Mirror. Sessions and the fields below it are
+// MirrorStats is a snapshot of a Mirror's state. Sessions and the fields after it are cumulative
 // counters.
 type MirrorStats struct {
 	Connected bool
-	Names     int // with an answer
-	Pending   int // without a first answer
+	Names     int // names that have an answer
+	Pending   int // names awaiting their first answer
 	Index     int // names in the name index
 	Sessions  uint64
 	Events    uint64
-	Refused   uint64 // lookups that failed at once, because too many names were pending
-	Timeouts  uint64 // lookups without an answer in time
-	Dropped   uint64 // events that were not valid or too old
+	Refused   uint64 // lookups rejected because too many names were pending
+	Timeouts  uint64 // lookups that timed out without an answer
+	Dropped   uint64 // events discarded as invalid or outdated
 }
 
-// lookup has the entries for readers that take no lock.
+// lookup indexes a Mirror's entries for lock-free readers.
 type lookup struct {
 	services table[string, entry]
 	nodes    table[string, entry]
@@ -140,41 +140,40 @@ type value struct {
 	node    *Node
 	address *Address
 	token   Token
-	changed uint64         // index of the last change, as far as it is known here
-	asOf    time.Time      // when it was up to date
-	session *serverSession // the session that keeps it up to date; nil if none does
+	changed uint64         // index of the last change known to this mirror
+	asOf    time.Time      // when the value was last known to be current
+	session *serverSession // session that keeps the value current, or nil
 }
 
 // absent reports whether the name does not exist.
 func (v *value) absent() bool { return v.service == nil && v.node == nil && v.address == nil }
 
-// entry is a subject of a Mirror. The fields that readers need without a lock are
-// atomic.
+// entry is a Mirror's state for one subject. Fields used by lock-free readers are atomic.
 type entry struct {
 	mirror     *Mirror
 	subject    Subject
 	value      atomic.Pointer[value] // nil before the first answer
-	subscribed atomic.Bool           // has a subscription, or gets one with the next session
+	subscribed atomic.Bool           // subscribed now, or will be once a session is open
 	used       atomic.Int64          // last lookup, in Unix seconds
 
-	reserved bool          // its subscription counts in the budget; others end after the first answer
+	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
 	removed  bool          // no longer in the mirror
-	charged  bool          // counts in the budget's names and bytes, and is saved
+	charged  bool          // counts against the budget's name and byte limits, and is saved to disk
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
-	seq      uint64        // of its Ask in this session; 0 if there was none
-	waiters  int           // lookups that wait for an answer
-	pins     int           // users that need the subscription even if the name does not exist
+	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent
+	waiters  int           // number of lookups waiting for an answer
+	pins     int           // number of holders keeping the subscription alive, even if the name does not exist
 	since    time.Time     // time of the first lookup
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
-	failed   error         // the error for waiting lookups after a removal
+	failed   error         // error returned to waiting lookups once the entry is removed
 	parts    *Event        // received parts of a large event
-	weight   int           // size of the parts
+	weight   int           // estimated size of parts in bytes
 
-	relayed map[*relaySubscription]struct{} // subscriptions of the mirror's Relay
+	relayed map[*relaySubscription]struct{} // downstream subscriptions served through the Relay
 }
 
-// NewMirror returns a Mirror without names.
+// NewMirror returns an empty Mirror. Call Open to connect it.
 func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	if cfg.Datacenter == "" || cfg.Wait <= 0 || cfg.Heartbeat <= 0 || cfg.StaleAfter <= 0 || cfg.Idle <= 0 || cfg.Pending <= 0 || cfg.RetryMax <= 0 || cfg.Connect <= 0 {
 		return nil, fault.Newf(fault.Invalid, "bug: view.Mirror needs a datacenter and positive limits: %+v", cfg)
@@ -199,7 +198,7 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	return m, nil
 }
 
-// Open loads the saved names and starts to connect. It does not wait for a server.
+// Open loads the saved names and starts connecting to a server in the background.
 func (m *Mirror) Open(context.Context) error {
 	m.mu.Lock()
 	if m.opened {
@@ -215,7 +214,7 @@ func (m *Mirror) Open(context.Context) error {
 	return nil
 }
 
-// Close ends the session and all waiting lookups. Known names are still answered.
+// Close ends the session and unblocks waiting lookups. Cached names can still be looked up.
 func (m *Mirror) Close() error {
 	m.mu.Lock()
 	m.open = false
@@ -223,16 +222,16 @@ func (m *Mirror) Close() error {
 	m.mu.Unlock()
 	m.end()
 	for _, s := range relayed {
-		_ = s.Close() // always nil
+		_ = s.Close() // never fails
 	}
 	m.wg.Wait()
 	return nil
 }
 
-// load adds the saved names. All of them are stale.
+// load adds the saved names as stale entries and returns any entries that exceed the budget.
 func (m *Mirror) load() (excess []*entry) {
-	// Even with a recent date, no server has confirmed them since the agent was
-	// started.
+	// Backdate recent records so that they count as stale: no server has confirmed them since the
+	// agent started.
 	latest := time.Now().Add(-2 * m.cfg.StaleAfter)
 	for _, r := range m.deps.Saved.Load(m.cfg.Datacenter) {
 		v := r.value()
@@ -263,7 +262,8 @@ func (m *Mirror) load() (excess []*entry) {
 	return excess
 }
 
-// Service returns a service; an empty datacenter is the mirror's own.
+// Service looks up a service, subscribing to it if necessary. An empty datacenter means the
+// mirrored one.
 func (m *Mirror) Service(ctx context.Context, datacenter, name string) (*Service, State, error) {
 	if err := m.own(datacenter); err != nil {
 		return nil, State{}, err
@@ -281,7 +281,8 @@ func (m *Mirror) Service(ctx context.Context, datacenter, name string) (*Service
 	return v.service, v.state(now, m.cfg.StaleAfter), nil
 }
 
-// Node returns a node; an empty datacenter is the mirror's own.
+// Node looks up a node, subscribing to it if necessary. An empty datacenter means the mirrored
+// one.
 func (m *Mirror) Node(ctx context.Context, datacenter, name string) (*Node, State, error) {
 	if err := m.own(datacenter); err != nil {
 		return nil, State{}, err
@@ -299,7 +300,7 @@ func (m *Mirror) Node(ctx context.Context, datacenter, name string) (*Node, Stat
 	return v.node, v.state(now, m.cfg.StaleAfter), nil
 }
 
-// Address returns the nodes and instances with an IP address.
+// Address returns the nodes and instances that use the given IP address.
 func (m *Mirror) Address(ctx context.Context, datacenter string, a netip.Addr) (*Address, State, error) {
 	if err := m.own(datacenter); err != nil {
 		return nil, State{}, err
@@ -330,8 +331,8 @@ func (m *Mirror) State(_ context.Context, datacenter string) (State, error) {
 	return st, nil
 }
 
-// freshness returns the state of the latest confirmation by a server. Before the first
-// one only Stale is set.
+// freshness returns the State as of the latest confirmation from a server. If there has been
+// none, only Stale is set.
 func (m *Mirror) freshness() State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -352,7 +353,7 @@ func (m *Mirror) own(datacenter string) error {
 	return fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 }
 
-// answer returns the value of an entry with a subscription, or nil.
+// answer returns e's value and marks e as used. It returns nil if e is nil or not subscribed.
 func (e *entry) answer(now time.Time) *value {
 	if e == nil || !e.subscribed.Load() {
 		return nil
@@ -372,8 +373,8 @@ func (e *entry) touch(now time.Time) {
 	}
 }
 
-// state returns how up to date the value is. While a session keeps it up to date, and
-// after the end of that session, the session's last heartbeat counts.
+// state reports how fresh v is. The last heartbeat of v's session counts as a confirmation, even
+// after that session has ended.
 func (v *value) state(now time.Time, limit time.Duration) State {
 	asOf, index := v.asOf, v.token.Index
 	var session uint64
@@ -407,7 +408,7 @@ func (v *value) resume() Token {
 	return t
 }
 
-// Stats returns the present statistics.
+// Stats returns a snapshot of the mirror's connection state, sizes and counters.
 func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -417,7 +418,7 @@ func (m *Mirror) Stats() MirrorStats {
 	return st
 }
 
-// errUnknown returns the error for a name without an answer. It is an ErrNotReady.
+// errUnknown returns an error wrapping ErrNotReady that explains why s has no answer.
 func (c *MirrorConfig) errUnknown(s Subject, why string) error {
 	return fmt.Errorf("%s of datacenter %s is not known yet, %s: %w", s, c.Datacenter, why, ErrNotReady)
 }

@@ -12,9 +12,9 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// query handles lookups that found no entry with a subscription. It checks the name
-// index, subscribes to the name and waits up to MirrorConfig.Wait for the first answer.
-// If none comes, it returns the last known one.
+// query handles a lookup that found no subscribed entry. It checks the name index, subscribes to
+// the name and waits up to MirrorConfig.Wait for the first answer. On timeout, it falls back to
+// the last known answer.
 func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if !s.valid() || s == probeSubject() {
 		return nil, fault.Newf(fault.NotFound, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
@@ -22,7 +22,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	hash := s.hash()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if ctx.Err() != nil { // no server is asked, because the caller does not wait
+	if ctx.Err() != nil { // the caller will not wait, so use any cached value
 		if e := m.entries[s]; e != nil && e.value.Load() != nil {
 			return e.value.Load(), nil
 		}
@@ -72,10 +72,10 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	return v, err
 }
 
-// Follow waits until a service has changed after the index min, and returns it; it is
-// nil if the service does not exist. With min 0 it is the same as Service. When ctx
-// ends, it returns the present value. It does so too when the catalog's indexes start
-// again, because a snapshot was restored. State.Index is the min of the next call.
+// Follow blocks until the named service changes at an index above min, and returns the service,
+// or nil if it does not exist. If min is 0, Follow behaves like Service. It also returns the
+// current value when ctx is done or a snapshot restore resets the catalog's indexes. Pass the
+// returned State.Index as min in the next call.
 func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service, State, error) {
 	if min == 0 {
 		return m.Service(ctx, "", name)
@@ -132,8 +132,7 @@ func (m *Mirror) Pin(name string) (unpin func(), err error) {
 	}), nil
 }
 
-// Forget removes all names, on disk too. Call it for a datacenter that no longer
-// exists.
+// Forget removes all names from memory and disk. Call it when the datacenter no longer exists.
 func (m *Mirror) Forget() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,7 +143,7 @@ func (m *Mirror) Forget() {
 	m.publishAbsence()
 }
 
-// want returns the entry of a subject and subscribes to it. mu is held.
+// want returns the entry for s, creating it and subscribing as needed. The caller holds m.mu.
 func (m *Mirror) want(s Subject) (*entry, error) {
 	e := m.entries[s]
 	if e == nil {
@@ -162,9 +161,9 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	return e, nil
 }
 
-// await waits until done accepts the entry's value, until limit has passed (0 means
-// never), or until ctx ends. Then it returns the present value, or an error if there is
-// none. mu is held by the caller, and released while await waits.
+// await blocks until e's value satisfies done, limit elapses (0 means no limit), or ctx is
+// canceled. It returns the current value, or an error if there is none. The caller holds m.mu,
+// which await releases while blocked.
 func (m *Mirror) await(ctx context.Context, e *entry, limit time.Duration, done func(*value) bool) (*value, error) {
 	e.waiters++
 	defer func() {
@@ -214,8 +213,7 @@ func (m *Mirror) settle(e *entry) {
 	v := e.value.Load()
 	switch {
 	case v == nil:
-		// The answer may still come and serve the next lookup, unless others need the
-		// room.
+		// Keep the entry unless pending slots are scarce: a late answer can serve the next lookup.
 		if len(m.pending) > m.cfg.Pending/2 {
 			m.remove(e, nil)
 		}
@@ -230,7 +228,7 @@ func (m *Mirror) settle(e *entry) {
 	}
 }
 
-// add adds an entry without a value.
+// add creates a pending entry for s.
 func (m *Mirror) add(s Subject) *entry {
 	e := &entry{mirror: m, subject: s, since: time.Now()}
 	m.entries[s] = e
@@ -259,8 +257,8 @@ func (m *Mirror) dropAbsent(s Subject) {
 	}
 }
 
-// remove removes an entry, on disk too. Waiting lookups get the error failed, if it is
-// not nil.
+// remove deletes an entry from memory and disk. If the given error is non-nil, waiting lookups
+// fail with it.
 func (m *Mirror) remove(e *entry, failed error) {
 	if e.removed {
 		return
@@ -287,7 +285,7 @@ func (m *Mirror) remove(e *entry, failed error) {
 	e.wake()
 }
 
-// set adds an entry for readers, or removes it if show is false.
+// set publishes e to lock-free readers, or withdraws it if show is false.
 func (l *lookup) set(e *entry, show bool) {
 	switch e.subject.Kind {
 	case KindService:
@@ -309,7 +307,7 @@ func put[K comparable](t *table[K, entry], k K, e *entry, show bool) {
 	}
 }
 
-// wake wakes the lookups that wait for the entry.
+// wake unblocks the lookups waiting on e.
 func (e *entry) wake() {
 	if e.changed != nil {
 		close(e.changed)
@@ -317,8 +315,8 @@ func (e *entry) wake() {
 	}
 }
 
-// subscribe starts the subscription of an entry. If the budget has none left, it takes
-// that of an unused name. Without one, the subscription ends after the first answer.
+// subscribe starts a subscription for e. If the budget is exhausted, it takes over an idle
+// entry's slot. Failing that, the subscription lasts only until the first answer.
 func (m *Mirror) subscribe(e *entry) {
 	if e.subscribed.Load() {
 		return
@@ -337,19 +335,17 @@ func (m *Mirror) subscribe(e *entry) {
 	m.conn.enqueue(e)
 }
 
-// replaceable returns a function that reports whether an entry may lose its
-// subscription to another one. It must belong to this mirror, whose mu is held, and be
-// unused for a while.
+// replaceable returns a predicate that reports whether an entry's subscription slot may be taken
+// over. The entry must be idle and must belong to m, since only m.mu is held.
 func (m *Mirror) replaceable(now time.Time) func(*entry) bool {
-	// The use of answers on the fast path is recorded only once in Idle/touchesPerIdle.
+	// The DNS fast path records use only once per Idle/touchesPerIdle, so allow twice that.
 	limit := now.Add(-2 * m.cfg.Idle / touchesPerIdle).Unix()
 	return func(e *entry) bool {
 		return e.mirror == m && e.used.Load() < limit && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil
 	}
 }
 
-// warnLimit logs that more names are in use than the agent can subscribe to, once in
-// Idle.
+// warnLimit logs that the subscription budget is exhausted, at most once per MirrorConfig.Idle.
 func (m *Mirror) warnLimit() {
 	if now := time.Now(); m.warned.IsZero() || now.Sub(m.warned) >= m.cfg.Idle {
 		m.warned = now
@@ -383,7 +379,7 @@ func (m *Mirror) unsubscribe(e *entry) {
 	}
 }
 
-// forget removes entries of any mirror that exceed the budget. No mirror's mu is held.
+// forget evicts over-budget entries from their mirrors. The caller must not hold any mirror's mu.
 func forget(excess []*entry) {
 	for _, e := range excess {
 		m := e.mirror

@@ -9,22 +9,23 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// nameIndex has the hashes of all names of a datacenter. The mirror's mu guards it.
+// nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
+// be answered locally. It is guarded by the mirror's mu.
 type nameIndex struct {
 	entry   *entry
 	hashes  *nameSet // nil before the first event
 	all     []uint64 // hashes as a slice, for a Relay; nil after a change
-	dropped Token    // the highest position of an existing name whose entry was removed
-	absent  *value   // the value of all missing names; nil without an index
-	refused bool     // the server rejected the token; once it is valid, the mirror subscribes again
+	dropped Token    // latest position among entries that were removed while their name still existed
+	absent  *value   // shared result for all nonexistent names; nil if there is no index
+	refused bool     // the server rejected the ACL token; resubscribe once the token works
 }
 
 // maxNames is the maximum size of a name index: about 40 MB, and more names than a
 // catalog has. Without an index, the mirror subscribes to each name that is looked up.
 const maxNames = 1 << 20
 
-// lacks reports whether a name certainly does not exist. The index must be fresh and
-// not older than the name's entry, if it has one.
+// lacks reports whether a name is known not to exist. This requires an index that is fresh and
+// no older than the name's entry e, if any.
 func (x *nameIndex) lacks(hash uint64, e *entry, limit time.Duration) bool {
 	if x.absent == nil || x.absent.state(time.Now(), limit).Stale {
 		return false
@@ -39,8 +40,8 @@ func (x *nameIndex) lacks(hash uint64, e *entry, limit time.Duration) bool {
 	return !upTo.before(x.dropped)
 }
 
-// handle handles an event. It returns the entries that exceed the budget. An error ends
-// the session.
+// handle applies an event from the server and returns any entries that exceed the budget. An
+// error ends the session.
 func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,7 +60,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		return nil, m.handleReach(e)
 	}
 	if en == nil || en.seq == 0 || en.seq != e.Seq {
-		return nil, nil // of an Ask that was replaced
+		return nil, nil // the event belongs to a superseded Ask
 	}
 	if e.End != "" {
 		return nil, m.handleEnd(en, e)
@@ -92,7 +93,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	return m.setValue(en, old, now), nil
 }
 
-// handleHeartbeat records a heartbeat. One without a token only proves that the server
+// handleHeartbeat records a heartbeat. A heartbeat with a zero Token proves only that the server
 // is alive.
 func (m *Mirror) handleHeartbeat(session *serverSession, t Token, leaderAge time.Duration, asOf time.Time) {
 	if t == (Token{}) {
@@ -151,15 +152,16 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 	return nil
 }
 
-// loseIndex removes the name index, whose subscription has ended. Each name that is
-// looked up is then asked for at a server.
+// loseIndex discards the name index after its subscription ends. From then on, every lookup of an
+// uncached name goes to a server.
 func (m *Mirror) loseIndex() {
 	m.index.hashes, m.index.absent, m.index.entry.seq = nil, nil, 0
 	m.publishAbsence()
 	m.relayNames(true, nil, nil)
 }
 
-// join validates an event and joins its parts. It returns nil until the last part.
+// join validates an event and reassembles it if it was split. It returns nil until the last part
+// arrives.
 func (en *entry) join(e Event, limit int) (*Event, error) {
 	weight := 8 * (len(e.Added) + len(e.Removed))
 	for _, c := range e.Changes {
@@ -243,7 +245,7 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 	return nil
 }
 
-// setValue sets the value of an entry. It returns the entries that exceed the budget.
+// setValue publishes and saves a new value for e, and returns any entries that exceed the budget.
 func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 	var excess []*entry
 	same := old != nil && now.service == old.service && now.node == old.node && now.address == old.address
@@ -270,7 +272,7 @@ func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 	}
 	e.wake()
 	m.relayEntry(e)
-	m.settle(e) // the lookup may have timed out before
+	m.settle(e) // the lookup that wanted this entry may already have timed out
 	return excess
 }
 
@@ -283,8 +285,8 @@ func (m *Mirror) uncharge(e *entry) {
 	}
 }
 
-// next returns the value after an event. Unchanged content keeps its pointer, so that
-// readers can compare pointers.
+// next returns the result of applying e to v. Unchanged content keeps its pointer, so that
+// readers can detect changes by comparing pointers.
 func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 	now := &value{token: e.Token, changed: e.Token.Index, asOf: asOf, session: session}
 	if v == nil {
@@ -328,7 +330,7 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 	return now
 }
 
-// nextList returns a list after an event. Equal members keep their pointers.
+// nextList returns the result of applying e to a list. Unchanged members keep their pointers.
 func nextList[T any](old []*T, e *Event, of func(catalog.Change) *T, keyOf func(*T) key) []*T {
 	known := make(map[key]*T, len(old))
 	if e.Reset {
@@ -356,7 +358,7 @@ func nextList[T any](old []*T, e *Event, of func(catalog.Change) *T, keyOf func(
 	return merge(old, ed, keyOf)
 }
 
-// changes returns the changes that create the value's content.
+// changes returns the changes needed to build v's content from scratch.
 func (v *value) changes() []catalog.Change {
 	switch {
 	case v.service != nil:
@@ -368,7 +370,7 @@ func (v *value) changes() []catalog.Change {
 	}
 }
 
-// weight returns about how much memory the value takes.
+// weight estimates the memory used by v, in bytes.
 func (v *value) weight() int {
 	const overhead = 512 // the entry, its name and its map entries
 	n := overhead

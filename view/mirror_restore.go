@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	// restoreWait is how long a mirror keeps the names of a lost cluster that its
-	// successor lacks. It is the time that an operator has to restore a snapshot.
+	// restoreWait is how long a mirror keeps serving a lost cluster's names that are missing from its
+	// replacement. It gives the operator time to restore a snapshot.
 	restoreWait = time.Hour
-	// resyncWait is how long it keeps them after the restore, while the agents register
-	// the services that are newer than the snapshot.
+	// resyncWait is how long a lost cluster's names are kept after a restore, while agents
+	// re-register the services that are newer than the snapshot.
 	resyncWait = 10 * time.Second
 )
 
 // history is the cluster and epoch of the latest event. The mirror's mu guards it.
 type history struct {
 	token Token
-	until time.Time // names of other clusters are kept until then
-	kept  bool      // some entry is kept
+	until time.Time // when to stop serving names inherited from a previous cluster
+	kept  bool      // whether any inherited entry is being served
 }
 
 // noteHistory records the cluster and epoch of an event. mu is held.
@@ -36,14 +36,14 @@ func (m *Mirror) noteHistory(t Token) {
 	if !replaced {
 		return
 	}
-	m.reach.reached, m.reach.wanted = 0, 0 // indexes begin again
+	m.reach.reached, m.reach.wanted = 0, 0 // indexes restart in a new cluster or epoch
 	if m.deps.Replaced != nil {
 		m.deps.Replaced()
 	}
 }
 
-// inherited reports whether an entry, which may be nil, has content of another cluster
-// than the present one. mu is held.
+// inherited reports whether e, which may be nil, holds content from a previous cluster. The
+// caller holds m.mu.
 func (m *Mirror) inherited(e *entry) bool {
 	if e == nil {
 		return false
@@ -52,21 +52,21 @@ func (m *Mirror) inherited(e *entry) bool {
 	return v != nil && !v.absent() && m.history.token.Cluster != "" && v.token.Cluster != m.history.token.Cluster
 }
 
-// mustKeep reports whether an entry is answered although the servers lack its name:
-// they have replaced a lost cluster, and do not have its data yet. mu is held.
+// mustKeep reports whether to keep serving e even if the servers do not know its name, because
+// they replaced a lost cluster and may not have its data yet. The caller holds m.mu.
 func (m *Mirror) mustKeep(e *entry) bool {
 	return m.inherited(e) && time.Now().Before(m.history.until)
 }
 
-// Cluster returns the ID of the servers' raft cluster, "" before the first contact.
+// Cluster returns the servers' raft cluster ID, or "" if no server has been reached yet.
 func (m *Mirror) Cluster() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.history.token.Cluster
 }
 
-// AwaitsRestore reports whether the servers may have replaced a cluster and lack its
-// data. That is possible whenever no server has told its cluster in the present session.
+// AwaitsRestore reports whether the servers may have replaced the given cluster without restoring
+// its data yet. It assumes so until the current session has reported its cluster ID.
 func (m *Mirror) AwaitsRestore(cluster string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,8 +75,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	return cluster != "" && (unknown || cluster != m.history.token.Cluster && time.Now().Before(m.history.until))
 }
 
-// keep answers the lookups that wait for an inherited entry with its stale value. mu is
-// held.
+// keep serves an inherited entry's stale value to the lookups waiting on it. The caller holds m.mu.
 func (m *Mirror) keep(e *entry) {
 	if !m.history.kept {
 		m.history.kept = true
@@ -84,12 +83,13 @@ func (m *Mirror) keep(e *entry) {
 		m.deps.Logger.Warn("the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. Restore a snapshot: see docs/backup.md",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
-	same := *e.value.Load() // lookups wait for another pointer
+	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
 	e.value.Store(&same)
 	e.wake()
 }
 
-// sweepKept asks again for the kept entries when their time is over. mu is held.
+// sweepKept resubscribes to inherited entries once their grace period has expired. The caller
+// holds m.mu.
 func (m *Mirror) sweepKept(now time.Time) {
 	if !m.history.kept || now.Before(m.history.until) {
 		return
@@ -97,7 +97,7 @@ func (m *Mirror) sweepKept(now time.Time) {
 	m.history.kept = false
 	for _, e := range m.entries {
 		if m.inherited(e) && e.subscribed.Load() {
-			m.history.kept = true // until the server has answered
+			m.history.kept = true // keep sweeping until the server answers
 			m.conn.resubscribe(e)
 		}
 	}

@@ -13,19 +13,19 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// serverSession is the state of a session with a server. Entries refer to it after its
-// end: what it kept up to date is as old as its last heartbeat.
+// serverSession is the state of a session with a server. Values keep referring to it after it
+// ends, because its last heartbeat determines their age.
 type serverSession struct {
-	beat   atomic.Pointer[heartbeat] // nil before the first
-	direct bool                      // with a server of the datacenter, not with a relay
+	beat   atomic.Pointer[heartbeat] // latest heartbeat, or nil if none has arrived
+	direct bool                      // connected to a server in the mirrored datacenter rather than to a relay
 	id     uint64                    // random, never 0
-	peer   string                    // description of the server, for users
+	peer   string                    // human-readable description of the server
 }
 
 type heartbeat struct {
 	token     Token
 	asOf      time.Time
-	hasLeader bool // the server has heard from a leader lately
+	hasLeader bool // the server has heard from a leader recently
 }
 
 // connector keeps a mirror connected to a server and sends its Asks. The mirror's mu
@@ -34,39 +34,40 @@ type connector struct {
 	m       *Mirror
 	session atomic.Pointer[serverSession] // nil while there is no session
 	outbox  []*entry                      // entries whose subscription must be started or ended
-	single  map[*entry]struct{}           // entries without a reserved subscription that were asked for in this session
-	delayed []*entry                      // entries that wait until there is room in single
-	send    chan struct{}                 // has room for one; signals that outbox is not empty
+	single  map[*entry]struct{}           // entries with a one-off (unreserved) subscription in this session
+	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
+	send    chan struct{}                 // signals that outbox is not empty; capacity 1
 	seq     uint64
-	heard   bool // the last session received something; used by run alone, as silent is
-	silent  int  // short sessions that ended in silence since the last long or punctual one
+	heard   bool // whether the last session received any event; used only by run
+	silent  int  // short sessions that timed out since the last healthy one; used only by run
 }
 
-// current reports whether the present session keeps a value up to date.
+// current reports whether v is kept up to date by the active session.
 func (c *connector) current(v *value) bool {
 	session := c.session.Load()
 	return session != nil && v.session == session
 }
 
-// firstPause is the pause after a lost session. People do not notice it, and it spreads
-// the agents of a dead server.
+// firstPause is the initial backoff after losing a session. It is too short for users to notice,
+// but staggers the reconnects when a server dies.
 const firstPause = 50 * time.Millisecond
 
-// maxLater bounds the delay that a server can ask for. An agent waits up to twice as long, so
-// that those who were refused together do not return together.
+// maxLater caps the retry delay that a server can request. Agents add up to 100% jitter, so that
+// agents refused at the same time do not all retry at once.
 const maxLater = 5 * time.Second
 
-// pausePerMember limits all agents together to some 1,300 failed attempts a second.
+// pausePerMember scales the maximum backoff with the datacenter's size, limiting all agents
+// combined to about 1,300 failed attempts per second.
 const pausePerMember = time.Millisecond
 
 const (
-	// shortSession is the maximum length of a session whose silence increases
-	// silenceLimit. After a longer one, the server has probably died.
+	// shortSession is the session age below which a timeout raises silenceLimit. If an older session
+	// times out, the server has probably died.
 	shortSession = 10 * time.Second
-	// longSession is the length of a session that resets silenceLimit.
+	// longSession is the session age at which silenceLimit is reset.
 	longSession = time.Minute
-	// punctualBeats is the number of heartbeats in a row that reset silenceLimit if none
-	// of them is late: the silence before was an outage, not a line that loses packets.
+	// punctualBeats is the number of consecutive on-time heartbeats that reset silenceLimit. They
+	// show that the earlier silence was an outage rather than a lossy link.
 	punctualBeats = 15
 )
 
@@ -75,7 +76,7 @@ var (
 	errConnect = fault.Newf(fault.Unavailable, "no server accepted this agent's catalog subscriptions in time; retrying")
 )
 
-// run opens one session after the other until Close.
+// run keeps a session open, reconnecting with backoff, until the mirror is closed.
 func (c *connector) run() {
 	var pause time.Duration
 	for c.m.life.Err() == nil {
@@ -103,9 +104,9 @@ func (c *connector) run() {
 	}
 }
 
-// nextPause returns the pause after a lost session, given the one before. From the second
-// one on, pauses grow with the datacenter, so that agents which try again cannot keep
-// overloaded servers from recovering.
+// nextPause returns the reconnect backoff that follows last. After the first retry, the backoff
+// scales with the datacenter's size, so that retries cannot keep overloaded servers from
+// recovering.
 func (c *connector) nextPause(last time.Duration) time.Duration {
 	limit := c.m.cfg.RetryMax
 	if last == 0 {
@@ -117,25 +118,24 @@ func (c *connector) nextPause(last time.Duration) time.Duration {
 	return min(max(2*last, limit/10), limit)
 }
 
-// recordEnd counts sessions that received something and then soon fell silent. If that
-// is repeated, the network is the reason and not a single server. Where a third of the
-// packets is lost, TCP is often silent for a second, and a session that ends each time
-// never receives its names. A session with a disconnected network or a hanging server
-// receives nothing at all.
+// recordEnd counts sessions that received events but soon timed out. Repeated occurrences point
+// to a lossy network rather than a bad server: with a third of packets lost, TCP often stalls
+// for a second, and reconnecting on every stall would keep the names from ever arriving. By
+// contrast, a partition or a hung server delivers nothing at all.
 func (c *connector) recordEnd(err error, lived time.Duration) {
 	if c.heard && lived < shortSession && errors.Is(err, errSilent) {
 		c.silent++
 	}
 }
 
-// askAfter returns after what silence the mirror asks the server for a heartbeat.
+// askAfter returns how long a server may be silent before the mirror requests a heartbeat.
 func (c *connector) askAfter() time.Duration {
 	return c.m.cfg.Heartbeat + min(c.m.cfg.Heartbeat, lateAsk)
 }
 
-// silenceLimit returns after what silence the mirror uses another server: two missed
-// heartbeats, or lateEnd if that is sooner. It is up to four times as long after sessions that
-// recordEnd has counted.
+// silenceLimit returns how long a server may be silent before the mirror switches servers: one
+// heartbeat interval plus the lesser of two more intervals and lateEnd. The limit grows up to
+// fourfold on a lossy network (see recordEnd).
 func (c *connector) silenceLimit() time.Duration {
 	limit := c.m.cfg.Heartbeat + min(2*c.m.cfg.Heartbeat, lateEnd)
 	return min(limit<<min(c.silent, 2), maxSilence)
@@ -144,10 +144,10 @@ func (c *connector) silenceLimit() time.Duration {
 const (
 	// lateAsk is how late a heartbeat may be before the mirror asks for one.
 	lateAsk = 250 * time.Millisecond
-	// lateEnd is how late a heartbeat may be before the mirror uses another server.
-	// With a heartbeat each second, that one answers before names count as stale.
+	// lateEnd is how late a heartbeat may be before the mirror switches servers. With one-second
+	// heartbeats, the new server can answer before names turn stale.
 	lateEnd = 600 * time.Millisecond
-	// maxSilence is the highest silenceLimit.
+	// maxSilence caps silenceLimit.
 	maxSilence = 3 * time.Second
 )
 
@@ -175,8 +175,7 @@ func (c *connector) runSession() error {
 	return errors.Join(context.Cause(ctx), cerr)
 }
 
-// watch ends a session that is silent for too long. Before that, it asks for a
-// heartbeat.
+// watch requests a heartbeat when the server goes quiet, and ends the session if none arrives.
 func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s Session, heard *atomic.Int64) {
 	began := time.Now()
 	last, late := began, began
@@ -207,15 +206,15 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 		default:
 			asked = true
 			if p, ok := s.(interface{ Ping() error }); ok {
-				_ = p.Ping() // the session ends by itself if it fails
+				_ = p.Ping() // if the ping fails, the session ends anyway
 			}
-			// Subscribers of a relay learn how new the names are before it changes its
-			// server: they would count as stale too early.
+			// Forward the latest heartbeat to relay subscribers before switching servers, or their names
+			// would turn stale prematurely.
 			c.m.mu.Lock()
 			c.m.relayHeartbeat(true)
 			c.m.mu.Unlock()
-			// The server gets its whole time to answer even if this agent asks late: an
-			// overloaded machine may not have read the heartbeat yet.
+			// Give the server the full time to respond even if the ping went out late: an overloaded agent
+			// may simply not have read the heartbeat yet.
 			t.Reset(c.silenceLimit() - c.askAfter())
 		}
 	}
@@ -253,8 +252,8 @@ func (c *connector) write(ctx context.Context, s Session) error {
 	}
 }
 
-// attach makes a new session the present one. It subscribes first to the name index,
-// then to names that lookups wait for, then to all others.
+// attach makes s the active session. It resubscribes to the name index first, then to names with
+// waiting lookups, then to the remaining names.
 func (c *connector) attach(s Session) *serverSession {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
@@ -364,15 +363,15 @@ func (c *connector) nextAsk() (Ask, bool) {
 	return Ask{}, false
 }
 
-// maxSingle is the maximum number of subscriptions that are not reserved. A server
-// accepts 512 more subscriptions in a session than an agent reserves.
+// maxSingle limits concurrent one-off (unreserved) subscriptions. It fits within the 512
+// subscriptions per session that a server accepts beyond an agent's budget.
 const maxSingle = 400
 
-// mayAsk reports whether an entry may be asked for now. An entry without a reserved
-// subscription waits while there are maxSingle of them. mu is held.
+// mayAsk reports whether an Ask for e may be sent now. An unreserved entry must first claim one
+// of the maxSingle one-off slots. The caller holds the mirror's mu.
 func (c *connector) mayAsk(e *entry) bool {
 	if e.reserved || e == c.m.index.entry || e == c.m.reach.entry {
-		c.ended(e) // it may have been asked for without a reservation before
+		c.ended(e) // release any one-off slot that e held earlier
 		return true
 	}
 	if _, again := c.single[e]; !again && len(c.single) >= maxSingle {
@@ -382,8 +381,8 @@ func (c *connector) mayAsk(e *entry) bool {
 	return true
 }
 
-// ended records that the server has no subscription to an entry any more, and queues
-// the next entry that waits for that. mu is held.
+// ended releases e's one-off slot, if any, and queues the next entry waiting for a slot. The
+// caller holds the mirror's mu.
 func (c *connector) ended(e *entry) {
 	if _, single := c.single[e]; !single {
 		return

@@ -2,10 +2,10 @@ package view
 
 import "time"
 
-// sweep removes unused entries and subscriptions until Close. It runs each second only while
-// there are pending or kept entries, because wakeups are most of an idle agent's CPU time.
+// sweep removes unused entries and subscriptions until Close. It wakes every second only while
+// there are pending or inherited entries, because wakeups dominate an idle agent's CPU time.
 func (m *Mirror) sweep() {
-	idle := time.NewTicker(max(m.cfg.Idle/8, time.Second)) // exact enough for Idle
+	idle := time.NewTicker(max(m.cfg.Idle/8, time.Second)) // precise enough for the Idle timeout
 	defer idle.Stop()
 	var soon <-chan time.Time
 	for wanted := m.sweepWanted; ; {
@@ -31,7 +31,7 @@ func (m *Mirror) sweep() {
 	}
 }
 
-// sweepSoon schedules a sweep of the pending and kept entries.
+// sweepSoon schedules a sweep of the pending and inherited entries.
 func (m *Mirror) sweepSoon() {
 	select {
 	case m.sweepWanted <- struct{}{}:
@@ -40,7 +40,7 @@ func (m *Mirror) sweepSoon() {
 }
 
 func (m *Mirror) sweepPending(now time.Time) {
-	const grace = 2 * time.Second // time for a person to repeat a query
+	const grace = 2 * time.Second // long enough for a user to retry the query
 	for e := range m.pending {
 		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
 			m.remove(e, nil)

@@ -6,18 +6,18 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// ErrNoToken is the error for all names if the agent's DNS token is not valid. With a
-// valid token, names that it may not read do not exist. ErrNoToken is an ErrNoRights.
+// ErrNoToken is returned for every name if the agent's DNS token is invalid. (With a valid token,
+// unreadable names simply appear not to exist.) It matches ErrNoRights under errors.Is.
 var ErrNoToken = refusal("the token for DNS queries (acl.tokens.dns, else acl.tokens.default) is not valid: it was deleted, has expired or was never created")
 
-// ErrOtherToken is the error for names of a remote datacenter if the servers subscribe
-// to them with another token. It is an ErrNoRights.
+// ErrOtherToken is returned for names in a remote datacenter if the servers subscribe to them
+// with a different ACL token than the agent's. It matches ErrNoRights under errors.Is.
 var ErrOtherToken = refusal("the servers subscribe to this datacenter's names with another token: set the same acl.tokens.dns on all agents, or run consul acl agent-token at each")
 
-// Refused reports whether an error is caused by the agent's token.
+// Refused reports whether err means that the servers rejected the agent's ACL token.
 func Refused(err error) bool { return errors.Is(err, ErrNoToken) || errors.Is(err, ErrOtherToken) }
 
-// noRights is an ErrNoRights with its own text.
+// noRights is an error that matches ErrNoRights but has its own message.
 type noRights string
 
 func (e noRights) Error() string        { return string(e) }
@@ -42,8 +42,8 @@ func (m *Mirror) refused(s Subject, why string) error {
 	return err
 }
 
-// endFor returns the event that ends the relayed subscriptions to an entry which the
-// mirror has removed with an error.
+// endFor converts the error with which an entry was removed into the event that ends its relayed
+// subscriptions.
 func endFor(failed error) Event {
 	switch {
 	case errors.Is(failed, ErrNoToken):
@@ -56,9 +56,9 @@ func endFor(failed error) Event {
 	return Event{End: EndLimit}
 }
 
-// SetSecret sets the token of all subscriptions. It removes all names, on disk too,
-// because the new token may read others. Pins are removed with them. It returns false
-// if the token has not changed.
+// SetSecret sets the ACL token for all subscriptions and reports whether it changed. Because a
+// new token may have different rights, a change removes all names from memory and disk, along
+// with their pins.
 func (m *Mirror) SetSecret(secret string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,18 +7,17 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// reach lets callers wait until a Mirror has all changes up to an index of the log. The
-// mirror subscribes to a node that cannot exist, and its Ask has the index that the
-// server must have applied before it answers. A session sends events in order, so that
-// everything that changed before has arrived by then. The mirror's mu guards all fields
-// but entry.
+// reach lets callers wait until a Mirror has caught up to a raft index. The mirror subscribes to
+// a node that cannot exist, with an Ask that the server answers only after applying that index.
+// Events arrive in order, so the answer proves that all earlier changes have been received. The
+// mirror's mu guards all fields except entry.
 type reach struct {
-	entry   *entry        // of probeSubject; subscribed while an answer is awaited
+	entry   *entry        // entry for probeSubject; subscribed while a probe is outstanding
 	reached uint64        // the mirror has all changes up to this index
 	asked   uint64        // the index of the last Ask
 	wanted  uint64        // the highest index that a caller waits for
-	waiters int           // callers that wait
-	left    time.Time     // when the mirror last left a server that was behind
+	waiters int           // number of waiting callers
+	left    time.Time     // when the mirror last abandoned a lagging server
 	changed chan struct{} // closed and replaced when reached grows
 }
 
@@ -40,13 +39,13 @@ func (r *reach) restart() {
 	r.entry.subscribed.Store(false)
 }
 
-// answers reports whether an event is the awaited answer.
+// answers reports whether e is the reply to the outstanding probe.
 func (r *reach) answers(e Event) bool {
 	return r.entry.seq != 0 && e.Seq == r.entry.seq && e.Subject == r.entry.subject
 }
 
-// WaitIndex waits until the mirror has all changes up to an index of the datacenter's
-// log. It returns the context's error if that ends first.
+// WaitIndex blocks until the mirror has received all changes up to the given raft index. If ctx
+// is done first, it returns the context's cause.
 func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,9 +72,9 @@ func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// askReach asks the server for the highest index that a caller waits for. It does
-// nothing while an answer is awaited, and before the session's first heartbeat, which
-// has the epoch. mu is held.
+// askReach sends a probe for the highest index that any caller is waiting for. It does nothing
+// while a probe is outstanding, or until the session's first heartbeat has supplied the epoch.
+// The caller holds m.mu.
 func (m *Mirror) askReach() {
 	r, session := &m.reach, m.conn.session.Load()
 	if r.waiters == 0 || r.wanted <= r.reached || r.entry.subscribed.Load() || session == nil || session.beat.Load() == nil {
@@ -86,8 +85,8 @@ func (m *Mirror) askReach() {
 	m.conn.enqueue(r.entry)
 }
 
-// handleReach handles the server's answer. Its error ends the session, so that another
-// server is used. mu is held.
+// handleReach processes the reply to a probe. Returning an error ends the session, so that
+// another server is tried. The caller holds m.mu.
 func (m *Mirror) handleReach(e Event) error {
 	r := &m.reach
 	r.restart()
@@ -96,7 +95,7 @@ func (m *Mirror) handleReach(e Event) error {
 			r.left = now
 			return fault.Newf(fault.Unavailable, "the server has not reached index %d of the raft log in time; this agent tries another server", r.asked)
 		}
-	} else { // a server that refuses the subject (denied, limit) never answers
+	} else { // count a refusal (denied, limit) as reached too, since no answer will follow
 		r.reached = max(r.reached, r.asked)
 		close(r.changed)
 		r.changed = make(chan struct{})
@@ -105,12 +104,12 @@ func (m *Mirror) handleReach(e Event) error {
 	return nil
 }
 
-// leaveAgain is the minimum time between two changes of the server because it is
-// behind. All servers may be.
+// leaveAgain is the minimum interval between switching away from lagging servers, since every
+// server may be lagging.
 const leaveAgain = 10 * time.Second
 
-// HasLeader reports whether the server of the present session has heard from a leader
-// lately. Servers report a change at once.
+// HasLeader reports whether the connected server has heard from a leader recently. Servers report
+// changes to this immediately.
 func (m *Mirror) HasLeader() bool {
 	session := m.conn.session.Load()
 	if session == nil {
@@ -120,6 +119,6 @@ func (m *Mirror) HasLeader() bool {
 	return b != nil && b.hasLeader
 }
 
-// LeaderSilence is the age at which a leader's last message counts as too old. It is
-// several of raft's heartbeats, and less than an election takes.
+// LeaderSilence is how long a server may go without hearing from a leader before it counts as
+// leaderless. It spans several raft heartbeats but is shorter than an election.
 const LeaderSilence = 800 * time.Millisecond

@@ -5,20 +5,20 @@ import (
 	"sync/atomic"
 )
 
-// nameSet is a set of hashes of names. It is a hash table with open addressing. Readers
-// take no lock; only one writer at a time may add and remove.
+// nameSet is a set of name hashes, stored in an open-addressing table. Readers take no lock;
+// calls to add and remove must be serialized.
 type nameSet struct {
 	slots atomic.Pointer[[]atomic.Uint64]
-	used  int // slots that are not free, including those of removed hashes
+	used  int // occupied slots, including tombstones
 	size  int
 	total uint64 // sum of the hashes
 }
 
-// Values of a slot that are not hashes.
+// Sentinel slot values.
 const (
 	slotFree = iota
 	slotGone
-	slotHash // the lowest hash
+	slotHash // smallest value that represents a hash
 )
 
 // minNames is the initial number of slots, which must be a power of two.
@@ -30,8 +30,7 @@ func newNameSet() *nameSet {
 	return s
 }
 
-// slotValue returns the value that stores a hash. It differs from slotFree and
-// slotGone.
+// slotValue maps a hash to its stored form, which never equals slotFree or slotGone.
 func slotValue(hash uint64) uint64 {
 	if hash < slotHash {
 		return hash + slotHash
@@ -131,7 +130,7 @@ func (s *nameSet) all() iter.Seq[uint64] {
 	}
 }
 
-// resize copies the set to n slots. Readers use the old slots until it has finished.
+// resize rehashes the set into n slots. Readers use the old slots in the meantime.
 func (s *nameSet) resize(n int) []atomic.Uint64 {
 	slots := make([]atomic.Uint64, n)
 	var old []atomic.Uint64

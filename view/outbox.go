@@ -7,35 +7,35 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// subscription is the part of a subscription that its outbox needs.
+// subscription is the state common to Feed and Relay subscriptions.
 type subscription struct {
 	subject  Subject
 	seq      uint64
-	from     Token     // position of the subscriber until the first event is sent
-	deadline time.Time // until then it waits for a server that is behind the subscriber
-	whole    bool      // the subscriber has no content; from is only the least that it accepts
+	from     Token     // the subscriber's starting position; used until the first event is sent
+	deadline time.Time // when to stop waiting for this server to catch up with the subscriber
+	whole    bool      // the subscriber has no content, so its position is only a lower bound
 	answered bool      // the first event has been sent
 	queued   bool
 }
 
 func (t *subscription) base() *subscription { return t }
 
-// pendingBeat is a heartbeat that waits in an outbox. It is sent after everything that
-// was marked when it became due, because it confirms all that.
+// pendingBeat is a queued heartbeat. A heartbeat confirms all earlier changes, so it is sent only
+// after the subjects that were already queued when it became due.
 type pendingBeat struct {
 	token Token
 	age   time.Duration
 	at    time.Time
-	after int // number of marked subjects that are sent first
+	after int // number of queued subjects to send first
 }
 
-// maxEnds is the maximum number of refusals in an outbox. Only a broken subscriber has
-// more, because it does not read them.
+// maxEnds is the maximum number of refusals in an outbox. Only a broken subscriber that stops
+// reading reaches this limit.
 const maxEnds = 1024
 
-// outbox has what a session must send. Events are created when the transport takes
-// them. Until then a changed subject is only marked, so that a slow subscriber gets
-// only the latest state. The owner's lock guards all fields but ended.
+// outbox queues a session's outgoing work. A changed subject is merely marked, and its event is
+// built when the transport asks for it, so a slow subscriber gets only the latest state. The
+// owner's lock guards every field except the ended channel.
 type outbox[T interface {
 	comparable
 	base() *subscription
@@ -43,11 +43,11 @@ type outbox[T interface {
 	wake  func()        // tells the transport that there may be an event; must not block
 	ended chan struct{} // closed when the session ends
 
-	queue   []T     // marked subjects, each one once, the oldest first
+	queue   []T     // marked subjects, oldest first, without duplicates
 	ends    []Event // events that end subscriptions
 	parts   []Event // remaining parts of a large event
 	beat    *pendingBeat
-	beatNow bool // send a heartbeat before the interval is over
+	beatNow bool // send a heartbeat without waiting for the next interval
 }
 
 // mark queues a subject whose content may have changed.
@@ -76,7 +76,8 @@ func (o *outbox[T]) unmark(t T) {
 	}
 }
 
-// end queues an event that ends a subscription. Its error ends the session.
+// end queues an event that ends a subscription. An error means that the outbox is full and the
+// session should be closed.
 func (o *outbox[T]) end(e Event) error {
 	if len(o.ends) >= maxEnds {
 		return fault.Newf(fault.RateLimited, "an agent's session was ended: it has too many refused catalog subscriptions, and does not read the replies")
@@ -86,8 +87,8 @@ func (o *outbox[T]) end(e Event) error {
 	return nil
 }
 
-// due returns the next event that is sent before the marked subjects: an end, a part of
-// a large event, or a heartbeat. beat requests a heartbeat, which pulse creates.
+// due returns the next event that takes priority over marked subjects: a subscription end, part
+// of a large event, or a heartbeat. If beat is set, it first queues a heartbeat built by pulse.
 func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pendingBeat) (Event, bool) {
 	var e Event
 	if o.beat == nil && (beat || o.beatNow) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Node names may contain dots, such as host.rack7. DNS must then know that rack7 has
-// names below it, although no node has that name (RFC 8020). Such parents are counted,
-// and have a kind of their own in the name index.
+// Node names may contain dots, as in host.rack7. DNS must then treat rack7 as an empty
+// non-terminal, even though no node has that name (RFC 8020). Such parent names are
+// reference-counted and have their own kind in the name index.
 
 // kindParent is the kind of parents in the name index. It is not valid in a
 // subscription.
@@ -28,8 +28,8 @@ func parents(name string) iter.Seq[string] {
 	}
 }
 
-// parentHashes iterates over the hashes of a node's parents in the name index. If there
-// are any, anyParent follows.
+// parentHashes yields the name index hash of each parent of a node name, followed by anyParent
+// if the name has at least one parent.
 func parentHashes(name string) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		any := false
@@ -55,7 +55,8 @@ func (s Subject) hashes() iter.Seq[uint64] {
 	}
 }
 
-// countParents counts the parents of a node that was added or removed. mu is held.
+// countParents updates the reference counts of a node's parent names when the node is added or
+// removed. The caller holds d.mu.
 func (d *Directory) countParents(name string, came bool) {
 	for p := range parents(name) {
 		if came {
@@ -71,8 +72,7 @@ func (d *Directory) countParents(name string, came bool) {
 	}
 }
 
-// Below reports whether the name of any node that may be read ends in a dot and name.
-// name is folded.
+// Below reports whether any readable node's name ends in "."+name. The name must be case-folded.
 func (l *Local) Below(_ context.Context, datacenter, name string) bool {
 	lf := l.currentFilter()
 	if lf.err != nil || !l.own(datacenter) || !l.dir.names.parents.has(l.dir.names.hash(name)) {
@@ -89,8 +89,8 @@ func (l *Local) Below(_ context.Context, datacenter, name string) bool {
 	return false
 }
 
-// Below reports whether the name of any node ends in a dot and name. Without a name
-// index it returns false.
+// Below reports whether any node name ends in "."+name. It reports false if the mirror has no
+// name index.
 func (m *Mirror) Below(_ context.Context, datacenter, name string) bool {
 	a := m.cache.absence.Load()
 	return a != nil && m.own(datacenter) == nil && a.hashes.has(hashOf(kindParent, name))

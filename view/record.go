@@ -6,14 +6,14 @@ import (
 	"consul.internal/catalog"
 )
 
-// Storage stores the last known answers of mirrors, so that they survive a restart. Its
-// methods never wait for a disk.
+// Storage persists mirrors' last known answers across restarts. Its methods never block on disk
+// I/O.
 type Storage interface {
 	// Load returns all records of a datacenter.
 	Load(datacenter string) []Record
-	// Put stores a record and replaces the earlier one of the same name.
+	// Put stores a record, replacing any existing record for the same name.
 	Put(Record)
-	// Drop removes a name. With scrub its data is soon erased from the disk too.
+	// Drop removes a name. If scrub is set, its data is also promptly erased from disk.
 	Drop(datacenter string, s Subject, scrub bool)
 }
 
@@ -23,11 +23,11 @@ type Record struct {
 	Subject    Subject
 	Token      Token
 	Changed    uint64           // index of the last change
-	Learned    time.Time        // when it was up to date
-	Changes    []catalog.Change // create the content
+	Learned    time.Time        // when the answer was last known to be current
+	Changes    []catalog.Change // changes that rebuild the content from scratch
 }
 
-// Sound reports whether a record from outside the process is valid.
+// Sound reports whether r is well formed. Use it on records read from outside the process.
 func (r *Record) Sound() bool {
 	if r.Datacenter == "" || !r.Subject.valid() || r.Subject.Kind == KindIndex || len(r.Changes) == 0 {
 		return false
@@ -40,7 +40,7 @@ func (r *Record) Sound() bool {
 	return true
 }
 
-// value returns the value of a record, or nil if the record is not valid.
+// value converts r to its in-memory form, or returns nil if r is invalid.
 func (r *Record) value() *value {
 	if !r.Sound() {
 		return nil
@@ -56,12 +56,12 @@ func (r *Record) value() *value {
 	return v
 }
 
-// record returns the value as a record.
+// record converts v to its persistent form.
 func (v *value) record(datacenter string, s Subject) Record {
 	return Record{datacenter, s, v.token, v.changed, v.asOf, v.changes()}
 }
 
-// noStorage is the Storage of a mirror without one.
+// noStorage is a no-op Storage, used when persistence is disabled.
 type noStorage struct{}
 
 func (noStorage) Load(string) []Record       { return nil }

@@ -6,23 +6,23 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Relay serves subscriptions from a Mirror, so that the agents of a datacenter share
-// one subscription to each name of another one. Tokens are those of the other
-// datacenter, so that a subscriber can continue at any other server.
+// Relay serves subscriptions from a Mirror, so that local agents share a single subscription to
+// each name in a remote datacenter. Positions (Tokens) are passed through unchanged, so a
+// subscriber can resume at any other server.
 type Relay struct {
 	m   *Mirror
 	cfg FeedConfig
 }
 
-// NewRelay returns a Relay for a mirror.
+// NewRelay returns a Relay that serves subscriptions from m, within the limits in cfg.
 func NewRelay(m *Mirror, cfg FeedConfig) *Relay { return &Relay{m, cfg} }
 
 // errNotDirect prevents loops: two relays that subscribe to each other would get no
 // changes.
 var errNotDirect = fault.Newf(fault.Unavailable, "this server cannot pass on catalog updates of the remote datacenter, because it is not connected to it; use another server")
 
-// Session opens a session whose Recv blocks. With direct, it lasts only while the
-// mirror's own session is with a server of the datacenter and not with another relay.
+// Session opens a session with a blocking Recv. If direct is set, the session lasts only while
+// the mirror is connected directly to the remote datacenter rather than through another relay.
 func (r *Relay) Session(ctx context.Context, direct bool) (Session, error) {
 	return sessionOf(r.polled(ctx, direct))
 }
@@ -31,11 +31,12 @@ func (r *Relay) polled(ctx context.Context, direct bool) (*polled, error) {
 	return newPolled(ctx, r.cfg.Heartbeat, func(wake func()) (*relaySession, error) { return r.subscribe(ctx, direct, wake) })
 }
 
-// Subscribe opens a session for a transport; wake is as for Feed.Subscribe.
+// Subscribe is like Session but returns a non-blocking session for a transport to drive. See
+// Feed.Subscribe for the constraints on wake.
 func (r *Relay) Subscribe(ctx context.Context, direct bool, wake func()) (Subscriber, error) {
 	s, err := r.subscribe(ctx, direct, wake)
 	if err != nil {
-		return nil, err // not a nil *relaySession in an interface
+		return nil, err // avoid returning a typed nil
 	}
 	return s, nil
 }
@@ -58,28 +59,28 @@ func (r *Relay) subscribe(ctx context.Context, direct bool, wake func()) (*relay
 	return s, nil
 }
 
-// relaySubscription is a subscription of one session to one subject.
+// relaySubscription is one relay session's subscription to one subject.
 type relaySubscription struct {
 	subscription
 	session     *relaySession
 	secret      string
 	entry       *entry // nil for the name index
-	unconfirmed bool   // answered, but not confirmed since the mirror has a new session
+	unconfirmed bool   // answered earlier, but not reconfirmed since the mirror reconnected
 	last        *value
-	index       indexChanges // changes of the name index that are not sent yet
+	index       indexChanges // unsent changes to the name index
 }
 
-// indexChanges are the changes of the name index since the last event.
+// indexChanges accumulates changes to the name index since the last event.
 type indexChanges struct {
 	reset          bool
 	added, removed []uint64
 }
 
-// maxIndexChanges is how many changes are collected for a slow subscriber. If there are
-// more, it gets the whole index again.
+// maxIndexChanges is how many changes are buffered for a slow subscriber. Beyond that, the whole
+// name index is resent instead.
 const maxIndexChanges = 4096
 
-// relayEntry marks an entry that may have changed for its subscribers.
+// relayEntry notifies e's relay subscribers that it may have changed.
 func (m *Mirror) relayEntry(e *entry) {
 	for sub := range e.relayed {
 		sub.confirmed(m.conn.current(e.value.Load()))
@@ -87,9 +88,9 @@ func (m *Mirror) relayEntry(e *entry) {
 	}
 }
 
-// confirmed notes that the mirror's present session has confirmed what was sent. After
-// the last confirmation a heartbeat tells the subscriber, for whom the names would
-// otherwise turn stale before the next one.
+// confirmed clears sub.unconfirmed if the mirror's active session has confirmed the value. Once
+// all of a session's subscriptions are confirmed, it triggers an immediate heartbeat, so that the
+// subscriber's names do not turn stale before the next regular one.
 func (sub *relaySubscription) confirmed(current bool) {
 	if !sub.unconfirmed || !current {
 		return
@@ -102,8 +103,8 @@ func (sub *relaySubscription) confirmed(current bool) {
 	}
 }
 
-// relayNewSession marks everything that was sent as unconfirmed, because the mirror has
-// a new session.
+// relayNewSession marks all answered relay subscriptions as unconfirmed after the mirror
+// reconnects.
 func (m *Mirror) relayNewSession() {
 	for s := range m.relaySessions {
 		for _, sub := range s.subscriptions {
@@ -115,8 +116,8 @@ func (m *Mirror) relayNewSession() {
 	}
 }
 
-// relaySessionLost ends the sessions that need the mirror's own session. The others get
-// the last known answers.
+// relaySessionLost ends the relay sessions that require a direct upstream connection. The
+// remaining sessions are served the last known answers.
 func (m *Mirror) relaySessionLost() {
 	for s := range m.relaySessions {
 		for _, sub := range s.subscriptions {
@@ -170,7 +171,7 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 	}
 }
 
-// add adds further changes. Only the last change of a name counts.
+// add merges in newer changes. The latest change to each name wins.
 func (n *indexChanges) add(added, removed []uint64) {
 	n.added = append(without(n.added, removed), added...)
 	n.removed = append(without(n.removed, added), removed...)

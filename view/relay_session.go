@@ -21,10 +21,10 @@ type relaySession struct {
 
 	subscriptions map[Subject]*relaySubscription
 	unconfirmed   int   // number of subscriptions that are unconfirmed
-	failed        error // the reason why the session ends
+	failed        error // if non-nil, why the session must end
 }
 
-// Send handles an Ask.
+// Send starts, replaces or stops a subscription, as the Ask requests.
 func (s *relaySession) Send(a Ask) error {
 	m := s.m
 	m.mu.Lock()
@@ -109,7 +109,7 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 		if e, ok := s.due(now, beat, s.heartbeat); ok {
 			return e, true, time.Time{}, nil
 		}
-		beat = false // it is queued now
+		beat = false // due has queued the heartbeat
 		sub, ok := s.take()
 		if !ok {
 			return Event{}, false, time.Time{}, nil
@@ -118,9 +118,9 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 	}
 }
 
-// heartbeat returns a heartbeat with the mirror's position. It has no position while
-// the mirror has no session, or while that has not confirmed everything that was sent
-// here. The subscriber then knows only that this server is alive.
+// heartbeat returns a heartbeat carrying the mirror's position. The position is omitted while the
+// mirror is disconnected or any subscription is unconfirmed, in which case the heartbeat shows
+// only that this server is alive.
 func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 	p := &pendingBeat{}
 	session := s.m.conn.session.Load()
@@ -133,8 +133,8 @@ func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 	return p
 }
 
-// current returns the value that can be sent for a subscription now, or nil. After nil,
-// the next change or heartbeat of the mirror marks the subscription again.
+// current returns the value to send for sub, or nil if none is ready. In that case, the mirror's
+// next change or heartbeat queues the subscription again.
 func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	m := s.m
 	v := m.index.absent
@@ -146,7 +146,7 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	}
 	connected := m.conn.session.Load() != nil
 	if connected && !m.conn.current(v) {
-		return nil // the present session will soon confirm or replace it
+		return nil // the active session will soon confirm or replace v
 	}
 	if sub.answered || !v.resume().before(sub.from) || sub.entry == nil && sub.whole {
 		return v
@@ -182,7 +182,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	switch {
 	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.token) && v.changed <= sub.from.Index:
 	case !first && same && last.token.sameLife(v.token):
-		return nil // heartbeats confirm it
+		return nil // unchanged; heartbeats keep the subscriber's copy fresh
 	case !first && last.service != nil && v.service != nil && last.token.sameLife(v.token):
 		e.Changes = difference(last.service, v.service)
 		if len(e.Changes) > len(v.service.Instances) {
@@ -216,8 +216,8 @@ func (x *nameIndex) everyName() []uint64 {
 	return x.all
 }
 
-// relayHeartbeat marks all subscriptions that wait for a first event. The first
-// heartbeat of the mirror's session is forwarded at once.
+// relayHeartbeat requeues all subscriptions still awaiting their first event. If first is set, it
+// also sends each relay session an immediate heartbeat.
 func (m *Mirror) relayHeartbeat(first bool) {
 	for s := range m.relaySessions {
 		for _, sub := range s.subscriptions {

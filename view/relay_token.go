@@ -2,8 +2,8 @@ package view
 
 import "context"
 
-// refusal returns the event that ends the relayed subscriptions with a token, or nil if the
-// token is admitted. mu is held; it is released while the token is resolved.
+// refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
+// accepted. The caller holds m.mu, which is released while the token is resolved.
 func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 	for m.cfg.CheckSecret && secret != m.cfg.Secret {
 		other := &Event{End: EndDenied, Refused: RefusedOther}
@@ -15,7 +15,7 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 		ok, err := m.cfg.MayShare(ctx, m.cfg.Datacenter, own, secret)
 		m.mu.Lock()
 		switch {
-		case own != m.cfg.Secret || rights != m.rightsVersion: // changed meanwhile
+		case own != m.cfg.Secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
 		case err != nil:
 			return new(endWithoutFilter(err))
 		case !ok:
@@ -27,8 +27,8 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 	return nil
 }
 
-// Reauthorize ends the subscriptions whose tokens are no longer admitted. Call it when rights
-// have changed.
+// Reauthorize ends the subscriptions whose ACL tokens are no longer accepted. Call it when ACLs
+// change.
 func (r *Relay) Reauthorize(ctx context.Context) {
 	m := r.m
 	m.mu.Lock()
@@ -49,7 +49,7 @@ func (r *Relay) Reauthorize(ctx context.Context) {
 			if s := sub.session; s.subscriptions[sub.subject] == sub {
 				s.drop(sub)
 				why.Subject, why.Seq = sub.subject, sub.seq
-				s.ends = append(s.ends, *why) // never more than there were subscriptions
+				s.ends = append(s.ends, *why) // at most one per subscription, so skip the maxEnds check
 				s.wake()
 			}
 		}

@@ -8,29 +8,27 @@ import (
 // change identifies a reply that is the same for all subscribers in the same state.
 type change struct {
 	subject  Subject
-	from, to any    // versions of the subject; from is nil for the whole content, or Ask.Sum
+	from, to any    // old and new versions of the subject; the old may also be nil (send everything) or an Ask.Sum
 	rules    string // Filter.Rules of the subscriber
 }
 
-// reply has the events for a change, and the service that the subscriber has
-// afterwards.
+// reply holds the events for a change, and the service that results from applying them.
 type reply struct {
 	events  []Event
 	service *Service
 }
 
-// replyCache has the latest replies, so that a change of a service with thousands of
-// subscribers is compared and encoded once.
+// replyCache caches recent replies, so that a change to a service with thousands of subscribers
+// is diffed and encoded only once.
 type replyCache struct {
 	replies map[change]*reply
 	since   time.Time
 }
 
 const (
-	// keepReplies is how long replies are kept: until a change has reached all
-	// subscribers.
+	// keepReplies is how long replies are cached: long enough for a change to reach all subscribers.
 	keepReplies = time.Second
-	// maxReplies is the maximum number of replies.
+	// maxReplies is the cache's capacity. A full cache is cleared.
 	maxReplies = 64
 )
 
@@ -54,7 +52,7 @@ func (r *replyCache) expire(now time.Time) {
 	}
 }
 
-// newReply returns a reply whose content is encoded once.
+// newReply splits e into parts whose encodings are shared by all subscribers.
 func newReply(e Event, s *Service) *reply {
 	a := &reply{split(e), s}
 	for i := range a.events {
@@ -63,7 +61,7 @@ func newReply(e Event, s *Service) *reply {
 	return a
 }
 
-// eventsFor returns the events of a reply for one subscriber.
+// eventsFor returns a copy of the reply's events with the per-subscriber fields filled in.
 func (a *reply) eventsFor(seq uint64, token Token, leaderAge time.Duration) []Event {
 	out := slices.Clone(a.events)
 	for i := range out {

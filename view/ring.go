@@ -6,11 +6,11 @@ import (
 	"unsafe"
 )
 
-// ring has the names that recent batches changed, without their content, which the
-// directory has. That keeps it small.
+// ring records which names recent batches changed. To stay small it omits their content, which
+// can be read from the directory.
 type ring struct {
 	entries []ringEntry
-	floor   uint64 // the ring has all batches above this index
+	floor   uint64 // every batch after this index is in the ring
 	bytes   int
 	nameSum uint64 // sum of the hashes in the name index after the last batch
 }
@@ -18,22 +18,21 @@ type ring struct {
 type ringEntry struct {
 	index          uint64
 	members        []member
-	added, removed []uint64 // of the name index
+	added, removed []uint64 // hashes added to and removed from the name index
 }
 
-// member is an instance of a service, or its rules, that a batch changed. They are in a
-// list, not in maps: mostly there is one, and a small map takes ten times as much
-// memory.
+// member identifies a service instance, or a service's rules, changed by a batch. Members are kept
+// in slices because a batch usually has just one, and a small map takes ten times the memory.
 type member struct {
-	service string // folded
-	key     key    // empty for the rules
+	service string // case-folded service name
+	key     key    // the instance's key, or zero for the rules
 }
 
 func (e *ringEntry) bytes() int {
 	return int(unsafe.Sizeof(ringEntry{})) + int(unsafe.Sizeof(member{}))*len(e.members) + 8*(len(e.added)+len(e.removed))
 }
 
-// growth returns by how much the batch has changed the sum of the name index.
+// growth returns the batch's net change to ring.nameSum.
 func (e *ringEntry) growth() (sum uint64) {
 	for _, h := range e.added {
 		sum += h
@@ -44,7 +43,7 @@ func (e *ringEntry) growth() (sum uint64) {
 	return sum
 }
 
-// reset empties the ring. names has the hashes of the name index at index.
+// reset empties the ring and restarts it at the given position, given all name hashes at that point.
 func (r *ring) reset(index uint64, names iter.Seq[uint64]) {
 	*r = ring{floor: index}
 	for h := range names {
@@ -61,13 +60,13 @@ func (r *ring) push(index uint64, t *touched, added, removed []uint64, cfg FeedC
 	for drop < len(r.entries) && (len(r.entries)-drop > cfg.RingBatches || r.bytes > cfg.RingBytes) {
 		r.bytes -= r.entries[drop].bytes()
 		r.floor = r.entries[drop].index
-		r.entries[drop] = ringEntry{} // releases its lists; append moves the other entries later
+		r.entries[drop] = ringEntry{} // free its slices now; the backing array lives until append reallocates
 		drop++
 	}
 	r.entries = r.entries[drop:]
 }
 
-// since calls visit for each batch after index, the newest first. index is not below floor.
+// since calls visit for each batch after index, newest first. It requires index >= r.floor.
 func (r *ring) since(index uint64, visit func(*ringEntry)) {
 	for i := len(r.entries) - 1; i >= 0 && r.entries[i].index > index; i-- {
 		visit(&r.entries[i])
@@ -87,7 +86,7 @@ func (r *ring) memberKeys(s Subject, index uint64) map[key]struct{} {
 	return out
 }
 
-// findNames returns the latest index at which the hashes of the name index had this sum.
+// findNames returns the latest log position at which the name hashes added up to sum.
 func (r *ring) findNames(sum uint64) (index uint64, ok bool) {
 	then := r.nameSum
 	for i := len(r.entries) - 1; i >= 0; i-- {
@@ -99,9 +98,10 @@ func (r *ring) findNames(sum uint64) (index uint64, ok bool) {
 	return r.floor, then == sum
 }
 
-// nameChanges returns the changes of the name index after index, which is not below floor.
+// nameChanges returns the name hashes added and removed after the given position, which must be
+// at least r.floor.
 func (r *ring) nameChanges(index uint64) (added, removed []uint64) {
-	last := map[uint64]bool{} // hash to whether it exists after its newest change
+	last := map[uint64]bool{} // whether each hash exists after its latest change
 	r.since(index, func(e *ringEntry) {
 		for _, h := range e.added {
 			if _, known := last[h]; !known {

@@ -8,13 +8,13 @@ import (
 	"consul.internal/internal/filter"
 )
 
-// Rules are the resolver of a service with compiled filters. They are immutable.
+// Rules is a service resolver with its subset filters compiled. It is immutable.
 type Rules struct {
 	*catalog.Resolver
-	filters map[string]*filter.Filter[*catalog.Instance] // by subset
+	filters map[string]*filter.Filter[*catalog.Instance] // keyed by subset name
 }
 
-// newRules compiles the filters of a resolver. It returns nil for nil.
+// newRules compiles a resolver's subset filters. It returns nil if r is nil.
 func newRules(r *catalog.Resolver) *Rules {
 	if r == nil {
 		return nil
@@ -31,8 +31,8 @@ func newRules(r *catalog.Resolver) *Rules {
 	return out
 }
 
-// In reports whether a subset contains an instance, whatever its health. The empty name
-// contains all instances, an unknown subset none.
+// In reports whether instance i belongs to the named subset, regardless of health. The subset ""
+// contains every instance, and an unknown subset contains none.
 func (r *Rules) In(subset string, i *catalog.Instance) bool {
 	if subset == "" {
 		return true
@@ -55,7 +55,7 @@ func (r *Rules) In(subset string, i *catalog.Instance) bool {
 // OnlyPassing reports whether a subset excludes instances with warnings.
 func (r *Rules) OnlyPassing(subset string) bool { return r != nil && r.Subsets[subset].OnlyPassing }
 
-// Default returns the subset that the plain name of the service means.
+// Default returns the subset to use when a query does not specify one.
 func (r *Rules) Default() string {
 	if r == nil {
 		return ""
@@ -63,7 +63,7 @@ func (r *Rules) Default() string {
 	return r.DefaultSubset
 }
 
-// equal reports whether both have the same resolver.
+// equal reports whether r and o were compiled from equal resolvers.
 func (r *Rules) equal(o *Rules) bool {
 	if r == nil || o == nil {
 		return r == o
@@ -96,7 +96,7 @@ func weighResolver(r *catalog.Resolver) int {
 		}
 	}
 	for name, s := range r.Subsets {
-		const compiled = 512 // the compiled expression
+		const compiled = 512 // approximate size of a compiled filter
 		n += sizeEntry + compiled + len(name) + len(s.Filter)
 	}
 	return n
@@ -105,7 +105,7 @@ func weighResolver(r *catalog.Resolver) int {
 // absent reports whether the service has neither instances nor rules.
 func (s *Service) absent() bool { return len(s.Instances) == 0 && s.Rules == nil }
 
-// named sets the name of the service, whose subject has the name key.
+// named sets s.Name to the service's registered spelling, or to key if it is a derived name.
 func (s *Service) named(key string) {
 	if catalog.IsDerived(key) {
 		s.Name = key
@@ -118,8 +118,8 @@ func (s *Service) named(key string) {
 	s.Name = s.Rules.Service
 }
 
-// next returns the service after an event: s itself if the event changes nothing, nil
-// if nothing is left. s may be nil.
+// next returns the result of applying e to s, which may be nil. It returns s itself if nothing
+// changed, and nil if no instances or rules remain.
 func (s *Service) next(e *Event) *Service {
 	old := s
 	if old == nil {

@@ -13,7 +13,7 @@ import (
 	"consul.internal/catalog"
 )
 
-// Kind is the kind of a Subject.
+// Kind identifies what a Subject refers to.
 type Kind uint8
 
 // Kinds of subjects.
@@ -38,11 +38,11 @@ func (k Kind) String() string {
 	return "kind " + strconv.Itoa(int(k))
 }
 
-// Subject is a name, an address or the name index of a datacenter. Agents subscribe to
-// it.
+// Subject identifies something that an agent can subscribe to: a service, a node, an address or
+// a datacenter's name index.
 type Subject struct {
 	Kind Kind
-	Name string // folded; an IP address as text; empty for the index
+	Name string // case-folded name, or IP address in text form; empty for KindIndex
 }
 
 func (s Subject) String() string { return s.Kind.String() + " " + strings.TrimPrefix(s.Name, "\x00") }
@@ -51,7 +51,7 @@ func (s Subject) String() string { return s.Kind.String() + " " + strings.TrimPr
 // but services can be registered with longer ones.
 const maxName = 1024
 
-// valid reports whether a subject from another process is valid.
+// valid reports whether s, which may come from another process, is well formed and normalized.
 func (s Subject) valid() bool {
 	switch s.Kind {
 	case KindService, KindNode:
@@ -65,14 +65,13 @@ func (s Subject) valid() bool {
 	return false
 }
 
-// AddressSubject returns the subject of an IP address.
+// AddressSubject returns the normalized Subject for an IP address.
 func AddressSubject(a netip.Addr) Subject {
 	return Subject{KindAddress, a.Unmap().WithZone("").String()}
 }
 
-// hash returns the hash of a subject in the name index. It is the same in every
-// process. It is part of a SHA-256 sum, so that nobody can choose a name with the hash
-// of another.
+// hash returns s's key in the name index, which is the same in every process. It is a truncated
+// SHA-256, so an attacker cannot craft a name that collides with an existing one.
 func (s Subject) hash() uint64 { return hashOf(s.Kind, s.Name) }
 
 func hashOf[T string | []byte](k Kind, name T) uint64 {
@@ -87,19 +86,18 @@ func hashOf[T string | []byte](k Kind, name T) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Token is the position up to which a subscriber has the changes of a subject. Any
-// server of the same cluster can continue there. The zero Token is the position of a
-// new subscriber.
+// Token is a subscriber's position in the stream of changes (not an ACL token). Any server in
+// the same cluster can resume from it. A new subscriber starts with the zero Token.
 type Token struct {
 	Cluster string
 	Epoch   uint64 // increases when a user restores a snapshot
 	Index   uint64 // the subscriber has all changes up to this index
 }
 
-// sameLife reports whether the indexes of both tokens belong to the same history.
+// sameLife reports whether t and o share a cluster and epoch, making their indexes comparable.
 func (t Token) sameLife(o Token) bool { return t.Cluster == o.Cluster && t.Epoch == o.Epoch }
 
-// before reports whether t is certainly older than o.
+// before reports whether t is older than o. Tokens from different clusters are unordered.
 func (t Token) before(o Token) bool {
 	return t.Cluster == o.Cluster && (t.Epoch < o.Epoch || t.Epoch == o.Epoch && t.Index < o.Index)
 }
@@ -111,50 +109,51 @@ func (t *Token) raise(o Token) {
 	}
 }
 
-// Ask starts or ends a subscription.
+// Ask is a request to start or stop a subscription.
 type Ask struct {
 	Subject Subject
-	From    Token  // position to continue from; zero for the whole content
-	Whole   bool   // the subscriber has no content: From is only the least that the server must have
-	Stop    bool   // ends the subscription; only Subject counts
+	From    Token  // position to resume from; zero requests the full content
+	Whole   bool   // send the full content; From is only the minimum position the server must have reached
+	Stop    bool   // end the subscription; all other fields except Subject are ignored
 	Secret  string // the ACL token of the subscription
-	Seq     uint64 // repeated in the events of this Ask, which differ so from those of an earlier one
+	Seq     uint64 // echoed in events, to distinguish them from replies to an earlier Ask
 	// Sum is a fingerprint of the service or name index that the subscriber has, or 0. Unlike
 	// From, it stays useful when the server has restarted or rights have changed.
 	Sum uint64 `cbor:"NameSum,omitempty"`
 }
 
-// Event has changes of a subject, or is a heartbeat.
+// Event is a message from server to subscriber, carrying changes to a subject or a heartbeat.
 //
-// A large event is sent in parts. All but the last have no Token. The receiver applies
-// them when it has the last one.
+// A large event is sent in parts, of which only the last has a Token. The receiver applies the
+// parts together once the last one arrives.
 type Event struct {
 	Subject   Subject
-	Heartbeat bool          // everything that changed before has been sent, up to Token
-	Seq       uint64        // of the Ask
+	Heartbeat bool          // confirms that all changes up to Token have been sent
+	Seq       uint64        // Seq of the Ask that this event answers
 	Token     Token         // position after this event
 	LeaderAge time.Duration // time since the server heard from a leader; 0 on the leader
-	Reset     bool          // Changes have the whole content and replace everything before
+	Reset     bool          // the event carries the full content, replacing any earlier state
 	Changes   []catalog.Change
-	Added     []uint64 // index: hashes of new names
-	Removed   []uint64 // index: hashes of removed names
-	End       string   // the subscription ends; one of the End constants
-	// Refused is the reason of EndDenied, one of the Refused constants. It is empty if
-	// the token is valid but may not read the subject.
+	Added     []uint64 // for KindIndex: hashes of added names
+	Removed   []uint64 // for KindIndex: hashes of removed names
+	End       string   // if set, why the subscription ended; one of the End constants
+	// Refused explains an EndDenied with one of the Refused constants. It is empty if the ACL token
+	// is valid but may not read the subject.
 	Refused string `cbor:",omitempty"`
-	// Shared has the encoded content for all subscribers that get the same event; nil
-	// if there is only one.
+	// Shared caches the encoded content for all subscribers that receive this event. It is nil if the
+	// event is not shared.
 	Shared *Encoding `cbor:"-"`
 }
 
-// Encoding is the encoded content of an Event. The first transport that needs it creates it.
+// Encoding caches an Event's encoded content. The first transport to need it fills it in.
 type Encoding struct {
 	once sync.Once
 	data []byte
 	err  error
 }
 
-// Bytes returns the content. It calls encode only once, unless e is nil.
+// Bytes returns the cached content, calling encode on first use. If e is nil, it calls encode
+// every time.
 func (e *Encoding) Bytes(encode func() ([]byte, error)) ([]byte, error) {
 	if e == nil {
 		return encode()
@@ -173,25 +172,25 @@ const (
 // Reasons why a server denies all subjects.
 const (
 	RefusedToken = "token" // the token is not valid: deleted, expired or never created
-	RefusedOther = "other" // the relay only serves subscribers with its own token
+	RefusedOther = "other" // the subscriber's ACL token differs from the relay's
 )
 
-// Session has the subscriptions of an agent to the subjects of one datacenter, at one
-// server. Send and Recv may be called at the same time, each by one goroutine. Close
-// may be called by any goroutine and ends both.
+// Session carries an agent's subscriptions for one datacenter to a single server. One goroutine
+// may call Send while another calls Recv. Close may be called from any goroutine and unblocks
+// both.
 type Session interface {
 	Send(Ask) error
 	Recv() (Event, error)
 	Close() error
 }
 
-// Source opens sessions. After a session has failed, the next one should be with
-// another server. A session ends with its context.
+// Source opens sessions. After a session fails, it should pick a different server for the next
+// one. A session ends when its context is done.
 type Source interface {
 	Session(ctx context.Context, datacenter string) (Session, error)
 }
 
-// LaterError is the error of a server that accepts no session now.
+// LaterError indicates that a server cannot accept a session now and the caller should retry.
 type LaterError struct {
 	Err   error
 	After time.Duration // how long the subscriber should wait
@@ -200,8 +199,8 @@ type LaterError struct {
 func (e *LaterError) Error() string { return e.Err.Error() }
 func (e *LaterError) Unwrap() error { return e.Err }
 
-// sound reports whether a change from another process has all pointers that readers
-// dereference.
+// sound reports whether every pointer that readers dereference is non-nil in c, which may come
+// from another process.
 func sound(c catalog.Change) bool {
 	switch c.Op {
 	case catalog.NodeSet, catalog.NodeGone:

@@ -23,7 +23,8 @@ func (f *Feed) ServeStream(ctx context.Context, c Stream) error {
 	return serve(ctx, f.polled, c)
 }
 
-// ServeStream serves a session over a stream; direct is as for Session.
+// ServeStream serves a session over c until either side ends it. See Relay.Session for the
+// meaning of direct.
 func (r *Relay) ServeStream(ctx context.Context, direct bool, c Stream) error {
 	return serve(ctx, func(ctx context.Context) (*polled, error) { return r.polled(ctx, direct) }, c)
 }
@@ -66,12 +67,12 @@ func serve(ctx context.Context, open func(context.Context) (*polled, error), c S
 			break
 		}
 	}
-	_ = s.Close() // always nil
+	_ = s.Close() // never fails
 	wg.Wait()
 	if cause, refused := context.Cause(ctx), s.Refused(); refused != nil {
 		err = refused
 	} else if cause != nil {
-		err = cause // the reason why nothing could be sent
+		err = cause // report the root cause rather than the resulting send error
 	}
 	if errors.Is(err, io.EOF) {
 		return nil // the subscriber closed the stream
@@ -79,8 +80,7 @@ func serve(ctx context.Context, open func(context.Context) (*polled, error), c S
 	return errors.Join(err, cerr)
 }
 
-// NewStreamSession returns the session that a server serves at the other end of a
-// stream.
+// NewStreamSession returns the client side of a session whose peer is running ServeStream.
 func NewStreamSession(c Stream) Session { return streamSession{c} }
 
 type streamSession struct{ stream Stream }

@@ -8,31 +8,31 @@ import (
 // Subscriber is the server's side of a session. It has no goroutine, and Next never
 // blocks. A transport can serve thousands of them with a few goroutines.
 type Subscriber interface {
-	// Send handles an Ask. It may wait until the rights of the Ask's token are known.
+	// Send starts or stops a subscription. It may block while the Ask's ACL token is resolved.
 	Send(Ask) error
-	// Next returns the next event; ok is false if there is none. beat requests a
-	// heartbeat, which is returned after everything that changed before. Without an
-	// event, the transport calls Next again after the session's wake function was
-	// called, and at the time again, unless that is zero.
+	// Next returns the next event, or ok == false if there is none. Setting beat requests a
+	// heartbeat, which is returned after all earlier changes. When there is no event, the transport
+	// should retry once the session's wake function is called or the returned time, if nonzero,
+	// is reached.
 	Next(beat bool) (e Event, ok bool, again time.Time, err error)
-	// Done is closed when the session ends.
+	// Done returns a channel that is closed when the session ends.
 	Done() <-chan struct{}
 	// Refused returns why the server ended the session, or nil.
 	Refused() error
 	Close() error
 }
 
-// polled is a Session that calls a Subscriber. Its Recv blocks until there is an event.
+// polled adapts a Subscriber to the Session interface by adding a blocking Recv.
 type polled struct {
 	Subscriber
 	ctx      context.Context
-	woken    chan struct{} // has room for one
+	woken    chan struct{} // signaled by the wake callback; capacity 1
 	interval time.Duration
 	nextBeat time.Time
 }
 
-// newPolled opens a Subscriber and returns it as a Session that sends a heartbeat in
-// each interval.
+// newPolled opens a Subscriber and wraps it in a Session that emits heartbeats at the given
+// interval.
 func newPolled[S Subscriber](ctx context.Context, every time.Duration, open func(wake func()) (S, error)) (*polled, error) {
 	p := &polled{ctx: ctx, woken: make(chan struct{}, 1), interval: every, nextBeat: time.Now()}
 	s, err := open(func() {
@@ -74,13 +74,12 @@ func (p *polled) Recv() (Event, error) {
 		case <-timer.C:
 		case <-p.Done():
 		case <-p.ctx.Done():
-			_ = p.Close() // always nil; Next returns the cause
+			_ = p.Close() // never fails; Next returns the cause
 		}
 	}
 }
 
-// sessionOf returns p as a Session. If err is not nil, that is nil and not a nil
-// *polled.
+// sessionOf converts p to a Session, avoiding a typed nil when err is non-nil.
 func sessionOf(p *polled, err error) (Session, error) {
 	if err != nil {
 		return nil, err

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// sum returns a fingerprint of the service's instances, and of whether it has rules. Within
-// one epoch of a cluster, key and ModifyIndex determine the content of a record. It returns 0
-// for nil, and if an instance has no ModifyIndex.
+// sum returns a fingerprint of the service's instances and whether it has rules. Hashing keys and
+// ModifyIndexes suffices, because they determine a record's content within a cluster epoch. It
+// returns 0 if s is nil or any instance lacks a ModifyIndex.
 func (s *Service) sum() uint64 {
 	if s == nil {
 		return 0

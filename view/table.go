@@ -28,7 +28,7 @@ func (t *table[K, V]) values() iter.Seq[*V] {
 	}
 }
 
-// key sorts the members of a list: instances by node and service ID, nodes by name.
+// key identifies and orders list members: instances by node and service ID, nodes by name.
 type key struct{ node, id string }
 
 func (k key) compare(o key) int {
@@ -47,12 +47,12 @@ func (k key) compare(o key) int {
 	return 0
 }
 
-// edits are the changes of a batch to one list: the new member for a key, or nil if it
-// is removed.
+// edits holds a batch's changes to one list. It maps each key to its new member, or to nil for a
+// removal.
 type edits[T any] map[key]*T
 
-// merge returns a copy of old with the edits applied. old is sorted by keyOf. The
-// members between two edits are copied at once.
+// merge returns a copy of old, which must be sorted by keyOf, with the edits applied. Runs of
+// unchanged members are copied in bulk.
 func merge[T any](old []*T, e edits[T], keyOf func(*T) key) []*T {
 	keys := make([]key, 0, len(e))
 	for k := range e {

@@ -1,7 +1,6 @@
-// Package datacenters answers lookups for all datacenters. Those for the agent's own
-// datacenter go to its view, others to the mirror of the remote datacenter. A mirror is
-// created by the first lookup, or at once if Config says so. It is removed with its
-// datacenter.
+// Package datacenters routes catalog lookups by datacenter. Local lookups go to the agent's view,
+// and remote lookups go to a per-datacenter mirror. A mirror is created on first use, or eagerly
+// if so configured, and is discarded when its datacenter is removed.
 //
-// The package does not connect to servers, and does not know DNS messages.
+// The package neither connects to servers nor handles DNS messages.
 package datacenters

@@ -16,8 +16,8 @@ import (
 
 // pattern is a parsed entry of Config.Prefetch.
 type pattern struct {
-	name       string // folded
-	prefix     bool   // matches all names with this prefix
+	name       string // case-folded service name or prefix
+	prefix     bool   // whether name is a prefix rather than an exact name
 	datacenter string // "" means all remote datacenters
 }
 
@@ -75,7 +75,7 @@ type prefetcher struct {
 	mirror *view.Mirror
 
 	mu     sync.Mutex
-	pinned map[string]func() // functions that end the subscriptions, by name
+	pinned map[string]func() // unpin functions, by service name
 }
 
 // pin subscribes to a name. It replaces a subscription that a server may have ended.
@@ -93,7 +93,7 @@ func (pf *prefetcher) pin(name string) error {
 	return nil
 }
 
-// retain ends the subscriptions to all names except these.
+// retain unpins every service that is not in names.
 func (pf *prefetcher) retain(names map[string]bool) {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
@@ -111,8 +111,8 @@ func (pf *prefetcher) names() []string {
 	return slices.Collect(maps.Keys(pf.pinned))
 }
 
-// renew regularly subscribes to all names again, until ctx ends. Some may have been
-// refused because the token was not valid yet.
+// renew periodically re-pins all names until ctx is done, in case a subscription was refused
+// because the ACL token was not yet valid.
 func (pf *prefetcher) renew(ctx context.Context) {
 	for {
 		select {
@@ -126,16 +126,16 @@ func (pf *prefetcher) renew(ctx context.Context) {
 	}
 }
 
-// Pauses between two requests for the list of names. The first is small compared with a
-// round trip over a WAN, the last is for a disconnected datacenter.
+// Bounds on the delay between requests for the service list. The delay backs off from the
+// minimum to the maximum while a datacenter is unreachable.
 const (
 	listPauseMin = time.Second
 	listPauseMax = 30 * time.Second
 )
 
-// prefetchPrefixes subscribes to the names with given prefixes, and follows their list.
+// prefetchPrefixes watches dc's service list and pins every service that matches a prefix.
 func (w *Views) prefetchPrefixes(ctx context.Context, dc string, pf *prefetcher, prefixes []pattern) {
-	always := map[string]bool{} // names without a prefix
+	always := map[string]bool{} // exact names, which stay pinned regardless of the list
 	for _, name := range pf.names() {
 		always[name] = true
 	}
@@ -164,7 +164,7 @@ func (w *Views) prefetchPrefixes(ctx context.Context, dc string, pf *prefetcher,
 		}
 		pf.retain(wanted)
 		for name := range wanted {
-			_ = pf.pin(name) // if it fails, the next list has the name again
+			_ = pf.pin(name) // a failure is retried with the next list
 		}
 	}
 }

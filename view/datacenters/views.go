@@ -16,21 +16,20 @@ import (
 	"go.uber.org/zap"
 )
 
-// Config has the settings of Views.
+// Config controls how Views mirrors remote datacenters.
 type Config struct {
 	Datacenter string
-	// Eager creates a mirror as soon as a datacenter is known. Servers use it, so that
-	// no query of an agent waits for a connection over the WAN.
+	// Eager creates a mirror as soon as a datacenter is known. Servers set it so that agents'
+	// queries do not wait for a WAN connection to be established.
 	Eager bool
-	// Mirror returns the settings of the mirror of a remote datacenter.
+	// Mirror returns the configuration for a remote datacenter's mirror.
 	Mirror func(datacenter string) view.MirrorConfig
-	// Prefetch has names that always have a subscription: NAME for all remote
-	// datacenters, or NAME.service.DATACENTER. PREFIX* instead of NAME matches all
-	// names with that prefix.
+	// Prefetch lists services to stay subscribed to, as NAME for all remote datacenters or as
+	// NAME.service.DATACENTER. Using PREFIX* in place of NAME matches all names with that prefix.
 	Prefetch []string
 }
 
-// Own answers lookups for the agent's own datacenter: a view.Local or a view.Mirror.
+// Own answers lookups for the local datacenter. It is implemented by view.Local and view.Mirror.
 type Own interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Node(ctx context.Context, datacenter, name string) (*view.Node, view.State, error)
@@ -44,11 +43,11 @@ type Deps struct {
 	Own    Own
 	Source view.Source
 	Budget *view.Budget
-	Saved  view.Storage // optional; nil saves nothing
-	// Known reports whether a datacenter exists. It may ask servers while ctx lasts.
+	Saved  view.Storage // optional; nil disables persistence
+	// Known reports whether a datacenter exists. It may block on a server until ctx is done.
 	Known func(ctx context.Context, datacenter string) (bool, error)
-	// Services returns the names of a datacenter's services when their list has changed
-	// after an index. Prefetch needs it for prefixes.
+	// Services is a blocking query for a datacenter's service names; it waits for the list to change
+	// past the given index. It is required for prefix patterns in Config.Prefetch.
 	Services func(ctx context.Context, datacenter string, after uint64) (names []string, index uint64, err error)
 	Logger   *zap.Logger
 	// Refused is passed to the mirrors; see view.MirrorDeps.
@@ -62,24 +61,24 @@ type Views struct {
 	prefetch []pattern
 	maxStale atomic.Int64 // in nanoseconds; 0 means no limit
 
-	mirrors atomic.Pointer[map[string]*remoteView] // the map is immutable; it is replaced
+	mirrors atomic.Pointer[map[string]*remoteView] // keyed by datacenter; copied on write
 
 	mu        sync.Mutex // held to replace mirrors; guards the fields below
 	listed    map[string]bool
-	listeners []func(dc string, s view.Subject) // called for each change of a mirror
+	listeners []func(dc string, s view.Subject) // called whenever any mirror changes
 	life      context.Context
 	end       context.CancelFunc
 	wg        sync.WaitGroup
 }
 
-// remoteView is the view of a remote datacenter.
+// remoteView pairs a remote datacenter's mirror with the relay that serves it to other agents.
 type remoteView struct {
 	mirror *view.Mirror
 	relay  *view.Relay
-	end    context.CancelFunc // ends the prefetching of names
+	end    context.CancelFunc // stops prefetching
 }
 
-// New returns Views that have only the agent's own datacenter.
+// New returns a Views that initially has no mirrors of remote datacenters.
 func New(cfg Config, deps Deps) (*Views, error) {
 	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil || deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
@@ -97,8 +96,8 @@ func New(cfg Config, deps Deps) (*Views, error) {
 	return w, nil
 }
 
-// Restore creates the mirrors of datacenters with saved names, so that these names are
-// answered before the list of datacenters is known.
+// Restore creates mirrors for the given datacenters, so that their saved names can be served
+// before the list of datacenters is known.
 func (w *Views) Restore(datacenters []string) {
 	for _, dc := range datacenters {
 		if !w.own(dc) {
@@ -124,8 +123,8 @@ func (w *Views) Close() error {
 // SetMaxStale limits the age of stale answers for remote datacenters; 0 means no limit.
 func (w *Views) SetMaxStale(d time.Duration) { w.maxStale.Store(int64(d)) }
 
-// SetSecret sets the token of all subscriptions, including those to prefetched names.
-// Config.Mirror must return the new token before the call.
+// SetSecret changes the ACL token for all subscriptions, including prefetched names.
+// Config.Mirror must already return the new token when SetSecret is called.
 func (w *Views) SetSecret(secret string) {
 	w.mu.Lock() // a new mirror has the old or the new token, never a mix
 	defer w.mu.Unlock()
@@ -145,8 +144,8 @@ func (w *Views) SetSecret(secret string) {
 	w.mirrors.Store(&next)
 }
 
-// SetDatacenters sets the list of datacenters. It deletes the names of a datacenter
-// that was in the previous list and is not in this one.
+// SetDatacenters updates the list of known datacenters. For each datacenter that is no longer
+// listed, it closes the mirror and deletes the cached names.
 func (w *Views) SetDatacenters(names []string) {
 	now := map[string]bool{}
 	for _, dc := range names {
@@ -174,7 +173,7 @@ func (w *Views) SetDatacenters(names []string) {
 	for _, r := range removed {
 		r.end()
 		r.mirror.Forget()
-		_ = r.mirror.Close() // always nil
+		_ = r.mirror.Close() // never fails
 	}
 }
 
@@ -200,7 +199,7 @@ func (w *Views) own(dc string) bool {
 	return dc == "" || dc == w.cfg.Datacenter || catalog.EqualFold(dc, w.cfg.Datacenter)
 }
 
-// add creates the mirror of a datacenter, unless it exists.
+// add creates a mirror for dc if there is none yet.
 func (w *Views) add(dc string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -260,7 +259,7 @@ func (w *Views) checkAge(st view.State) error {
 	return nil
 }
 
-// Service returns a service; an empty datacenter is the agent's own.
+// Service looks up a service by name. An empty dc means the local datacenter.
 func (w *Views) Service(ctx context.Context, dc, name string) (s *view.Service, st view.State, err error) {
 	if w.own(dc) {
 		s, st, err = w.deps.Own.Service(ctx, "", name)
@@ -270,7 +269,7 @@ func (w *Views) Service(ctx context.Context, dc, name string) (s *view.Service, 
 	return s, followedState(st, s != nil && catalog.AnyStale(s.Instances)), err
 }
 
-// Node returns a node; an empty datacenter is the agent's own.
+// Node looks up a node by name. An empty dc means the local datacenter.
 func (w *Views) Node(ctx context.Context, dc, name string) (n *view.Node, st view.State, err error) {
 	if w.own(dc) {
 		n, st, err = w.deps.Own.Node(ctx, "", name)
@@ -280,7 +279,7 @@ func (w *Views) Node(ctx context.Context, dc, name string) (n *view.Node, st vie
 	return n, followedState(st, n != nil && n.Node.Stale()), err
 }
 
-// Address returns the nodes and instances with an IP address.
+// Address returns the nodes and instances that use the given IP address.
 func (w *Views) Address(ctx context.Context, dc string, a netip.Addr) (at *view.Address, st view.State, err error) {
 	if w.own(dc) {
 		at, st, err = w.deps.Own.Address(ctx, "", a)
@@ -290,7 +289,8 @@ func (w *Views) Address(ctx context.Context, dc string, a netip.Addr) (at *view.
 	return at, followedState(st, at != nil && (catalog.AnyStale(at.Services) || slices.ContainsFunc(at.Nodes, (*catalog.Node).Stale))), err
 }
 
-// followedState returns the state of an answer that may have stale copies from a cluster of Consul.
+// followedState marks st as stale if the answer includes stale records copied from a followed
+// Consul cluster.
 func followedState(st view.State, stale bool) view.State {
 	if stale && !st.Stale {
 		st.Stale, st.From = true, `a followed cluster of Consul; see "consul federation status"`
@@ -308,8 +308,8 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		err = w.checkAge(st)
 	}
 	if err == nil && v == nil && !r.mirror.Stats().Connected {
-		// A known name can be answered as stale, but a missing name may have been
-		// registered.
+		// A known name can be served stale, but a missing name may have been registered since the
+		// connection was lost.
 		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: check \"consul members -wan\"", dc)
 	}
 	if err != nil {
@@ -330,7 +330,7 @@ func (w *Views) State(ctx context.Context, dc string) (view.State, error) {
 	return r.mirror.State(ctx, "")
 }
 
-// Below reports whether the name of any node ends in a dot and name.
+// Below reports whether any node name in dc ends in "."+name.
 func (w *Views) Below(ctx context.Context, dc, name string) bool {
 	if w.own(dc) {
 		return w.deps.Own.Below(ctx, "", name)
@@ -339,9 +339,9 @@ func (w *Views) Below(ctx context.Context, dc, name string) bool {
 	return err == nil && r.mirror.Below(ctx, "", name)
 }
 
-// ServeStream serves a session for the names of a remote datacenter over a stream,
-// until either side ends it. With direct, it lasts only while this agent is itself
-// connected to a server there.
+// ServeStream serves subscriptions to the remote datacenter dc over c until either side closes
+// the stream. If direct is set, the session also ends when this agent loses its direct
+// connection to a server in dc.
 func (w *Views) ServeStream(ctx context.Context, dc string, direct bool, c view.Stream) error {
 	r, err := w.remote(ctx, dc)
 	if err != nil {
@@ -350,7 +350,8 @@ func (w *Views) ServeStream(ctx context.Context, dc string, direct bool, c view.
 	return r.relay.ServeStream(ctx, direct, c)
 }
 
-// Subscribe opens such a session for a transport; wake is as for view.Feed.Subscribe.
+// Subscribe is like ServeStream but returns a session for the transport to drive. See
+// view.Feed.Subscribe for the constraints on wake.
 func (w *Views) Subscribe(ctx context.Context, dc string, direct bool, wake func()) (view.Subscriber, error) {
 	r, err := w.remote(ctx, dc)
 	if err != nil {

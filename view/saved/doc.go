@@ -1,6 +1,6 @@
-// Package saved stores the names of an agent's mirrors on disk, so that they are
-// answered after a restart even without a server.
+// Package saved persists the names cached by an agent's mirrors, so that the agent can answer for
+// them after a restart even if no server is reachable.
 //
-// It is a cache: the changes of the last second may be lost, and a damaged file only
-// loses its damaged records.
+// The file is only a cache: the last second of changes may be lost, and corrupt records are
+// skipped without affecting the rest.
 package saved

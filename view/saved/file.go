@@ -18,9 +18,9 @@ import (
 // (Castagnoli, RFC 3720 appendix B.4), and the body in CBOR. A later record of a name
 // replaces an earlier one.
 const (
-	recordMagic = "cVw1" // finds the next record after a damaged one
+	recordMagic = "cVw1" // lets the reader resynchronize after a corrupt record
 	recordHead  = len(recordMagic) + 4 + 4
-	maxRecord   = 64 << 20 // larger than the limit of a mirror
+	maxRecord   = 64 << 20 // larger than anything a mirror accepts
 	maxFile     = 256 << 20
 )
 
@@ -46,7 +46,7 @@ func (b *body) record() *view.Record {
 	}
 }
 
-// bodyOf returns the body of a record. Without a record, it is the removal of the name.
+// bodyOf returns the on-disk form of r, or a tombstone for k if r is nil.
 func bodyOf(k key, r *view.Record) *body {
 	b := &body{Datacenter: k.datacenter, Kind: k.subject.Kind, Name: k.subject.Name, Gone: r == nil}
 	if r != nil {
@@ -55,7 +55,7 @@ func bodyOf(k key, r *view.Record) *body {
 	return b
 }
 
-// codec encodes and decodes bodies.
+// codec converts record bodies to and from CBOR.
 type codec struct {
 	enc cbor.EncMode
 	dec cbor.DecMode
@@ -67,7 +67,7 @@ func newCodec() (codec, error) {
 		return codec{}, err
 	}
 	dec, err := cbor.DecOptions{
-		MaxNestedLevels: 64, // as in the store
+		MaxNestedLevels: 64, // matches the state store's limit
 		DefaultMapType:  reflect.TypeFor[map[string]any](),
 	}.DecMode()
 	return codec{enc, dec}, err
@@ -94,8 +94,8 @@ func checksum(length, content []byte) uint32 {
 	return crc32.Update(crc32.Checksum(length, t), t, content)
 }
 
-// decode returns the first record of b and its size, or false if it is damaged. spent
-// is the number of bytes that it has processed.
+// decode returns the first record in b and its size, or false if the record is corrupt. The
+// spent result is the number of bytes checksummed, even on failure.
 func (c codec) decode(b []byte) (r *body, size, spent int, ok bool) {
 	if len(b) < recordHead || string(b[:len(recordMagic)]) != recordMagic {
 		return nil, 0, 0, false
@@ -116,8 +116,8 @@ func (c codec) decode(b []byte) (r *body, size, spent int, ok bool) {
 	return r, recordHead + n, n, true
 }
 
-// decodeAll calls visit for each valid record of a file. It returns the number of
-// damaged places, which it skips.
+// decodeAll calls visit for each valid record in b and returns the number of corrupt regions
+// that it skipped.
 func (c codec) decodeAll(b []byte, visit func(r *body, size int)) (damaged int) {
 	// Without a limit, a file with the magic at every position would take quadratic
 	// time.

@@ -20,50 +20,49 @@ import (
 	"consul.internal/view"
 )
 
-// Config has the path and limits of a Saved.
+// Config sets the cache file's path and limits.
 type Config struct {
 	Path    string
-	Delay   time.Duration // changes are collected for this long before they are written
+	Delay   time.Duration // how long changes are batched before being written
 	Retry   time.Duration // pause after a failed write
 	Records int           // maximum number of names in the file
-	Owner   string        // identifies the agent's token; names of another owner are deleted
+	Owner   string        // identifies the agent's ACL token; names saved under a different owner are deleted
 }
 
-// DefaultConfig returns the values for a file.
+// DefaultConfig returns the default settings for a cache file at path.
 func DefaultConfig(path string) Config {
 	return Config{
 		Path:    path,
 		Delay:   500 * time.Millisecond, // a new name is on disk within a second
-		Retry:   5 * time.Second,        // a full disk does not recover sooner
-		Records: 12000,                  // the names of a Budget, and some of datacenters that are not in use
+		Retry:   5 * time.Second,        // a full disk is unlikely to recover sooner
+		Records: 12000,                  // a full view.Budget, plus headroom for datacenters not currently mirrored
 	}
 }
 
-// Saved stores the names of an agent's mirrors in a file. It implements view.Storage.
-// No method but Open and Close waits for the disk. Changes that are not written yet
-// take little memory, because they share the content with the mirrors. Records are not
-// synced one by one, so a power failure may lose the latest.
+// Saved is a file-backed view.Storage. Only Open and Close block on disk I/O. Unwritten changes
+// take little memory, because they share their content with the mirrors. Records are not synced
+// individually, so a power failure may lose the most recent ones.
 type Saved struct {
 	cfg    Config
 	log    *zap.Logger
 	codec  codec
 	open   func(path string, flag int) (file, error) // tests replace it to simulate a disk that hangs
 	wg     sync.WaitGroup
-	wake   chan struct{} // has room for one; signals that there is something to write
-	urgent chan struct{} // has room for one; signals that it must be written without delay
+	wake   chan struct{} // signals that there is something to write; capacity 1
+	urgent chan struct{} // signals that the write must not be delayed; capacity 1
 	stop   chan struct{}
-	done   chan struct{} // closed when run has ended
+	done   chan struct{} // closed when run returns
 
 	mu      sync.Mutex // never held during I/O
 	owner   string
 	current map[key]*entry
-	pending map[key]*entry // changes that are not in current yet; nil is a removal
+	pending map[key]*entry // changes not yet merged into s.current; a nil value is a removal
 	rewrite bool           // the file must be replaced
 	state   int            // 0: new, 1: open, 2: closed
-	size    int            // of the file
+	size    int            // file size in bytes
 	unused  int            // bytes of replaced and removed records
 
-	// Used by run alone.
+	// Accessed only by the run goroutine.
 	out     file
 	failing bool
 }
@@ -82,10 +81,10 @@ type key struct {
 type entry struct {
 	view.Record
 	owner string
-	size  int // of its record in the file; 0 before it is written
+	size  int // encoded size in the file; 0 until written
 }
 
-// New returns a Saved. It does not read the file before Open.
+// New validates cfg and returns an empty Saved. The file is not read until Open is called.
 func New(cfg Config, log *zap.Logger) (*Saved, error) {
 	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || log == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: the DNS cache file needs a path, positive limits and a logger: %+v", cfg)
@@ -102,8 +101,8 @@ func New(cfg Config, log *zap.Logger) (*Saved, error) {
 	}, nil
 }
 
-// Open reads the file. It skips and logs what cannot be read, so that the agent always
-// starts.
+// Open loads the file and starts the background writer. Unreadable data is logged and skipped,
+// so that it never prevents the agent from starting.
 func (s *Saved) Open(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,7 +152,7 @@ func (s *Saved) read() {
 			kept += size
 		}
 	})
-	if foreign > 0 { // erases them from the disk
+	if foreign > 0 { // rewrite the file to erase other owners' records
 		s.rewrite = true
 		signal(s.wake)
 		signal(s.urgent)
@@ -166,7 +165,7 @@ func (s *Saved) read() {
 	}
 }
 
-// Load returns all names of a datacenter.
+// Load returns all saved records for a datacenter.
 func (s *Saved) Load(datacenter string) []view.Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +178,7 @@ func (s *Saved) Load(datacenter string) []view.Record {
 	return out
 }
 
-// Datacenters returns the names of all datacenters with saved names, sorted.
+// Datacenters returns the sorted names of all datacenters that have saved records.
 func (s *Saved) Datacenters() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,8 +192,8 @@ func (s *Saved) Datacenters() []string {
 // Put stores the last known answer for a name. It does not wait for the disk.
 func (s *Saved) Put(r view.Record) { s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false) }
 
-// SetOwner sets the owner of all further names. It deletes all others and replaces the
-// file without delay.
+// SetOwner sets the owner of future records. If the owner changes, all existing records are
+// deleted and the file is rewritten immediately.
 func (s *Saved) SetOwner(owner string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -208,8 +207,7 @@ func (s *Saved) SetOwner(owner string) {
 	signal(s.urgent)
 }
 
-// Drop removes a name. With scrub, the file is replaced without delay, so that it no
-// longer contains the name.
+// Drop removes a name. If scrub is set, the file is rewritten immediately to erase its data.
 func (s *Saved) Drop(datacenter string, subject view.Subject, scrub bool) {
 	s.queue(key{datacenter, subject}, nil, scrub)
 }
@@ -225,7 +223,7 @@ func (s *Saved) queue(k key, e *entry, scrub bool) {
 	}
 	s.pending[k] = e
 	s.rewrite = s.rewrite || scrub
-	if len(s.pending) > 2*s.cfg.Records { // the disk hangs: replace the whole file later
+	if len(s.pending) > 2*s.cfg.Records { // the disk is stalled; bound the backlog and rewrite the whole file later
 		s.rewrite = true
 		s.applyPending()
 	}
@@ -242,7 +240,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// applyPending applies the pending changes to current, and returns them. mu is held.
+// applyPending merges s.pending into s.current and returns the merged changes. The caller holds
+// s.mu.
 func (s *Saved) applyPending() map[key]*entry {
 	changes := s.pending
 	s.pending = map[key]*entry{}
@@ -311,8 +310,7 @@ func (s *Saved) run() {
 	}
 }
 
-// pause waits for d, or until something must be written without delay. It returns true
-// after Close.
+// pause waits for d, an urgent write, or Close. It reports whether Close was called.
 func (s *Saved) pause(d time.Duration) (stopped bool) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -329,7 +327,7 @@ func (s *Saved) flush() error {
 	s.mu.Lock()
 	changes := s.applyPending()
 	var all map[key]*entry
-	const little = 1 << 20 // smaller files are not worth a replacement
+	const little = 1 << 20 // less garbage than this is not worth compacting
 	if s.rewrite || s.unused > little && s.unused > s.size/2 {
 		s.rewrite = false
 		all = make(map[key]*entry, len(s.current))
@@ -347,7 +345,7 @@ func (s *Saved) flush() error {
 	return s.append(changes)
 }
 
-// append appends records to the file.
+// append writes one record per change to the end of the file.
 func (s *Saved) append(changes map[key]*entry) error {
 	var buf []byte
 	sizes := map[*entry]int{}
@@ -394,13 +392,13 @@ func (e *entry) body(k key) *body {
 	return b
 }
 
-// writeAll replaces the file: it writes a temporary file, syncs and renames it.
+// writeAll atomically replaces the file by writing, syncing and renaming a temporary file.
 func (s *Saved) writeAll(all map[key]*entry) (err error) {
 	keys := make([]key, 0, len(all))
 	for k := range all {
 		keys = append(keys, k)
 	}
-	slices.SortFunc(keys, func(a, b key) int { // the newest first, because only cfg.Records are written
+	slices.SortFunc(keys, func(a, b key) int { // newest first, since at most cfg.Records are written
 		return all[b].Learned.Compare(all[a].Learned)
 	})
 	tmp := s.cfg.Path + ".tmp"
@@ -441,7 +439,7 @@ func (s *Saved) writeAll(all map[key]*entry) (err error) {
 	for e, bytes := range sizes {
 		e.size = bytes
 	}
-	for k, e := range all { // counts records that changed meanwhile; removes names beyond cfg.Records
+	for k, e := range all { // account for records superseded during the write, and drop those that did not fit
 		if s.current[k] != e {
 			s.unused += e.size
 		} else if _, written := sizes[e]; !written {
