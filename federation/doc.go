@@ -1,14 +1,14 @@
-// Package federation sends calls to the server that can perform them.
+// Package federation routes RPCs to a server that can handle them.
 //
-// Router is the rpc.Caller and rpc.Streamer of every agent. On a server it tries the server in
-// the process, then the leader, then other servers that may reach the leader. On a client agent
-// it uses one preferred server, and the next one if that fails. It waits for a leader for a
-// limited time, and retries what may be retried.
+// Router is every agent's rpc.Caller and rpc.Streamer. On a server, it tries the in-process
+// server, then the leader, then other servers that may be able to reach the leader. On a client
+// agent, it uses one preferred server and fails over to the next. It waits a limited time for a
+// leader, and retries calls when it is safe to do so.
 //
-// A client agent sends calls for a remote datacenter to its own servers. A server sends them to
-// the nearest server of that datacenter that answers, or else to another server that may reach
-// one.
+// A client agent sends calls for a remote datacenter to its local servers. A server sends them
+// to the nearest responsive server in that datacenter or, failing that, relays them through
+// another server.
 //
-// The servers are set by SetServers. The package neither discovers them nor performs
-// operations.
+// The caller supplies the server list through SetServers. The package neither discovers servers
+// nor executes operations.
 package federation

@@ -11,8 +11,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// target returns how to open a stream to the server that has to handle it, if that is another
-// one: in a remote datacenter or at the leader. Subscriptions of views are always handled here.
+// target reports whether a stream must be forwarded to a remote datacenter or the leader and, if
+// so, returns a function that opens the onward stream. View subscriptions are always served locally.
 func (h relay) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
 	dc := rpc.DatacenterFrom(ctx)
 	if dc == "" || name == rpc.ViewFollow.Name {

@@ -10,8 +10,7 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// pool has a connection to each server that was called, as long as the server stays in the list
-// with the same address.
+// pool caches one connection per server, until the server is removed or changes its address.
 type pool struct {
 	own  string // name of the agent's datacenter
 	dial func(context.Context, Server) (net.Conn, error)
@@ -22,7 +21,7 @@ type pool struct {
 	closed  bool
 }
 
-// get returns the connection to a server.
+// get returns the pooled connection to sv, creating it if necessary.
 func (p *pool) get(sv Server) (*remote.Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,8 +62,8 @@ func (p *pool) retain(servers map[string]Server) {
 	p.retired = still
 }
 
-// drop removes a connection. It is closed immediately if the server has moved, as nothing
-// answers at the old address, or else after its last call.
+// drop removes a connection from the pool. If the server has moved, the old address is dead and
+// the connection is aborted; otherwise it is closed once its calls finish.
 func (p *pool) drop(id string, moved bool) {
 	c := p.conns[id]
 	delete(p.conns, id)

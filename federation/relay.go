@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// Relay returns the handler for calls from other agents. It performs them at the server in this
-// process, or forwards them for agents that cannot reach the leader. It never waits for a
-// leader, so that the caller can try the next server.
+// Relay returns the handler for calls from other agents. The handler runs each call on the
+// in-process server, or forwards it for an agent that cannot reach the leader. It never waits
+// for a leader, so that the caller can try the next server.
 func (r *Router) Relay() remote.Handler { return relay{r} }
 
 type relay struct{ r *Router }
@@ -37,7 +37,7 @@ func (h relay) Call(ctx context.Context, method string, in, out any) error {
 	return h.forward(ctx, local.LeaderID(), method, in, out)
 }
 
-// forward forwards a call to the leader.
+// forward sends a call on to the leader, identified by its node ID.
 func (h relay) forward(ctx context.Context, id, method string, in, out any) error {
 	leader, ok := h.r.ownServers().find(id)
 	if !ok {

@@ -22,7 +22,7 @@ func (r *Router) serversOf(dc string) *serverSet {
 	return r.sets[dc]
 }
 
-// errNoPath returns the error for an unknown datacenter. Clients know the text.
+// errNoPath returns the error for an unknown datacenter. Clients match on its text.
 func errNoPath() error { return fault.Newf(fault.NoRoute, "No path to datacenter") }
 
 // errUnreachable returns the error for a known datacenter whose servers do not answer.
@@ -37,10 +37,9 @@ type route struct {
 	relay  bool // the server is outside the target datacenter and forwards the call
 }
 
-// routes lists the servers for a call to a remote datacenter, the best first: those of the
-// datacenter, relays, those of the datacenter that recently did not answer, and relays that
-// recently could not reach it. Hop is the number of servers that the call has already passed;
-// only the first one uses relays.
+// routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its
+// unresponsive servers, and relays that recently failed to reach it. The hop argument counts the
+// servers that the call has passed through; only the first server may use relays.
 func (r *Router) routes(dc string, hop int) ([]route, error) {
 	set := r.serversOf(dc)
 	if set == nil || r.deps.Local == nil {
@@ -68,7 +67,7 @@ type relayKey struct{ datacenter, server string }
 // relayHistory records which servers could forward calls and which could not.
 type relayHistory struct {
 	mu     sync.Mutex
-	last   map[string]string      // by datacenter: the last relay that worked
+	last   map[string]string      // ID of the last working relay, by datacenter
 	failed map[relayKey]time.Time // time of the last failure
 }
 
@@ -88,9 +87,8 @@ func (r *relayHistory) markFailed(dc, id string) {
 	r.failed[relayKey{dc, id}] = now
 }
 
-// relayRoutes lists relays for a datacenter: first the last one that worked, then remote
-// servers by distance, then those of the agent's own datacenter. Failed has the ones that
-// recently could not reach the datacenter.
+// relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by
+// distance, then local servers. Relays that recently failed to reach dc are returned separately.
 func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	last, barred := r.relayHistory.state(dc)
 	r.mu.Lock()
@@ -107,7 +105,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 			switch {
 			case barred[sv.ID]:
 				failed = append(failed, route{sv, set, true})
-			case i < 2 || sv.ID == last: // two per datacenter are enough, as all its servers can reach the same others
+			case i < 2 || sv.ID == last: // two per datacenter suffice, since its servers share the same connectivity
 				out = append(out, route{sv, set, true})
 			}
 		}
@@ -117,7 +115,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 		case w.server.ID == last:
 			return 0
 		case w.set.remote:
-			return 1 + int(distance(w.server)) // preferred, because servers of the own datacenter mostly have the same problem
+			return 1 + int(distance(w.server)) // prefer remote relays: local servers usually share this server's outage
 		}
 		return 1 << 62
 	}
@@ -133,8 +131,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	return out, failed
 }
 
-// callRemote sends a call for a remote datacenter to one route after the other until one
-// succeeds.
+// callRemote tries each route to dc in turn until the call succeeds or fails permanently.
 func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) error {
 	routes, err := r.routes(dc, hop)
 	if err != nil {
@@ -156,7 +153,7 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 		failed := r.askAt(ctx, w.set, w.server, t, next)
 		if w.relay && fault.Of(failed) == fault.NoRoute {
 			r.relayHistory.markFailed(dc, w.server.ID)
-			continue // it cannot reach the datacenter
+			continue // this relay cannot reach dc
 		}
 		if !t.retryable(failed) {
 			if w.relay && failed == nil {
@@ -169,8 +166,8 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 	return err
 }
 
-// relayHop is the hop number of calls to relays. A server that gets a call with it sends it to
-// the target datacenter only, which prevents loops.
+// relayHop is the hop count on calls sent to relays. The receiver may forward such a call only
+// directly to the target datacenter, which prevents loops.
 const relayHop = 2
 
 // state returns the last relay that worked for a datacenter, and those that recently failed.
@@ -211,13 +208,13 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 	return err
 }
 
-// probe pings remote servers: new ones once, so that the first call does not have to find out
-// whether they answer, and failed ones until they answer again.
+// probe pings remote servers in the background. New servers are pinged once, so that the first
+// call need not discover that they are down. Failed servers are pinged until they recover.
 func (r *Router) probe() {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	for {
-		if r.hasRemote() { // else new servers start it again
+		if r.hasRemote() { // otherwise sleep until remote servers are added
 			tick.Reset(probeEvery)
 		}
 		var list []Server
@@ -237,8 +234,8 @@ func (r *Router) probe() {
 	}
 }
 
-// startProbe pings a server in a new goroutine, so that a silent one does not delay the others.
-// It does nothing if a ping is in progress.
+// startProbe pings sv in a new goroutine, so that an unresponsive server does not delay other
+// probes. It does nothing if sv is already being pinged.
 func (r *Router) startProbe(sv Server) {
 	set := r.serversOf(sv.Datacenter)
 	r.mu.Lock()

@@ -24,11 +24,11 @@ type Router struct {
 	push *push.Client
 
 	mu           sync.Mutex
-	sets         map[string]*serverSet // by datacenter; the agent's own is always present
+	sets         map[string]*serverSet // keyed by datacenter; always includes the local one
 	relayHistory relayHistory
 
 	unprobed   []Server        // new remote servers that have not been pinged yet
-	probing    map[string]bool // by node ID: pings in progress
+	probing    map[string]bool // node IDs with a ping in progress
 	newServers chan struct{}   // signals that unprobed is not empty
 
 	callTimeout atomic.Int64 // current value of Config.CallTimeout
@@ -43,8 +43,8 @@ var _ interface {
 	rpc.Streamer
 } = (*Router)(nil)
 
-// New returns a Router without servers. It can be used before Open, which only starts the
-// rebalancing and the pings.
+// New returns a Router with an empty server list. It can be used before Open, which only starts
+// background rebalancing and probing.
 func New(cfg Config, deps Deps) (*Router, error) {
 	if deps.Logger == nil {
 		return nil, errors.New("bug: federation: Deps.Logger is required")
@@ -73,7 +73,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 // SetCallTimeout changes Config.CallTimeout for new calls.
 func (r *Router) SetCallTimeout(d time.Duration) { r.callTimeout.Store(int64(d)) }
 
-// Open starts to change the server of a client agent from time to time, or to ping remote
+// Open starts the background work: periodic rebalancing on a client agent, or probing of remote
 // servers on a server.
 func (r *Router) Open(context.Context) error {
 	if r.deps.Local == nil {
@@ -91,7 +91,7 @@ func (r *Router) Close() error {
 	return r.pool.close()
 }
 
-// SetServers sets the servers of all datacenters. The list may include this agent.
+// SetServers replaces the list of known servers across all datacenters. It may include this agent.
 func (r *Router) SetServers(servers []Server) {
 	byDC, byID := map[string][]Server{r.cfg.Datacenter: nil}, map[string]Server{}
 	for _, sv := range servers {
@@ -131,7 +131,7 @@ func (r *Router) ownServers() *serverSet {
 	return r.sets[r.cfg.Datacenter]
 }
 
-// Call performs an operation at a server that can do so. It implements rpc.Caller.
+// Call routes an operation to a suitable server, retrying as needed. It implements rpc.Caller.
 func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 	dc := rpc.DatacenterOf(in)
 	if followed := r.deps.Followed(dc); followed != nil {
@@ -146,8 +146,8 @@ func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 		t.waitMax = pauseMaxLocal
 	}
 	if t.blocking && r.deps.Local != nil && !t.remote {
-		// A local blocking query ends by itself. A context with a deadline would cost memory
-		// for each of them.
+		// A local blocking query enforces its own timeout, so save the memory that a deadline context
+		// would cost for each query.
 		if t.localErr = t.try(ctx, r.deps.Local); !t.retryable(t.localErr) {
 			return t.localErr
 		}
@@ -155,7 +155,7 @@ func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 	return r.retry(ctx, dc, t)
 }
 
-// retry repeats a call until it has a result or its time is over.
+// retry repeats a call until it succeeds, fails permanently or reaches its deadline.
 func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 	bounded, cancel := context.WithDeadline(ctx, t.began.Add(t.longest))
 	defer cancel()
@@ -189,7 +189,7 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 	}
 }
 
-// attempt makes one round of a call.
+// attempt makes one pass over the servers that could handle the call.
 func (r *Router) attempt(ctx context.Context, dc string, t *task) error {
 	if t.remote && r.deps.Local != nil {
 		return r.callRemote(ctx, dc, t, 0)
@@ -197,8 +197,8 @@ func (r *Router) attempt(ctx context.Context, dc string, t *task) error {
 	return r.round(ctx, t)
 }
 
-// To returns a caller for one server. The server performs a call itself or returns an error;
-// calls are neither forwarded nor retried.
+// To returns a Caller bound to the server with the given node ID. Its calls are neither
+// forwarded nor retried: that server either handles them or returns an error.
 func (r *Router) To(id string) rpc.Caller { return single{r, id} }
 
 type single struct {
@@ -250,8 +250,8 @@ func (r *Router) firstToAnswer(ctx context.Context, servers []Server) int {
 	return -1
 }
 
-// answeringFirst moves a server that answers to the front. Servers fail together, and each
-// silent one would delay a call by its time limit.
+// answeringFirst pings the servers and moves the first responder to the front. Failures tend to
+// be correlated, and trying each unresponsive server in turn would cost a full timeout.
 func (r *Router) answeringFirst(ctx context.Context, set *serverSet, servers []Server) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -311,7 +311,7 @@ func (r *Router) ask(ctx context.Context, set *serverSet, sv Server, t *task) er
 	return r.askAt(ctx, set, sv, t, 1)
 }
 
-// askAt is ask with a hop number.
+// askAt is like ask but sends the given hop count.
 func (r *Router) askAt(ctx context.Context, set *serverSet, sv Server, t *task, hop int) error {
 	c, err := r.pool.get(sv)
 	if err != nil {
@@ -324,8 +324,8 @@ func (r *Router) askAt(ctx context.Context, set *serverSet, sv Server, t *task, 
 	return err
 }
 
-// askLeader is ask for the leader. If the call may be retried, it is canceled when the local
-// server sees another leader.
+// askLeader is like ask, but cancels an idempotent, non-blocking call if the local server learns
+// that sv is no longer the leader.
 func (r *Router) askLeader(ctx context.Context, set *serverSet, sv Server, t *task) error {
 	if !t.idempotent || t.blocking {
 		return r.ask(ctx, set, sv, t)
@@ -338,7 +338,7 @@ func (r *Router) askLeader(ctx context.Context, set *serverSet, sv Server, t *ta
 var errOtherLeader = errors.New("the call to the leader was cancelled, because another server was elected meanwhile; try again")
 
 // whileLeads returns a context that is canceled when the local server no longer considers id
-// the leader. The first check is after leaderLook, which most calls do not reach.
+// the leader. It polls every leaderLook, so most calls finish before the first check.
 func (r *Router) whileLeads(ctx context.Context, id string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var look func()
@@ -365,14 +365,14 @@ func (r *Router) recordResult(set *serverSet, sv Server, err error) {
 		r.deps.Logger.Debug("a server did not answer; it is tried last for a while", zap.String("server", sv.Name), zap.Error(err))
 		set.demote(sv.ID, true)
 	case errors.Is(err, fault.NoLeader), errors.Is(err, fault.NotLeader), errors.Is(err, fault.Unavailable):
-		set.demote(sv.ID, false) // it answers, but another server may reach the leader
+		set.demote(sv.ID, false) // sv is responsive, but another server may be able to reach the leader
 	default:
 		set.answered(sv.ID)
 	}
 }
 
-// rebalance changes the server of a client agent from time to time, so that the load spreads
-// after servers were added or removed.
+// rebalance periodically switches a client agent to another server, to even out the load after
+// servers are added or removed.
 func (r *Router) rebalance() {
 	for {
 		t := time.NewTimer(r.moveInterval())
@@ -396,8 +396,8 @@ func (r *Router) moveInterval() time.Duration {
 	return max(d, time.Duration(r.deps.ClusterSize())*time.Second/time.Duration(perSecond))
 }
 
-// move selects another server at random. Calls use the current one until the other has answered
-// a ping.
+// move switches to a randomly chosen server. Calls stay on the current server until the new one
+// has answered a ping.
 func (r *Router) move() {
 	set := r.ownServers()
 	for _, sv := range set.shuffled() {

@@ -8,22 +8,21 @@ import (
 	"time"
 )
 
-// serverSet has the servers of a datacenter in the order in which they are tried. The order is
-// random at first.
+// serverSet holds a datacenter's servers in order of preference. The initial order is random.
 type serverSet struct {
-	remote bool // of a remote datacenter: the nearest server is first, and a failed one is tried again after a successful ping
+	remote bool // for a remote datacenter: sort by distance, and keep servers marked failed until they respond
 
 	mu     sync.Mutex
 	order  []Server
-	failed map[string]time.Time // by ID: time of the last failure
+	failed map[string]time.Time // time of the last failure, by node ID
 }
 
 func newServerSet(away bool) *serverSet {
 	return &serverSet{remote: away, failed: map[string]time.Time{}}
 }
 
-// set replaces the servers. Servers that stay keep their position, new ones get a random one.
-// It returns the servers that are new or have another address.
+// set replaces the server list. Existing servers keep their position, and new servers are
+// inserted at random. It returns the servers that are new or have changed address.
 func (s *serverSet) set(servers []Server) (fresh []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,11 +34,11 @@ func (s *serverSet) set(servers []Server) (fresh []Server) {
 	for _, old := range s.order {
 		if now, ok := byID[old.ID]; ok {
 			if now.Addr != old.Addr {
-				delete(s.failed, old.ID) // it may answer at the new address
+				delete(s.failed, old.ID) // the server may be reachable at its new address
 				fresh = append(fresh, now)
 			}
 			if now.Failed && !old.Failed {
-				s.failed[now.ID] = time.Now() // until it answers a ping
+				s.failed[now.ID] = time.Now() // cleared once the server answers a ping
 			}
 			order = append(order, now)
 			delete(byID, old.ID)
@@ -72,8 +71,7 @@ func distance(sv Server) time.Duration {
 	return sv.RTT / rttStep
 }
 
-// candidates returns the servers in the order in which they are tried. Those that recently did
-// not answer are last.
+// candidates returns the servers in order of preference, with recently unresponsive servers last.
 func (s *serverSet) candidates() []Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,14 +87,13 @@ func (s *serverSet) candidates() []Server {
 	return list
 }
 
-// cooling reports whether a server recently did not answer. The caller holds s.mu.
+// cooling reports whether a server is still deprioritized after a failure. The caller holds s.mu.
 func (s *serverSet) cooling(id string, now time.Time) bool {
 	at, failed := s.failed[id]
 	return failed && (s.remote || now.Sub(at) < coolDown)
 }
 
-// split returns the servers that answer and those that recently did not, each in the order in
-// which they are tried.
+// split partitions the servers into responsive and recently unresponsive, preserving their order.
 func (s *serverSet) split() (alive, silent []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +108,7 @@ func (s *serverSet) split() (alive, silent []Server) {
 	return alive, silent
 }
 
-// find returns the server with an ID.
+// find returns the server with the given node ID.
 func (s *serverSet) find(id string) (Server, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +119,8 @@ func (s *serverSet) find(id string) (Server, bool) {
 	return s.order[i], true
 }
 
-// demote moves a server to the end. If it was silent, it stays there for a while.
+// demote moves a server to the back of the list. If silent is set, it also marks the server as
+// unresponsive, so that it is tried last while cooling down.
 func (s *serverSet) demote(id string, silent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +136,7 @@ func (s *serverSet) demote(id string, silent bool) {
 	}
 }
 
-// answered removes the record of a failure.
+// answered clears any failure recorded for the server.
 func (s *serverSet) answered(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

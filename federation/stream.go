@@ -12,18 +12,18 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// Stream opens a stream to a server of the datacenter in ctx, or of the agent's own. It
-// implements rpc.Streamer.
+// Stream opens a stream to a server in the datacenter named in ctx, or in the local datacenter by
+// default. It implements rpc.Streamer.
 func (r *Router) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 	return r.StreamIn(ctx, rpc.DatacenterFrom(ctx), name)
 }
 
-// Relayed is implemented by streams. It reports whether the server forwards the stream to
-// another datacenter.
+// Relayed is implemented by streams that can report whether they reach their datacenter through
+// a relay.
 type Relayed interface{ Relayed() bool }
 
-// StreamIn opens a stream to a server of a datacenter, or to a relay; "" is the agent's own
-// datacenter. If the stream fails, the server is tried last the next time.
+// StreamIn opens a stream to the given datacenter, directly or through a relay; "" means the
+// local datacenter. If the stream fails, its server is tried last next time.
 func (r *Router) StreamIn(ctx context.Context, datacenter, name string) (rpc.Stream, error) {
 	if r.isRemote(datacenter) {
 		ctx = rpc.ToDatacenter(ctx, datacenter)
@@ -46,8 +46,8 @@ func (r *Router) StreamIn(ctx context.Context, datacenter, name string) (rpc.Str
 	return nil, err
 }
 
-// streamRemote opens a stream to a remote datacenter. Whether a relay can reach it is only
-// known after the first message; if not, the next attempt uses another one.
+// streamRemote opens a stream to a remote datacenter. A relay's failure to reach dc shows up
+// only on the first Recv, after which the next attempt picks a different relay.
 func (r *Router) streamRemote(ctx context.Context, dc, name string) (rpc.Stream, error) {
 	routes, err := r.routes(dc, remote.Hop(ctx))
 	if err != nil {
@@ -83,7 +83,7 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 		cancel(err)
 		switch {
 		case ctx.Err() != nil:
-		case errors.Is(err, fault.RateLimited): // it has too many streams
+		case errors.Is(err, fault.RateLimited): // the server has too many streams
 			w.set.demote(w.server.ID, true)
 		default:
 			r.recordResult(w.set, w.server, err)
@@ -93,8 +93,8 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx)}, nil
 }
 
-// streamAt opens a stream at a server. Subscriptions to names have a connection of their own,
-// unless the server's version does not know that.
+// streamAt opens a stream to sv. View subscriptions use a dedicated connection unless the server
+// is too old to support that.
 func (r *Router) streamAt(ctx context.Context, sv Server, name string) (rpc.Stream, error) {
 	if name == rpc.ViewFollow.Name && r.deps.DialNames != nil {
 		c, err := r.deps.DialNames(ctx, sv)
@@ -119,7 +119,7 @@ func (r *Router) streamAt(ctx context.Context, sv Server, name string) (rpc.Stre
 
 var errTooLate = fault.Newf(fault.Unavailable, "a server did not accept this agent's subscription or snapshot transfer in time; it may be overloaded or cut off: check it with \"consul doctor\"")
 
-// trackedStream is a stream that records its failure.
+// trackedStream reports stream failures to the Router, so that it prefers other servers next time.
 type trackedStream struct {
 	rpc.Stream
 	ctx    context.Context
@@ -132,7 +132,7 @@ type trackedStream struct {
 // Relayed reports whether the server forwards the stream.
 func (w *trackedStream) Relayed() bool { return w.route.relay }
 
-// Peer returns a description of the server for users.
+// Peer returns a human-readable description of the server.
 func (w *trackedStream) Peer() string {
 	text := "server " + w.route.server.Name + " of " + w.route.server.Datacenter + " at " + w.route.server.Addr
 	if w.route.relay {
@@ -141,7 +141,7 @@ func (w *trackedStream) Peer() string {
 	return text
 }
 
-// Ping asks the server for a heartbeat, if the stream has any.
+// Ping asks the server for a heartbeat, if the underlying stream supports it.
 func (w *trackedStream) Ping() error {
 	if p, ok := w.Stream.(interface{ Ping() error }); ok {
 		return p.Ping()
@@ -157,15 +157,15 @@ func (w *trackedStream) Recv(into any) error {
 	case w.ctx.Err() == nil && !errors.Is(err, context.Canceled):
 		w.r.recordResult(w.route.set, w.route.server, err)
 		if w.route.relay {
-			w.r.relayHistory.markFailed(w.dc, w.route.server.ID) // it cannot reach the datacenter
+			w.r.relayHistory.markFailed(w.dc, w.route.server.ID) // assume that the relay cannot reach the datacenter
 		}
-	case errors.Is(context.Cause(w.ctx), fault.Unavailable): // the receiver has given up the server
+	case errors.Is(context.Cause(w.ctx), fault.Unavailable): // the receiver gave up on this server
 		w.route.set.demote(w.route.server.ID, true)
 	}
 	return err
 }
 
-// Close closes the stream.
+// Close closes the underlying stream and cancels its context.
 func (w *trackedStream) Close() error {
 	err := w.Stream.Close()
 	w.cancel(context.Canceled)

@@ -12,7 +12,7 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// task is the state of a call and its attempts.
+// task tracks the state of one call across retries.
 type task struct {
 	method     string
 	in, out    any
@@ -22,19 +22,19 @@ type task struct {
 	hold       time.Duration
 	longest    time.Duration // maximum duration of the call
 
-	until      time.Time     // end of the time to wait for a leader
+	until      time.Time     // deadline for finding a leader
 	bound      time.Duration // time limit for the next attempt
-	wait       time.Duration // next pause
+	wait       time.Duration // backoff before the next round
 	waitMax    time.Duration
 	askAt      time.Time // when other servers may be tried again
 	askWait    time.Duration
 	began      time.Time
 	final      bool
-	unknown    error // error of an attempt that may have been performed
-	leaderless bool  // a server has answered that it knows no leader
-	limited    error // error of a server's rate limit
+	unknown    error // error from a write attempt whose outcome is unknown
+	leaderless bool  // a server replied that it has no leader or is not the leader
+	limited    error // latest rate-limit error
 	localErr   error // result of the first local attempt, if round has not used it yet
-	remote     bool  // for a remote datacenter
+	remote     bool  // the call targets a remote datacenter
 }
 
 func newTask(op rpc.Operation, method string, in, out any, hold time.Duration) *task {
@@ -67,9 +67,8 @@ func waits(in any) bool {
 	return read != nil && read.MinIndex > 0
 }
 
-// try makes one attempt. If the call may be retried, the attempt has a time limit, so that a
-// frozen server does not delay it for long. Blocking queries have none; the connection detects
-// a dead server.
+// try makes one attempt. Idempotent calls get a per-attempt timeout, so that a hung server does
+// not stall them. Blocking queries instead rely on the connection to detect a dead server.
 func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	if t.blocking {
 		return t.block(ctx, c)
@@ -86,8 +85,8 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	return t.note(err)
 }
 
-// block makes one attempt of a blocking query. After a server has failed, the next one only
-// waits for the remaining time, and the time to wait for a leader starts again.
+// block makes one attempt at a blocking query. If the server fails mid-wait, the retry blocks
+// only for the remaining time, and the deadline for finding a leader is reset.
 func (t *task) block(ctx context.Context, c rpc.Caller) error {
 	start := time.Now()
 	in := t.in
@@ -115,7 +114,7 @@ func (t *task) remaining(waited time.Duration) any {
 	return clone.Interface()
 }
 
-// note records what the error of an attempt means for the error of the whole call.
+// note records the aspects of err that determine the call's final error, and returns err.
 func (t *task) note(err error) error {
 	if errors.Is(err, fault.NoLeader) || errors.Is(err, fault.NotLeader) {
 		t.leaderless = true
@@ -126,7 +125,7 @@ func (t *task) note(err error) error {
 	return err
 }
 
-// stop marks an error as final.
+// stop prevents further retries and returns err.
 func (t *task) stop(err error) error {
 	t.final = true
 	return err
@@ -139,7 +138,7 @@ func (t *task) retryable(err error) bool {
 	}
 	switch fault.Of(err) {
 	case fault.NotLeader, fault.NoLeader, fault.Unavailable:
-		return true // certainly not performed
+		return true // the operation was definitely not executed
 	case fault.Unknown:
 		return t.idempotent
 	case fault.RateLimited:
@@ -149,7 +148,7 @@ func (t *task) retryable(err error) bool {
 	}
 }
 
-// noRoute reports whether a call has tried for long enough to reach a remote datacenter.
+// noRoute reports whether the call should give up on reaching a remote datacenter.
 func (t *task) noRoute(err error) bool {
 	return t.remote && fault.Of(err) == fault.Unavailable && !t.blocking && time.Since(t.began) >= remoteHold
 }
@@ -166,7 +165,7 @@ func (t *task) mayAsk() bool {
 	return true
 }
 
-// pause waits before the next round. It reports false if the time is over.
+// pause backs off before the next round. It reports false if t.until has passed or ctx is done.
 func (t *task) pause(ctx context.Context) bool {
 	now := time.Now()
 	if !now.Before(t.until) {
@@ -185,7 +184,7 @@ func (t *task) pause(ctx context.Context) bool {
 
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
-// noLeader returns the error for a call that has waited for a leader in vain.
+// noLeader returns the error for a call that timed out waiting for a leader.
 func (t *task) noLeader() error {
 	if t.unknown != nil {
 		return fault.Newf(fault.Unknown, "No cluster leader; the change may or may not have happened: %w", t.unknown)
