@@ -13,42 +13,41 @@ import (
 
 // Config configures the server's membership in the WAN pool.
 type Config struct {
-	// Gossip has addresses, timers, keys and files. Its name, node ID, tags and label are set
-	// from Identity.
+	// Gossip configures addresses, timers, keys and files. Its name, node ID and tags are overwritten
+	// from Identity, and its label is set by this package.
 	Gossip   gossip.Config
-	Identity gossip.Identity // as in the LAN pool
+	Identity gossip.Identity // the same identity that the server uses in the LAN pool
 
 	RetryJoin     []string      // servers of other datacenters: addresses, host names or go-sockaddr templates
-	RetryInterval time.Duration // interval between attempts, after a few quick ones at the start
-	RetryMax      int           // maximum number of intervals; 0 means no limit
-	// RemovedPath is the file with the removed datacenters. Optional; without it they are only
-	// kept in memory.
+	RetryInterval time.Duration // time between join attempts, after a few quick initial retries
+	RetryMax      int           // give up joining after this many intervals; 0 means never
+	// RemovedPath is the file that persists the list of removed datacenters. If empty, the list is
+	// kept only in memory.
 	RemovedPath string
 }
 
 const (
 	// DefaultPort is the default port of the WAN pool.
 	DefaultPort = 8302
-	// retryInterval is the default of retry_interval_wan, as in Consul.
+	// retryInterval is the default for retry_interval_wan, matching Consul.
 	retryInterval = 30 * time.Second
-	// label separates the WAN pool from the LAN pool if both have the same key.
+	// label keeps the WAN and LAN pools separate even if they share an encryption key.
 	label = "wan"
-	// indirectChecks is higher than in the LAN pool: if two datacenters reach each other only
-	// through a third one, few members can confirm that another one is alive.
+	// indirectChecks is higher than in the LAN pool: when two datacenters are connected only through
+	// a third, few members can relay a probe between them.
 	indirectChecks = 8
-	// joinInterval is how often the pool checks for servers of its own datacenter that are not
-	// members. Changes in the LAN pool trigger a check immediately.
+	// joinInterval is how often to check for local servers missing from the WAN pool. Changes in
+	// the LAN pool trigger a check immediately.
 	joinInterval = 10 * time.Second
-	// joinTimeout is the time limit for adding them.
+	// joinTimeout bounds each attempt to join the missing local servers.
 	joinTimeout = 10 * time.Second
 	// maxRemoved is the maximum number of removed datacenters.
 	maxRemoved = 256
-	// resendInterval is the minimum interval for sending the removed datacenters to servers
-	// that join.
+	// resendInterval limits how often the list of removed datacenters is rebroadcast as servers join.
 	resendInterval = 10 * time.Second
 )
 
-// DefaultConfig returns a configuration without other members to join.
+// DefaultConfig returns the default WAN settings, with no addresses to join.
 func DefaultConfig() Config {
 	c := Config{Gossip: gossip.DefaultWAN(), RetryInterval: retryInterval}
 	c.Gossip.Timers.IndirectChecks = indirectChecks
@@ -77,18 +76,18 @@ func (c Config) name() string { return c.Identity.Name + "." + c.Identity.Datace
 
 func (c Config) gossip() gossip.Config {
 	g, id := c.Gossip, c.Identity
-	id.WANPort = 0 // the member has this port
+	id.WANPort = 0 // redundant here: it is the member's own gossip port
 	g.Name, g.NodeID, g.Label, g.Tags = c.name(), id.ID, label, id.Tags()
 	return g
 }
 
-// Deps has the dependencies of a Pool.
+// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // optional; the default is the system's network
 	// Lookup resolves a host name. Optional; the default is the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Expand expands go-sockaddr templates. Optional; without it, templates are an error.
+	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
 	Expand func(text string) (string, error)
 	// OwnServers lists the servers of the agent's datacenter, which Pool adds to the WAN pool.
 	OwnServers func() []gossip.ServerMember

@@ -8,11 +8,11 @@ import (
 	"consul.internal/internal/gossip"
 )
 
-// Datacenter is a datacenter with servers in the pool.
+// Datacenter summarizes one datacenter's servers in the WAN pool.
 type Datacenter struct {
 	Name string
-	// RTT is the median of the estimated round-trip times to its servers. It is 0 for the
-	// agent's own datacenter and if unknown.
+	// RTT is the median estimated round-trip time to the datacenter's servers. It is 0 for the
+	// local datacenter or if unknown.
 	RTT   time.Duration
 	Alive int // number of servers that are alive
 }
@@ -20,8 +20,8 @@ type Datacenter struct {
 // unknownRTT sorts datacenters without a measured time last.
 const unknownRTT = time.Duration(1<<63 - 1)
 
-// Datacenters returns the agent's own datacenter and all with alive or failed servers, the
-// nearest first.
+// Datacenters returns the local datacenter, followed by every remote datacenter that has live or
+// failed servers, nearest first.
 func (p *Pool) Datacenters() []Datacenter {
 	own := p.cfg.Identity.Datacenter
 	byName := map[string]*Datacenter{own: {Name: own}}
@@ -69,7 +69,7 @@ func boolCompare(a, b bool) int {
 	return -1
 }
 
-// median returns the median of some durations, or 0 without any.
+// median sorts times in place and returns the median, or 0 if times is empty.
 func median(times []time.Duration) time.Duration {
 	if len(times) == 0 {
 		return 0

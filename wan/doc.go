@@ -1,7 +1,7 @@
-// Package wan has the gossip pool of the servers of all datacenters. A server that has joined
-// it adds the other servers of its datacenter, and estimates the distance to each datacenter.
-// Removed datacenters stay out until an operator joins them again.
+// Package wan manages the gossip pool that connects servers across datacenters. A server in the
+// pool brings in the other servers from its datacenter and estimates the round-trip time to each
+// datacenter. A removed datacenter stays excluded until an operator joins it again.
 //
-// Client agents are not members of this pool. Package federation sends the calls between
+// Client agents are not members of this pool. Package federation routes calls between
 // datacenters.
 package wan

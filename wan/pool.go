@@ -45,10 +45,10 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	return p, err
 }
 
-// port returns the port of members that are configured without one.
+// port returns the port to assume for join addresses that omit one.
 func (c Config) port() uint16 { return DefaultPort }
 
-// Open binds the ports and starts to join the pool. It does not wait until that has succeeded.
+// Open binds the gossip ports and starts joining the pool in the background.
 func (p *Pool) Open(ctx context.Context) error {
 	if err := p.removed.load(); err != nil {
 		return err
@@ -61,7 +61,8 @@ func (p *Pool) Open(ctx context.Context) error {
 	return nil
 }
 
-// check admits servers with valid tags whose name ends with their datacenter.
+// check rejects m unless it has valid server tags, its name ends in ".<datacenter>", and that
+// datacenter has not been removed.
 func (p *Pool) check(m gossip.Member) error {
 	s, err := gossip.ParseServer(m)
 	if err != nil {
@@ -76,8 +77,8 @@ func (p *Pool) check(m gossip.Member) error {
 	return nil
 }
 
-// isolated reports whether no server of another datacenter is alive. Servers of the agent's own
-// datacenter do not count, because they are added automatically.
+// isolated reports whether the pool has no live server in a remote datacenter. Local servers do
+// not count, because they are added automatically.
 func (p *Pool) isolated() bool {
 	for _, m := range p.Members() {
 		if dc := m.Tags["dc"]; m.Status == gossip.StatusAlive && dc != p.cfg.Identity.Datacenter {
@@ -87,7 +88,7 @@ func (p *Pool) isolated() bool {
 	return true
 }
 
-// notice is the name of events about removed datacenters.
+// notice is the name of the gossip event that carries the list of removed datacenters.
 const notice = "consul:datacenters"
 
 func (p *Pool) forwardEvents(ctx context.Context) {
@@ -116,7 +117,7 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 	}
 }
 
-// broadcast sends all decisions about removed datacenters to the other servers.
+// broadcast gossips all known datacenter removals and readmissions to the other servers.
 func (p *Pool) broadcast() {
 	payload, err := json.Marshal(p.removed.all())
 	if err == nil {
@@ -130,7 +131,7 @@ func (p *Pool) broadcast() {
 func (p *Pool) receive(payload []byte) {
 	var marks map[string]mark
 	if json.Unmarshal(payload, &marks) != nil {
-		return // of another version
+		return // probably sent by an incompatible version
 	}
 	fresh, err := p.removed.merge(marks, p.cfg.Identity.Datacenter)
 	if err != nil {
@@ -141,8 +142,8 @@ func (p *Pool) receive(payload []byte) {
 			p.expel(dc)
 			continue
 		}
-		// It was added again before the message arrived. Datacenters with living servers are
-		// not removed.
+		// The datacenter rejoined before this message arrived. Never remove a datacenter that has live
+		// servers.
 		p.deps.Logger.Warn("a removed datacenter has live servers again and stays in the WAN pool; to remove it, stop them and repeat \"consul federation forget\"", zap.String("datacenter", dc))
 		if err := p.removed.set(dc, false); err != nil {
 			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
@@ -170,8 +171,8 @@ func (p *Pool) expel(dc string) {
 	}
 }
 
-// RemoveDatacenter removes a datacenter. All servers remove its members from the pool, and do
-// not admit them until an operator joins one of them again.
+// RemoveDatacenter expels dc from the WAN pool. Every server drops dc's members and rejects
+// them until an operator explicitly joins one of them again.
 func (p *Pool) RemoveDatacenter(dc string) error {
 	if dc == p.cfg.Identity.Datacenter {
 		return fault.Newf(fault.Invalid, "%s is this server's own datacenter: only remote datacenters can be removed", dc)
@@ -244,9 +245,9 @@ func (p *Pool) joinMissing(ctx context.Context) {
 	}
 }
 
-// Join joins the given servers, which have the format of retry_join_wan. It returns how many of
-// them have answered, and an error only if none has. Removed datacenters that are found this
-// way are admitted again by all servers.
+// Join contacts the given addresses, which use the retry_join_wan format. It returns how many
+// responded, and an error only if none did. Any removed datacenter reached this way is
+// readmitted on all servers.
 func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	p.removed.beginJoin()
 	n, err := p.AgentPool.Join(ctx, items)
@@ -261,8 +262,8 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	return n, err
 }
 
-// ForceLeave marks a failed member as left, or removes it completely with prune. The name may
-// be without the agent's datacenter.
+// ForceLeave marks a failed member as left or, if prune is set, removes it entirely. The
+// datacenter suffix may be omitted from a local server's name.
 func (p *Pool) ForceLeave(name string, prune bool) error {
 	if _, ok := p.Member(name); !ok {
 		name += "." + p.cfg.Identity.Datacenter
@@ -270,6 +271,6 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 	return p.AgentPool.ForceLeave(name, prune)
 }
 
-// Events returns the channel of events. A slow reader may miss changes, but not the last state
-// of a member.
+// Events returns the channel on which pool events are delivered. A slow reader may miss
+// intermediate changes but always sees each member's latest state.
 func (p *Pool) Events() <-chan gossip.Event { return p.events }

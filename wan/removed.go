@@ -16,21 +16,21 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// mark is the last decision about a datacenter.
+// mark records a datacenter's most recent removal or readmission.
 type mark struct {
 	Gone bool
-	At   int64 // time of the decision in Unix nanoseconds; the latest one applies
+	At   int64 // time of the change in Unix nanoseconds; the latest mark wins
 }
 
-// removedDatacenters has the datacenters that were removed, and saves them on disk. It also
-// keeps those that were added again, so that a delayed message does not remove them once more.
+// removedDatacenters tracks and persists which datacenters have been removed. It also remembers
+// readmissions, so that a delayed message cannot remove a datacenter again.
 type removedDatacenters struct {
 	path string
 
 	mu    sync.Mutex
 	marks map[string]mark
-	joins int             // number of joins by operators in progress
-	met   map[string]bool // removed datacenters that such a join has found
+	joins int             // number of operator-initiated joins in progress
+	met   map[string]bool // removed datacenters encountered during those joins
 }
 
 func newRemovedDatacenters(path string) *removedDatacenters {
@@ -117,8 +117,8 @@ func (f *removedDatacenters) set(dc string, gone bool) error {
 	return f.save()
 }
 
-// merge applies later decisions of other servers. It returns the datacenters that they remove.
-// The agent's own datacenter cannot be removed.
+// merge adopts any newer marks from another server and returns the datacenters that they remove.
+// Marks for the local datacenter are ignored.
 func (f *removedDatacenters) merge(marks map[string]mark, own string) (fresh []string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,8 +140,8 @@ func (f *removedDatacenters) merge(marks map[string]mark, own string) (fresh []s
 	return fresh, err
 }
 
-// beginJoin admits removed datacenters until endJoin is called, which returns those that
-// joined.
+// beginJoin temporarily admits removed datacenters. The matching endJoin call permanently readmits
+// and returns any that joined in the meantime.
 func (f *removedDatacenters) beginJoin() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
