@@ -13,26 +13,26 @@ import (
 
 // Config configures the agent's membership in the LAN pool.
 type Config struct {
-	// Gossip has addresses, timers, keys and files. Its name, node ID, tags and label are set
-	// from Identity.
+	// Gossip configures addresses, timers, keys and files. Its name, node ID and tags are overwritten
+	// from Identity, and its label is set by this package.
 	Gossip   gossip.Config
 	Identity Identity
 
 	RetryJoin     []string      // addresses, host names or go-sockaddr templates, with an optional port
-	RetryInterval time.Duration // interval between attempts, after a few quick ones at the start
-	RetryMax      int           // maximum number of intervals; 0 means no limit
+	RetryInterval time.Duration // time between join attempts, after a few quick initial retries
+	RetryMax      int           // give up joining after this many intervals; 0 means never
 }
 
 const (
 	// DefaultPort is the default port of the LAN pool.
 	DefaultPort = 8301
-	// retryInterval is the default of retry_interval, as in Consul.
+	// retryInterval is the default for retry_interval, matching Consul.
 	retryInterval = 30 * time.Second
-	// label separates the LAN pool from the WAN pool if both have the same key.
+	// label keeps the LAN and WAN pools separate even if they share an encryption key.
 	label = "lan"
 )
 
-// DefaultConfig returns the configuration of a client agent without other members to join.
+// DefaultConfig returns the defaults for a client agent, with no addresses to join.
 func DefaultConfig() Config {
 	return Config{Gossip: gossip.DefaultLAN(), RetryInterval: retryInterval}
 }
@@ -58,12 +58,12 @@ func (c Config) gossip() gossip.Config {
 	return g
 }
 
-// Deps has the dependencies of a Pool.
+// Deps holds the dependencies of a Pool.
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // optional; the default is the system's network
 	// Lookup resolves a host name. Optional; the default is the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Expand expands go-sockaddr templates. Optional; without it, templates are an error.
+	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
 	Expand func(text string) (string, error)
 }

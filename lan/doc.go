@@ -1,7 +1,6 @@
-// Package lan has the gossip pool of one datacenter. Every agent is a member and discovers the
-// others through it. The package interprets the members' tags (datacenter, role, node ID,
-// ports, versions), rejects members with unsuitable tags, and retries to join until it
-// succeeds.
+// Package lan manages a datacenter's gossip pool, through which all of its agents discover each
+// other. The package interprets member tags (datacenter, role, node ID, ports, versions), rejects
+// members with incompatible tags, and keeps trying to join until it succeeds.
 //
 // It does not update the catalog and does not decide which servers vote.
 package lan

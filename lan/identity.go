@@ -6,22 +6,22 @@ import (
 
 // Types that the LAN and the WAN pool share.
 type (
-	// Identity describes this agent in its tags.
+	// Identity is the information that this agent advertises in its gossip tags.
 	Identity = gossip.Identity
-	// Server is a member that is a server.
+	// Server describes a server, as parsed from its gossip tags.
 	Server = gossip.ServerMember
-	// Member is an agent of the datacenter.
+	// Member describes any agent in the pool, client or server.
 	Member = gossip.AgentMember
 )
 
-// Values of the tag role.
+// Values of the "role" tag.
 const (
 	RoleServer = gossip.RoleServer
 	RoleClient = gossip.RoleClient
 )
 
-// NotServer is the error for members that are client agents.
+// NotServer is the error that ParseServer returns for a client agent.
 const NotServer = gossip.NotServer
 
-// ParseServer parses the tags of a server.
+// ParseServer extracts a Server from m's gossip tags.
 func ParseServer(m gossip.Member) (Server, error) { return gossip.ParseServer(m) }

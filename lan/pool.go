@@ -13,8 +13,8 @@ import (
 // Event is a change in the pool or a user event.
 type Event struct {
 	Kind   gossip.Kind
-	Member Member           // for all kinds except User and Resync
-	User   gossip.UserEvent // for User
+	Member Member           // set unless Kind is gossip.User or gossip.Resync
+	User   gossip.UserEvent // set if Kind is gossip.User
 }
 
 // Pool is the agent's membership in the LAN pool.
@@ -45,16 +45,17 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	return p, err
 }
 
-// noServers reports whether no server is alive. The servers may then have new addresses, which
-// the names in retry_join lead to.
+// noServers reports whether the pool has no live server. In that case the servers may have moved,
+// and resolving retry_join again can find their new addresses.
 func (p *Pool) noServers() bool {
 	return !slices.ContainsFunc(p.Servers(), func(s Server) bool { return s.Status == gossip.StatusAlive })
 }
 
-// isServer reports whether tags are those of a server. Servers react to failures of members.
+// isServer reports whether tags belong to a server. Servers are told of member failures, since
+// they act on them.
 func isServer(tags map[string]string) bool { return tags["role"] == RoleServer }
 
-// Open binds the ports and starts to join the pool. It does not wait until that has succeeded.
+// Open binds the gossip ports and starts joining the pool in the background.
 func (p *Pool) Open(ctx context.Context) error {
 	if err := p.AgentPool.Open(ctx); err != nil {
 		return err
@@ -82,11 +83,11 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 	}
 }
 
-// Events returns the channel of events. A slow reader may miss changes, but not the last state
-// of a member.
+// Events returns the channel on which pool events are delivered. A slow reader may miss
+// intermediate changes but always sees each member's latest state.
 func (p *Pool) Events() <-chan Event { return p.events }
 
-// SetCluster sets the ID of the server's raft cluster in its tags.
+// SetCluster advertises the server's raft cluster ID in its gossip tags.
 func (p *Pool) SetCluster(id string) error {
 	identity := p.cfg.Identity
 	identity.Cluster = id

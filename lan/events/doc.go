@@ -1,6 +1,6 @@
-// Package events encodes user events for the LAN pool, and keeps the last ones that an agent
-// has received.
+// Package events encodes user events for the LAN pool and buffers the events that an agent has
+// received most recently.
 //
-// It does not send them: a server passes the encoded event to the pool. Package kv defines
+// It does not send events; a server passes the encoded event to the pool. Package kv defines
 // events and their filters.
 package events

@@ -13,7 +13,7 @@ import (
 // prefix distinguishes user events from other events in the pool.
 const prefix = "user:"
 
-// wireEvent is an encoded event. Its keys are short, because it must fit into one packet.
+// wireEvent is the wire format of an event. Its keys are short so that it fits in one packet.
 type wireEvent struct {
 	ID      []byte `cbor:"i"`
 	Payload []byte `cbor:"p,omitempty"`
@@ -23,7 +23,7 @@ type wireEvent struct {
 	Version int    `cbor:"v"`
 }
 
-// Encode returns the name and the payload of an event for the pool.
+// Encode returns the gossip event name and payload for e.
 func Encode(e *kv.Event) (name string, payload []byte, err error) {
 	id, err := hex.DecodeString(strings.ReplaceAll(e.ID, "-", ""))
 	if err != nil || len(id) != 16 {
@@ -40,7 +40,7 @@ func Encode(e *kv.Event) (name string, payload []byte, err error) {
 	return name, payload, nil
 }
 
-// Decode decodes an event from the pool. Ok is false if it is not a valid user event.
+// Decode is the inverse of Encode. It reports false if the input is not a valid user event.
 func Decode(name string, payload []byte, ltime uint64) (e *kv.Event, ok bool) {
 	name, ok = strings.CutPrefix(name, prefix)
 	if !ok || len(payload) > kv.MaxEvent {

@@ -13,23 +13,23 @@ import (
 // ringSize is how many events an agent keeps, as in Consul.
 const ringSize = 256
 
-// Ring has the last events for this agent.
+// Ring buffers the most recent user events addressed to this agent.
 type Ring struct {
 	node     string
 	services func() iter.Seq2[string, []string]
 
 	mu      sync.Mutex
-	events  []*kv.Event // the newest last
+	events  []*kv.Event // oldest first
 	changed chan struct{}
 }
 
-// NewRing returns an empty Ring for a node. Services returns the names and tags of its
-// services.
+// NewRing returns an empty Ring for a node. The services function lists the node's service
+// names and tags, which are matched against event filters.
 func NewRing(node string, services func() iter.Seq2[string, []string]) *Ring {
 	return &Ring{node: node, services: services, changed: make(chan struct{})}
 }
 
-// Add adds an event from the pool if its filters match this agent.
+// Add decodes a gossip event and stores it if its filters match this agent.
 func (r *Ring) Add(name string, payload []byte, ltime uint64) {
 	e, ok := Decode(name, payload, ltime)
 	if !ok {
@@ -50,8 +50,8 @@ func (r *Ring) Add(name string, payload []byte, ltime uint64) {
 	r.changed = make(chan struct{})
 }
 
-// List returns the events with a name, or all if it is "", from the oldest to the newest, and
-// the index of the last one. While that index is min, it waits for another event until ctx is
+// List returns the events that match name ("" matches all) and satisfy pass, oldest first, along
+// with the newest one's index. If that index equals min, List blocks until it changes or ctx is
 // done.
 func (r *Ring) List(ctx context.Context, name string, pass func(*kv.Event) bool, min uint64) (uint64, []*kv.Event) {
 	for {
