@@ -1,7 +1,7 @@
 #!/bin/bash
 # test-packages.sh BINARY BUILD: installs the package into a fresh Debian made by
 # debootstrap, runs the service there, upgrades, removes and purges. Root only. The
-# root is kept as BUILD/debian.tar for the next time; RPMs are looked into if rpm
+# root is kept as BUILD/debian-*.tar for the next time; RPMs are looked into if rpm
 # is there.
 set -euo pipefail
 binary=$(realpath "$1") build=$(realpath "$2") go=${GO:-go}
@@ -10,17 +10,19 @@ scripts=$(realpath "$(dirname "$0")")
 if ! command -v debootstrap >/dev/null || ! command -v systemd-nspawn >/dev/null; then
 	apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends debootstrap systemd-container
 fi
-if [ ! -e "$build/debian.tar" ]; then
+include=systemd,dbus,procps,bind9-dnsutils,nftables,iproute2,curl
+image=$build/debian-$(cksum <<<"$include" | cut -d" " -f1).tar
+if [ ! -e "$image" ]; then
 	rm -rf "$build/debian"
-	debootstrap --variant=minbase --include=systemd,procps,bind9-dnsutils bookworm "$build/debian"
-	tar -C "$build/debian" --one-file-system -cf "$build/debian.tar.new" .
-	mv "$build/debian.tar.new" "$build/debian.tar"
+	debootstrap --variant=minbase --include="$include" bookworm "$build/debian"
+	tar -C "$build/debian" --one-file-system -cf "$image.new" .
+	mv "$image.new" "$image"
 fi
 work=$(mktemp -d "$build/test-packages.XXXXXX")
 trap 'rm -rf --one-file-system "$work"' EXIT
 mkdir "$work/root" "$work/boot" "$work/1" "$work/2"
-tar -C "$work/root" -xf "$build/debian.tar"
-tar -C "$work/boot" -xf "$build/debian.tar"
+tar -C "$work/root" -xf "$image"
+tar -C "$work/boot" -xf "$image"
 VERSION=1.21.0~test1 "$scripts/packages.sh" "$binary" "$work/1"
 VERSION=1.21.0~test2 "$scripts/packages.sh" "$binary" "$work/2"
 if command -v rpm >/dev/null; then

@@ -88,11 +88,46 @@ instance=$(pid consul@east)
 step upgraded
 answers
 step answers again
+# The mesh under the units' restrictions. This script is the service "probe", and calls the
+# agent's HTTP port as the service "api".
+cat >mesh.hcl <<'END'
+connect { builtin_proxy = true }
+service {
+  name = "api"
+  port = 8500
+  connect { sidecar_service {} }
+}
+service {
+  name = "probe"
+  connect {
+    unit = "probe.service"
+    sidecar_service {}
+  }
+}
+END
+connects() {
+	for _ in $(seq 300); do
+		url=http://$(dig +short @127.0.0.1 -p 8600 api.virtual.consul)/v1/status/leader
+		if curl -fsS -m 5 "$url" | grep -q :8300; then return; fi
+		sleep 0.2
+	done
+	return 1
+}
+systemctl start nftables
+systemctl enable --now consul-mesh
+systemctl restart consul
+connects
+# Another unit has no identity: curl sees a closed or reset connection.
+systemd-run --quiet --wait --pipe sh -c "curl -sS -m 5 $url; echo exit \$?" | grep -E '^exit (7|52|55|56)$'
+systemctl reload nftables # removes all rules
+connects
+step mesh
 dpkg --remove consul
 [ "$(systemctl is-active consul)" != active ]
 [ ! -e "/proc/$first" ]
 [ ! -e "/proc/$instance" ]
 [ -z "$(ls /etc/systemd/system/multi-user.target.wants | grep '^consul')" ]
+[ -z "$(nft list tables | grep consul)" ]
 step removed
 dpkg --purge consul
 [ -s /var/lib/consul/node-id ]
