@@ -143,8 +143,10 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return nil, ErrNoToken()
 	case old != nil && now.Sub(at0) < r.cfg.TTL:
 		return current(old.principal, now)
-	case old != nil && silent && r.usesExpired():
-		return current(old.principal, now) // one waiting request is enough to notice that the servers are back
+	case old != nil && silent: // one waiting request is enough to notice that the servers are back
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return current(r.fallback(old), now)
 	}
 	f := r.ask(secret)
 	if old != nil && r.cfg.DownPolicy == DownAsync {
@@ -229,7 +231,12 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 		r.unknown[secret] = now
 		f.err = ErrNoToken()
 	default:
-		f.principal = r.fallback(secret)
+		old := r.tokens[secret]
+		if old != nil && r.usesExpired() { // later requests must not wait for servers that have just failed
+			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
+		}
+		r.failedAt = now
+		f.principal = r.fallback(old)
 	}
 }
 
@@ -247,13 +254,9 @@ func (r *Resolver) usesExpired() bool {
 	return r.cfg.DownPolicy == DownExtend || r.cfg.DownPolicy == DownAsync
 }
 
-// fallback returns the principal that the down policy prescribes. The caller must hold r.mu.
-func (r *Resolver) fallback(secret string) *Principal {
-	old := r.tokens[secret]
-	if old != nil { // later requests must not wait for servers that have just failed
-		old.at = time.Now().Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
-	}
-	r.failedAt = time.Now()
+// fallback returns the principal that the down policy prescribes, given the token's expired cache
+// entry or nil. The caller must hold r.mu.
+func (r *Resolver) fallback(old *cachedToken) *Principal {
 	extend := r.usesExpired()
 	switch {
 	case extend && old != nil:

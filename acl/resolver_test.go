@@ -179,6 +179,7 @@ func TestResolverDown(t *testing.T) {
 				for range 3 {
 					time.Sleep(11 * time.Second)
 					want(t, "known", may(t, r, "t"), tt.known)
+					want(t, "known, right after the failed lookup", may(t, r, "t"), tt.known)
 					want(t, "not known", may(t, r, "other"), tt.other)
 				}
 				if _, err := r.Resolved(t.Context(), "other"); fault.Of(err) != fault.Unavailable {
