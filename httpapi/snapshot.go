@@ -68,12 +68,12 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 	out := newStream(w, "application/x-gzip")
 	piece := make([]byte, chunkSize)
 	for {
-		n, err := io.ReadFull(archive, piece)
+		n, err := archive.Read(piece)
 		if n > 0 && out.write(piece[:n]) != nil {
 			return edge.Sent{}, nil // the client has disconnected
 		}
 		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		case err == io.EOF: // a wrapped EOF reports a truncated archive
 			return edge.Sent{}, nil
 		case err != nil:
 			s.log.Error("could not send a complete snapshot to a client, which must request it again", zap.String("from", r.RemoteAddr), zap.Error(err))

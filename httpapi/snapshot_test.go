@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -83,22 +85,20 @@ func TestSave(t *testing.T) {
 
 // TestSaveCutOff checks that the client notices an incomplete snapshot.
 func TestSaveCutOff(t *testing.T) {
-	f := &fakeSnapshots{archive: io.MultiReader(strings.NewReader(strings.Repeat("x", 200_000)), broken{})}
-	srv := httptest.NewServer(withSnapshots(t, f).Handler())
-	defer srv.Close()
-	r, err := http.Get(srv.URL + "/v1/snapshot")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = r.Body.Close() }() // it was only read
-	if n, err := io.Copy(io.Discard, r.Body); err == nil {
-		t.Errorf("%d bytes came as if they were all", n)
+	for _, cause := range []error{errors.New("disk broke"), io.ErrUnexpectedEOF, fmt.Errorf("no metadata: %w", io.EOF)} {
+		f := &fakeSnapshots{archive: io.MultiReader(strings.NewReader(strings.Repeat("x", 200_000)), iotest.ErrReader(cause))}
+		srv := httptest.NewServer(withSnapshots(t, f).Handler())
+		defer srv.Close()
+		r, err := http.Get(srv.URL + "/v1/snapshot")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = r.Body.Close() }() // it was only read
+		if n, err := io.Copy(io.Discard, r.Body); err == nil {
+			t.Errorf("%v: %d bytes came as if they were all", cause, n)
+		}
 	}
 }
-
-type broken struct{}
-
-func (broken) Read([]byte) (int, error) { return 0, errors.New("disk broke") }
 
 // TestRestoreStreams checks that a body of any size is streamed and not kept in memory.
 func TestRestoreStreams(t *testing.T) {
