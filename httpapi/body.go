@@ -105,7 +105,7 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit) (
 		}
 		return done, err
 	}
-	r.Body = bufferedBody{bytes.NewBuffer(body)}
+	r.Body, r.ContentLength = bufferedBody{bytes.NewBuffer(body)}, int64(len(body))
 	return done, nil
 }
 

@@ -170,6 +170,16 @@ func TestEveryRoute(t *testing.T) {
 	}
 }
 
+// TestEmptyChunkedBody checks that a chunked body without data counts as no body.
+func TestEmptyChunkedBody(t *testing.T) {
+	req := httptest.NewRequest("PUT", "/v1/session/create", io.MultiReader())
+	w := httptest.NewRecorder()
+	newTestServer(t, &fakeCaller{}, nil).Handler().ServeHTTP(w, req)
+	if w.Code != http.StatusOK {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
 // TestChunkedBodyIsBounded checks the limit for bodies without a length.
 func TestChunkedBodyIsBounded(t *testing.T) {
 	s := newTestServer(t, &fakeCaller{}, nil)

@@ -2,9 +2,7 @@ package keys
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"time"
@@ -70,7 +68,7 @@ type sessionBody struct {
 
 func (s sessionAPI) create(_ http.ResponseWriter, r *http.Request) (any, error) {
 	body := sessionBody{Node: s.Settings().NodeName, LockDelay: delay(kv.DefaultLockDelay), Behavior: kv.Release}
-	if err := edge.Decode(r, &body); err != nil && !empty(r, err) {
+	if err := edge.Decode(r, &body); err != nil && r.ContentLength != 0 { // the body is optional
 		return nil, err
 	}
 	checks := body.NodeChecks
@@ -90,11 +88,6 @@ func (s sessionAPI) create(_ http.ResponseWriter, r *http.Request) (any, error) 
 		return nil, edge.Remote(err)
 	}
 	return struct{ ID string }{out.ID}, nil
-}
-
-// empty reports whether decoding failed because the body is empty, which is allowed.
-func empty(r *http.Request, err error) bool {
-	return r.ContentLength == 0 || r.Body == nil || errors.Is(err, io.EOF)
 }
 
 func (s sessionAPI) destroy(_ http.ResponseWriter, r *http.Request) (any, error) {

@@ -47,7 +47,7 @@ func escape(text string) string {
 }
 
 // CheckDashboard validates a dashboard URL template. Because services choose their own names, it
-// rejects templates in which the service name could determine the link's domain or port.
+// rejects templates in which the service name could determine the link's top-level domain or port.
 func CheckDashboard(template string) error {
 	one, err := url.Parse(Link(template, "dc", "one"))
 	if err != nil || one.Scheme != "http" && one.Scheme != "https" || one.Hostname() == "" {
