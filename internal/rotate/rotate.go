@@ -106,7 +106,9 @@ func (l *File) prune() error {
 		return nil
 	}
 	ext := filepath.Ext(l.cfg.Path)
-	old, err := filepath.Glob(globQuote(strings.TrimSuffix(l.cfg.Path, ext)) + "-[0-9]*" + globQuote(ext))
+	// Only a full timestamp marks a rotated file: audit-2.log is not a copy of audit.log.
+	const stampDigits = 18 // at least
+	old, err := filepath.Glob(globQuote(strings.TrimSuffix(l.cfg.Path, ext)) + "-" + strings.Repeat("[0-9]", stampDigits) + "*" + globQuote(ext))
 	if err != nil {
 		return err
 	}
