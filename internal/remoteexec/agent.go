@@ -190,8 +190,8 @@ type writer struct {
 func (w *writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	room := max(maxOutput-w.total, 0)
-	if len(p) > room && room > 0 {
+	room := maxOutput - w.total
+	if len(p) > room && room >= 0 {
 		w.waiting.Write(p[:room])
 		w.waiting.WriteString("\n[the rest of the output is left out]\n")
 	} else if room > 0 {

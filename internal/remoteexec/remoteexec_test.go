@@ -255,3 +255,17 @@ func TestRead(t *testing.T) {
 		}
 	}
 }
+
+// TestOutputEndsAtTheLimit checks that dropped output is reported once, also if a write ends
+// exactly at the limit.
+func TestOutputEndsAtTheLimit(t *testing.T) {
+	var w writer
+	for i, size := range []int{maxOutput, 1, 1} {
+		if _, err := w.Write(make([]byte, size)); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(w.waiting.String(), "left out"); got != min(i, 1) {
+			t.Errorf("%d notices after write %d", got, i)
+		}
+	}
+}
