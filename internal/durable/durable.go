@@ -18,12 +18,18 @@ const (
 	DirMode  fs.FileMode = 0o700
 )
 
-// MkdirAll creates dir and any missing parents with DirMode, then syncs dir's parent.
+// MkdirAll creates dir and any missing parents with DirMode, and syncs the parent of each.
 func MkdirAll(dir string) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if _, err := os.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		if err := MkdirAll(parent); err != nil {
+			return err
+		}
+	}
 	if err := os.MkdirAll(dir, DirMode); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(dir))
+	return syncDir(parent)
 }
 
 // WriteFile atomically replaces the file at path with data. It writes and syncs a temporary
