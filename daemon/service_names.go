@@ -54,7 +54,8 @@ func (n *serviceNames) list(ctx context.Context) (names []string, stale bool, er
 	if err != nil {
 		return n.names, true, errUnlessKnown(n.names, err)
 	}
-	n.names, n.at = slices.Sorted(maps.Keys(out.Services)), time.Now()
+	n.names, n.at = slices.AppendSeq([]string{}, maps.Keys(out.Services)), time.Now() // nil would mean "not cached"
+	slices.Sort(n.names)
 	return n.names, false, nil
 }
 

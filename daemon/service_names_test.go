@@ -66,5 +66,9 @@ func TestServiceNames(t *testing.T) {
 		look("a deleted token", nil, false, view.ErrNoToken)
 		servers.err = fault.Newf(fault.Unavailable, "no servers")
 		look("a deleted token without servers", nil, false, fault.Unavailable)
+		token, servers.err = "reads nothing", nil
+		look("no services", nil, false, nil)
+		servers.err = fault.Newf(fault.Unavailable, "no servers")
+		look("no services, from the cache", nil, false, nil)
 	})
 }

@@ -32,9 +32,8 @@ func (r *reader) read() error {
 	r.answer()
 	r.Flush()
 	// On a busy socket, this loop would starve other goroutines, such as raft and gossip, for a
-	// whole scheduler time slice. Yielding is unnecessary if Read blocked or if there are more
-	// CPUs than sockets. A yield can itself last a time slice, so the socket buffer must be large
-	// enough for the queries that arrive meanwhile.
+	// whole scheduler time slice. Yielding is unnecessary if Read blocked. A yield can itself last
+	// a time slice, so the socket buffer must be large enough for the queries that arrive meanwhile.
 	now := time.Now()
 	switch {
 	case waited:

@@ -101,7 +101,7 @@ func (o *Observer) Counts() (c Counts) {
 	return c
 }
 
-// Close flushes buffered exchanges, waiting at most a second, and stops the outputs. Exchanges
+// Close flushes buffered exchanges and stops the outputs. Exchanges
 // recorded afterwards are discarded.
 func (o *Observer) Close() error {
 	if o == nil {
