@@ -105,6 +105,9 @@ func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState)
 				}
 				continue
 			}
+			if p.token == "" && p.def != nil { // inherited as in registerCheck, and not persisted
+				p.token = e.token
+			}
 		}
 		keep = append(keep, p)
 	}

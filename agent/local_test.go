@@ -307,6 +307,29 @@ func TestReregistration(t *testing.T) {
 	})
 }
 
+// TestCheckInheritsToken checks that a check without a token is written with its service's token,
+// also after a restart.
+func TestCheckInheritsToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, cfg := newServers(), testConfig()
+		cfg.DataDir = t.TempDir()
+		cfg.Set.Services = []definition.Service{{Name: "web", Token: "secret"}}
+		for i, status := range []catalog.Status{catalog.Passing, catalog.Warning} {
+			l := open(t, s, cfg)
+			if i == 0 {
+				l.check(`{"Name":"c","ServiceID":"web","TTL":"1h"}`)
+			}
+			time.Sleep(time.Second)
+			s.take()
+			l.ttl("c", status, "")
+			if got := s.take(); len(got) != 1 || !strings.HasSuffix(got[0], " token:secret") {
+				t.Errorf("start %d: %q", i+1, got)
+			}
+			l.close()
+		}
+	})
+}
+
 // TestMaintenanceTokens checks that the maintenance of a service is written with the token that the
 // service is registered with, and that of the node with the agent's token.
 func TestMaintenanceTokens(t *testing.T) {

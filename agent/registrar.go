@@ -26,7 +26,7 @@ type registrar struct {
 	// ttlStarted is called when a TTL check starts with a status better than critical.
 	ttlStarted func(id string, deadline time.Time)
 
-	// mu serializes changes. It is held while files are written. Reads do not need it.
+	// mu serializes changes. File writes are queued while it is held. Reads do not need it.
 	mu sync.Mutex
 }
 
