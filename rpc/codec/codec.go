@@ -17,9 +17,9 @@ const (
 	// maxNesting is the maximum nesting depth of a message. Most messages have about ten levels,
 	// and the store enforces a lower limit on free-form fields.
 	maxNesting = 96
-	// maxElements is the maximum length of an array or map, more than fit into
-	// MaxMessage.
-	maxElements = 1 << 17
+	// maxElements is the maximum length of an array or map. Each element takes at least a byte, so
+	// the message size and the memory estimate are the effective limits.
+	maxElements = MaxMessage
 )
 
 // Codec encodes and decodes messages. It is safe for concurrent use.

@@ -58,7 +58,8 @@ func TestRealMessages(t *testing.T) {
 		}
 		return out
 	}
-	for name, in := range map[string]any{"instances": instances(5000), "servers": servers(500), "names": names(5000)} {
+	keys := &rpc.KeyNamesReply{Names: slices.Repeat([]string{"app/key-123456"}, 300_000)}
+	for name, in := range map[string]any{"keys": keys, "instances": instances(5000), "servers": servers(500), "names": names(5000)} {
 		data, err := c.enc.Marshal(in)
 		if err != nil {
 			t.Fatal(err)
