@@ -3,6 +3,8 @@ package wan
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -119,13 +121,28 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 
 // broadcast gossips all known datacenter removals and readmissions to the other servers.
 func (p *Pool) broadcast() {
-	payload, err := json.Marshal(p.removed.all())
-	if err == nil {
-		err = p.UserEvent(notice, payload, true)
-	}
-	if err != nil {
+	if err := p.send(p.removed.all()); err != nil {
 		p.deps.Logger.Warn("could not send the list of removed datacenters to the other servers; repeat \"consul federation forget\" if they still list one", zap.Error(err))
 	}
+}
+
+// maxNotice is the maximum payload size of a notice. serf limits an encoded event to 512 bytes.
+const maxNotice = 400
+
+// send gossips marks, split into as many events as their size requires.
+func (p *Pool) send(marks map[string]mark) error {
+	payload, err := json.Marshal(marks)
+	if err != nil {
+		return err
+	}
+	if len(payload) <= maxNotice || len(marks) == 1 {
+		return p.UserEvent(notice, payload, false)
+	}
+	halves := [2]map[string]mark{{}, {}}
+	for i, dc := range slices.Sorted(maps.Keys(marks)) {
+		halves[i%2][dc] = marks[dc]
+	}
+	return errors.Join(p.send(halves[0]), p.send(halves[1]))
 }
 
 func (p *Pool) receive(payload []byte) {

@@ -247,6 +247,23 @@ func TestForget(t *testing.T) {
 	})
 }
 
+// TestManyRemovals checks that all servers learn of more removals than fit into one gossip event.
+func TestManyRemovals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.close()
+		first := l.open(1, 1)
+		for i := range maxRemoved {
+			if err := first.removed.set(fmt.Sprintf("former-region-%d", i), true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * resendInterval)
+		second := l.open(2, 1, ip(1, 1))
+		l.await(2*time.Minute, "a new server knows all removals", func() bool { return len(second.removed.all()) == maxRemoved })
+	})
+}
+
 // TestHub checks that datacenters which are connected only through a third one do not
 // report each other as failed.
 func TestHub(t *testing.T) {
