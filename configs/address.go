@@ -232,7 +232,11 @@ func (r *locator) addresses(p Ports) Addresses {
 	if p.HTTP <= 0 {
 		a.HTTPSockets = nil
 	}
-	a.HTTPS = withPort(r.orClient("addresses.https", f.Addresses.HTTPS, a.Client, &[]string{}), p.HTTPS)
+	var unserved []string
+	a.HTTPS = withPort(r.orClient("addresses.https", f.Addresses.HTTPS, a.Client, &unserved), p.HTTPS)
+	for _, path := range unserved {
+		r.warnf("addresses.https", "addresses.https: the socket %s is not opened, because HTTPS needs an IP address: move it to addresses.http", path)
+	}
 	r.listenable("addresses.dns", slices.Concat(a.DNS, a.DNSTLS))
 	r.listenable("addresses.http", a.HTTP)
 	r.listenable("addresses.https", a.HTTPS)

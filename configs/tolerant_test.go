@@ -44,6 +44,7 @@ func TestTolerated(t *testing.T) {
 		{`disable_kv_key_validation = true`, "", nil},
 		{`telemetry { disable_compat_1.9 = true }`, "", nil},
 		{`ports { grpc = 8502 }`, "1:9: ports.grpc has no effect", nil},
+		{`addresses { https = "unix:///run/consul/https" }`, "1:13: addresses.https: the socket /run/consul/https is not opened", nil},
 		{`ports { grpc = -1 }`, "", nil},
 		{`disable_update_check = true`, "", nil},
 		{`node_name = "web1.example.com"`, "", nil},

@@ -95,7 +95,6 @@ func (r *resolver) bounds() {
 		{"acl.policy_ttl", f.ACL.PolicyTTL, 0},
 		{"acl.role_ttl", f.ACL.RoleTTL, 0},
 		{"advertise_reconnect_timeout", f.AdvertiseReconnect, 0},
-		{"server_rejoin_age_max", f.ServerRejoinAgeMax, 6 * time.Hour},
 		{"session_ttl_min", f.SessionTTLMin, kv.LeastTTL},
 	} {
 		if one.given != nil && *one.given < one.least {
