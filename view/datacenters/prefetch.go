@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/view"
 	"go.uber.org/zap"
 )
@@ -141,13 +142,8 @@ func (w *Views) prefetchPrefixes(ctx context.Context, dc string, pf *prefetcher,
 	}
 	pause := listPauseMin
 	var after uint64
-	for ctx.Err() == nil {
+	for ; ctx.Err() == nil; sleep.For(ctx, pause) {
 		names, index, err := w.deps.Services(ctx, dc, after)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
 		if err != nil {
 			after, pause = 0, min(2*pause, listPauseMax)
 			continue

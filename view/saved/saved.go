@@ -109,10 +109,10 @@ func (s *Saved) Open(context.Context) error {
 	if s.state != 0 {
 		return fault.Newf(fault.Invalid, "bug: the DNS cache file %s is already open", s.cfg.Path)
 	}
-	s.state = 1
 	if err := durable.MkdirAll(filepath.Dir(s.cfg.Path)); err != nil {
 		return fmt.Errorf("could not create the directory of the DNS cache file: %w", err)
 	}
+	s.state = 1
 	s.read()
 	s.wg.Go(s.run)
 	return nil
