@@ -16,7 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
+	"consul.internal/rpc"
+	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
 	"github.com/hashicorp/consul/api"
 )
@@ -165,7 +168,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 	for ip, who := range map[string]struct {
 		role tlsx.Role
 		dc   string
-	}{"127.201.0.7": {tlsx.Server, "dc2"}, "127.201.0.8": {tlsx.Client, "dc1"}} {
+	}{"127.201.0.9": {tlsx.Server, "dc1"}, "127.201.0.7": {tlsx.Server, "dc2"}, "127.201.0.8": {tlsx.Client, "dc1"}} {
 		at := filepath.Join(dir, ip)
 		identity(t, at, ca, who.role, who.dc, -hour, hour)
 		s, err := tlsx.New(tlsx.Config{Datacenter: "dc1", Domain: "consul", InternalRPC: tlsx.Part{
@@ -179,9 +182,13 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 			t.Fatal(err)
 		}
 		var refused *wire.RefusedError
-		if c, err := m.Raft().Dial(t.Context(), addr+":8300", id); !errors.As(err, &refused) || refused.Reason != wire.NotAServer {
-			t.Errorf("raft with a certificate for %s of %s: %v %v", who.role, who.dc, c, err)
+		denied := who.role != tlsx.Server || who.dc != "dc1"
+		if denied {
+			if c, err := m.Raft().Dial(t.Context(), addr+":8300", id); !errors.As(err, &refused) || refused.Reason != wire.NotAServer {
+				t.Errorf("raft with a certificate for %s of %s: %v %v", who.role, who.dc, c, err)
+			}
 		}
+		checkMembershipCalls(t, m, addr+":8300", denied)
 		if err := m.Close(); err != nil {
 			t.Error(err)
 		}
@@ -226,5 +233,27 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		if n > 4 {
 			t.Errorf("%d lines about %s", n, s)
 		}
+	}
+}
+
+// checkMembershipCalls checks that the certificate of m is good for calls, and whether those that
+// change the raft cluster without a token are denied.
+func checkMembershipCalls(t *testing.T, m *wire.Mux, server string, denied bool) {
+	t.Helper()
+	c, err := remote.NewConn(remote.ConnConfig{Addr: server, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		return m.DialCallsIn(ctx, "dc1", addr)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := rpc.Call(t.Context(), c, rpc.RaftStats, &rpc.RaftStatsRequest{}); err != nil {
+		t.Errorf("Raft.Stats: %v", err)
+	}
+	if _, err := rpc.Call(t.Context(), c, rpc.RaftLeave, &rpc.RaftPeerRequest{ID: "other"}); errors.Is(err, fault.Denied) != denied {
+		t.Errorf("Raft.Leave: %v, want denied = %t", err, denied)
+	}
+	if _, err := rpc.Call(t.Context(), c, rpc.RaftDemote, &rpc.RaftDemoteRequest{}); errors.Is(err, fault.Denied) != denied {
+		t.Errorf("Raft.Demote: %v, want denied = %t", err, denied)
 	}
 }

@@ -69,7 +69,9 @@ type ServerDeps struct {
 	Handler Handler
 	// Contract lists the permitted operations; nil means rpc.All().
 	Contract rpc.Contract
-	Logger   *zap.Logger
+	// Permit returns an error if the peer of c may not call the operation. Optional.
+	Permit func(c net.Conn, operation string) error
+	Logger *zap.Logger
 }
 
 // ConnConfig specifies which server a Conn connects to, and how.

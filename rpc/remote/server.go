@@ -15,6 +15,7 @@ import (
 	"consul.internal/rpc/codec"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 )
 
@@ -46,6 +47,7 @@ func NewServer(deps ServerDeps) (*Server, error) {
 	}
 	s := &Server{deps: deps}
 	s.grpc = grpc.NewServer(
+		grpc.Creds(connCredentials{insecure.NewCredentials()}),
 		grpc.ForceServerCodecV2(c),
 		grpc.UnknownServiceHandler(s.handle),
 		grpc.MaxRecvMsgSize(codec.MaxMessage),
@@ -114,6 +116,11 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	in, out := &reply{out: op.NewIn()}, op.NewOut()
 	if err := receive(ss, in); err != nil {
 		return err
+	}
+	if s.deps.Permit != nil {
+		if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
+			return err
+		}
 	}
 	if err := s.deps.Handler.Call(ctx, op.Name, in.out, out); err != nil {
 		return err

@@ -144,6 +144,15 @@ func (m *Mux) Addr() net.Addr {
 	return m.listener.Addr()
 }
 
+// RequireServer returns an error unless the peer of an accepted connection could open a raft
+// stream. As for raft, every peer qualifies where connections without TLS are accepted.
+func (m *Mux) RequireServer(c net.Conn) error {
+	if t, ok := c.(*tls.Conn); ok {
+		return m.deps.TLS.RequireServer(t.ConnectionState())
+	}
+	return nil
+}
+
 // Raft returns the Layer that accepts and dials raft streams.
 func (m *Mux) Raft() *Layer { return m.raft }
 
