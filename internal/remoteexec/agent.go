@@ -28,7 +28,7 @@ const (
 	maxOutput = 1 << 20
 	// maxJobs is how many jobs run at once; further ones are ignored.
 	maxJobs = 16
-	// failed is the exit code reported for a program that could not be run, as in shells.
+	// failed is the exit code reported for a program that could not be run.
 	failed = "255"
 	// stillWanted is how often a job's session is checked, in case the program writes no output.
 	stillWanted = SessionTTL
