@@ -8,9 +8,9 @@ import (
 
 // Source configures the connection to a followed Consul datacenter.
 type Source struct {
-	Addresses      []string `hcl:"consul" doc:"HTTP APIs of its agents, such as https://10.0.0.9:8501; the next one is used when one fails"`
-	Token          string   `hcl:"token" doc:"ACL token of that cluster: reads all nodes and services, and writes them for publish"`
-	Publish        bool     `hcl:"publish" doc:"write this datacenter's services into its catalog; false removes them"`
+	Addresses      []string `hcl:"consul" doc:"HTTP API addresses of the Consul agents, such as https://10.0.0.9:8501; if one fails, the next is used"`
+	Token          string   `hcl:"token" doc:"ACL token for the followed cluster; needs read access to all nodes and services, and write access for publish"`
+	Publish        bool     `hcl:"publish" doc:"publish local services to the followed datacenter's catalog; false removes them"`
 	consulhttp.TLS `hcl:",inline"`
 }
 

@@ -56,20 +56,20 @@ var DefaultWeights = Weights{Passing: 1, Warning: 1}
 
 // Proxy holds the proxy-specific settings of a sidecar's registration.
 type Proxy struct {
-	DestinationServiceName string         `json:"DestinationServiceName,omitempty" hcl:"destination_service_name,destination_service" doc:"service that the proxy is for"`
-	DestinationServiceID   string         `json:"DestinationServiceID,omitempty" hcl:"destination_service_id" doc:"ID of that service"`
-	LocalServiceAddress    string         `json:"LocalServiceAddress,omitempty" hcl:"local_service_address" doc:"address of that service"`
-	LocalServicePort       int            `json:"LocalServicePort,omitempty" hcl:"local_service_port" doc:"its port"`
-	LocalServiceSocketPath string         `json:"LocalServiceSocketPath,omitempty" level:"2" hcl:"local_service_socket_path" doc:"its socket"`
+	DestinationServiceName string         `json:"DestinationServiceName,omitempty" hcl:"destination_service_name,destination_service" doc:"name of the proxied service"`
+	DestinationServiceID   string         `json:"DestinationServiceID,omitempty" hcl:"destination_service_id" doc:"ID of the proxied service instance"`
+	LocalServiceAddress    string         `json:"LocalServiceAddress,omitempty" hcl:"local_service_address" doc:"address at which the proxy reaches the local service"`
+	LocalServicePort       int            `json:"LocalServicePort,omitempty" hcl:"local_service_port" doc:"port on which the proxy reaches the local service"`
+	LocalServiceSocketPath string         `json:"LocalServiceSocketPath,omitempty" level:"2" hcl:"local_service_socket_path" doc:"Unix socket on which the proxy reaches the local service"`
 	Mode                   string         `json:"Mode" hcl:"mode" later:"mesh" doc:"direct or transparent"`
-	Config                 map[string]any `json:"Config,omitempty" hcl:"config" doc:"settings of the proxy software"`
+	Config                 map[string]any `json:"Config,omitempty" hcl:"config" doc:"settings specific to the proxy implementation"`
 	Upstreams              []any          `json:"Upstreams,omitempty" hcl:"upstreams" doc:"services that the proxy connects to"`
-	MeshGateway            Object         `json:"MeshGateway" hcl:"mesh_gateway" later:"mesh" doc:"use of mesh gateways"`
+	MeshGateway            Object         `json:"MeshGateway" hcl:"mesh_gateway" later:"mesh" doc:"mesh gateway settings"`
 	Expose                 Object         `json:"Expose" hcl:"expose" doc:"paths reachable without the mesh"`
 	MutualTLSMode          string         `json:"MutualTLSMode,omitempty" hcl:"mutual_tls_mode" later:"mesh" doc:"strict or permissive"`
-	TransparentProxy       Object         `json:"TransparentProxy,omitempty" hcl:"transparent_proxy" later:"mesh" doc:"settings of the mode transparent"`
-	AccessLogs             Object         `json:"AccessLogs,omitempty" hcl:"access_logs" later:"mesh" doc:"logs of the proxy software"`
-	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty" hcl:"envoy_extensions" later:"mesh" doc:"extensions of the proxy software"`
+	TransparentProxy       Object         `json:"TransparentProxy,omitempty" hcl:"transparent_proxy" later:"mesh" doc:"settings for transparent mode"`
+	AccessLogs             Object         `json:"AccessLogs,omitempty" hcl:"access_logs" later:"mesh" doc:"proxy access logs"`
+	EnvoyExtensions        []any          `json:"EnvoyExtensions,omitempty" hcl:"envoy_extensions" later:"mesh" doc:"Envoy extensions"`
 }
 
 // Object is a JSON object that is stored as given. A nil Object is encoded as {}.

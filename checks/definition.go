@@ -14,53 +14,53 @@ import (
 type Definition struct {
 	Pos hclconf.Range `hcl:",range" json:"-"` // position in the source file; cleared during validation
 
-	ID        string         `hcl:"id,check_id" doc:"ID on this machine; default is the name"`
+	ID        string         `hcl:"id,check_id" doc:"ID, unique on this agent; default is the name"`
 	Name      string         `hcl:"name" doc:"name"`
 	Notes     string         `hcl:"notes" doc:"description"`
-	ServiceID string         `hcl:"service_id" doc:"service that a check at the top level belongs to"`
-	Status    catalog.Status `hcl:"status" doc:"state before the first run; default is critical"`
+	ServiceID string         `hcl:"service_id" doc:"ID of the service that a top-level check belongs to"`
+	Status    catalog.Status `hcl:"status" doc:"initial status; default is critical"`
 	Token     string         `hcl:"token" doc:"ACL token to register with"`
 
-	TTL time.Duration `hcl:"ttl" doc:"time after which a check without a report is critical"`
+	TTL time.Duration `hcl:"ttl" doc:"the check becomes critical if it is not updated within this time"`
 
 	HTTP             string              `hcl:"http" doc:"URL of an HTTP check"`
-	Method           string              `hcl:"method" doc:"method of an HTTP check"`
-	Header           map[string][]string `hcl:"header" doc:"headers of an HTTP check"`
-	Body             string              `hcl:"body" doc:"body of an HTTP check"`
-	DisableRedirects bool                `hcl:"disable_redirects" doc:"an HTTP check does not follow redirects"`
+	Method           string              `hcl:"method" doc:"request method for an HTTP check"`
+	Header           map[string][]string `hcl:"header" doc:"request headers for an HTTP check"`
+	Body             string              `hcl:"body" doc:"request body for an HTTP check"`
+	DisableRedirects bool                `hcl:"disable_redirects" doc:"do not follow redirects in an HTTP check"`
 
 	TCP       string `hcl:"tcp" doc:"host:port of a TCP check"`
-	TCPUseTLS bool   `hcl:"tcp_use_tls" doc:"a TCP check uses TLS"`
+	TCPUseTLS bool   `hcl:"tcp_use_tls" doc:"use TLS for a TCP check"`
 	UDP       string `hcl:"udp" doc:"host:port of a UDP check"`
 
 	GRPC       string `hcl:"grpc" doc:"host:port/service of a gRPC check"`
-	GRPCUseTLS bool   `hcl:"grpc_use_tls" doc:"a gRPC check uses TLS"`
+	GRPCUseTLS bool   `hcl:"grpc_use_tls" doc:"use TLS for a gRPC check"`
 
 	H2PING       string `hcl:"h2ping" doc:"host:port of an HTTP/2 ping check"`
-	H2PINGUseTLS *bool  `hcl:"h2ping_use_tls" doc:"an HTTP/2 ping check uses TLS; default is true"`
+	H2PINGUseTLS *bool  `hcl:"h2ping_use_tls" doc:"use TLS for an HTTP/2 ping check; default is true"`
 
-	Args              []string `hcl:"args,script_args" doc:"command of a script check; exit code 0 is passing, 1 warning, others critical"`
-	DockerContainerID string   `hcl:"docker_container_id" doc:"container in which args run"`
-	Shell             string   `hcl:"shell" doc:"shell in that container"`
+	Args              []string `hcl:"args,script_args" doc:"command and arguments for a script check; exit code 0 is passing, 1 is warning, anything else is critical"`
+	DockerContainerID string   `hcl:"docker_container_id" doc:"Docker container in which to run args"`
+	Shell             string   `hcl:"shell" doc:"shell to use in the Docker container"`
 
-	OSService string `hcl:"os_service" doc:"systemd unit whose state the check takes"`
+	OSService string `hcl:"os_service" doc:"systemd unit to monitor"`
 
-	AliasNode    string `hcl:"alias_node" doc:"node whose state an alias check copies"`
-	AliasService string `hcl:"alias_service" doc:"service whose state an alias check copies"`
+	AliasNode    string `hcl:"alias_node" doc:"node whose health an alias check mirrors"`
+	AliasService string `hcl:"alias_service" doc:"ID of the service whose health an alias check mirrors"`
 
-	TLSServerName string `hcl:"tls_server_name" doc:"expected name in the certificate"`
-	TLSSkipVerify bool   `hcl:"tls_skip_verify" doc:"take any certificate"`
+	TLSServerName string `hcl:"tls_server_name" doc:"name expected in the server's certificate"`
+	TLSSkipVerify bool   `hcl:"tls_skip_verify" doc:"do not verify the server's certificate"`
 
 	Interval time.Duration `hcl:"interval" doc:"time between runs"`
 	Timeout  time.Duration `hcl:"timeout" doc:"how long a run may take"`
 
-	SuccessBeforePassing           int           `hcl:"success_before_passing" doc:"successful runs in a row until the check is passing"`
-	FailuresBeforeWarning          int           `hcl:"failures_before_warning" doc:"failed runs in a row until the check is warning"`
-	FailuresBeforeCritical         int           `hcl:"failures_before_critical" doc:"failed runs in a row until the check is critical"`
-	DeregisterCriticalServiceAfter time.Duration `hcl:"deregister_critical_service_after" doc:"deregister the service if the check is critical for this time"`
+	SuccessBeforePassing           int           `hcl:"success_before_passing" doc:"consecutive successes before the status becomes passing"`
+	FailuresBeforeWarning          int           `hcl:"failures_before_warning" doc:"consecutive failures before the status becomes warning"`
+	FailuresBeforeCritical         int           `hcl:"failures_before_critical" doc:"consecutive failures before the status becomes critical"`
+	DeregisterCriticalServiceAfter time.Duration `hcl:"deregister_critical_service_after" doc:"deregister the service once the check has been critical for this long"`
 
 	OutputMaxSize int `hcl:"output_max_size" doc:"bytes of output to keep"`
-	ExposedPort   int `hcl:"exposed_port" doc:"port at which a proxy exposes the check"`
+	ExposedPort   int `hcl:"exposed_port" doc:"port on which a proxy exposes the check"`
 
 	_ struct{}  `hcl:"script" removed:"use args, such as [\"/bin/sh\", \"-c\", \"...\"]"`
 	_ [0]string `hcl:"namespace" absent:"Namespaces are a Consul Enterprise feature" later:"enterprise" doc:"namespace"`

@@ -17,7 +17,7 @@ func (r *resolver) acl() ACL {
 		},
 	}
 	if t := a.Tokens; !a.Enabled && t != (Tokens{}) {
-		r.warnf("acl.tokens", "acl.tokens has no effect while acl.enabled is not true")
+		r.warnf("acl.tokens", "acl.tokens has no effect unless acl.enabled is true")
 	}
 	if a.Enabled && a.TokenPersistence && value(r.f.DataDir) == "" && !r.dev {
 		r.errorf("acl.enable_token_persistence", "acl.enable_token_persistence needs a data_dir")
@@ -26,31 +26,31 @@ func (r *resolver) acl() ACL {
 }
 
 type aclFile struct {
-	Enabled                *bool          `hcl:"enabled" doc:"turn access control on"`
-	DefaultPolicy          *string        `hcl:"default_policy" reload:"yes" doc:"allow or deny where no rule fits"`
-	DownPolicy             *string        `hcl:"down_policy" doc:"allow, deny, extend-cache or async-cache while servers cannot be reached"`
-	PolicyTTL              *time.Duration `hcl:"policy_ttl" doc:"how long a policy is remembered"`
-	RoleTTL                *time.Duration `hcl:"role_ttl" doc:"how long a role is remembered"`
-	TokenTTL               *time.Duration `hcl:"token_ttl" doc:"how long a token is remembered"`
-	EnableKeyListPolicy    *bool          `hcl:"enable_key_list_policy" doc:"ask for the list permission when keys are listed"`
+	Enabled                *bool          `hcl:"enabled" doc:"enable access control"`
+	DefaultPolicy          *string        `hcl:"default_policy" reload:"yes" doc:"allow or deny requests that match no rule"`
+	DownPolicy             *string        `hcl:"down_policy" doc:"behavior while the servers are unreachable: allow, deny, extend-cache or async-cache"`
+	PolicyTTL              *time.Duration `hcl:"policy_ttl" doc:"another limit on how long permissions are cached; see token_ttl"`
+	RoleTTL                *time.Duration `hcl:"role_ttl" doc:"another limit on how long permissions are cached; see token_ttl"`
+	TokenTTL               *time.Duration `hcl:"token_ttl" doc:"how long a token's permissions are cached; the shortest of token_ttl, policy_ttl and role_ttl applies"`
+	EnableKeyListPolicy    *bool          `hcl:"enable_key_list_policy" doc:"require the list permission to list keys"`
 	EnableTokenPersistence *bool          `hcl:"enable_token_persistence" doc:"keep tokens set over HTTP across restarts"`
-	EnableTokenReplication *bool          `hcl:"enable_token_replication" doc:"copy tokens from the primary datacenter"`
-	MSPDisableBootstrap    *bool          `hcl:"msp_disable_bootstrap" later:"enterprise" doc:"no bootstrap"`
+	EnableTokenReplication *bool          `hcl:"enable_token_replication" doc:"replicate tokens from the primary datacenter"`
+	MSPDisableBootstrap    *bool          `hcl:"msp_disable_bootstrap" later:"enterprise" doc:"disable ACL bootstrapping"`
 	Tokens                 struct {
-		InitialManagement *string           `hcl:"initial_management,master" reload:"no" doc:"token with all rights, made when the cluster starts"`
-		AgentRecovery     *string           `hcl:"agent_recovery,agent_master" doc:"token for this agent when servers cannot be reached"`
-		Agent             *string           `hcl:"agent" doc:"token of the agent's own requests"`
-		Default           *string           `hcl:"default" doc:"token of requests that bring none"`
-		DNS               *string           `hcl:"dns" doc:"token of DNS"`
-		Replication       *string           `hcl:"replication" doc:"token for copying from the primary datacenter"`
-		ConfigFileService *string           `hcl:"config_file_service_registration" doc:"token for services of configuration files"`
-		ManagedProvider   []managedProvider `hcl:"managed_service_provider" later:"enterprise" doc:"tokens of a provider"`
-	} `hcl:"tokens" reload:"yes" doc:"tokens of this agent"`
+		InitialManagement *string           `hcl:"initial_management,master" reload:"no" doc:"secret of a management token to create when the cluster first starts"`
+		AgentRecovery     *string           `hcl:"agent_recovery,agent_master" doc:"token that grants access to this agent even when the servers are unreachable"`
+		Agent             *string           `hcl:"agent" doc:"token for the agent's own requests"`
+		Default           *string           `hcl:"default" doc:"token for requests that do not supply one"`
+		DNS               *string           `hcl:"dns" doc:"token for answering DNS queries"`
+		Replication       *string           `hcl:"replication" doc:"token for replication from the primary datacenter"`
+		ConfigFileService *string           `hcl:"config_file_service_registration" doc:"token for registering the services and checks in configuration files"`
+		ManagedProvider   []managedProvider `hcl:"managed_service_provider" later:"enterprise" doc:"tokens for a managed service provider"`
+	} `hcl:"tokens" reload:"yes" doc:"tokens used by this agent"`
 }
 
 type managedProvider struct {
-	AccessorID *string `hcl:"accessor_id" doc:"accessor"`
-	SecretID   *string `hcl:"secret_id" doc:"secret"`
+	AccessorID *string `hcl:"accessor_id" doc:"accessor ID"`
+	SecretID   *string `hcl:"secret_id" doc:"secret ID"`
 }
 
 // ACL holds the resolved access control settings.

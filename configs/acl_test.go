@@ -54,7 +54,7 @@ acl {
 		t.Errorf("%+v", s.ACL)
 	}
 	_, warnings = mustLoad(t, "-config-file=b.hcl")
-	if got := strings.Join(warnings, "|"); !strings.Contains(got, "no effect while acl.enabled is not true") || strings.Contains(got, "secret-u") {
+	if got := strings.Join(warnings, "|"); !strings.Contains(got, "no effect unless acl.enabled is true") || strings.Contains(got, "secret-u") {
 		t.Errorf("warnings %q", got)
 	}
 	_, _, err := Load([]string{"-config-file=c.hcl"}, testHost())

@@ -61,7 +61,7 @@ func (r *locator) expand(key, text string) string {
 		return ""
 	}
 	if out = strings.TrimSpace(out); out == "" {
-		r.network(key, "%s: the template %q finds no address on this machine; it has %s", key, text, choices(r.local()))
+		r.network(key, "%s: the template %q matches no address on this machine; it has %s", key, text, choices(r.local()))
 	}
 	return out
 }
@@ -146,7 +146,7 @@ func (r *locator) exists(key string, a netip.Addr) {
 			return
 		}
 	}
-	r.network(key, "%s: no network interface of this machine has the address %s; it has %s", key, a, choices(r.local()))
+	r.network(key, "%s: no network interface on this machine has the address %s; it has %s", key, a, choices(r.local()))
 }
 
 // listenable warns about non-local listen addresses during "consul validate". At startup the
@@ -377,27 +377,27 @@ func (a *Addresses) tagged() map[string]string {
 }
 
 type addressesFile struct {
-	DNS     *string `hcl:"dns" doc:"addresses of DNS"`
-	HTTP    *string `hcl:"http" doc:"addresses of HTTP; unix:///path is a socket"`
-	HTTPS   *string `hcl:"https" doc:"addresses of HTTPS"`
-	GRPC    *string `hcl:"grpc" later:"mesh" doc:"addresses of gRPC"`
-	GRPCTLS *string `hcl:"grpc_tls" later:"mesh" doc:"addresses of gRPC with TLS"`
-	RPC     *string `hcl:"rpc" later:"never" doc:"the command line's own protocol of old releases"`
+	DNS     *string `hcl:"dns" doc:"DNS listen addresses"`
+	HTTP    *string `hcl:"http" doc:"HTTP listen addresses; use unix:///path for a Unix socket"`
+	HTTPS   *string `hcl:"https" doc:"HTTPS listen addresses"`
+	GRPC    *string `hcl:"grpc" later:"mesh" doc:"gRPC listen addresses"`
+	GRPCTLS *string `hcl:"grpc_tls" later:"mesh" doc:"listen addresses for gRPC over TLS"`
+	RPC     *string `hcl:"rpc" later:"never" doc:"legacy CLI RPC listener"`
 }
 
 type portsFile struct {
-	DNS            *int `hcl:"dns" doc:"DNS, UDP and TCP"`
-	DNSTLS         *int `hcl:"dns_tls" doc:"DNS over TLS; off unless it is set (853 is the port that clients know)"`
+	DNS            *int `hcl:"dns" doc:"DNS over UDP and TCP"`
+	DNSTLS         *int `hcl:"dns_tls" doc:"DNS over TLS; disabled unless set (the standard port is 853)"`
 	HTTP           *int `hcl:"http" doc:"HTTP"`
 	HTTPS          *int `hcl:"https" doc:"HTTPS"`
-	GRPC           *int `hcl:"grpc" later:"mesh" doc:"shown, not served: there are no proxies"`
-	GRPCTLS        *int `hcl:"grpc_tls" later:"mesh" doc:"shown, not served: there are no proxies"`
-	SerfLAN        *int `hcl:"serf_lan" doc:"gossip inside the datacenter"`
-	SerfWAN        *int `hcl:"serf_wan" doc:"gossip between datacenters; -1 turns it off"`
-	Server         *int `hcl:"server" doc:"calls between agents and raft"`
-	RPC            *int `hcl:"rpc" later:"never" doc:"the command line's own protocol of old releases"`
-	ProxyMinPort   *int `hcl:"proxy_min_port" later:"never" doc:"managed proxies of old releases"`
-	ProxyMaxPort   *int `hcl:"proxy_max_port" later:"never" doc:"managed proxies of old releases"`
+	GRPC           *int `hcl:"grpc" later:"mesh" doc:"gRPC; the port is reported but not opened"`
+	GRPCTLS        *int `hcl:"grpc_tls" later:"mesh" doc:"gRPC over TLS; the port is reported but not opened"`
+	SerfLAN        *int `hcl:"serf_lan" doc:"LAN gossip"`
+	SerfWAN        *int `hcl:"serf_wan" doc:"WAN gossip; -1 disables it"`
+	Server         *int `hcl:"server" doc:"server RPC and raft"`
+	RPC            *int `hcl:"rpc" later:"never" doc:"legacy CLI RPC listener"`
+	ProxyMinPort   *int `hcl:"proxy_min_port" later:"never" doc:"first port for legacy managed proxies"`
+	ProxyMaxPort   *int `hcl:"proxy_max_port" later:"never" doc:"last port for legacy managed proxies"`
 	SidecarMinPort *int `hcl:"sidecar_min_port" doc:"first port for sidecars"`
 	SidecarMaxPort *int `hcl:"sidecar_max_port" doc:"last port for sidecars"`
 	ExposeMinPort  *int `hcl:"expose_min_port" doc:"first port for exposed checks"`
@@ -405,9 +405,9 @@ type portsFile struct {
 }
 
 type unixSocketFile struct {
-	User  *string `hcl:"user" doc:"owner, by name or number"`
-	Group *string `hcl:"group" doc:"group, by number"`
-	Mode  *string `hcl:"mode" doc:"mode in octal, such as 0700"`
+	User  *string `hcl:"user" doc:"owner, as a user name or numeric ID"`
+	Group *string `hcl:"group" doc:"group, as a name or numeric ID"`
+	Mode  *string `hcl:"mode" doc:"permissions in octal, such as 0700"`
 }
 
 // Addresses holds the agent's listen and advertise addresses, with templates expanded.

@@ -93,11 +93,11 @@ recursors = ["{{ GetPrivateIP }}", "8.8.8.8:5353"]
 		t.Errorf("recursors %s", got)
 	}
 	for _, tt := range []struct{ args, want string }{
-		{"-client={{ None }}", "client_addr: the template \"{{ None }}\" finds no address on this machine; it has lo 127.0.0.1"},
+		{"-client={{ None }}", "client_addr: the template \"{{ None }}\" matches no address on this machine; it has lo 127.0.0.1"},
 		{"-client={{ Broken }}", "client_addr: template \"{{ Broken }}\" failed"},
 		{"-bind={{ Two }}", "bind_addr: multiple addresses found: 10.0.0.5, 127.0.0.1; choose one"},
 		{"-client=example", "client_addr: \"example\" is not an IP address"},
-		{"-serf-lan-bind=10.1.1.1", "serf_lan: no network interface of this machine has the address 10.1.1.1"},
+		{"-serf-lan-bind=10.1.1.1", "serf_lan: no network interface on this machine has the address 10.1.1.1"},
 	} {
 		_, _, err := Load([]string{"-data-dir=x", tt.args}, testHost())
 		if err == nil || !strings.Contains(err.Error(), tt.want) {

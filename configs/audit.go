@@ -8,19 +8,19 @@ import (
 )
 
 type auditFile struct {
-	Enabled *bool                    `hcl:"enabled" doc:"log each request over HTTP"`
+	Enabled *bool                    `hcl:"enabled" doc:"log every HTTP request"`
 	Sinks   map[string]auditSinkFile `hcl:"sink" doc:"files to write to, each with a name of your choice"`
 }
 
 type auditSinkFile struct {
-	Type              *string        `hcl:"type" doc:"file"`
-	Format            *string        `hcl:"format" doc:"json"`
+	Type              *string        `hcl:"type" doc:"must be file"`
+	Format            *string        `hcl:"format" doc:"must be json"`
 	Path              *string        `hcl:"path" doc:"file to write to"`
-	DeliveryGuarantee *string        `hcl:"delivery_guarantee" doc:"best-effort: a disk that does not keep up holds no request up"`
-	Mode              *string        `hcl:"mode" doc:"mode of the file in octal; default is 0600"`
+	DeliveryGuarantee *string        `hcl:"delivery_guarantee" doc:"must be best-effort: if the disk falls behind, lines are dropped and requests are not delayed"`
+	Mode              *string        `hcl:"mode" doc:"file permissions in octal; default is 0600"`
 	RotateDuration    *time.Duration `hcl:"rotate_duration" doc:"age at which the file is rotated"`
-	RotateBytes       *int           `hcl:"rotate_bytes" doc:"size at which the file is rotated"`
-	RotateMaxFiles    *int           `hcl:"rotate_max_files" doc:"old files kept; 0 keeps all"`
+	RotateBytes       *int           `hcl:"rotate_bytes" doc:"size in bytes at which the file is rotated"`
+	RotateMaxFiles    *int           `hcl:"rotate_max_files" doc:"number of rotated files to keep; 0 keeps all"`
 }
 
 // Audit configures the audit log of HTTP requests.
@@ -75,7 +75,7 @@ func (r *resolver) audit() Audit {
 			r.errorf(key, "audit.sink %q: rotate_duration, rotate_bytes and rotate_max_files cannot be negative", name)
 		}
 		if out.RotateDuration == 0 && out.RotateBytes == 0 {
-			r.errorf(key, "audit.sink %q: rotate_duration or rotate_bytes is needed, so that the file does not grow for ever", name)
+			r.errorf(key, "audit.sink %q: rotate_duration or rotate_bytes is required to keep the file from growing without bound", name)
 		}
 		a.Sinks = append(a.Sinks, out)
 	}

@@ -12,7 +12,7 @@ func (r *resolver) configEntries(used bool) []*configentry.Entry {
 	const key = "config_entries.bootstrap"
 	list := r.f.ConfigEntries.Bootstrap
 	if len(list) > 0 && !used {
-		r.warnf(key, "%s has no effect here: the servers of the primary datacenter write config entries", key)
+		r.warnf(key, "%s has no effect here: only servers in the primary datacenter write config entries", key)
 	}
 	var out []*configentry.Entry
 	first := map[string]int{}
@@ -36,5 +36,5 @@ func (r *resolver) configEntries(used bool) []*configentry.Entry {
 }
 
 type configEntryFile struct {
-	Bootstrap []map[string]any `hcl:"bootstrap" doc:"the entries"`
+	Bootstrap []map[string]any `hcl:"bootstrap" doc:"config entries to create"`
 }

@@ -12,22 +12,22 @@ import (
 )
 
 type connectFile struct {
-	Enabled               *bool          `hcl:"enabled" doc:"offer certificates and intentions; on unless set to false"`
-	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecars of this machine's services inside the agent"`
-	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 at which the built-in proxy takes connections to virtual addresses; -1 for none"`
-	CAProvider            *string        `hcl:"ca_provider" doc:"where the keys of the certificate authority are: consul or vault; read when the authority is created"`
-	CAConfig              map[string]any `hcl:"ca_config" doc:"settings of the authority, see docs/ca.md; read when it is created"`
-	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through gateways"`
-	ServerlessPlugin      *bool          `hcl:"enable_serverless_plugin" later:"never" doc:"functions in the mesh"`
-	Proxy                 map[string]any `hcl:"proxy" later:"never" doc:"managed proxies of old releases"`
-	ProxyDefaults         map[string]any `hcl:"proxy_defaults" later:"never" doc:"managed proxies of old releases"`
+	Enabled               *bool          `hcl:"enabled" doc:"enable service certificates and intentions"`
+	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecar proxies for local services inside the agent"`
+	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 where the built-in proxy accepts connections to virtual addresses; -1 disables it"`
+	CAProvider            *string        `hcl:"ca_provider" doc:"provider that holds the CA's keys: consul or vault; read only when the CA is first created"`
+	CAConfig              map[string]any `hcl:"ca_config" doc:"CA settings (see docs/ca.md); read only when the CA is first created"`
+	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through mesh gateways"`
+	ServerlessPlugin      *bool          `hcl:"enable_serverless_plugin" later:"never" doc:"serverless functions in the mesh"`
+	Proxy                 map[string]any `hcl:"proxy" later:"never" doc:"legacy managed proxies"`
+	ProxyDefaults         map[string]any `hcl:"proxy_defaults" later:"never" doc:"defaults for legacy managed proxies"`
 }
 
 type autoEncryptFile struct {
-	TLS      *bool    `hcl:"tls" doc:"client agent: get a certificate from the servers, and renew it; needs ca_file, implies verify_server_hostname"`
-	DNSSAN   []string `hcl:"dns_san" doc:"names in that certificate, besides localhost"`
-	IPSAN    []string `hcl:"ip_san" doc:"addresses in that certificate, besides 127.0.0.1 and ::1"`
-	AllowTLS *bool    `hcl:"allow_tls" doc:"server: sign and accept such certificates; needs cert_file, implies verify_server_hostname"`
+	TLS      *bool    `hcl:"tls" doc:"client agents only: obtain a certificate from the servers and keep it renewed; requires ca_file, implies verify_server_hostname"`
+	DNSSAN   []string `hcl:"dns_san" doc:"DNS names for the agent's certificate, in addition to localhost"`
+	IPSAN    []string `hcl:"ip_san" doc:"IP addresses for the agent's certificate, in addition to 127.0.0.1 and ::1"`
+	AllowTLS *bool    `hcl:"allow_tls" doc:"servers only: issue certificates to client agents and accept them; requires cert_file, implies verify_server_hostname"`
 }
 
 // Connect configures the service mesh.
@@ -100,7 +100,7 @@ func (r *resolver) autoEncrypt(s *Settings) AutoEncrypt {
 		if ip := net.ParseIP(text); ip != nil {
 			a.IPSAN = append(a.IPSAN, ip)
 		} else {
-			r.warnf("auto_encrypt.ip_san", "auto_encrypt.ip_san: %q is not an IP address, and is left out", text)
+			r.warnf("auto_encrypt.ip_san", "auto_encrypt.ip_san: %q is not an IP address and is ignored", text)
 		}
 	}
 	return a
@@ -119,14 +119,14 @@ func (r *resolver) authority(s *Settings) authority.Config {
 	switch {
 	case err == nil:
 	case c.File.Provider == "aws-pca", c.File.Provider == ca.Vault: // only warn: Consul may accept these settings, and DNS must still start
-		r.warnf(key, "connect: no certificate authority can be created from the files: %v", err)
+		r.warnf(key, "connect: no certificate authority can be created from this configuration: %v", err)
 		return c
 	default:
 		r.errorf(key, "connect: %v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.CAConfig)) {
 		if ca.SettingName(name) == "" {
-			r.warnf(key, "connect.ca_config.%s has no effect: docs/ca.md lists the settings", name)
+			r.warnf(key, "connect.ca_config.%s has no effect: see docs/ca.md for the supported settings", name)
 		}
 	}
 	return c

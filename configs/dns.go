@@ -67,21 +67,21 @@ type dnsFile struct {
 	dnsserver.Config `hcl:",inline"`
 	Transfer         transferFile   `hcl:"transfer" doc:"zone transfers to secondaries, off unless allow or key is set; servers only"`
 	AllowStale       *bool          `hcl:"allow_stale" always:"true" doc:"no effect: every agent answers DNS from its own memory"`
-	UseCache         *bool          `hcl:"use_cache" always:"true" doc:"no effect: DNS always answers from memory"`
-	CacheMaxAge      *time.Duration `hcl:"cache_max_age" doc:"no effect, see use_cache"`
+	UseCache         *bool          `hcl:"use_cache" always:"true" doc:"no effect: DNS is always answered from memory"`
+	CacheMaxAge      *time.Duration `hcl:"cache_max_age" doc:"no effect: DNS is always answered from memory"`
 	PreferNSpace     *bool          `hcl:"prefer_namespace" later:"enterprise" doc:"read a two-part name as a namespace"`
 }
 
 type transferFile struct {
-	Allow     []string                   `hcl:"allow" doc:"networks that may copy the zone without a key"`
-	Notify    []string                   `hcl:"notify" doc:"secondaries to notify of changes: IP addresses, with a port if it is not 53"`
-	NotifyKey *string                    `hcl:"notify_key" doc:"key that signs the notifications; default is the only key"`
-	Keys      map[string]transferKeyFile `hcl:"key" doc:"TSIG keys by name; requests signed with one of them may copy the zone"`
+	Allow     []string                   `hcl:"allow" doc:"networks that may transfer the zone without a TSIG key"`
+	Notify    []string                   `hcl:"notify" doc:"secondaries to notify of changes, as IP or IP:port (default port 53)"`
+	NotifyKey *string                    `hcl:"notify_key" doc:"name of the key that signs NOTIFY messages; if there is only one key, it is the default"`
+	Keys      map[string]transferKeyFile `hcl:"key" doc:"TSIG keys by name; a request signed with any of them may transfer the zone"`
 }
 
 type transferKeyFile struct {
 	Algorithm *string `hcl:"algorithm" doc:"hmac-sha256, hmac-sha384 or hmac-sha512"`
-	Secret    *string `hcl:"secret" doc:"shared secret, base64"`
+	Secret    *string `hcl:"secret" doc:"shared secret, base64-encoded"`
 }
 
 // transfer returns the settings for zone transfers to secondaries.

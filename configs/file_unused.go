@@ -7,30 +7,30 @@ import "time"
 
 type raftLogStoreFile struct {
 	Backend         *string `hcl:"backend" doc:"name of the log store"`
-	DisableLogCache *bool   `hcl:"disable_log_cache" doc:"no log entries in memory"`
+	DisableLogCache *bool   `hcl:"disable_log_cache" doc:"do not cache log entries in memory"`
 	Verification    struct {
 		Enabled  *bool          `hcl:"enabled" doc:"verify what was written"`
-		Interval *time.Duration `hcl:"interval" doc:"pause between verifications"`
-	} `hcl:"verification" doc:"checks of the log"`
+		Interval *time.Duration `hcl:"interval" doc:"interval between verification runs"`
+	} `hcl:"verification" doc:"log verification"`
 	BoltDB struct {
-		NoFreelistSync *bool `hcl:"no_freelist_sync" doc:"do not write the list of free pages"`
-	} `hcl:"boltdb" doc:"tuning of BoltDB"`
+		NoFreelistSync *bool `hcl:"no_freelist_sync" doc:"do not sync the freelist to disk"`
+	} `hcl:"boltdb" doc:"BoltDB tuning"`
 	WAL struct {
-		SegmentSizeMB *int `hcl:"segment_size_mb" doc:"size of one log file"`
-	} `hcl:"wal" doc:"tuning of the write-ahead log"`
+		SegmentSizeMB *int `hcl:"segment_size_mb" doc:"size of a log segment, in MB"`
+	} `hcl:"wal" doc:"write-ahead log tuning"`
 }
 
 type segmentFile struct {
 	Name        *string `hcl:"name" doc:"name"`
-	Bind        *string `hcl:"bind" doc:"address"`
+	Bind        *string `hcl:"bind" doc:"address to bind"`
 	Port        *int    `hcl:"port" doc:"port"`
-	Advertise   *string `hcl:"advertise" doc:"address for others"`
-	RPCListener *bool   `hcl:"rpc_listener" doc:"own listener for calls"`
+	Advertise   *string `hcl:"advertise" doc:"address to advertise"`
+	RPCListener *bool   `hcl:"rpc_listener" doc:"give the segment its own RPC listener"`
 }
 
 type cacheFile struct {
-	EntryFetchMaxBurst *int     `hcl:"entry_fetch_max_burst" doc:"fetches of one entry in a moment"`
-	EntryFetchRate     *float64 `hcl:"entry_fetch_rate" doc:"fetches of one entry a second"`
+	EntryFetchMaxBurst *int     `hcl:"entry_fetch_max_burst" doc:"burst size for entry_fetch_rate"`
+	EntryFetchRate     *float64 `hcl:"entry_fetch_rate" doc:"maximum fetches per second for each cache entry"`
 }
 
 type rpcFile struct {
@@ -38,31 +38,31 @@ type rpcFile struct {
 }
 
 type autoConfigFile struct {
-	Enabled         *bool          `hcl:"enabled" doc:"client: ask for a configuration"`
-	IntroToken      *string        `hcl:"intro_token" doc:"JWT to introduce oneself with"`
-	IntroTokenFile  *string        `hcl:"intro_token_file" doc:"file with it"`
-	ServerAddresses []string       `hcl:"server_addresses" doc:"servers to ask"`
-	DNSSANs         []string       `hcl:"dns_sans" doc:"names for the certificate"`
-	IPSANs          []string       `hcl:"ip_sans" doc:"addresses for the certificate"`
-	Authorization   map[string]any `hcl:"authorization" doc:"server: who may ask"`
+	Enabled         *bool          `hcl:"enabled" doc:"client agents only: request configuration from the servers"`
+	IntroToken      *string        `hcl:"intro_token" doc:"JWT that authenticates the request"`
+	IntroTokenFile  *string        `hcl:"intro_token_file" doc:"file containing that JWT"`
+	ServerAddresses []string       `hcl:"server_addresses" doc:"servers to request configuration from"`
+	DNSSANs         []string       `hcl:"dns_sans" doc:"additional DNS names for the certificate"`
+	IPSANs          []string       `hcl:"ip_sans" doc:"additional IP addresses for the certificate"`
+	Authorization   map[string]any `hcl:"authorization" doc:"servers only: how requests are authorized"`
 }
 
 type peeringFile struct {
-	Enabled              *bool `hcl:"enabled" doc:"turn peering on"`
+	Enabled              *bool `hcl:"enabled" doc:"enable cluster peering"`
 	TestAllowPeerRegistr *bool `hcl:"test_allow_peer_registrations" doc:"for tests"`
 }
 
 type xdsFile struct {
-	UpdateMaxPerSecond *float64 `hcl:"update_max_per_second" doc:"pushes a second"`
+	UpdateMaxPerSecond *float64 `hcl:"update_max_per_second" doc:"maximum updates per second"`
 }
 
 type cloudFile struct {
-	ResourceID   *string `hcl:"resource_id" doc:"resource"`
-	ClientID     *string `hcl:"client_id" doc:"client"`
-	ClientSecret *string `hcl:"client_secret" doc:"secret"`
-	Hostname     *string `hcl:"hostname" doc:"host"`
-	AuthURL      *string `hcl:"auth_url" doc:"authority"`
-	ScadaAddress *string `hcl:"scada_address" doc:"address"`
-	NodeID       *string `hcl:"node_id" doc:"node"`
-	NodeName     *string `hcl:"node_name" doc:"node name"`
+	ResourceID   *string `hcl:"resource_id" doc:"HCP resource ID"`
+	ClientID     *string `hcl:"client_id" doc:"HCP client ID"`
+	ClientSecret *string `hcl:"client_secret" doc:"HCP client secret"`
+	Hostname     *string `hcl:"hostname" doc:"HCP API host name"`
+	AuthURL      *string `hcl:"auth_url" doc:"HCP authentication URL"`
+	ScadaAddress *string `hcl:"scada_address" doc:"address of the HCP SCADA service"`
+	NodeID       *string `hcl:"node_id" doc:"node ID reported to HCP"`
+	NodeName     *string `hcl:"node_name" doc:"node name reported to HCP"`
 }

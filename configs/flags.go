@@ -46,71 +46,71 @@ type flagDef struct {
 // flagDefs returns all flags that set a key.
 func flagDefs() []flagDef {
 	return []flagDef{
-		{"advertise", "advertise_addr", textFlag, "Address that other agents of the datacenter reach this one by."},
-		{"advertise-wan", "advertise_addr_wan", textFlag, "Address that servers of other datacenters reach this one by."},
-		{"allow-write-http-from", "http_config.allow_write_http_from", listFlag, "Network that may write over HTTP, as CIDR. May be repeated."},
-		{"alt-domain", "alt_domain", textFlag, "Second DNS domain to answer."},
+		{"advertise", "advertise_addr", textFlag, "Address to advertise to the other agents in the datacenter."},
+		{"advertise-wan", "advertise_addr_wan", textFlag, "Address to advertise to servers in other datacenters."},
+		{"allow-write-http-from", "http_config.allow_write_http_from", listFlag, "Network (CIDR) allowed to make HTTP write requests. May be repeated."},
+		{"alt-domain", "alt_domain", textFlag, "Additional DNS domain to serve."},
 		{"auto-reload-config", "auto_reload_config", boolFlag, "Reload when a configuration file changes."},
-		{"bind", "bind_addr", textFlag, "Address for traffic between agents."},
-		{"bootstrap", "bootstrap", boolFlag, "Let this server alone start the cluster."},
-		{"bootstrap-expect", "bootstrap_expect", intFlag, "Number of servers that start the cluster together."},
-		{"check_output_max_size", "check_output_max_size", intFlag, "Bytes of check output that are kept."},
-		{"client", "client_addr", textFlag, "Addresses for DNS and HTTP, parted by blanks."},
-		{"data-dir", "data_dir", textFlag, "Directory for everything that must survive a restart."},
+		{"bind", "bind_addr", textFlag, "Address to bind for traffic between agents."},
+		{"bootstrap", "bootstrap", boolFlag, "Let this server bootstrap a cluster on its own."},
+		{"bootstrap-expect", "bootstrap_expect", intFlag, "Number of servers to wait for before bootstrapping the cluster."},
+		{"check_output_max_size", "check_output_max_size", intFlag, "Maximum output stored per check, in bytes."},
+		{"client", "client_addr", textFlag, "Space-separated listen addresses for DNS and HTTP."},
+		{"data-dir", "data_dir", textFlag, "Directory for the agent's persistent state."},
 		{"datacenter", "datacenter", textFlag, "Datacenter of the agent."},
-		{"dc", "datacenter", textFlag, "Older name of -datacenter."},
-		{"default-query-time", "default_query_time", textFlag, "How long a blocking query waits if it names no time."},
-		{"disable-host-node-id", "disable_host_node_id", boolFlag, "Do not derive the node ID from the machine."},
+		{"dc", "datacenter", textFlag, "Deprecated alias for -datacenter."},
+		{"default-query-time", "default_query_time", textFlag, "How long a blocking query waits if the request has no wait parameter."},
+		{"disable-host-node-id", "disable_host_node_id", boolFlag, "Accepted for compatibility; the node ID is never derived from the host."},
 		{"disable-keyring-file", "disable_keyring_file", boolFlag, "Keep gossip keys in memory only."},
-		{"dns-port", "ports.dns", intFlag, "Port of DNS."},
-		{"domain", "domain", textFlag, "DNS domain to answer."},
-		{"enable-local-script-checks", "enable_local_script_checks", boolFlag, "Allow script checks of configuration files."},
-		{"enable-script-checks", "enable_script_checks", boolFlag, "Allow script checks, also such as come over HTTP."},
-		{"encrypt", "encrypt", textFlag, "Gossip key."},
-		{"grpc-port", "ports.grpc", intFlag, "Port of gRPC."},
-		{"grpc-tls-port", "ports.grpc_tls", intFlag, "Port of gRPC with TLS."},
-		{"http-port", "ports.http", intFlag, "Port of HTTP."},
-		{"https-port", "ports.https", intFlag, "Port of HTTPS."},
-		{"join", "retry_join", listFlag, "Older name of -retry-join. May be repeated."},
-		{"join-wan", "retry_join_wan", listFlag, "Older name of -retry-join-wan. May be repeated."},
-		{"log-file", "log_file", textFlag, "File to log to as well."},
-		{"log-json", "log_json", boolFlag, "Log in JSON."},
+		{"dns-port", "ports.dns", intFlag, "DNS port."},
+		{"domain", "domain", textFlag, "DNS domain to serve."},
+		{"enable-local-script-checks", "enable_local_script_checks", boolFlag, "Allow script checks, but only those defined in configuration files."},
+		{"enable-script-checks", "enable_script_checks", boolFlag, "Allow script checks, including those registered over HTTP."},
+		{"encrypt", "encrypt", textFlag, "Gossip encryption key, as printed by consul keygen."},
+		{"grpc-port", "ports.grpc", intFlag, "gRPC port. Accepted for compatibility; the port is not opened."},
+		{"grpc-tls-port", "ports.grpc_tls", intFlag, "Port for gRPC over TLS. Accepted for compatibility; the port is not opened."},
+		{"http-port", "ports.http", intFlag, "HTTP port."},
+		{"https-port", "ports.https", intFlag, "HTTPS port."},
+		{"join", "retry_join", listFlag, "Deprecated alias for -retry-join. May be repeated."},
+		{"join-wan", "retry_join_wan", listFlag, "Deprecated alias for -retry-join-wan. May be repeated."},
+		{"log-file", "log_file", textFlag, "Also write logs to this file."},
+		{"log-json", "log_json", boolFlag, "Write logs as JSON."},
 		{"log-level", "log_level", textFlag, "TRACE, DEBUG, INFO, WARN or ERROR."},
-		{"log-rotate-bytes", "log_rotate_bytes", intFlag, "Size at which the log file is changed."},
-		{"log-rotate-duration", "log_rotate_duration", textFlag, "Age at which the log file is changed."},
-		{"log-rotate-max-files", "log_rotate_max_files", intFlag, "Old log files kept."},
-		{"max-query-time", "max_query_time", textFlag, "How long a blocking query may wait."},
+		{"log-rotate-bytes", "log_rotate_bytes", intFlag, "Size in bytes at which the log file is rotated."},
+		{"log-rotate-duration", "log_rotate_duration", textFlag, "Age at which the log file is rotated."},
+		{"log-rotate-max-files", "log_rotate_max_files", intFlag, "Number of rotated log files to keep; 0 keeps all, -1 keeps none."},
+		{"max-query-time", "max_query_time", textFlag, "Maximum time a blocking query may wait."},
 		{"node", "node_name", textFlag, "Name of this node; must be unique in the cluster."},
 		{"node-id", "node_id", textFlag, "UUID of this node."},
-		{"node-meta", "node_meta", mapFlag, "Pair key:value shown with this node. May be repeated."},
-		{"non-voting-server", "read_replica", boolFlag, "Older name of -read-replica."},
+		{"node-meta", "node_meta", mapFlag, "Node metadata as key:value. May be repeated."},
+		{"non-voting-server", "read_replica", boolFlag, "Deprecated alias for -read-replica."},
 		{"pid-file", "pid_file", textFlag, "File to write the process ID to."},
-		{"primary-gateway", "primary_gateways", listFlag, "Mesh gateway of the primary datacenter. May be repeated."},
+		{"primary-gateway", "primary_gateways", listFlag, "Accepted for compatibility; has no effect."},
 		{"protocol", "protocol", intFlag, "Version of the gossip protocol."},
 		{"raft-protocol", "raft_protocol", intFlag, "Version of the raft protocol."},
-		{"read-replica", "read_replica", boolFlag, "Server without a vote."},
-		{"recursor", "recursors", listFlag, "DNS server for names outside of the domain. May be repeated."},
-		{"rejoin", "rejoin_after_leave", boolFlag, "Join the former cluster again after a leave."},
-		{"restore", "restore", textFlag, "Archive of consul snapshot save with which a new cluster begins. Never replaces existing data."},
-		{"retry-interval", "retry_interval", textFlag, "Pause between attempts to join."},
-		{"retry-interval-wan", "retry_interval_wan", textFlag, "Pause between attempts to join over the WAN."},
-		{"retry-join", "retry_join", listFlag, "Agent to join, tried until one answers. May be repeated."},
-		{"retry-join-wan", "retry_join_wan", listFlag, "Server of another datacenter to join. May be repeated."},
-		{"retry-max", "retry_max", intFlag, "Attempts to join; 0 never gives up."},
-		{"retry-max-wan", "retry_max_wan", intFlag, "Attempts to join over the WAN; 0 never gives up."},
-		{"segment", "segment", textFlag, "Network segment of this agent."},
-		{"serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", listFlag, "Network that may gossip inside the datacenter. May be repeated."},
-		{"serf-lan-bind", "serf_lan", textFlag, "Address for gossip inside the datacenter."},
-		{"serf-lan-port", "ports.serf_lan", intFlag, "Port of gossip inside the datacenter."},
-		{"serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs", listFlag, "Network that may gossip between datacenters. May be repeated."},
-		{"serf-wan-bind", "serf_wan", textFlag, "Address for gossip between datacenters."},
-		{"serf-wan-port", "ports.serf_wan", intFlag, "Port of gossip between datacenters."},
+		{"read-replica", "read_replica", boolFlag, "Run this server as a non-voter."},
+		{"recursor", "recursors", listFlag, "Upstream DNS server for names outside the domain. May be repeated."},
+		{"rejoin", "rejoin_after_leave", boolFlag, "Rejoin the previous cluster at startup, even after a graceful leave."},
+		{"restore", "restore", textFlag, "Snapshot file (from consul snapshot save) to bootstrap a new cluster from. Never replaces existing data."},
+		{"retry-interval", "retry_interval", textFlag, "Maximum interval between join attempts."},
+		{"retry-interval-wan", "retry_interval_wan", textFlag, "Maximum interval between WAN join attempts."},
+		{"retry-join", "retry_join", listFlag, "Agent to join, retrying until a join succeeds. May be repeated."},
+		{"retry-join-wan", "retry_join_wan", listFlag, "Server in another datacenter to join, retrying until a join succeeds. May be repeated."},
+		{"retry-max", "retry_max", intFlag, "Give up joining after this many -retry-interval periods; 0 retries forever."},
+		{"retry-max-wan", "retry_max_wan", intFlag, "Give up joining the WAN pool after this many -retry-interval-wan periods; 0 retries forever."},
+		{"segment", "segment", textFlag, "Accepted for compatibility; has no effect."},
+		{"serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", listFlag, "Network (CIDR) allowed in the LAN pool. May be repeated."},
+		{"serf-lan-bind", "serf_lan", textFlag, "Address to bind for LAN gossip."},
+		{"serf-lan-port", "ports.serf_lan", intFlag, "LAN gossip port."},
+		{"serf-wan-allowed-cidrs", "serf_wan_allowed_cidrs", listFlag, "Network (CIDR) allowed in the WAN pool. May be repeated."},
+		{"serf-wan-bind", "serf_wan", textFlag, "Address to bind for WAN gossip."},
+		{"serf-wan-port", "ports.serf_wan", intFlag, "WAN gossip port."},
 		{"server", "server", boolFlag, "Run as a server."},
-		{"server-port", "ports.server", intFlag, "Port of calls between agents."},
-		{"syslog", "enable_syslog", boolFlag, "Log to syslog as well."},
+		{"server-port", "ports.server", intFlag, "Port for server RPC and raft."},
+		{"syslog", "enable_syslog", boolFlag, "Also log to syslog."},
 		{"ui", "ui_config.enabled", boolFlag, "Serve the web interface."},
-		{"ui-content-path", "ui_config.content_path", textFlag, "Path of the web interface."},
-		{"ui-dir", "ui_config.dir", textFlag, "Directory with another web interface."},
+		{"ui-content-path", "ui_config.content_path", textFlag, "URL path of the web interface."},
+		{"ui-dir", "ui_config.dir", textFlag, "Directory containing a custom web interface."},
 	}
 }
 
@@ -134,15 +134,15 @@ func (v *flagValue) Set(s string) error {
 	switch v.def.kind {
 	case intFlag:
 		if _, err := strconv.Atoi(s); err != nil {
-			return fmt.Errorf("the flag's value is not a whole number")
+			return fmt.Errorf("the value must be an integer")
 		}
 	case boolFlag:
 		if _, err := strconv.ParseBool(s); err != nil {
-			return fmt.Errorf("the flag's value is neither true nor false")
+			return fmt.Errorf("the value must be true or false")
 		}
 	case mapFlag:
 		if k, _, ok := strings.Cut(s, ":"); !ok || k == "" {
-			return fmt.Errorf("the flag's value does not have the form key:value")
+			return fmt.Errorf("the value must have the form key:value")
 		}
 	}
 	v.given = append(v.given, s)
@@ -163,9 +163,9 @@ func (in *Input) FlagSet() *flag.FlagSet {
 		return nil
 	}
 	fs.Func("config-file", "Configuration `file` in HCL or JSON. May be repeated.", path)
-	fs.Func("config-dir", "Directory whose .hcl and .json files are read, in the order of their names. May be repeated.", path)
-	fs.StringVar(&in.Format, "config-format", in.Format, "Format of files without a known extension: hcl or json.")
-	fs.BoolVar(&in.Dev, "dev", in.Dev, "Start one server in memory, for trying out. Loses everything at the end.")
+	fs.Func("config-dir", "Directory of .hcl and .json files, which are loaded in lexical order. May be repeated.", path)
+	fs.StringVar(&in.Format, "config-format", in.Format, "Parse every configuration file as this format, whatever its extension: hcl or json.")
+	fs.BoolVar(&in.Dev, "dev", in.Dev, "Run a single in-memory server for development. All state is lost on exit.")
 	fs.Func("hcl", "HCL `fragment`, merged after the files. May be repeated.", func(s string) error {
 		in.Fragments = append(in.Fragments, s)
 		return nil

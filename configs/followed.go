@@ -28,16 +28,16 @@ func (r *resolver) followed(s *Settings) (out []bridge.Config) {
 		key := all + "." + name
 		at := r.first(key+".consul", key, all)
 		if !nameFormat.MatchString(name) {
-			r.errorf(r.first(key, all), "%s: %q is not the name of a datacenter: use lower case letters, digits, - and _", all, name)
+			r.errorf(r.first(key, all), "%s: %q is not a valid datacenter name: use lowercase letters, digits, - and _", all, name)
 		}
 		if len(cfg.Addresses) == 0 {
-			r.errorf(at, "%s.consul is missing: name the HTTP API of its agents, such as [\"https://10.0.0.9:8501\"]", key)
+			r.errorf(at, "%s.consul is missing: list the HTTP API addresses of that datacenter's agents, such as [\"https://10.0.0.9:8501\"]", key)
 		}
 		if (cfg.CertFile == "") != (cfg.KeyFile == "") {
 			r.errorf(r.first(key+".cert_file", key+".key_file", at), "%s: set both cert_file and key_file", key)
 		}
 		if !catalog.Printable(cfg.Token) {
-			r.errorf(r.first(key+".token", at), "%s.token has a line end or another control character: remove it", key)
+			r.errorf(r.first(key+".token", at), "%s.token contains a newline or another control character: remove it", key)
 		}
 		cfg.Addresses = nil
 		for _, text := range blocks[name].Addresses {
@@ -46,7 +46,7 @@ func (r *resolver) followed(s *Settings) (out []bridge.Config) {
 			case err != nil:
 				r.errorf(at, "%s.consul: %v", key, err)
 			case s.Server.Enabled && isOwnAPI(s, addr):
-				r.errorf(at, "%s.consul: %s is this agent: name an agent of the other cluster", key, addr)
+				r.errorf(at, "%s.consul: %s is this agent: use the address of an agent in the other cluster", key, addr)
 			case !slices.Contains(cfg.Addresses, addr):
 				cfg.Addresses = append(cfg.Addresses, addr)
 				users[addr]++

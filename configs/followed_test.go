@@ -13,7 +13,7 @@ func TestFollowedAndProviders(t *testing.T) {
 		block(`"dc1" { consul = ["10.0.0.9"] } datacenter "b" { consul = ["http://10.0.0.9:8500/"] }`): "b [http://10.0.0.9:8500] 2",
 		block(`"dc1" { publsh = true }`):                       `"publish"`,
 		block(`"dc1" { publish = true }`):                      "federation.datacenter.dc1.consul is missing",
-		block(`"A B" { consul = ["a"] }`):                      "is not the name of a datacenter",
+		block(`"A B" { consul = ["a"] }`):                      "is not a valid datacenter name",
 		block(`"dc1" { consul = ["ftp://a"] }`):                "flags-0.hcl:3:20: federation.datacenter.dc1.consul:",
 		block(`"dc1" { consul = ["http://u:s3cret@a"] }`):      "give the token separately",
 		block(`"dc1" { consul = ["127.0.0.1"] }`):              "is this agent",

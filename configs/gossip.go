@@ -33,7 +33,7 @@ func (r *resolver) gossip() Gossip {
 	}
 	for key, d := range map[string]*time.Duration{"reconnect_timeout": &g.ReconnectTimeout, "reconnect_timeout_wan": &g.ReconnectWAN} {
 		if *d < minReconnect {
-			r.warnf(key, "%s = %s is too short: the minimum, %s, is used", key, *d, minReconnect)
+			r.warnf(key, "%s = %s is too short: using the minimum of %s", key, *d, minReconnect)
 			*d = minReconnect
 		}
 	}
@@ -121,32 +121,32 @@ func (r *resolver) gossipKey() {
 	case err != nil:
 		r.errorf("encrypt", "encrypt has invalid key: %v", err)
 	case len(key) != 16 && len(key) != 24 && len(key) != 32:
-		r.errorf("encrypt", "encrypt has invalid key: it has %d bytes, not 16, 24 or 32; \"consul keygen\" makes one", len(key))
+		r.errorf("encrypt", "encrypt has invalid key: it has %d bytes, not 16, 24 or 32; \"consul keygen\" generates a valid key", len(key))
 	}
 }
 
 type gossipFile struct {
-	GossipNodes    *int           `hcl:"gossip_nodes" doc:"nodes that receive messages in one round"`
-	GossipInterval *time.Duration `hcl:"gossip_interval" doc:"pause between rounds"`
-	ProbeInterval  *time.Duration `hcl:"probe_interval" doc:"pause between probes"`
-	ProbeTimeout   *time.Duration `hcl:"probe_timeout" doc:"how long a probe may take"`
-	SuspicionMult  *int           `hcl:"suspicion_mult" doc:"scale of the time before a suspect is declared dead"`
-	RetransmitMult *int           `hcl:"retransmit_mult" doc:"scale of how often messages are repeated"`
+	GossipNodes    *int           `hcl:"gossip_nodes" doc:"number of nodes to gossip to in each round"`
+	GossipInterval *time.Duration `hcl:"gossip_interval" doc:"interval between gossip rounds"`
+	ProbeInterval  *time.Duration `hcl:"probe_interval" doc:"interval between failure detection probes"`
+	ProbeTimeout   *time.Duration `hcl:"probe_timeout" doc:"how long to wait for a reply to a probe"`
+	SuspicionMult  *int           `hcl:"suspicion_mult" doc:"multiplier for the time before a suspect node is declared dead"`
+	RetransmitMult *int           `hcl:"retransmit_mult" doc:"multiplier for the number of times a message is retransmitted"`
 }
 
 type federationFile struct {
-	Prefetch    []string                 `hcl:"prefetch" doc:"services of other datacenters to subscribe to before anyone asks for them: web, db-* or web.service.dc2"`
-	Datacenters map[string]bridge.Source `hcl:"datacenter" reload:"yes" doc:"server: datacenters of Consul to follow over their HTTP API, by name; may be the own name"`
+	Prefetch    []string                 `hcl:"prefetch" doc:"remote services to subscribe to before they are first queried, such as web, db-* or web.service.dc2"`
+	Datacenters map[string]bridge.Source `hcl:"datacenter" reload:"yes" doc:"servers only: Consul datacenters to follow through their HTTP API, by name; one may share the local datacenter's name"`
 }
 
 type autopilotFile struct {
 	CleanupDeadServers      *bool          `hcl:"cleanup_dead_servers" doc:"remove dead servers when others take their place"`
-	LastContactThreshold    *time.Duration `hcl:"last_contact_threshold" doc:"silence after which a server counts as unhealthy"`
-	MaxTrailingLogs         *int           `hcl:"max_trailing_logs" doc:"entries a healthy server may be behind"`
-	MinQuorum               *int           `hcl:"min_quorum" doc:"servers that are never removed"`
-	ServerStabilizationTime *time.Duration `hcl:"server_stabilization_time" doc:"how long a new server must be healthy before it votes"`
+	LastContactThreshold    *time.Duration `hcl:"last_contact_threshold" doc:"how long a server can be out of contact with the leader and still count as healthy"`
+	MaxTrailingLogs         *int           `hcl:"max_trailing_logs" doc:"maximum number of log entries by which a healthy server may trail the leader"`
+	MinQuorum               *int           `hcl:"min_quorum" doc:"autopilot never shrinks the cluster below this number of servers"`
+	ServerStabilizationTime *time.Duration `hcl:"server_stabilization_time" doc:"how long a new server must be healthy before it becomes a voter"`
 	RedundancyZoneTag       *string        `hcl:"redundancy_zone_tag" later:"enterprise" doc:"node metadata key that names a zone"`
-	DisableUpgradeMigration *bool          `hcl:"disable_upgrade_migration" later:"enterprise" doc:"no staged upgrade"`
+	DisableUpgradeMigration *bool          `hcl:"disable_upgrade_migration" later:"enterprise" doc:"disable automated upgrade migration"`
 	UpgradeVersionTag       *string        `hcl:"upgrade_version_tag" later:"enterprise" doc:"node metadata key that names a version"`
 }
 

@@ -25,7 +25,7 @@ func TestCheckTLS(t *testing.T) {
 		}
 	}
 	_, warnings := mustLoad(t, "-data-dir=d", "-hcl", `enable_agent_tls_for_checks = true`)
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "enable_agent_tls_for_checks changes nothing") {
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "enable_agent_tls_for_checks has no effect") {
 		t.Errorf("without files: warnings %q", warnings)
 	}
 }

@@ -40,7 +40,7 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	for _, name := range f.HTTP.AllowedHosts {
 		plain := strings.TrimPrefix(name, "*.")
 		if name != "*" && (plain == "" || strings.ContainsAny(plain, "*/:@ ")) {
-			r.errorf("http_config.allowed_hosts", "http_config.allowed_hosts: %q is not a name such as consul.example.com or *.example.com, without a port", name)
+			r.errorf("http_config.allowed_hosts", "http_config.allowed_hosts: %q is not a valid host name: use a name without a port, such as consul.example.com or *.example.com", name)
 			continue
 		}
 		h.AllowedHosts = append(h.AllowedHosts, strings.ToLower(strings.TrimSuffix(name, ".")))
@@ -58,20 +58,20 @@ func (r *resolver) webPages(h *httpapi.Config) {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(h.Pages.Dir, "index.html")); err != nil {
-		r.warnf("ui_config.dir", "ui_config.dir is ignored, since %s has no index.html; the built-in web pages are served, for which ui_config.enabled = true is enough", h.Pages.Dir)
+		r.warnf("ui_config.dir", "ui_config.dir is ignored because %s has no index.html; serving the built-in web interface, which only needs ui_config.enabled = true", h.Pages.Dir)
 		h.Pages.Dir = ""
 		return
 	}
 	if _, named := r.where["ui_config.enabled"]; named && value(f.Enabled) {
-		r.errorf("ui_config.dir", "ui_config.enabled and ui_config.dir exclude each other: to serve the web interface from the directory, remove ui_config.enabled")
+		r.errorf("ui_config.dir", "ui_config.enabled and ui_config.dir are mutually exclusive: to serve the web interface from the directory, remove ui_config.enabled")
 	}
 }
 
 type httpFile struct {
-	AllowedHosts       []string          `hcl:"allowed_hosts" reload:"yes" doc:"further names that requests may come under: consul.example.com, *.example.com, or * for all"`
-	AllowWriteHTTPFrom []string          `hcl:"allow_write_http_from" reload:"yes" doc:"networks that may write over HTTP"`
-	BlockEndpoints     []string          `hcl:"block_endpoints" reload:"yes" doc:"path prefixes answered with 403"`
+	AllowedHosts       []string          `hcl:"allowed_hosts" reload:"yes" doc:"additional names to accept in the Host header: consul.example.com, *.example.com, or * for any"`
+	AllowWriteHTTPFrom []string          `hcl:"allow_write_http_from" reload:"yes" doc:"networks (CIDR) allowed to make HTTP write requests"`
+	BlockEndpoints     []string          `hcl:"block_endpoints" reload:"yes" doc:"path prefixes to reject with status 403"`
 	ResponseHeaders    map[string]string `hcl:"response_headers" reload:"yes" doc:"headers added to every response"`
-	UseCache           *bool             `hcl:"use_cache" reload:"yes" doc:"let ?cached be answered from the agent's memory"`
-	MaxHeaderBytes     *int              `hcl:"max_header_bytes" doc:"bytes of request headers"`
+	UseCache           *bool             `hcl:"use_cache" reload:"yes" doc:"answer ?cached requests from the agent's memory"`
+	MaxHeaderBytes     *int              `hcl:"max_header_bytes" doc:"maximum size of a request's headers, in bytes"`
 }

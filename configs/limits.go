@@ -4,10 +4,10 @@ import "time"
 
 type requestLimitsFile struct {
 	Mode            *string  `hcl:"mode" doc:"disabled, permissive (requests above a limit are only counted and logged) or enforcing"`
-	ReadRate        *float64 `hcl:"read_rate" doc:"reads a second; -1 is no limit"`
-	WriteRate       *float64 `hcl:"write_rate" doc:"writes a second; -1 is no limit"`
-	SourceReadRate  *float64 `hcl:"source_read_rate" doc:"reads a second from one address; -1 is no limit"`
-	SourceWriteRate *float64 `hcl:"source_write_rate" doc:"writes a second from one address; -1 is no limit"`
+	ReadRate        *float64 `hcl:"read_rate" doc:"maximum reads per second; -1 means no limit"`
+	WriteRate       *float64 `hcl:"write_rate" doc:"maximum writes per second; -1 means no limit"`
+	SourceReadRate  *float64 `hcl:"source_read_rate" doc:"maximum reads per second from one address; -1 means no limit"`
+	SourceWriteRate *float64 `hcl:"source_write_rate" doc:"maximum writes per second from one address; -1 means no limit"`
 }
 
 // RequestLimits configures a server's request rate limits. A negative rate means no limit.
@@ -37,23 +37,23 @@ func (r *resolver) limits() Limits {
 		given time.Duration
 	}{{"limits.https_handshake_timeout", l.HTTPSHandshakeTimeout}, {"limits.rpc_handshake_timeout", l.RPCHandshakeTimeout}} {
 		if d.given <= 0 {
-			r.errorf(d.key, "%s cannot be %s. Must be more than 0", d.key, d.given)
+			r.errorf(d.key, "%s cannot be %s. Must be greater than 0", d.key, d.given)
 		}
 	}
 	return l
 }
 
 type limitsFile struct {
-	HTTPMaxConnsPerClient *int              `hcl:"http_max_conns_per_client" reload:"yes" doc:"HTTP connections of one address; 0 is no limit"`
-	HTTPSHandshakeTimeout *time.Duration    `hcl:"https_handshake_timeout" doc:"how long a TLS handshake of HTTPS may take"`
-	RPCHandshakeTimeout   *time.Duration    `hcl:"rpc_handshake_timeout" doc:"how long the first bytes of an RPC connection may take"`
-	RPCClientTimeout      *time.Duration    `hcl:"rpc_client_timeout" reload:"yes" doc:"how long a client waits for an answer that does not block"`
-	RPCMaxConnsPerClient  *int              `hcl:"rpc_max_conns_per_client" reload:"yes" doc:"RPC connections of one address; 0 is no limit"`
-	RPCRate               *float64          `hcl:"rpc_rate" reload:"yes" doc:"requests a second that this agent may send to servers; -1 is no limit"`
-	RPCMaxBurst           *int              `hcl:"rpc_max_burst" reload:"yes" doc:"requests above rpc_rate in one moment"`
-	KVMaxValueSize        *int              `hcl:"kv_max_value_size" reload:"yes" doc:"bytes of one key's value"`
-	TxnMaxReqLen          *int              `hcl:"txn_max_req_len" reload:"yes" doc:"bytes of one transaction"`
-	RequestLimits         requestLimitsFile `hcl:"request_limits" reload:"yes" doc:"limits of a server on requests, in all and of each source"`
+	HTTPMaxConnsPerClient *int              `hcl:"http_max_conns_per_client" reload:"yes" doc:"maximum concurrent HTTP connections per client address; 0 means no limit"`
+	HTTPSHandshakeTimeout *time.Duration    `hcl:"https_handshake_timeout" doc:"timeout for the TLS handshake on HTTPS connections"`
+	RPCHandshakeTimeout   *time.Duration    `hcl:"rpc_handshake_timeout" doc:"timeout for the handshake on incoming RPC connections"`
+	RPCClientTimeout      *time.Duration    `hcl:"rpc_client_timeout" reload:"yes" doc:"how long a client agent waits for the response to a non-blocking RPC"`
+	RPCMaxConnsPerClient  *int              `hcl:"rpc_max_conns_per_client" reload:"yes" doc:"maximum concurrent RPC connections per client address; 0 means no limit"`
+	RPCRate               *float64          `hcl:"rpc_rate" reload:"yes" doc:"maximum requests per second from this agent to the servers; -1 means no limit"`
+	RPCMaxBurst           *int              `hcl:"rpc_max_burst" reload:"yes" doc:"burst size for rpc_rate"`
+	KVMaxValueSize        *int              `hcl:"kv_max_value_size" reload:"yes" doc:"maximum size of a KV value, in bytes"`
+	TxnMaxReqLen          *int              `hcl:"txn_max_req_len" reload:"yes" doc:"maximum size of a transaction's request body, in bytes"`
+	RequestLimits         requestLimitsFile `hcl:"request_limits" reload:"yes" doc:"request rate limits on a server, overall and per source address"`
 }
 
 // Limits holds the limits on incoming connections and requests, and on the agent's own RPCs.

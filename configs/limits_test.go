@@ -50,15 +50,15 @@ audit {
 
 func TestLimitsMistakes(t *testing.T) {
 	for text, want := range map[string]string{
-		`http_config { allowed_hosts = ["consul.example.com:8500"] }`:                               `allowed_hosts: "consul.example.com:8500" is not a name`,
-		`http_config { allowed_hosts = ["a.*.com"] }`:                                               `is not a name such as`,
+		`http_config { allowed_hosts = ["consul.example.com:8500"] }`:                               `allowed_hosts: "consul.example.com:8500" is not a valid host name`,
+		`http_config { allowed_hosts = ["a.*.com"] }`:                                               `is not a valid host name`,
 		`limits { request_limits { mode = "on" } }`:                                                 `limits.request_limits.mode cannot be "on": use disabled or permissive or enforcing`,
 		`limits { https_handshake_timeout = "0s" }`:                                                 "limits.https_handshake_timeout cannot be 0s",
 		`audit { enabled = true }`:                                                                  "audit is enabled but has no sink",
 		`audit { sink "a" { type = "file" rotate_bytes = 1 } }`:                                     `audit.sink "a": path is missing`,
 		`audit { sink "a" { type = "syslog" path = "p" rotate_bytes = 1 } }`:                        `type cannot be "syslog": use file`,
 		`audit { sink "a" { path = "p" rotate_bytes = 1 } }`:                                        `type cannot be ""`,
-		`audit { sink "a" { type = "file" path = "p" } }`:                                           "rotate_duration or rotate_bytes is needed",
+		`audit { sink "a" { type = "file" path = "p" } }`:                                           "rotate_duration or rotate_bytes is required",
 		`audit { sink "a" { type = "file" path = "p" rotate_bytes = 1 mode = "0200" } }`:            `mode "0200" is not an octal mode`,
 		`audit { sink "a" { type = "file" path = "p" rotate_bytes = 1 delivery_guarantee = "x" } }`: `delivery_guarantee cannot be "x"`,
 		`audit { sinks "a" { type = "file" } }`:                                                     `sink`,

@@ -254,11 +254,11 @@ func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field)
 		return
 	case none:
 	case later == "enterprise":
-		why = "it belongs to the reference's Enterprise edition"
+		why = "it configures a Consul Enterprise feature"
 	case later == "mesh":
-		why = "it belongs to a part of the service mesh that this version does not have"
+		why = "it configures a service mesh feature that is not implemented"
 	default:
-		why = "this version has nothing of the kind"
+		why = "it configures a feature that is not implemented"
 	}
 	l.warn(key.KeyRange, name+" has no effect: "+why)
 }

@@ -223,9 +223,9 @@ func TestOlderNames(t *testing.T) {
 	}
 	got := strings.Join(warnings, "\n")
 	for _, want := range []string{
-		"c.json:2:20: acl_datacenter is the older name of primary_datacenter",
-		"acl_token is ignored, since acl.tokens.default",
-		"acl_enforce_version_8 is a key of old releases and has no effect",
+		"c.json:2:20: acl_datacenter is a deprecated name for primary_datacenter",
+		"acl_token is ignored because its replacement, acl.tokens.default",
+		"acl_enforce_version_8 is obsolete and has no effect",
 		"ports.rpc has no effect",
 	} {
 		if !strings.Contains(got, want) {
@@ -270,10 +270,10 @@ func TestErrors(t *testing.T) {
 		{"no data directory", "-bind=127.0.0.1", []string{"data_dir cannot be empty"}},
 		{"data directory is a file", "-data-dir=file", []string{`flag -data-dir: data_dir "file" is not a directory`}},
 		{"unknown flag", "-nonsense", []string{"flag provided but not defined: -nonsense"}},
-		{"flag value", "-http-port=x", []string{`invalid value "x" for flag -http-port: the flag's value is not a whole number`}},
+		{"flag value", "-http-port=x", []string{`invalid value "x" for flag -http-port: the value must be an integer`}},
 		{"extra", "-data-dir=x extra", []string{"Unexpected extra arguments: [extra]"}},
 		{"bind", "-data-dir=x -bind=999.1.1.1", []string{`flag -bind: bind_addr: "999.1.1.1" is not an IP address; this machine has lo 127.0.0.1`, "eth0 10.0.0.5"}},
-		{"bind of no interface", "-data-dir=x -bind=10.9.9.9", []string{"no network interface of this machine has the address 10.9.9.9; it has lo 127.0.0.1, lo ::1, eth0 10.0.0.5"}},
+		{"bind of no interface", "-data-dir=x -bind=10.9.9.9", []string{"no network interface on this machine has the address 10.9.9.9; it has lo 127.0.0.1, lo ::1, eth0 10.0.0.5"}},
 		{"advertise", "-data-dir=x -bind=127.0.0.1 -advertise=0.0.0.0", []string{"Advertise address cannot be 0.0.0.0, :: or [::]"}},
 		{"bootstrap without server", "-data-dir=x -bootstrap", []string{"'bootstrap = true' requires 'server = true'"}},
 		{"expect without server", "-data-dir=x -bootstrap-expect=3", []string{"'bootstrap_expect > 0' requires 'server = true'"}},
@@ -367,7 +367,7 @@ func TestValidate(t *testing.T) {
 	}{
 		{"good.json", "bootstrap = true: do not enable unless necessary"},
 		{"good.hcl", "No private IPv4 address found to advertise"},
-		{"far.hcl", "far.hcl:2:1: bind_addr: no network interface of this machine has the address 10.9.9.9"},
+		{"far.hcl", "far.hcl:2:1: bind_addr: no network interface on this machine has the address 10.9.9.9"},
 		{"dir1", ""},
 		{"script.hcl", `script.hcl:2:7: check "c": Scripts are disabled on this agent`},
 	} {

@@ -84,11 +84,11 @@ func Renew(root *hclconf.Node) []string {
 		at := hclconf.Place(f.KeyRange)
 		switch {
 		case to == "":
-			warnings = append(warnings, fmt.Sprintf("%s: %s is a key of old releases and has no effect; remove it", at, f.Key))
+			warnings = append(warnings, fmt.Sprintf("%s: %s is obsolete and has no effect; remove it", at, f.Key))
 		case root.Graft(strings.Split(to, "."), wrapped(f)):
-			warnings = append(warnings, fmt.Sprintf("%s: %s is the older name of %s; please use that", at, f.Key, to))
+			warnings = append(warnings, fmt.Sprintf("%s: %s is a deprecated name for %s; use the new name", at, f.Key, to))
 		default:
-			warnings = append(warnings, fmt.Sprintf("%s: %s is ignored, since %s, its newer name, is given too", at, f.Key, to))
+			warnings = append(warnings, fmt.Sprintf("%s: %s is ignored because its replacement, %s, is also set", at, f.Key, to))
 		}
 	}
 	return warnings

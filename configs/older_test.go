@@ -12,15 +12,15 @@ import (
 // is set too.
 func TestRenew(t *testing.T) {
 	for _, tt := range []struct{ text, want, warning string }{
-		{`dc = "a"`, `map[datacenter:a]`, "x.hcl:1:1: dc is the older name of datacenter; please use that"},
-		{"dc = \"a\"\ndatacenter = \"b\"", `map[datacenter:b]`, "x.hcl:1:1: dc is ignored, since datacenter, its newer name, is given too"},
+		{`dc = "a"`, `map[datacenter:a]`, "x.hcl:1:1: dc is a deprecated name for datacenter; use the new name"},
+		{"dc = \"a\"\ndatacenter = \"b\"", `map[datacenter:b]`, "x.hcl:1:1: dc is ignored because its replacement, datacenter, is also set"},
 		{`datacenter = "b"`, `map[datacenter:b]`, ""},
-		{`recursor = "1.1.1.1"`, `map[recursors:[1.1.1.1]]`, "x.hcl:1:1: recursor is the older name of recursors; please use that"},
-		{"start_join = [\"a\"]\nretry_join = [\"b\"]", `map[retry_join:[b a]]`, "x.hcl:1:1: start_join is the older name of retry_join; please use that"},
-		{`acl_ttl = "1s"`, `map[acl:map[token_ttl:1s]]`, "x.hcl:1:1: acl_ttl is the older name of acl.token_ttl; please use that"},
-		{"acl { enabled = true }\nacl_token = \"t\"", `map[acl:map[enabled:true tokens:map[default:t]]]`, "x.hcl:2:1: acl_token is the older name of acl.tokens.default; please use that"},
-		{"acl_token = \"t\"\nacl = 5", `map[acl:5]`, "x.hcl:1:1: acl_token is ignored, since acl.tokens.default, its newer name, is given too"},
-		{`atlas_join = true`, `map[]`, "x.hcl:1:1: atlas_join is a key of old releases and has no effect; remove it"},
+		{`recursor = "1.1.1.1"`, `map[recursors:[1.1.1.1]]`, "x.hcl:1:1: recursor is a deprecated name for recursors; use the new name"},
+		{"start_join = [\"a\"]\nretry_join = [\"b\"]", `map[retry_join:[b a]]`, "x.hcl:1:1: start_join is a deprecated name for retry_join; use the new name"},
+		{`acl_ttl = "1s"`, `map[acl:map[token_ttl:1s]]`, "x.hcl:1:1: acl_ttl is a deprecated name for acl.token_ttl; use the new name"},
+		{"acl { enabled = true }\nacl_token = \"t\"", `map[acl:map[enabled:true tokens:map[default:t]]]`, "x.hcl:2:1: acl_token is a deprecated name for acl.tokens.default; use the new name"},
+		{"acl_token = \"t\"\nacl = 5", `map[acl:5]`, "x.hcl:1:1: acl_token is ignored because its replacement, acl.tokens.default, is also set"},
+		{`atlas_join = true`, `map[]`, "x.hcl:1:1: atlas_join is obsolete and has no effect; remove it"},
 	} {
 		root, err := hclconf.Parse("x.hcl", []byte(tt.text))
 		if err != nil {

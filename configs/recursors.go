@@ -49,14 +49,14 @@ func hostName(text string) (host string, port uint16, ok bool) {
 
 // namedRecursor resolves the host name of a recursor.
 func (r *resolver) namedRecursor(text, host string, port uint16) []netip.AddrPort {
-	const advice = "name its IP address, which needs no other DNS server"
+	const advice = "use its IP address to avoid depending on another DNS server"
 	if r.checkOnly || r.host.Lookup == nil {
 		r.warnf("recursors", "recursors: the address of %s is looked up when the agent starts; %s", text, advice)
 		return nil
 	}
 	addrs, err := r.host.Lookup(host)
 	if err != nil || len(addrs) == 0 {
-		r.warnf("recursors", "recursors: %s is ignored, because its address could not be looked up: %v; %s", text, err, advice)
+		r.warnf("recursors", "recursors: %s is ignored because it could not be resolved: %v; %s", text, err, advice)
 		return nil
 	}
 	u, err := recurse.ParseUpstream(netip.AddrPortFrom(addrs[0].Unmap(), port).String())

@@ -112,7 +112,7 @@ func (r *resolver) server() Server {
 	case expect > 0 && !s.Enabled:
 		r.errorf("bootstrap_expect", "'bootstrap_expect > 0' requires 'server = true'")
 	case expect == 1 && s.Bootstrap && s.Enabled:
-		r.warnf("bootstrap_expect", "bootstrap_expect = 1 and bootstrap = true mean the same: this server starts a cluster of its own")
+		r.warnf("bootstrap_expect", "bootstrap_expect = 1 and bootstrap = true are equivalent: this server starts a cluster of its own")
 		s.BootstrapExpect = 0
 	case expect > 0 && s.Bootstrap:
 		r.errorf("bootstrap_expect", "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive")
@@ -237,14 +237,14 @@ func (r *resolver) raft(s *Settings) store.Config {
 	}
 	c.Bootstrap, c.Expect = s.Server.Bootstrap || r.dev, s.Server.BootstrapExpect
 	if c.Restore = value(f.Restore); c.Restore != "" && !s.Server.Enabled {
-		r.errorf("restore", "'restore' requires 'server = true': give the archive to a server of the new cluster")
+		r.errorf("restore", "'restore' requires 'server = true': set it on one of the new cluster's servers")
 	}
 	c.Multiplier, c.SnapshotInterval = value(f.Performance.RaftMultiplier), value(f.RaftSnapshotInterval)
 	c.SnapshotThreshold, c.TrailingLogs = uint64(value(f.RaftSnapshotThreshold)), uint64(value(f.RaftTrailingLogs))
 	switch version := value(f.RaftProtocol); version {
 	case 3:
 	case 2:
-		r.warnf("raft_protocol", "raft_protocol = 2 has no effect: version 3 is the only one, and is used")
+		r.warnf("raft_protocol", "raft_protocol = 2 has no effect: version 3 is always used")
 	default:
 		r.errorf("raft_protocol", "raft_protocol version %d is not supported by this version of Consul; use 3", version)
 	}
@@ -272,7 +272,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 		},
 	}
 	if c.SessionTTLMin > kv.MaxTTL {
-		r.errorf("session_ttl_min", "session_ttl_min cannot be %s. Must be %s or less, which is the longest TTL of a session", c.SessionTTLMin, kv.MaxTTL)
+		r.errorf("session_ttl_min", "session_ttl_min cannot be %s. Must be %s or less, the maximum session TTL", c.SessionTTLMin, kv.MaxTTL)
 	}
 	return c
 }

@@ -18,7 +18,7 @@ func (r *resolver) tls() TLS {
 		t.InternalRPC.VerifyOutgoing = true // host name verification requires outgoing TLS
 	}
 	if p := t.InternalRPC; t.Checks && p.CertFile+p.CAFile+p.CAPath == "" {
-		r.warnf("", "enable_agent_tls_for_checks changes nothing: this agent has no certificate and no authorities; set cert_file, key_file and ca_file in tls.defaults or tls.internal_rpc")
+		r.warnf("", "enable_agent_tls_for_checks has no effect: this agent has neither a certificate nor a CA; set cert_file, key_file and ca_file in tls.defaults or tls.internal_rpc")
 	}
 	return t
 }
@@ -45,7 +45,7 @@ func (r *resolver) tlsPart(key string, defaults, own *tlsPartFile) TLSPart {
 		VerifyServerHostname: value(own.VerifyServerHostname),
 	}
 	if old, ok := strings.CutPrefix(p.MinVersion, "tls1"); ok && len(old) == 1 && old >= "0" && old <= "3" {
-		r.warnf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"), "tls_min_version: %q is the older name of TLSv1_%s; please use that", p.MinVersion, old)
+		r.warnf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"), "tls_min_version: %q is a deprecated name for TLSv1_%s; use the new name", p.MinVersion, old)
 		p.MinVersion = "TLSv1_" + old
 	}
 	if p.MinVersion != "" && !slices.Contains(tlsVersions(), p.MinVersion) {
@@ -60,26 +60,26 @@ func (r *resolver) tlsPart(key string, defaults, own *tlsPartFile) TLSPart {
 }
 
 type tlsFile struct {
-	Defaults    tlsPartFile `hcl:"defaults" reload:"yes" doc:"for all of the following"`
-	InternalRPC tlsPartFile `hcl:"internal_rpc" reload:"yes" doc:"calls between agents"`
+	Defaults    tlsPartFile `hcl:"defaults" reload:"yes" doc:"defaults for tls.https and tls.internal_rpc"`
+	InternalRPC tlsPartFile `hcl:"internal_rpc" reload:"yes" doc:"server RPC and raft"`
 	HTTPS       tlsPartFile `hcl:"https" reload:"yes" doc:"HTTPS"`
 	GRPC        tlsPartFile `hcl:"grpc" later:"mesh" reload:"yes" doc:"gRPC"`
 
-	EnableAgentTLSForChecks *bool   `hcl:"enable_agent_tls_for_checks" doc:"as the key of the same name outside of tls"`
-	ServerName              *string `hcl:"server_name" doc:"as the key of the same name outside of tls"`
+	EnableAgentTLSForChecks *bool   `hcl:"enable_agent_tls_for_checks" doc:"same as the top-level key of this name"`
+	ServerName              *string `hcl:"server_name" doc:"same as the top-level key of this name"`
 }
 
 type tlsPartFile struct {
-	CAFile               *string `hcl:"ca_file" doc:"file with authorities"`
-	CAPath               *string `hcl:"ca_path" doc:"directory with authorities"`
-	CertFile             *string `hcl:"cert_file" doc:"certificate"`
-	KeyFile              *string `hcl:"key_file" doc:"key of the certificate"`
-	TLSMinVersion        *string `hcl:"tls_min_version" doc:"TLSv1_0 to TLSv1_3"`
-	TLSCipherSuites      *string `hcl:"tls_cipher_suites" doc:"cipher suites, separated by commas"`
-	VerifyIncoming       *bool   `hcl:"verify_incoming" doc:"ask clients for a certificate"`
-	VerifyOutgoing       *bool   `hcl:"verify_outgoing" doc:"use and verify TLS towards others"`
-	VerifyServerHostname *bool   `hcl:"verify_server_hostname" doc:"servers must be named server.DATACENTER.DOMAIN"`
-	UseAutoCert          *bool   `hcl:"use_auto_cert" doc:"use the certificate of auto_encrypt; by default it is used if there is no cert_file"`
+	CAFile               *string `hcl:"ca_file" doc:"PEM file of trusted CA certificates"`
+	CAPath               *string `hcl:"ca_path" doc:"directory of trusted CA certificates"`
+	CertFile             *string `hcl:"cert_file" doc:"PEM file containing the agent's certificate"`
+	KeyFile              *string `hcl:"key_file" doc:"PEM file containing the certificate's private key"`
+	TLSMinVersion        *string `hcl:"tls_min_version" doc:"minimum TLS version, from TLSv1_0 to TLSv1_3"`
+	TLSCipherSuites      *string `hcl:"tls_cipher_suites" doc:"comma-separated list of cipher suites"`
+	VerifyIncoming       *bool   `hcl:"verify_incoming" doc:"require a client certificate signed by a trusted CA"`
+	VerifyOutgoing       *bool   `hcl:"verify_outgoing" doc:"use TLS for outgoing connections and verify the server's certificate"`
+	VerifyServerHostname *bool   `hcl:"verify_server_hostname" doc:"require server certificates to be valid for server.DATACENTER.DOMAIN"`
+	UseAutoCert          *bool   `hcl:"use_auto_cert" doc:"use the auto_encrypt certificate; default is true unless cert_file is set"`
 }
 
 // TLS configures TLS for internal RPC, HTTPS and health checks.

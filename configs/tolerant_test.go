@@ -26,7 +26,7 @@ func TestTolerated(t *testing.T) {
 	}{
 		{`node_name = ""`, "1:1: node_name is empty; the host name is used: machine", func(s *Settings) bool { return s.Node.Name == "machine" }},
 		{`node_name = "my_node"`, `1:1: node name "my_node" cannot be resolved by DNS`, nil},
-		{`tls_min_version = "tls12"`, `1:1: tls_min_version: "tls12" is the older name of TLSv1_2`, func(s *Settings) bool {
+		{`tls_min_version = "tls12"`, `1:1: tls_min_version: "tls12" is a deprecated name for TLSv1_2`, func(s *Settings) bool {
 			return s.TLS.HTTPS.MinVersion == "TLSv1_2" && s.TLS.InternalRPC.MinVersion == "TLSv1_2"
 		}},
 		{`tls { defaults { verify_server_hostname = true } }`, "", func(s *Settings) bool {
@@ -37,10 +37,10 @@ func TestTolerated(t *testing.T) {
 		{"ports { http = 1 }\nports { http = 2 }", `2:9: "http" is set twice`, func(s *Settings) bool { return s.Ports.HTTP == 2 }},
 		{"node = \"a\"\nnode_name = \"b\"", `2:1: node_name is set twice, and this one counts; the first time, as node, at`, func(s *Settings) bool { return s.Node.Name == "b" }},
 		{"service { name = \"a\" Port = 1\nport = 2 }", `2:1: services.port is set twice`, func(s *Settings) bool { return s.Definitions.Services[0].Port == 2 }},
-		{`server = true bootstrap = true bootstrap_expect = 1`, "1:32: bootstrap_expect = 1 and bootstrap = true mean the same", func(s *Settings) bool { return s.Server.Bootstrap && s.Server.BootstrapExpect == 0 }},
-		{`reconnect_timeout = "1h"`, "1:1: reconnect_timeout = 1h0m0s is too short: the minimum, 8h0m0s, is used", func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 8*time.Hour }},
+		{`server = true bootstrap = true bootstrap_expect = 1`, "1:32: bootstrap_expect = 1 and bootstrap = true are equivalent", func(s *Settings) bool { return s.Server.Bootstrap && s.Server.BootstrapExpect == 0 }},
+		{`reconnect_timeout = "1h"`, "1:1: reconnect_timeout = 1h0m0s is too short: using the minimum of 8h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 8*time.Hour }},
 		{`reconnect_timeout_wan = "1h"`, "1:1: reconnect_timeout_wan = 1h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectWAN == 8*time.Hour }},
-		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: it belongs to the reference's Enterprise edition", nil},
+		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: it configures a Consul Enterprise feature", nil},
 		{`disable_kv_key_validation = true`, "", nil},
 		{`telemetry { disable_compat_1.9 = true }`, "", nil},
 		{`ports { grpc = 8502 }`, "1:9: ports.grpc has no effect", nil},
@@ -53,15 +53,15 @@ func TestTolerated(t *testing.T) {
 		{`raft_boltdb { no_freelist_sync = true }`, "1:1: raft_boltdb has no effect", nil},
 		{`partition = "default" segment = ""`, "", nil},
 		{`service { name = "a" check { script = "" ttl = "1s" } }`, "", nil},
-		{`use_streaming_backend = false`, "1:1: use_streaming_backend has no effect: views are always pushed", nil},
+		{`use_streaming_backend = false`, "1:1: use_streaming_backend has no effect: servers always stream changes to agents", nil},
 		{`recursors = ["dns.example.com", "192.0.2.1"]`, "1:1: recursors: dns.example.com was resolved to 192.0.2.53, which is used until the next reload", func(s *Settings) bool {
 			return len(s.DNS.Recursion.Upstreams) == 2 && s.DNS.Recursion.Upstreams[0].String() == "192.0.2.53:53"
 		}},
-		{`recursors = ["nowhere.example:5353"]`, "1:1: recursors: nowhere.example:5353 is ignored, because its address could not be looked up: no such host", func(s *Settings) bool { return len(s.DNS.Recursion.Upstreams) == 0 }},
+		{`recursors = ["nowhere.example:5353"]`, "1:1: recursors: nowhere.example:5353 is ignored because it could not be resolved: no such host", func(s *Settings) bool { return len(s.DNS.Recursion.Upstreams) == 0 }},
 		{`auto_encrypt { tls = true }`, "1:16: auto_encrypt.tls has no effect", nil},
-		{`ui_dir = "/opt/consul/ui"`, "1:1: ui_config.dir is ignored, since /opt/consul/ui has no index.html", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
+		{`ui_dir = "/opt/consul/ui"`, "1:1: ui_config.dir is ignored because /opt/consul/ui has no index.html", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
 		{`ui = true ui_dir = "/opt/consul/ui"`, "1:11: ui_config.dir is ignored", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
-		{`ui_dir = "ui"`, "ui_dir is the older name of ui_config.dir", func(s *Settings) bool { return s.HTTP.Pages.Dir == "ui" }},
+		{`ui_dir = "ui"`, "ui_dir is a deprecated name for ui_config.dir", func(s *Settings) bool { return s.HTTP.Pages.Dir == "ui" }},
 		{`check { id = "c" ttl = "1s" }`, "", func(s *Settings) bool { return s.Definitions.Checks[0].Name == "c" }},
 	} {
 		s, warnings, err := Load([]string{"-data-dir=x", "-bind=127.0.0.1", "-hcl", tt.src}, host)
@@ -88,7 +88,7 @@ func TestRefusedWithPlace(t *testing.T) {
 		`retry_join = ["provider=aws tag_key"]`:                 `1:1: retry_join: provider=aws: setting 2 is not KEY=VALUE`,
 		`retry_join = ["http://10.0.0.1"]`:                      "1:1: retry_join: ",
 		`retry_join_wan = ["a b"]`:                              "1:1: retry_join_wan: ",
-		`retry_join_ec2 { tag_key = "a" }`:                      "1:1: retry_join_ec2 is no longer supported: name addresses in retry_join",
+		`retry_join_ec2 { tag_key = "a" }`:                      "1:1: retry_join_ec2 is no longer supported: use retry_join with addresses",
 		`auto_encrypt { dns_san = ["server.dc1.consul"] }`:      `1:16: auto_encrypt.dns_san: the DNS name "server.dc1.consul" is reserved`,
 		`connect { ca_config { leaf_cert_ttl = "1s" } }`:        "1:11: connect: error configuring provider: leaf cert TTL",
 		`bind_addr = "GetPrivateInterfaces | attr \"address\""`: `1:1: bind_addr: a template needs braces: {{ GetPrivateInterfaces | attr "address" }}`,

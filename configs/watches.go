@@ -21,30 +21,30 @@ type Watch struct {
 type watchFile struct {
 	Pos         hclconf.Range `hcl:",range"`
 	Type        string        `hcl:"type" doc:"key, keyprefix, services, nodes, service, checks, event, connect_roots or connect_leaf"`
-	Datacenter  string        `hcl:"datacenter" doc:"datacenter to ask; default is the agent's"`
-	Token       string        `hcl:"token" doc:"ACL token to ask with; default is the agent's"`
+	Datacenter  string        `hcl:"datacenter" doc:"datacenter to query; default is the agent's"`
+	Token       string        `hcl:"token" doc:"ACL token for the query; if unset, the agent's default token is used"`
 	Stale       bool          `hcl:"stale" doc:"let any server answer"`
 	Key         string        `hcl:"key" doc:"key, for type key"`
-	Prefix      string        `hcl:"prefix" doc:"prefix of keys, for type keyprefix"`
+	Prefix      string        `hcl:"prefix" doc:"key prefix, for type keyprefix"`
 	Service     string        `hcl:"service" doc:"service, for types service and checks"`
 	Tag         any           `hcl:"tag" doc:"tag or list of tags that instances must have, for type service"`
-	PassingOnly bool          `hcl:"passingonly" doc:"instances that pass all checks only, for type service"`
-	State       string        `hcl:"state" doc:"state of checks, for type checks"`
-	Name        string        `hcl:"name" doc:"name of events, for type event"`
+	PassingOnly bool          `hcl:"passingonly" doc:"include only instances that pass all checks, for type service"`
+	State       string        `hcl:"state" doc:"check status, for type checks"`
+	Name        string        `hcl:"name" doc:"event name, for type event"`
 	Filter      string        `hcl:"filter" doc:"filter expression, for types services, nodes, service and checks"`
 	HandlerType string        `hcl:"handler_type" doc:"script (the default) or http"`
-	Handler     string        `hcl:"handler" doc:"command that a shell runs; args is better"`
-	Args        []string      `hcl:"args" doc:"program to start, with its arguments"`
-	HTTP        *watchURLFile `hcl:"http_handler_config" doc:"URL to send to, for handler_type http"`
+	Handler     string        `hcl:"handler" doc:"handler command to run in a shell; deprecated in favor of args"`
+	Args        []string      `hcl:"args" doc:"handler command and its arguments"`
+	HTTP        *watchURLFile `hcl:"http_handler_config" doc:"request settings for handler_type http"`
 }
 
 // watchURLFile is the decoded form of a watch's http_handler_config block.
 type watchURLFile struct {
-	Path          string              `hcl:"path" doc:"the URL"`
-	Method        string              `hcl:"method" doc:"method; default is POST"`
+	Path          string              `hcl:"path" doc:"URL to send the result to"`
+	Method        string              `hcl:"method" doc:"HTTP method; default is POST"`
 	Header        map[string][]string `hcl:"header" doc:"headers to send"`
-	Timeout       *time.Duration      `hcl:"timeout" doc:"how long an answer may take; default is 10s"`
-	TLSSkipVerify bool                `hcl:"tls_skip_verify" doc:"take any certificate"`
+	Timeout       *time.Duration      `hcl:"timeout" doc:"request timeout; default is 10s"`
+	TLSSkipVerify bool                `hcl:"tls_skip_verify" doc:"do not verify the server's certificate"`
 }
 
 // watches validates and returns the configured watches.
@@ -88,7 +88,7 @@ func watchOf(f *watchFile) (Watch, error) {
 		}
 		w.URL = &watch.URL{Path: f.HTTP.Path, Method: f.HTTP.Method, Header: f.HTTP.Header, Timeout: timeout, TLSSkipVerify: f.HTTP.TLSSkipVerify}
 	case f.HandlerType != "" && f.HandlerType != "script":
-		return w, fmt.Errorf("the watch has the unknown handler_type %q: use script or http", f.HandlerType)
+		return w, fmt.Errorf("the watch has an unknown handler_type %q: use script or http", f.HandlerType)
 	case f.HTTP != nil:
 		return w, errors.New("the watch has http_handler_config, which needs handler_type = \"http\"")
 	case f.Handler != "" && len(f.Args) > 0:

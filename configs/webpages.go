@@ -8,23 +8,23 @@ import (
 
 type uiFile struct {
 	Enabled                 *bool             `hcl:"enabled" doc:"serve the web interface"`
-	Dir                     *string           `hcl:"dir" doc:"directory with another web interface"`
-	ContentPath             *string           `hcl:"content_path" doc:"path that it is served under"`
-	MetricsProvider         *string           `hcl:"metrics_provider" doc:"source of the charts that another web interface draws; with another one than prometheus, metrics_proxy.path_allowlist has no default"`
-	MetricsProviderFiles    []string          `hcl:"metrics_provider_files" later:"never" doc:"no effect: the pages draw no charts and run no scripts of others"`
-	MetricsProviderOptsJSON *string           `hcl:"metrics_provider_options_json" later:"never" doc:"no effect, as metrics_provider_files"`
-	MetricsProxy            uiMetricsFile     `hcl:"metrics_proxy" doc:"requests for metrics that are forwarded to a metrics database"`
-	DashboardURLTemplates   map[string]string `hcl:"dashboard_url_templates" doc:"links to dashboards: service is the one on the page of a service; {{Service.Name}} and {{Datacenter}} are put in"`
-	HCPEnabled              *bool             `hcl:"hcp_enabled" later:"never" doc:"the reference vendor's hosted service"`
+	Dir                     *string           `hcl:"dir" doc:"directory containing a custom web interface"`
+	ContentPath             *string           `hcl:"content_path" doc:"URL path of the web interface"`
+	MetricsProvider         *string           `hcl:"metrics_provider" doc:"metrics provider for a custom web interface; with a provider other than prometheus, metrics_proxy.path_allowlist has no default"`
+	MetricsProviderFiles    []string          `hcl:"metrics_provider_files" later:"never" doc:"no effect: the built-in web interface draws no charts and runs no third-party scripts"`
+	MetricsProviderOptsJSON *string           `hcl:"metrics_provider_options_json" later:"never" doc:"no effect: the built-in web interface draws no charts and runs no third-party scripts"`
+	MetricsProxy            uiMetricsFile     `hcl:"metrics_proxy" doc:"proxy that forwards queries to a metrics backend"`
+	DashboardURLTemplates   map[string]string `hcl:"dashboard_url_templates" doc:"dashboard URL templates; the one named service is linked from each service's page, with {{Service.Name}} and {{Datacenter}} substituted"`
+	HCPEnabled              *bool             `hcl:"hcp_enabled" later:"never" doc:"HashiCorp Cloud Platform (HCP) features"`
 }
 
 type uiMetricsFile struct {
-	BaseURL       *string  `hcl:"base_url" doc:"base URL that they are forwarded to; without it none is forwarded"`
-	PathAllowlist []string `hcl:"path_allowlist" doc:"complete paths below base_url that clients may request; default is what charts from Prometheus need: /api/v1/query_range and /api/v1/query"`
+	BaseURL       *string  `hcl:"base_url" doc:"base URL of the metrics backend; the proxy is disabled unless this is set"`
+	PathAllowlist []string `hcl:"path_allowlist" doc:"exact paths under base_url that clients may request; default is the Prometheus paths /api/v1/query_range and /api/v1/query"`
 	AddHeaders    []struct {
 		Name  *string `hcl:"name" doc:"name of the header"`
 		Value *string `hcl:"value" doc:"value of the header; clients never see it"`
-	} `hcl:"add_headers" doc:"headers added to each of them"`
+	} `hcl:"add_headers" doc:"headers added to each forwarded request"`
 }
 
 // dashboard returns the URL template for service dashboards. It also validates the other,
@@ -37,7 +37,7 @@ func (r *resolver) dashboard() string {
 			r.errorf(key, "%s.%s: %s", key, name, err)
 		}
 		if name != "service" {
-			r.warnf(key, "%s.%s has no effect: the only template in use is service", key, name)
+			r.warnf(key, "%s.%s has no effect: only the template named service is used", key, name)
 		}
 	}
 	return all["service"]

@@ -16,29 +16,29 @@ import (
 // Service is a local service definition from a configuration file or a registration request.
 type Service struct {
 	Pos               hclconf.Range                     `hcl:",range"` // source position; cleared during validation
-	Kind              string                            `hcl:"kind" doc:"kind of proxy; empty for a service"`
-	ID                string                            `hcl:"id" doc:"ID on this machine; default is the name"`
-	Name              string                            `hcl:"name,service" doc:"name that clients ask for"`
+	Kind              string                            `hcl:"kind" doc:"kind of proxy; empty for an ordinary service"`
+	ID                string                            `hcl:"id" doc:"ID, unique on this agent; default is the name"`
+	Name              string                            `hcl:"name,service" doc:"service name that clients look up"`
 	Tags              []string                          `hcl:"tags" doc:"tags"`
 	Address           string                            `hcl:"address" doc:"address; default is the node's"`
 	TaggedAddresses   map[string]catalog.ServiceAddress `hcl:"tagged_addresses" doc:"addresses by tag, such as lan and wan"`
-	Meta              map[string]string                 `hcl:"meta" doc:"key and value pairs, 64 at most"`
+	Meta              map[string]string                 `hcl:"meta" doc:"service metadata, up to 64 key/value pairs"`
 	Port              int                               `hcl:"port" doc:"port"`
-	Ports             catalog.ServicePorts              `hcl:"ports" doc:"named ports, of which one is the default; instead of port"`
+	Ports             catalog.ServicePorts              `hcl:"ports" doc:"named ports, one of them the default; an alternative to port"`
 	SocketPath        string                            `hcl:"socket_path" doc:"Unix socket, instead of address and port"`
 	Weights           *Weights                          `hcl:"weights" doc:"DNS SRV weights"`
-	EnableTagOverride bool                              `hcl:"enable_tag_override" doc:"keep tags that others change in the catalog"`
+	EnableTagOverride bool                              `hcl:"enable_tag_override" doc:"preserve tag changes made directly in the catalog"`
 	Token             string                            `hcl:"token" doc:"ACL token to register with"`
-	Check             []checks.Definition               `hcl:"check" doc:"checks of the service"`
-	Checks            []checks.Definition               `hcl:"checks" doc:"checks of the service"`
-	Proxy             catalog.Proxy                     `hcl:"proxy" doc:"settings of a proxy"`
-	Connect           Connect                           `hcl:"connect" doc:"the service in the mesh"`
+	Check             []checks.Definition               `hcl:"check" doc:"health checks for the service"`
+	Checks            []checks.Definition               `hcl:"checks" doc:"health checks for the service"`
+	Proxy             catalog.Proxy                     `hcl:"proxy" doc:"proxy settings"`
+	Connect           Connect                           `hcl:"connect" doc:"service mesh settings"`
 	Locality          *catalog.Locality                 `hcl:"locality" doc:"region and zone; shown with the service"`
 
 	_ [0]string `hcl:"namespace" absent:"Namespaces are a Consul Enterprise feature" later:"enterprise" doc:"namespace"`
 	_ [0]string `hcl:"partition" absent:"Partitions are a Consul Enterprise feature" later:"enterprise" doc:"admin partition"`
 	_ [0]string `hcl:"peer_name" later:"enterprise" doc:"peer"`
-	_ struct{}  `hcl:"ai" later:"never" doc:"settings of newer clients for AI agents"`
+	_ struct{}  `hcl:"ai" later:"never" doc:"AI agent settings sent by newer clients"`
 }
 
 // Weights are the DNS SRV weights of a service.

@@ -15,10 +15,10 @@ import (
 
 // Connect configures how a service participates in the mesh.
 type Connect struct {
-	Native         bool     `hcl:"native" doc:"the program does mutual TLS itself, without a proxy"`
-	SidecarService *Service `hcl:"sidecar_service" doc:"proxy to register with the service; takes the keys of a service, except id, kind and connect"`
-	Unit           string   `hcl:"unit" doc:"systemd unit or cgroup path of the programs that connect as this service; only in the agent's files"`
-	User           string   `hcl:"user" doc:"Unix user of the programs that connect as this service; only in the agent's files"`
+	Native         bool     `hcl:"native" doc:"the service handles mutual TLS itself, without a proxy"`
+	SidecarService *Service `hcl:"sidecar_service" doc:"sidecar proxy to register with the service; accepts all service keys except id, kind and connect"`
+	Unit           string   `hcl:"unit" doc:"systemd unit or cgroup path of the processes that connect as this service; configuration files only"`
+	User           string   `hcl:"user" doc:"Unix user of the processes that connect as this service; configuration files only"`
 	_              struct{} `hcl:"peer_meta" later:"mesh" doc:"metadata for peered clusters"`
 }
 

@@ -31,10 +31,10 @@ type Config struct {
 	Transfer transfer.Config // zone transfers to secondaries; requires Deps.Transfer
 
 	zone.Settings `hcl:",inline"`
-	Sort          string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; own datacenter only)"`
+	Sort          string `hcl:"sort" doc:"order of a service's instances: random, or near (lowest round-trip time first; local datacenter only)"`
 
-	EnableTruncate     bool          `hcl:"enable_truncate" doc:"set the TC flag in truncated answers over UDP"`
-	UDPAnswerLimit     int           `hcl:"udp_answer_limit" doc:"maximum number of records in an answer over UDP without EDNS"`
+	EnableTruncate     bool          `hcl:"enable_truncate" doc:"set the TC flag on truncated UDP answers"`
+	UDPAnswerLimit     int           `hcl:"udp_answer_limit" doc:"maximum number of records in a UDP answer without EDNS"`
 	DisableCompression bool          `hcl:"disable_compression" doc:"do not compress names in answers"`
 	MaxStale           time.Duration `hcl:"max_stale" doc:"maximum age of stale answers while servers can be reached"`
 

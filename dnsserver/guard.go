@@ -18,10 +18,10 @@ import (
 // used to flood others. Clients that have proven their address, by a DNS cookie or over TCP,
 // are exempt.
 type Guard struct {
-	MaxUDP  int            `hcl:"max_udp_size" doc:"maximum size in bytes of an answer over UDP to a client without a DNS cookie; 0 means no limit"`
+	MaxUDP  int            `hcl:"max_udp_size" doc:"maximum size in bytes of a UDP answer to a client without a DNS cookie; 0 means no limit"`
 	Rate    int            `hcl:"response_rate_limit" doc:"maximum number of answers per second for one name to one network, over UDP and without a DNS cookie; 0 means no limit"`
-	Unknown int            `hcl:"unknown_name_limit" doc:"maximum number of different names that do not exist for which one network may send queries in a second; further ones are refused; 0 means no limit"`
-	Exempt  []netip.Prefix `hcl:"limit_exempt" doc:"networks without the limits max_udp_size, response_rate_limit and unknown_name_limit; default is loopback"`
+	Unknown int            `hcl:"unknown_name_limit" doc:"maximum number of distinct nonexistent names that one network may query per second; the excess is refused; 0 means no limit"`
+	Exempt  []netip.Prefix `hcl:"limit_exempt" doc:"networks exempt from max_udp_size, response_rate_limit and unknown_name_limit; default is loopback"`
 }
 
 // DefaultGuard returns the default limits.

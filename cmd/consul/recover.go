@@ -18,14 +18,14 @@ func raftRecoverCommand(a *command.App) *command.Command {
 that only the lost servers had are lost. If a majority can be started, start it instead.
 
 Stop all remaining servers, run the command on each of them, and start them. It shows
-the present and the new list of servers, and asks.
+the current and new server lists and asks for confirmation.
 
     $ consul operator raft recover -data-dir=/var/lib/consul
     $ consul operator raft recover -data-dir=/var/lib/consul -keep=server-1 -keep=server-2`)
 	dir := c.Flags.String("data-dir", "", "Data directory of the stopped server. Required.")
 	var keep command.List
 	c.Flags.Var(&keep, "keep", "Name, ID or address (IP:port) of a remaining server, this one included. May be repeated. Default: only this server.")
-	yes := c.Flags.Bool("yes", false, "Do not ask.")
+	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
 	dry := c.Flags.Bool("dry-run", false, "Show the lists and change nothing.")
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {

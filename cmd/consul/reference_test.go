@@ -82,7 +82,7 @@ func commandsPage(t *testing.T) string {
 		fmt.Fprintf(&body, "\n## consul %s\n\n```text\n%s\n```\n", name, help)
 	}
 	return "# Commands\n\n" + madeBy + `
-The help of each command, as ` + "`-h`" + ` prints it. Options are written as ` + "`-name=value`" + ` or ` + "`-name value`" + `, with one or two hyphens.
+The help text for each command, as ` + "`-h`" + ` prints it. Options are written as ` + "`-name=value`" + ` or ` + "`-name value`" + `, with one or two hyphens.
 
 ## HTTP API options
 
@@ -95,10 +95,10 @@ All commands that call an agent have these options:
 func configurationPage() string {
 	var b strings.Builder
 	b.WriteString("# Configuration keys\n\n" + madeBy + `
-Files are HCL (` + "`.hcl`" + `) or JSON (` + "`.json`" + `) with the same keys. The files of a directory are read in the order of their names. ` + "`consul validate`" + ` reports
-mistakes. Unknown keys are refused. A duration is a string such as ` + "`\"10s\"` or `\"5m\"`" + `. ` + "`consul reload`" + ` applies changes to keys with **reload** yes; other changes
-need a restart, and the reload reports them. Keys **without effect** are accepted with a warning, for compatibility.
-A file may have 64 MiB of JSON or 16 MiB of HCL.
+Files are HCL (` + "`.hcl`" + `) or JSON (` + "`.json`" + `) with the same keys. Files in a directory are loaded in lexical order. ` + "`consul validate`" + ` reports
+errors. Unknown keys are rejected. A duration is a string such as ` + "`\"10s\"` or `\"5m\"`" + `. ` + "`consul reload`" + ` applies changes to keys with **reload** yes; other changes
+need a restart, and the reload reports them. Keys marked **no effect** are accepted with a warning, for compatibility.
+A file may contain up to 64 MiB of JSON or 16 MiB of HCL.
 `)
 	keys := configs.Keys()
 	blocks := map[string]bool{}
@@ -123,7 +123,7 @@ A file may have 64 MiB of JSON or 16 MiB of HCL.
 	for _, block := range slices.Sorted(maps.Keys(blocks)) {
 		about := ""
 		if block == "services" {
-			about = "Keys of `check` and `checks` are those of [`checks`](#checks)."
+			about = "`check` and `checks` take the same keys as the top-level [`checks`](#checks)."
 		}
 		section(block, about, func(k configs.Key) bool {
 			inside := strings.HasPrefix(k.Name, block+".") || strings.HasPrefix(k.Name, block+"[].")
@@ -150,7 +150,7 @@ func keyRow(k configs.Key) string {
 	}
 	about := strings.ReplaceAll(k.Doc, "|", `\|`)
 	if why := withoutEffect(k); why != "" && !strings.HasPrefix(about, "no effect") {
-		about += "; **without effect**" + why
+		about += "; **no effect**" + why
 	}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", name, k.Type, value, reload, about)
 }
@@ -161,7 +161,7 @@ func withoutEffect(k configs.Key) string {
 	case k.Built:
 		return ""
 	case k.Part == "mesh":
-		return ": this part of the service mesh does not exist"
+		return ": this service mesh feature is not implemented"
 	case k.Part == "enterprise":
 		return ": Consul Enterprise only"
 	case k.Part == "never":

@@ -8,9 +8,9 @@ import (
 
 func validateCommand(a *command.App) *command.Command {
 	c := a.New("consul validate [options] FILE_OR_DIRECTORY...", "Checks configuration files",
-		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. Mistakes are printed with file, line and column. Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: the configuration is valid; 1: it is not.")
+		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. Errors are printed with file, line and column. Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
-	format := c.Flags.String("config-format", "", "Format of files without the extension .hcl or .json: hcl or json.")
+	format := c.Flags.String("config-format", "", "Parse every file as this format, whatever its extension: hcl or json.")
 	c.Do = func(args []string) int {
 		if len(args) == 0 {
 			c.Fail("Must specify at least one config file or directory")

@@ -30,7 +30,7 @@ func TestValidateFindsWhatStopsTheAgent(t *testing.T) {
 		{`addresses { http = "203.0.113.9" }`, 0, "x.hcl:1:13: addresses.http: no network interface"},
 		{`addresses { dns = "203.0.113.9" }`, 0, "addresses.dns: no network interface"},
 		{`client_addr = "203.0.113.9"`, 0, "client_addr: no network interface"},
-		{`advertise_addr = "{{ GetInterfaceIP \"none\" }}"`, 0, "finds no address on this machine"},
+		{`advertise_addr = "{{ GetInterfaceIP \"none\" }}"`, 0, "matches no address on this machine"},
 		{`server = true bootstrap_expect = 1 retry_join = ["127.0.0.2"]`, 0, "starts a cluster of its own"},
 	} {
 		if err := os.WriteFile("x.hcl", []byte(tt.text+` data_dir = "d" bind_addr = "127.0.0.1"`), 0o600); err != nil {

@@ -9,19 +9,19 @@ import (
 // Config configures dnstap and the query log. The zero value disables both.
 type Config struct {
 	Tap      Tap      `hcl:"dnstap" doc:"stream of all queries and answers; disabled unless socket is set"`
-	QueryLog QueryLog `hcl:"query_log" doc:"log of queries; disabled unless path or sample is set"`
+	QueryLog QueryLog `hcl:"query_log" doc:"query log; disabled unless path or sample is set"`
 }
 
 // Tap configures dnstap (https://dnstap.info).
 type Tap struct {
 	Socket string `hcl:"socket" doc:"path of the Unix socket that a dnstap receiver listens on"`
-	Sample int    `hcl:"sample" doc:"send one of so many queries; 0 means all"`
+	Sample int    `hcl:"sample" doc:"send one in every N queries; 0 sends all"`
 }
 
 // QueryLog configures the query log.
 type QueryLog struct {
 	Path     string `hcl:"path" doc:"file with one JSON object per line; default is the agent's log"`
-	Sample   int    `hcl:"sample" doc:"log one of so many queries; 0 means 100 if path is set, else no log"`
+	Sample   int    `hcl:"sample" doc:"log one in every N queries; 0 means 100 if path is set, and otherwise disables the log"`
 	MaxBytes int64  `hcl:"rotate_bytes" doc:"size in bytes at which a new file is started; 0 means no limit"`
 	MaxFiles int    `hcl:"rotate_max_files" doc:"number of old files to keep; 0 means all"`
 }

@@ -16,8 +16,8 @@ type Config struct {
 	Upstreams []netip.AddrPort // servers to forward to; empty disables recursion
 	Limits    Limits
 
-	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"time limit for the answer of one recursor"`
-	Strategy string         `hcl:"recursor_strategy" doc:"order in which recursors are asked: sequential or random"`
+	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
+	Strategy string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
 	Allow    []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks"`
 }
 

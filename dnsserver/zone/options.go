@@ -12,10 +12,10 @@ import (
 
 // SOA holds the timer values of the zone's SOA record, in seconds.
 type SOA struct {
-	Refresh uint32 `hcl:"refresh" doc:"seconds between checks for changes by secondaries"`
-	Retry   uint32 `hcl:"retry" doc:"seconds before a failed check is repeated"`
-	Expire  uint32 `hcl:"expire" doc:"seconds for which secondaries answer without a successful check"`
-	MinTTL  uint32 `hcl:"min_ttl" doc:"seconds for which resolvers may cache that a name does not exist"`
+	Refresh uint32 `hcl:"refresh" doc:"how often secondaries check for changes, in seconds"`
+	Retry   uint32 `hcl:"retry" doc:"how long secondaries wait to retry a failed refresh, in seconds"`
+	Expire  uint32 `hcl:"expire" doc:"how long secondaries keep serving the zone without a successful refresh, in seconds"`
+	MinTTL  uint32 `hcl:"min_ttl" doc:"how long resolvers may cache negative answers, in seconds"`
 }
 
 // Options configures a Zone. The caller is responsible for validating the values.
@@ -51,9 +51,9 @@ type Settings struct {
 
 	NodeTTL      time.Duration            `hcl:"node_ttl" doc:"TTL of node answers"`
 	PTRTTL       time.Duration            `hcl:"ptr_ttl" doc:"TTL of answers to reverse lookups"`
-	ServiceTTL   map[string]time.Duration `hcl:"service_ttl" doc:"TTL of service answers by name, prefix with *, or *"`
+	ServiceTTL   map[string]time.Duration `hcl:"service_ttl" doc:"TTL of service answers, keyed by service name, prefix* or *"`
 	SOA          SOA                      `hcl:"soa" doc:"the SOA record"`
-	OnlyPassing  bool                     `hcl:"only_passing" doc:"leave out services in the state warning"`
+	OnlyPassing  bool                     `hcl:"only_passing" doc:"also omit instances whose status is warning"`
 	ARecordLimit int                      `hcl:"a_record_limit" doc:"maximum number of address records in an answer; 0 means no limit"`
 	NodeMetaTXT  bool                     `hcl:"enable_additional_node_meta_txt" doc:"add node metadata as TXT records"`
 }

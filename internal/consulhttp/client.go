@@ -26,10 +26,10 @@ import (
 
 // TLS holds the client's HTTPS settings.
 type TLS struct {
-	CAFile     string `hcl:"ca_file" doc:"authority of the agents' certificates; default is those of the system"`
+	CAFile     string `hcl:"ca_file" doc:"CA file for verifying the Consul agents; default is the system's CAs"`
 	CertFile   string `hcl:"cert_file" doc:"client certificate, if the agents require one"`
-	KeyFile    string `hcl:"key_file" doc:"key of the client certificate"`
-	ServerName string `hcl:"tls_server_name" doc:"name in the agents' certificates; default is the host of the address"`
+	KeyFile    string `hcl:"key_file" doc:"private key for the client certificate"`
+	ServerName string `hcl:"tls_server_name" doc:"name expected in the agents' certificates; default is the host in the address"`
 }
 
 // Dial opens a TCP connection.

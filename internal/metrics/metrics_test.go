@@ -75,7 +75,7 @@ func TestPrometheusText(t *testing.T) {
 		r.Sink().SetGauge([]string{"raft", "peers"}, 3)
 		r.Sink().IncrCounter([]string{"raft", "apply"}, 4)
 		r.Sink().SetGauge([]string{"raft", "apply"}, 4) // the name exists with another type
-		want := `# HELP consul_dns_ptr_query How long reverse DNS queries took.
+		want := `# HELP consul_dns_ptr_query Duration of reverse DNS queries.
 # TYPE consul_dns_ptr_query summary
 consul_dns_ptr_query{quantile="0.5"} 50
 consul_dns_ptr_query{quantile="0.9"} 90

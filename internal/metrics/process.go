@@ -98,10 +98,10 @@ func (p *process) write(b *bytes.Buffer, f *Filter) {
 }
 
 var processDefinitions = []Definition{
-	{ProcessCPU, "counter", "s", "", "Processor time that the agent has used."},
-	{ProcessMaxFiles, "gauge", "files", "", "Files and connections that the agent may have open."},
-	{ProcessFiles, "gauge", "files", "", "Files and connections that the agent has open."},
-	{ProcessResident, "gauge", "bytes", "", "Memory of the agent that is in the machine's memory."},
-	{ProcessStart, "gauge", "s", "", "When the agent was started, in seconds since 1970."},
-	{ProcessVirtual, "gauge", "bytes", "", "Addresses that the agent has reserved."},
+	{ProcessCPU, "counter", "s", "", "CPU time used by the agent."},
+	{ProcessMaxFiles, "gauge", "files", "", "Limit on the agent's open file descriptors."},
+	{ProcessFiles, "gauge", "files", "", "File descriptors that the agent has open."},
+	{ProcessResident, "gauge", "bytes", "", "Resident set size of the agent."},
+	{ProcessStart, "gauge", "s", "", "When the agent started, as a Unix timestamp."},
+	{ProcessVirtual, "gauge", "bytes", "", "Size of the agent's virtual address space."},
 }

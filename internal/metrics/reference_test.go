@@ -20,9 +20,9 @@ const (
 // that the metrics named in docs/metrics.md exist.
 func TestReference(t *testing.T) {
 	want := "# All metrics\n\nWritten by `make docs`. [metrics.md](../metrics.md) says how to read and collect them.\n\n" +
-		table("Of the agent", "", Definitions()) +
-		table("Of libraries", "Reported by raft, raft-wal, serf and memberlist. The part of a name in angle brackets varies.\n\n", Libraries()) +
-		table("Of the process", "Only in the Prometheus text, without a prefix.\n\n", OfProcess())
+		table("Agent metrics", "", Definitions()) +
+		table("Library metrics", "Reported by raft, raft-wal, serf and memberlist. The part of a name in angle brackets varies.\n\n", Libraries()) +
+		table("Process metrics", "Exported only in the Prometheus format, without a prefix.\n\n", OfProcess())
 	want = strings.TrimSuffix(want, "\n")
 	if *writeReference {
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {

@@ -28,12 +28,12 @@ func agentKinds() []string { return []string{"agent", fileServices, "dns"} }
 
 func agentTokenCommand(a *command.App) *command.Command {
 	c := a.New("consul acl agent-token [options] NODE", "Creates and sets the token that an agent needs",
-		`Creates one token for the agent of NODE, and sets it there as the tokens agent, dns
-and config_file_service_registration. It may write the node and the services of the
-agent's configuration files, and read all names for DNS.
+		`Creates a token for the agent on NODE and installs it as that agent's agent, dns and
+config_file_service_registration tokens. It grants write access to the node and to the
+services in the agent's configuration files, and read access to all names for DNS.
 
-Run it at that agent, with a token that has acl:write and agent:write. Run it again
-after adding a service to the files: the token stays, and its policy is rewritten.
+Run it against that agent, with a token that has acl:write and agent:write. Run it again
+after adding a service to the files: the token is kept and its policy is rewritten.
 
     $ consul acl agent-token web-1`).WithClient(false)
 	c.Do = func(args []string) int {

@@ -35,14 +35,14 @@ func appendFlags(c *command.Command, g *grants, roles bool) *grants {
 
 func (g *grants) flags(c *command.Command, roles bool, prefix, what string) {
 	more := what + ". May be given more than once."
-	c.Flags.Var(&g.policyIDs, prefix+"policy-id", "ID of a policy, or its beginning"+more)
+	c.Flags.Var(&g.policyIDs, prefix+"policy-id", "ID or unique ID prefix of a policy"+more)
 	c.Flags.Var(&g.policyNames, prefix+"policy-name", "Name of a policy"+more)
 	if roles {
-		c.Flags.Var(&g.roleIDs, prefix+"role-id", "ID of a role, or its beginning"+more)
+		c.Flags.Var(&g.roleIDs, prefix+"role-id", "ID or unique ID prefix of a role"+more)
 		c.Flags.Var(&g.roleNames, prefix+"role-name", "Name of a role"+more)
 	}
-	c.Flags.Var(&g.services, prefix+"service-identity", "Name of a service, or NAME:DATACENTER,..."+more)
-	c.Flags.Var(&g.nodes, prefix+"node-identity", "NAME:DATACENTER of a node"+more)
+	c.Flags.Var(&g.services, prefix+"service-identity", "Service identity (NAME or NAME:DC1,DC2,...)"+more)
+	c.Flags.Var(&g.nodes, prefix+"node-identity", "Node identity (NAME:DATACENTER)"+more)
 	c.Flags.Var(&g.templates, prefix+"templated-policy", "Name of a templated policy"+what+".")
 	c.Flags.StringVar(&g.templateFile, prefix+"templated-policy-file", "", "File with templated policies and their variables"+what+", in HCL or JSON.")
 }

@@ -22,7 +22,7 @@ token's secret to a file.
 	method := c.Flags.String("method", "", "Name of the auth method.")
 	bearer := c.Flags.String("bearer-token-file", "", "File with the bearer token, such as a JWT.")
 	sink := c.Flags.String("token-sink-file", "", "File that the secret of the ACL token is written to.")
-	kind := c.Flags.String("type", "", "Type of the auth method. Not needed.")
+	kind := c.Flags.String("type", "", "Type of the auth method. Optional.")
 	var meta command.List
 	c.Flags.Var(&meta, "meta", "KEY=VALUE that is added to the description of the token. May be given more than once.")
 	return c.DoWithClient(func(client *api.Client) int {

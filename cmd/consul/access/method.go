@@ -51,15 +51,15 @@ type methodFlags struct {
 func newMethodFlags(c *command.Command) *methodFlags {
 	return &methodFlags{
 		name:        c.Flags.String("name", "", "Name of the auth method."),
-		display:     c.Flags.String("display-name", "", "Name that user interfaces show."),
+		display:     c.Flags.String("display-name", "", "Name to show in user interfaces."),
 		description: c.Flags.String("description", "", "Description."),
 		locality:    c.Flags.String("token-locality", "", "Where its tokens are valid: local (this datacenter, the default) or global."),
 		config:      c.Flags.String("config", "", "Configuration as JSON, @FILE, or - for standard input."),
-		ttl:         c.Flags.Duration("max-token-ttl", 0, "Lifetime of its tokens, such as 8h."),
+		ttl:         c.Flags.Duration("max-token-ttl", 0, "Lifetime of the tokens it issues, such as 8h."),
 		kubernetes: map[string]*string{
-			"Host":              c.Flags.String("kubernetes-host", "", "Type kubernetes: address of the Kubernetes API server."),
-			"CACert":            c.Flags.String("kubernetes-ca-cert", "", "Type kubernetes: certificate authority of the API server in PEM form, or @FILE."),
-			"ServiceAccountJWT": c.Flags.String("kubernetes-service-account-jwt", "", "Type kubernetes: service account token for requests to the API server, or @FILE."),
+			"Host":              c.Flags.String("kubernetes-host", "", "For type kubernetes: address of the Kubernetes API server."),
+			"CACert":            c.Flags.String("kubernetes-ca-cert", "", "For type kubernetes: certificate authority of the API server in PEM form, or @FILE."),
+			"ServiceAccountJWT": c.Flags.String("kubernetes-service-account-jwt", "", "For type kubernetes: service account token for requests to the API server, or @FILE."),
 		},
 	}
 }
@@ -117,7 +117,7 @@ func (f *methodFlags) applyKubernetes(c *command.Command, m *api.ACLAuthMethod) 
 
 func methodCreate(a *command.App) *command.Command {
 	c := a.New("consul acl auth-method create -name NAME -type TYPE [options]", "Creates an auth method",
-		`Creates an auth method, with which people and programs can log in.
+		`Creates an auth method, which users and programs can log in with.
 
     $ consul acl auth-method create -name ci -type jwt -max-token-ttl 1h -config @jwt.json
     $ consul acl auth-method create -name pods -type kubernetes \
@@ -179,9 +179,9 @@ func methodRead(a *command.App) *command.Command {
 
 func methodUpdate(a *command.App) *command.Command {
 	c := a.New("consul acl auth-method update -name NAME [options]", "Changes an auth method",
-		"Changes the fields of an auth method whose flags are given. With -no-merge all\nother fields are reset.").WithClient(true)
+		"Updates only the auth method fields given as flags. With -no-merge all\nother fields are reset.").WithClient(true)
 	flags := newMethodFlags(c)
-	replace := c.Flags.Bool("no-merge", false, "Reset the fields whose flags are not given.")
+	replace := c.Flags.Bool("no-merge", false, "Reset any field that is not given as a flag.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) int {
@@ -271,7 +271,7 @@ func newRuleFlags(c *command.Command) *ruleFlags {
 	f := &ruleFlags{
 		description: c.Flags.String("description", "", "Description."),
 		kind:        c.Flags.String("bind-type", "", "What the rule grants: service (the default), node, role, policy or templated-policy."),
-		name:        c.Flags.String("bind-name", "", "Name of the service, node, role or policy. ${value.NAME} is replaced by a value of the JWT, ${serviceaccount.name} by the name of the Kubernetes service account."),
+		name:        c.Flags.String("bind-name", "", "Name of the service, node, role or policy. ${value.NAME} is replaced by a mapped JWT claim, ${serviceaccount.name} by the name of the Kubernetes service account."),
 		selector:    c.Flags.String("selector", "", "Expression that a login must match, such as 'value.role == web and list.groups contains admin'."),
 		meta:        c.Flags.Bool("meta", false, "Also print the indexes."),
 		form:        formatFlag(c),
@@ -315,7 +315,7 @@ func (f *ruleFlags) print(c *command.Command, r *api.ACLBindingRule) int {
 
 func ruleCreate(a *command.App) *command.Command {
 	c := a.New("consul acl binding-rule create -method NAME -bind-name NAME [options]", "Creates a binding rule",
-		`Creates a binding rule, which grants rights to logins of an auth method.
+		`Creates a binding rule, which grants permissions to logins through an auth method.
 
     $ consul acl binding-rule create -method ci -bind-type service \
         -bind-name '${value.app}' -selector 'value.stage == prod'`).WithClient(true)
@@ -358,8 +358,8 @@ func findRule(client *api.Client, c *command.Command, id string) (*api.ACLBindin
 
 // ruleCommand returns a command that passes the binding rule selected by -id to the do callback.
 func ruleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLBindingRule) int) *command.Command {
-	c := a.New("consul acl binding-rule "+verb+" -id ID [options]", what, what+".\nThe beginning of the ID is enough.").WithClient(true)
-	id := c.Flags.String("id", "", "ID of the binding rule, or its beginning.")
+	c := a.New("consul acl binding-rule "+verb+" -id ID [options]", what, what+".\nA unique prefix of the ID is enough.").WithClient(true)
+	id := c.Flags.String("id", "", "ID of the binding rule, or a unique prefix of it.")
 	if flags != nil {
 		flags(c)
 	}
@@ -388,7 +388,7 @@ func ruleUpdate(a *command.App) *command.Command {
 	var replace *bool
 	return ruleCommand(a, "update", "Changes a binding rule", func(c *command.Command) {
 		f = newRuleFlags(c)
-		replace = c.Flags.Bool("no-merge", false, "Reset the fields whose flags are not given.")
+		replace = c.Flags.Bool("no-merge", false, "Reset any field that is not given as a flag.")
 	}, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) int {
 		if *replace {
 			r = &api.ACLBindingRule{ID: r.ID, AuthMethod: r.AuthMethod, BindType: api.BindingRuleBindTypeService}

@@ -67,8 +67,8 @@ func policyID(client *api.Client, c *command.Command, id, name string) (string, 
 // policyCommand returns a command that resolves -id or -name to a policy ID and passes it to the
 // do callback.
 func policyCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
-	c := a.New("consul acl policy "+verb+" [options]", what, what+".\nSelect it by -id, of which the beginning is enough, or by -name.").WithClient(true)
-	id := c.Flags.String("id", "", "ID of the policy, or its beginning.")
+	c := a.New("consul acl policy "+verb+" [options]", what, what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
+	id := c.Flags.String("id", "", "ID of the policy, or a unique prefix of it.")
 	name := c.Flags.String("name", "", "Name of the policy.")
 	c.Exclusive("id", "name")
 	if flags != nil {
@@ -123,8 +123,8 @@ func policyList(a *command.App) *command.Command {
 
 func policyUpdate(a *command.App) *command.Command {
 	c := a.New("consul acl policy update [options]", "Changes a policy",
-		`Changes the fields of a policy whose flags are given. With -id, -name is the new name.`).WithClient(true)
-	id := c.Flags.String("id", "", "ID of the policy, or its beginning.")
+		`Updates only the policy fields given as flags. With -id, -name renames the policy.`).WithClient(true)
+	id := c.Flags.String("id", "", "ID of the policy, or a unique prefix of it.")
 	name := c.Flags.String("name", "", "Name of the policy; with -id, its new name.")
 	description := c.Flags.String("description", "", "Description.")
 	rules, f := c.Flags.String("rules", "", "Rules as text, @FILE, or - for standard input."), formatFlag(c)

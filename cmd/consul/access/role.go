@@ -76,8 +76,8 @@ func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACL
 // roleCommand returns a command that passes the role selected by -id or -name to the do callback.
 // If both flags are given, -name is the role's new name.
 func roleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLRole) int) *command.Command {
-	c := a.New("consul acl role "+verb+" [options]", what, what+".\nSelect it by -id, of which the beginning is enough, or by -name.").WithClient(true)
-	id := c.Flags.String("id", "", "ID of the role, or its beginning.")
+	c := a.New("consul acl role "+verb+" [options]", what, what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
+	id := c.Flags.String("id", "", "ID of the role, or a unique prefix of it.")
 	name := c.Flags.String("name", "", "Name of the role.")
 	if verb != "update" { // "update" takes both flags to rename a role
 		c.Exclusive("id", "name")

@@ -43,7 +43,7 @@ func printTokenHeader(c *command.Command, t *api.ACLToken, meta bool) {
 
 func bootstrapCommand(a *command.App) *command.Command {
 	c := a.New("consul acl bootstrap [options]", "Creates the first token",
-		`Creates a token with all rights. This can be done once.`).WithClient(true)
+		`Creates the first management token, which has all permissions. This works only once.`).WithClient(true)
 	f := formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) int {
 		t, _, err := client.ACL().Bootstrap()
@@ -56,7 +56,7 @@ func bootstrapCommand(a *command.App) *command.Command {
 
 func tokenCreate(a *command.App) *command.Command {
 	c := a.New("consul acl token create [options]", "Creates a token",
-		`Creates a token with the rights of policies, roles and identities.
+		`Creates a token with the permissions of the given policies, roles and identities.
 
     $ consul acl token create -description "web" -service-identity web`).WithClient(true)
 	t := &api.ACLToken{}
@@ -88,13 +88,13 @@ func tokenCreate(a *command.App) *command.Command {
 // tokenCommand returns a command that resolves -accessor-id to a full accessor ID and passes it to
 // the do callback. With -self, it passes "".
 func tokenCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
-	about := what + ".\nThe beginning of the accessor ID is enough; \"anonymous\" selects the token of\nrequests without one."
+	about := what + ".\nA unique prefix of the accessor ID is enough; \"anonymous\" selects the token used\nfor requests that supply none."
 	if verb == "update" {
-		about += "\n\nPolicies, roles and identities replace those of the same kind that the token has;\nthe -append-... flags add to them."
+		about += "\n\nThe given policies, roles and identities replace the token's existing ones of that kind;\nthe -append-... flags add to them."
 	}
 	c := a.New("consul acl token "+verb+" [options]", what, about).WithClient(true)
-	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or its beginning.")
-	c.Flags.StringVar(id, "id", "", "Older name of -accessor-id.")
+	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or a unique prefix of it.")
+	c.Flags.StringVar(id, "id", "", "Deprecated alias for -accessor-id.")
 	self := new(bool)
 	if verb == "read" {
 		c.Flags.BoolVar(self, "self", false, "Show the token that the command itself uses.")
@@ -170,7 +170,7 @@ func tokenClone(a *command.App) *command.Command {
 	var meta *bool
 	var description *string
 	return tokenCommand(a, "clone", "Creates a copy of a token with a new secret", func(c *command.Command) {
-		description = c.Flags.String("description", "", "Description. Default: that of the original token.")
+		description = c.Flags.String("description", "", "Description. Default: the original token's description.")
 		meta, f = metaFlag(c), formatFlag(c)
 	}, func(c *command.Command, client *api.Client, id string) int {
 		t, _, err := client.ACL().TokenClone(id, *description, c.Write())

@@ -17,7 +17,7 @@ type mergeFlags struct{ policies, roles, services, nodes *bool }
 
 func newMergeFlags(c *command.Command) mergeFlags {
 	flag := func(name, instead string) *bool {
-		return c.Flags.Bool("merge-"+name, false, "Older form of "+instead+".")
+		return c.Flags.Bool("merge-"+name, false, "Deprecated: use "+instead+".")
 	}
 	return mergeFlags{
 		policies: flag("policies", "-append-policy-id and -append-policy-name"), roles: flag("roles", "-append-role-id and -append-role-name"),

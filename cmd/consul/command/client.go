@@ -25,14 +25,14 @@ func (c *Command) WithClient(read bool) *Command {
 		c.Flags.StringVar(p, name, "", usage)
 		f.names[name] = true
 	}
-	text(&f.addr, "http-addr", "Address of the agent: host:port, a URL, or unix:///path of its socket. Also CONSUL_HTTP_ADDR. Default: http://127.0.0.1:8500.")
-	text(&f.token, "token", "ACL token to send. Also CONSUL_HTTP_TOKEN. Without one the agent uses its own default token.")
-	text(&f.tokenFile, "token-file", "File that holds the ACL token. Also CONSUL_HTTP_TOKEN_FILE.")
-	text(&f.caFile, "ca-file", "File with the certificate authority that must have signed the agent's certificate. Also CONSUL_CACERT.")
-	text(&f.caPath, "ca-path", "Directory with certificate authorities. Also CONSUL_CAPATH.")
-	text(&f.certFile, "client-cert", "File with the client certificate, if the agent requires one. Also CONSUL_CLIENT_CERT.")
-	text(&f.keyFile, "client-key", "File with the key of the client certificate. Also CONSUL_CLIENT_KEY.")
-	text(&f.tlsServerName, "tls-server-name", "Name that the agent's certificate must have. Also CONSUL_TLS_SERVER_NAME.")
+	text(&f.addr, "http-addr", "Address of the agent: host:port, a URL, or unix:///path for a Unix socket. Can also be set with CONSUL_HTTP_ADDR. Default: http://127.0.0.1:8500.")
+	text(&f.token, "token", "ACL token to send. Can also be set with CONSUL_HTTP_TOKEN. Without one the agent uses its own default token.")
+	text(&f.tokenFile, "token-file", "File that holds the ACL token. Can also be set with CONSUL_HTTP_TOKEN_FILE.")
+	text(&f.caFile, "ca-file", "CA file for verifying the agent's certificate. Can also be set with CONSUL_CACERT.")
+	text(&f.caPath, "ca-path", "Directory of CA files for verifying the agent's certificate. Can also be set with CONSUL_CAPATH.")
+	text(&f.certFile, "client-cert", "Client certificate file, if the agent requires one. Can also be set with CONSUL_CLIENT_CERT.")
+	text(&f.keyFile, "client-key", "Private key file for the client certificate. Can also be set with CONSUL_CLIENT_KEY.")
+	text(&f.tlsServerName, "tls-server-name", "Name expected in the agent's certificate. Can also be set with CONSUL_TLS_SERVER_NAME.")
 	text(&f.namespace, "namespace", "Must be default, the only namespace.")
 	text(&f.partition, "partition", "Must be default, the only partition.")
 	if read {

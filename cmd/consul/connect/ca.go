@@ -14,7 +14,7 @@ import (
 func Commands() command.Set {
 	return command.Set{
 		"connect": func(a *command.App) *command.Command {
-			return a.Parent("consul connect <subcommand> [options] [args]", "Operates the service mesh", "The mesh gives services certificates, with which they prove their names to each other.")
+			return a.Parent("consul connect <subcommand> [options] [args]", "Operates the service mesh", "The mesh issues certificates that services use to prove their identity to each other.")
 		},
 		"connect ca": func(a *command.App) *command.Command {
 			return a.Parent("consul connect ca <subcommand> [options] [args]", "Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/ca.md.")
@@ -27,7 +27,7 @@ func Commands() command.Set {
 func getConfigCommand(a *command.App) *command.Command {
 	c := a.New("consul connect ca get-config [options]", "Prints the configuration of the certificate authority",
 		`Prints the configuration as JSON. Keys and tokens are shown as "hidden", which
-set-config takes for the stored value.`).WithClient(true)
+tells set-config to keep the stored value.`).WithClient(true)
 	c.Do = func([]string) int { // arguments are ignored, as in Consul
 		client, ok := c.Open()
 		if !ok {
@@ -45,12 +45,12 @@ set-config takes for the stored value.`).WithClient(true)
 
 func setConfigCommand(a *command.App) *command.Command {
 	c := a.New("consul connect ca set-config [options]", "Replaces the configuration of the certificate authority",
-		`Replaces the whole configuration: what the file leaves out gets its default.
-Another provider, key, root certificate or RootGeneration rotates the root.
+		`Replaces the whole configuration: omitted settings revert to their defaults.
+Changing the provider, key, root certificate or RootGeneration rotates the root.
 
     $ consul connect ca set-config -config-file=ca.json`).WithClient(true)
 	file := c.Flags.String("config-file", "", "JSON file with Provider and Config, as get-config prints it.")
-	force := c.Flags.Bool("force-without-cross-signing", false, "Rotate without a signature of the present root. Connections fail until both sides have the new one.")
+	force := c.Flags.Bool("force-without-cross-signing", false, "Rotate without having the current root cross-sign the new one. Connections fail until both sides have the new one.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *file == "" {
 			c.Fail("The -config-file flag is required")

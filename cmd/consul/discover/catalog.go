@@ -42,7 +42,7 @@ func catalogDatacentersCommand(a *command.App) *command.Command {
 
 func catalogNodesCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog nodes [options]", "Lists the nodes of a datacenter",
-		"Lists the nodes of a datacenter: all, or those with a service or with metadata.").WithClient(true)
+		"Lists the nodes of a datacenter, optionally filtered by service or node metadata.").WithClient(true)
 	detailed := c.Flags.Bool("detailed", false, "Also show complete IDs, tagged addresses and metadata.")
 	near := c.Flags.String("near", "", "Sort by round-trip time from this node; _agent is the agent that answers.")
 	service := c.Flags.String("service", "", "Only nodes with this service.")
@@ -115,12 +115,12 @@ func pairs(m map[string]string) string {
 
 func catalogServicesCommand(a *command.App) *command.Command {
 	c := a.New("consul catalog services [options]", "Lists the services of a datacenter",
-		"Lists the names of the services of a datacenter, of one node, or of nodes with\nmetadata.").WithClient(true)
-	node := c.Flags.String("node", "", "Only services of the node with this name or ID.")
+		"Lists the service names in a datacenter, optionally filtered by node or node metadata.").WithClient(true)
+	node := c.Flags.String("node", "", "Only services on the node with this name or ID.")
 	tags := c.Flags.Bool("tags", false, "Show the tags of each service.")
 	filter := c.Flags.String("filter", "", "Filter expression, such as ServiceName == \"web\".")
 	var meta command.Map
-	c.Flags.Var(&meta, "node-meta", "Only services of nodes with this metadata, key=value. May be repeated.")
+	c.Flags.Var(&meta, "node-meta", "Only services on nodes with this metadata, key=value. May be repeated.")
 	return c.DoWithClient(func(client *api.Client) int {
 		q := c.Query()
 		q.NodeMeta, q.Filter = meta, *filter

@@ -33,8 +33,8 @@ type explanation struct {
 func explainCommand(a *command.App) *command.Command {
 	c := a.New("consul explain [options] name [type] | source destination", "Explains a DNS answer or a connection, or lists the most queried names",
 		`Shows how the agent answers a DNS query: which instances of the service it returns,
-and which it omits because of a check, tag, ACL or limit; the data in its memory that
-it used, with age and source; and the answer as dig prints it. The type is A by default.
+and which it omits because of a check, tag, ACL or limit; the in-memory data it
+used, with its age and source; and the answer as dig prints it. The type is A by default.
 
     $ consul explain web.service.consul
     $ consul explain web.service.dc2.consul SRV

@@ -18,14 +18,14 @@ const (
 
 func maintCommand(a *command.App) *command.Command {
 	c := a.New("consul maint [options]", "Controls node or service maintenance mode",
-		`Starts or ends maintenance of this agent's node or of one of its services. During
-maintenance DNS does not return it and HTTP reports it as critical, also after a
-restart. Without -enable and -disable, lists what is in maintenance.
+		`Enables or disables maintenance mode for this agent's node or one of its services.
+Anything in maintenance is omitted from DNS and reported as critical over HTTP, even
+after a restart. With neither -enable nor -disable, lists what is in maintenance.
 
     $ consul maint -enable -reason="disk is being replaced"
     $ consul maint -disable -service=web-1`).WithClient(false)
-	enable := c.Flags.Bool("enable", false, "Start maintenance of the node, or of -service.")
-	disable := c.Flags.Bool("disable", false, "End maintenance of the node, or of -service.")
+	enable := c.Flags.Bool("enable", false, "Enable maintenance mode for the node, or for -service.")
+	disable := c.Flags.Bool("disable", false, "Disable maintenance mode for the node, or for -service.")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
 	c.Do = func(args []string) int {

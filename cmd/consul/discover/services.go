@@ -19,7 +19,7 @@ import (
 
 func servicesCommand(a *command.App) *command.Command {
 	return a.Parent("consul services <subcommand> [options] [args]", "Registers and deregisters services at the agent",
-		`Registers services at the agent and deregisters them. The agent keeps them over
+		`Registers and deregisters services with the agent. The agent keeps them across
 restarts, like services that are registered over HTTP.
 
     $ consul services register web.hcl
@@ -39,12 +39,12 @@ type serviceFlags struct {
 
 func servicesRegisterCommand(a *command.App) *command.Command {
 	c := a.New("consul services register [options] [FILE...]", "Registers services",
-		"Registers the services of definition files (HCL or JSON, as in the agent's\nconfiguration), or one service that the flags describe.").WithClient(false)
+		"Registers the services in definition files (HCL or JSON, as in the agent's\nconfiguration), or one service that the flags describe.").WithClient(false)
 	var f serviceFlags
 	c.Flags.StringVar(&f.kind, "kind", "", "Kind of the service. Default: an ordinary service.")
 	c.Flags.StringVar(&f.id, "id", "", "ID of the service. Default: its name.")
 	c.Flags.StringVar(&f.name, "name", "", "Name of the service.")
-	c.Flags.StringVar(&f.address, "address", "", "Address of the service. Default: that of the node.")
+	c.Flags.StringVar(&f.address, "address", "", "Address of the service. Default: the node's address.")
 	c.Flags.IntVar(&f.port, "port", 0, "Port of the service.")
 	c.Flags.StringVar(&f.socket, "socket", "", "Path of the service's Unix socket, instead of an address and a port.")
 	c.Flags.Var(&f.meta, "meta", "Metadata as key=value. May be repeated.")
@@ -142,7 +142,7 @@ func fileRegistrations(files []string) ([]*api.AgentServiceRegistration, error) 
 
 func servicesDeregisterCommand(a *command.App) *command.Command {
 	c := a.New("consul services deregister [options] [FILE...]", "Deregisters services",
-		"Deregisters the service with an ID, or the services in definition files, from the\nagent.").WithClient(false)
+		"Deregisters the service with the given ID, or the services in definition files, from the\nagent.").WithClient(false)
 	id := c.Flags.String("id", "", "ID of the service.")
 	c.Do = func(args []string) int {
 		type target struct{ id, name string }

@@ -51,7 +51,7 @@ func Commands() command.Set {
 
 func doctorCommand(a *command.App, m machine) *command.Command {
 	c := a.New("consul doctor [options]", "Finds problems of this machine's agent",
-		`Checks the configuration, the machine and, if it runs, the agent: leader, tokens,
+		`Checks the configuration, the machine and, if it is running, the agent: leader, tokens,
 ports, addresses, clock, limits, addresses to join, data directory, certificates,
 DNS forwarding, other datacenters, and round-trip times between servers. Each line
 starts with ok, advice or fault, with the remedy below. Nothing is changed.
@@ -59,7 +59,7 @@ starts with ok, advice or fault, with the remedy below. Nothing is changed.
     $ consul doctor -config-dir=/etc/consul.d
 
 Without -config-dir and -config-file it checks /etc/consul.d with the data in
-/var/lib/consul, as in the package. Run it as the agent's user or as root.
+/var/lib/consul, the package's paths. Run it as the agent's user or as root.
 Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	in := &configs.Input{CheckOnly: true}
 	file := func(path string) error { in.Files = append(in.Files, path); return nil }

@@ -39,8 +39,8 @@ func (s *nodeFilter) check(c *command.Command) bool {
 
 func eventCommand(a *command.App) *command.Command {
 	c := a.New("consul event [options] [payload]", "Fires an event",
-		`Sends an event to all agents of a datacenter, or to those that regular expressions
-select. Watches of type event react to it. Events are sent by gossip: delivery is
+		`Sends an event to all agents of a datacenter, or to those matching the given regular
+expressions. Watches of type event react to it. Events are sent by gossip: delivery is
 not guaranteed, and the payload must be short.
 
     $ consul event -name=deploy 1.4.2

@@ -49,8 +49,8 @@ type execution struct {
 
 func execCommand(a *command.App) *command.Command {
 	c := a.New("consul exec [options] [-|command...]", "Runs a program on many nodes",
-		`Runs a program on all nodes of a datacenter, or on those that regular expressions
-select, and prints its output. With - it runs a script from standard input. Agents
+		`Runs a program on all nodes of a datacenter, or on those matching the given regular
+expressions, and prints its output. With -, runs a script from standard input. Agents
 run programs only if their configuration has disable_remote_exec = false. They learn
 of the job by gossip, so a node may miss it.
 
@@ -58,8 +58,8 @@ of the job by gossip, so a node may miss it.
     $ consul exec -service=web -tag=canary systemctl reload nginx`).WithClient(true)
 	x := &execution{Command: c, filter: nodeFilterFlags(c), seen: map[string]bool{}, acked: map[string]bool{}, exited: map[string]string{}}
 	c.Flags.StringVar(&x.prefix, "prefix", remoteexec.DefaultPrefix, "Prefix of the keys that hold the job and its output.")
-	c.Flags.DurationVar(&x.wait, "wait", defaultExecWait, "End after this time without output from any node; twice this time while programs still run.")
-	c.Flags.DurationVar(&x.replicate, "wait-repl", defaultExecReplicate, "Time for replicating the job to all servers before the agents are notified.")
+	c.Flags.DurationVar(&x.wait, "wait", defaultExecWait, "Exit after this long without output from any node, or twice as long while programs are still running.")
+	c.Flags.DurationVar(&x.replicate, "wait-repl", defaultExecReplicate, "Time to let the job replicate to all servers before the agents are notified.")
 	c.Flags.BoolVar(&x.verbose, "verbose", false, "Print the progress of the job.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell.")
 	c.Do = func(args []string) int {

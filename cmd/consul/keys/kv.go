@@ -68,9 +68,9 @@ exist, the exit code is 1.
 	g := &getter{Command: c}
 	c.Flags.BoolVar(&g.base64, "base64", false, "Print values in base64.")
 	c.Flags.BoolVar(&g.detailed, "detailed", false, "Also print the indexes, flags and session of each key.")
-	keys := c.Flags.Bool("keys", false, "List the names of keys that begin with a prefix, up to the next separator; with -recurse all complete names.")
+	keys := c.Flags.Bool("keys", false, "List the names of keys that begin with a prefix, up to the next separator; with -recurse, list full names.")
 	recurse := c.Flags.Bool("recurse", false, "Print all keys that begin with a prefix, with their values.")
-	separator := c.Flags.String("separator", "/", "With -keys: list keys with a further separator as one name that ends there. Empty: list complete names.")
+	separator := c.Flags.String("separator", "/", "With -keys: truncate names after the first separator that follows the prefix. If empty, list full names.")
 	c.Exclusive("keys", "detailed")
 	c.Exclusive("keys", "base64")
 	c.Exclusive("recurse", "separator")
@@ -178,7 +178,7 @@ func (g *getter) details(p *api.KVPair, value any) {
 
 func kvPutCommand(a *command.App) *command.Command {
 	c := a.New("consul kv put [options] KEY [DATA]", "Writes a key",
-		`Writes a value, which replaces the one that the key had. DATA is the value itself,
+		`Sets the value of a key, replacing any existing value. DATA is the value itself,
 @FILE for the content of a file, or - for standard input. Without it the value is
 empty.
 
@@ -294,7 +294,7 @@ func (p *putter) writer(kv *api.KV, pair *api.KVPair) (write func() (bool, error
 func kvDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul kv delete [options] KEY_OR_PREFIX", "Deletes keys",
 		`Deletes a key, or all keys that begin with a prefix. Deleting a key that does not
-exist is no error.
+exist is not an error.
 
     $ consul kv delete redis/config/connections
     $ consul kv delete -recurse redis/`).WithClient(true)

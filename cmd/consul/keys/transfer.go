@@ -52,8 +52,8 @@ func kvExportCommand(a *command.App) *command.Command {
 func kvImportCommand(a *command.App) *command.Command {
 	c := a.New("consul kv import [options] [DATA]", "Writes keys from JSON",
 		`Writes the keys of an export. DATA is JSON, @FILE for the content of a file, or - for
-standard input. Existing keys with the same names are replaced. The import is no
-transaction: keys that were written before an error stay.
+standard input. Existing keys with the same names are replaced. The import is not
+atomic: keys written before an error are kept.
 
     $ consul kv import @vault.json
     $ consul kv export vault/ | consul kv import -http-addr=other:8500 -`).WithClient(true)

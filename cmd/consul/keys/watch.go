@@ -21,7 +21,7 @@ func watchCommand(a *command.App) *command.Command {
 	c := a.New("consul watch [options] [child...]", "Runs a program when data changes",
 		`Watches keys, nodes, services, checks or events, and runs a program at each change.
 The program gets the new data as JSON on its standard input, and the index in
-CONSUL_INDEX. Without a program the command prints the current data and ends.
+CONSUL_INDEX. Without a program the command prints the current data and exits.
 
     $ consul watch -type=key -key=web/config ./reload.sh
     $ consul watch -type=service -service=web -passingonly

@@ -7,16 +7,16 @@ import (
 )
 
 func agentCommand(a *command.App) *command.Command {
-	c := a.New("consul migrate agent [options]", "Converts this machine's agent of Consul",
-		`Reads the old agent's configuration and data directory, says what will differ, and
+	c := a.New("consul migrate agent [options]", "Converts this machine's Consul agent",
+		`Reads the old agent's configuration and data directory, reports any differences, and
 writes both for a client agent of the new cluster. It has the same node name and ID,
-tokens, services and checks, also those that were registered over the API.
+tokens, services and checks, including those registered through the API.
 
     $ consul migrate agent -config-dir=/etc/consul.d -with=new-cluster.hcl
 
 The old files stay unchanged, and no agent is stopped or started. To undo, stop the
 new agent and start the old one. Settings that the old agent gets as flags, such as
--node or -bind, belong into a file of -with.
+-node or -bind, must go in a file passed to -with.
 Exit code 0: done; 1: an error, nothing was written; 2: done, but some registrations
 could not be converted.`)
 	o := takeover.Options{Host: configs.SystemHost()}
@@ -26,11 +26,11 @@ could not be converted.`)
 	list(&o.Config, "config-dir", "The old agent's directory of configuration files. Default: /etc/consul.d.")
 	list(&o.Config, "config-file", "A configuration file of the old agent.")
 	list(&o.With, "with", "File with settings of the new cluster, such as encrypt and retry_join, which take precedence.")
-	list(&o.Join, "retry-join", "Agent of the new cluster.")
+	list(&o.Join, "retry-join", "Agent to join in the new cluster.")
 	c.Flags.StringVar(&o.DataDir, "data-dir", "", "The old agent's data directory. Default: its data_dir.")
-	c.Flags.StringVar(&o.NewConfigDir, "new-config-dir", "/etc/consul@new.d", "Directory for the new configuration; must be empty or missing.")
-	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new", "The new agent's data directory; must be empty or missing.")
-	c.Flags.BoolVar(&o.DryRun, "dry-run", false, "Say what will differ, and write nothing.")
+	c.Flags.StringVar(&o.NewConfigDir, "new-config-dir", "/etc/consul@new.d", "Directory for the new configuration; must be empty or not exist yet.")
+	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new", "The new agent's data directory; must be empty or not exist yet.")
+	c.Flags.BoolVar(&o.DryRun, "dry-run", false, "Report the differences without writing anything.")
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {
 			return 1

@@ -40,27 +40,27 @@ type migration struct {
 func migrateCommand(a *command.App) *command.Command {
 	c := a.New("consul migrate [options] SOURCE", "Copies the data of a running Consul to this cluster",
 		`Copies ACLs with their secrets, config entries, prepared queries, external catalog
-entries and keys from the agent at SOURCE to the cluster of -http-addr, and compares
-both sides at the end. Entries of the same name are replaced. The source is only read.
+entries and keys from the agent at SOURCE to the cluster at -http-addr, and compares
+both sides at the end. Entries of the same name are replaced. The source is unchanged.
 Repeat the command after an interruption, or to copy what has changed.
 
     $ consul migrate -source-token-file=old.token https://10.0.0.9:8501
 
 With ACLs, each side needs a management token of its own.
 Exit code 0: no difference remains; 1: an error; 2: some entries could not be copied,
-or have changed meanwhile.`).WithClient(false)
+or changed during the copy.`).WithClient(false)
 	m := &migration{Command: c}
 	c.Flags.BoolVar(&m.dryRun, "dry-run", false, "Show the plan, and write nothing.")
 	c.Flags.StringVar(&m.only, "only", "", "Kinds to copy, separated by commas: "+strings.Join(kindNames(), ", ")+". Default: all.")
-	c.Flags.BoolVar(&m.prune, "prune", false, "Delete the entries that the source does not have, also those that were created here. Needs -only.")
-	c.Flags.BoolVar(&m.verbose, "verbose", false, "Name all entries that differ, not only ten of each kind and action.")
-	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Time limit of one request. One request reads all keys.")
+	c.Flags.BoolVar(&m.prune, "prune", false, "Delete the entries that the source does not have, including those created in the destination. Needs -only.")
+	c.Flags.BoolVar(&m.verbose, "verbose", false, "List every entry that differs, instead of ten per kind and action.")
+	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Timeout for each request. All keys are read in a single request.")
 	c.Flags.StringVar(&m.tokenFile, "source-token-file", "", "File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
 	c.Flags.StringVar(&m.datacenter, "source-datacenter", "", "Datacenter to copy. Default: that of the agent at SOURCE.")
-	c.Flags.StringVar(&m.tls.CAFile, "source-ca-file", "", "File with the certificate authority of the source.")
-	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "File with the client certificate, if the source requires one.")
-	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "File with the key of that certificate.")
-	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name that the source's certificate must have.")
+	c.Flags.StringVar(&m.tls.CAFile, "source-ca-file", "", "CA file for verifying the source's certificate.")
+	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "Client certificate file, if the source requires one.")
+	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "Private key file for -source-client-cert.")
+	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name expected in the source's certificate.")
 	c.Requires("prune", "only")
 	c.Do = func(args []string) int {
 		if len(args) != 1 {

@@ -188,8 +188,8 @@ func listCommand(a *command.App) *command.Command {
 
 func deleteCommand(a *command.App) *command.Command {
 	c := a.New("consul config delete [options] [-kind <kind> -name <name> | -filename <file>]", "Deletes a config entry",
-		`Deletes the config entry with a kind and name, or the one that a file defines.
-Deleting an entry that does not exist is no error.
+		`Deletes the config entry with the given kind and name, or the one defined in a file.
+Deleting an entry that does not exist is not an error.
 
     $ consul config delete -kind service-defaults -name web
     $ consul config delete -filename service-defaults-web.hcl`).WithClient(true)

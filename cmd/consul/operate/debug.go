@@ -80,7 +80,7 @@ archive in the working directory: configuration, members, metrics, the log at le
 DEBUG and, if enable_debug is set, profiles. An interrupt ends the recording and
 saves the data so far.
 
-The archive has no tokens or keys, but it has names, addresses and log lines. Check
+The archive omits tokens and keys but contains names, addresses and log lines. Check
 it before you share it.
 
     $ consul debug -duration=1m -interval=15s

@@ -17,8 +17,8 @@ must be removed.
 func federationForgetCommand(a *command.App) *command.Command {
 	c := a.New("consul federation forget [options] DATACENTER", "Removes a datacenter that no longer exists",
 		`Removes all servers of a datacenter from the WAN pool, in every other datacenter,
-and rejects them from then on. Other servers stop contacting them, and names of the
-datacenter no longer exist.
+and rejects them from then on. Other servers stop contacting them, and the
+datacenter's DNS names stop resolving.
 
 Stop or disconnect the datacenter's servers first. To add the datacenter again, join
 one of its servers: consul join -wan ADDRESS.`).WithClient(true)

@@ -10,10 +10,10 @@ import (
 )
 
 func federationStatusCommand(a *command.App) *command.Command {
-	c := a.New("consul federation status [options]", "Shows the followed datacenters of Consul",
+	c := a.New("consul federation status [options]", "Shows the status of followed Consul datacenters",
 		`Shows each datacenter of the servers' federation block as the leader sees it: the
 address in use, the nodes, services and instances that are read from it, the instances
-that are published to it, and what does not work.
+that are published to it, and any problems.
 Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).WithClient(true)
 	return c.DoWithClient(func(client *api.Client) int {
 		var all []struct {

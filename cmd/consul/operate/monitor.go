@@ -13,8 +13,8 @@ import (
 
 func monitorCommand(a *command.App) *command.Command {
 	c := a.New("consul monitor [options]", "Follows the agent's log",
-		`Prints the agent's new log lines until it is interrupted or the agent ends. The
-level may be lower than the agent's own.`).WithClient(false)
+		`Prints the agent's new log lines until it is interrupted or the agent exits. The
+level may be more verbose than the agent's own.`).WithClient(false)
 	level := c.Flags.String("log-level", "INFO", "Lowest level to print: trace, debug, info, warn or error.")
 	json := c.Flags.Bool("log-json", false, "Print lines as JSON objects.")
 	return c.DoWithClient(func(client *api.Client) int {

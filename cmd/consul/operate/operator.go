@@ -116,7 +116,7 @@ members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 
 func raftTransferLeaderCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft transfer-leader [options]", "Makes another server the leader",
-		"Transfers leadership to the server of -id, or to one that is up to date.").WithClient(true)
+		"Transfers leadership to the server given by -id, or else to one that is up to date.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the new leader.")
 	return c.DoWithClient(func(client *api.Client) int {
 		out, err := client.Operator().RaftLeaderTransfer(*id, c.Query())
@@ -142,8 +142,8 @@ func usageInstancesCommand(a *command.App) *command.Command {
 	c := a.New("consul operator usage instances [options]", "Shows the number of service instances",
 		"Shows the number of nodes, services and service instances.").WithClient(true)
 	all := c.Flags.Bool("all-datacenters", false, "Show all datacenters, not only the agent's.")
-	billable := c.Flags.Bool("billable", false, "Only services that are not part of the mesh or of the servers.")
-	connect := c.Flags.Bool("connect", false, "Only parts of the mesh.")
+	billable := c.Flags.Bool("billable", false, "Only ordinary services, excluding mesh components and the consul service.")
+	connect := c.Flags.Bool("connect", false, "Only service mesh instances.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *billable && *connect {
 			c.Fail("Cannot specify both -billable and -connect")

@@ -12,7 +12,7 @@ import (
 
 func joinCommand(a *command.App) *command.Command {
 	c := a.New("consul join [options] address ...", "Makes the agent join a cluster",
-		"Makes a running agent join the cluster of the members at the addresses. One member\nthat answers is enough. To join at every start, set retry_join in the configuration.").WithClient(false)
+		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. To join at every start, set retry_join in the configuration.").WithClient(false)
 	wan := c.Flags.Bool("wan", false, "Join the WAN pool, which connects datacenters. The agent must be a server.")
 	c.Do = func(args []string) int {
 		if len(args) == 0 {
@@ -47,7 +47,7 @@ removed from the raft cluster. A member that is alive joins again by itself.
 
 If the agent is a server, NAME.DATACENTER selects a server of another datacenter.`).WithClient(false)
 	prune := c.Flags.Bool("prune", false, "Also remove the member from the list of members, even if it has already left.")
-	wan := c.Flags.Bool("wan", false, "Only in the WAN pool.")
+	wan := c.Flags.Bool("wan", false, "Apply to the WAN pool only.")
 	c.Do = func(args []string) int {
 		if len(args) != 1 {
 			return c.UsageError("A single node name must be specified to force leave.")
@@ -70,7 +70,7 @@ const maxRelay = 5
 
 func keyringCommand(a *command.App) *command.Command {
 	c := a.New("consul keyring [options]", "Manages the keys of gossip encryption",
-		`Manages the keys that members encrypt gossip with. To replace a key, install the new
+		`Manages the cluster's gossip encryption keys. To replace a key, install the new
 one, use it, and remove the old one:
 
     $ consul keyring -install="$NEW"
@@ -78,9 +78,9 @@ one, use it, and remove the old one:
     $ consul keyring -remove="$OLD"
 
 The command changes all members of all pools, and fails if one of them fails. A key is
-not removed while a member, even a failed one, may lack the new key. Afterwards, write
-the new key into encrypt in the configuration of all agents.`).WithClient(false)
-	list := c.Flags.Bool("list", false, "List the keys that members have.")
+not removed while a member, even a failed one, may lack the new key. Afterwards, set
+encrypt to the new key in every agent's configuration.`).WithClient(false)
+	list := c.Flags.Bool("list", false, "List the installed keys.")
 	listPrimary := c.Flags.Bool("list-primary", false, "List the keys that members encrypt with.")
 	install := c.Flags.String("install", "", "Add this key on all members.")
 	use := c.Flags.String("use", "", "Encrypt with this key on all members. It must be installed.")

@@ -27,17 +27,17 @@ type restorer struct {
 
 func snapshotRestoreCommand(a *command.App) *command.Command {
 	c := a.New("consul snapshot restore [options] FILE", "Restores the servers' state from a file",
-		`Replaces the servers' state by that of a snapshot. All changes since the snapshot was
-saved are lost. The command compares the snapshot with the present state, asks if it
-runs on a terminal, and saves the present state in the working directory first.
+		`Replaces the servers' state with a snapshot. All changes since the snapshot was saved
+are lost. The command first compares the snapshot with the current state, asks for
+confirmation if run on a terminal, and backs up the state to the working directory.
 
-If that backup fails, nothing is restored on a terminal or with -backup. Otherwise the
-command warns and restores.`).WithClient(true)
+If that backup fails, the restore is aborted when run on a terminal or with -backup.
+Otherwise the command prints a warning and continues.`).WithClient(true)
 	r := &restorer{Command: c}
-	c.Flags.BoolVar(&r.yes, "yes", false, "Do not ask.")
-	c.Flags.BoolVar(&r.dryRun, "dry-run", false, "Verify the snapshot, compare it with the present state, and change nothing.")
-	c.Flags.StringVar(&r.backup, "backup", "", "New file for the present state. Default: before-restore-TIME.backup.")
-	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not save the present state.")
+	c.Flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation.")
+	c.Flags.BoolVar(&r.dryRun, "dry-run", false, "Verify the snapshot, compare it with the current state, and change nothing.")
+	c.Flags.StringVar(&r.backup, "backup", "", "File to back up the current state to; must not exist. Default: before-restore-TIME.backup.")
+	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not back up the current state.")
 	c.Exclusive("backup", "no-backup")
 	c.Do = func(args []string) int {
 		file, ok := c.FileArgument(args)

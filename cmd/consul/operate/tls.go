@@ -29,7 +29,7 @@ const (
 
 func tlsCommand(a *command.App) *command.Command {
 	return a.Parent("consul tls <subcommand> <subcommand> [options]", "Creates certificates for agents",
-		"Creates files with a certificate authority and certificates for agents. The commands\ndo not need a running agent.\n\n    consul tls ca create\n    consul tls cert create -server\n    consul tls cert create -client")
+		"Creates a certificate authority and agent certificates as files. The commands\ndo not need a running agent.\n\n    consul tls ca create\n    consul tls cert create -server\n    consul tls cert create -client")
 }
 
 func tlsCACommand(a *command.App) *command.Command {
@@ -46,7 +46,7 @@ func tlsCACreateCommand(a *command.App) *command.Command {
 	c := a.New("consul tls ca create [options]", "Creates a certificate authority",
 		"Creates a certificate authority in DOMAIN-agent-ca.pem and its key in\nDOMAIN-agent-ca-key.pem, in the current directory. Existing files are not replaced.\nCopy DOMAIN-agent-ca.pem to every agent. Keep the key in a safe place, not on agents.")
 	days := c.Flags.Int("days", authorityDays, "Lifetime in days. Default: 1825.")
-	domain := c.Flags.String("domain", "consul", "DNS domain of the cluster, with which the file names begin. Default: consul.")
+	domain := c.Flags.String("domain", "consul", "DNS domain of the cluster, also used as the file name prefix. Default: consul.")
 	name := c.Flags.String("common-name", "", "Common name of the authority. Default: Consul Agent CA with a number.")
 	cluster := c.Flags.String("cluster-id", "", "ID of the cluster, which adds a SPIFFE ID to the authority.")
 	constrain := c.Flags.Bool("name-constraint", false, "Restrict the authority to names under localhost, -domain and -additional-name-constraint. This cannot be changed later, so include the names that clients use for HTTPS.")
@@ -83,7 +83,7 @@ func tlsCACreateCommand(a *command.App) *command.Command {
 
 func tlsCertCreateCommand(a *command.App) *command.Command {
 	c := a.New("consul tls cert create [options]", "Creates a certificate",
-		"Creates a certificate that the authority signs, and its key, in the current\ndirectory: DC-server-DOMAIN-0.pem and DC-server-DOMAIN-0-key.pem, or with client\nor cli instead of server. The number is the first that is not used.\n\nThe certificate of a server is valid for server.DC.DOMAIN. With its key one can run\na server, and read and change everything: copy it to servers only.")
+		"Creates a CA-signed certificate and its private key in the current\ndirectory: DC-server-DOMAIN-0.pem and DC-server-DOMAIN-0-key.pem, or with client\nor cli instead of server. The lowest unused number is chosen.\n\nA server certificate is valid for server.DC.DOMAIN. Anyone with its key can run a\nserver and read or change all data, so copy it to servers only.")
 	server := c.Flags.Bool("server", false, "Create a certificate for a server.")
 	client := c.Flags.Bool("client", false, "Create a certificate for a client agent.")
 	person := c.Flags.Bool("cli", false, "Create a certificate for people and programs that call an agent.")
@@ -91,8 +91,8 @@ func tlsCertCreateCommand(a *command.App) *command.Command {
 	c.Flags.StringVar(&r.Datacenter, "dc", "dc1", "Datacenter. Default: dc1.")
 	c.Flags.StringVar(&r.Domain, "domain", "consul", "DNS domain of the cluster. Default: consul.")
 	c.Flags.StringVar(&r.Node, "node", "", "Node name of the server, which adds the name NODE.server.DC.DOMAIN. Only with -server.")
-	ca := c.Flags.String("ca", "", "File with the authority. Default: DOMAIN-agent-ca.pem.")
-	key := c.Flags.String("key", "", "File with the authority's key. Default: DOMAIN-agent-ca-key.pem.")
+	ca := c.Flags.String("ca", "", "CA certificate file. Default: DOMAIN-agent-ca.pem.")
+	key := c.Flags.String("key", "", "CA private key file. Default: DOMAIN-agent-ca-key.pem.")
 	days := c.Flags.Int("days", certificateDays, "Lifetime in days. Default: 365.")
 	var names, ips command.List
 	c.Flags.Var(&names, "additional-dnsname", "Additional DNS name, besides localhost. May be repeated.")

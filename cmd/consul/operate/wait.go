@@ -29,18 +29,18 @@ const (
 )
 
 func waitHealthyCommand(a *command.App) *command.Command {
-	c := a.New("consul operator wait-healthy [options]", "Waits until the cluster is whole",
-		`Waits until the agent answers, there is a leader, and every server is healthy and
-has its vote, all for two seconds. Meanwhile it prints what is missing.
+	c := a.New("consul operator wait-healthy [options]", "Waits until the cluster is healthy",
+		`Waits until the agent responds, a leader is elected and every server is a healthy
+voter, and until this has held for two seconds. Prints what it is still waiting for.
 Exit code 0: the next agent may be restarted; 1: it may not.
 
     $ systemctl restart consul && consul operator wait-healthy
 
 With ACLs the token needs operator:read and node:read; for -services also agent:read
 and service:read.`).WithClient(false)
-	timeout := c.Flags.Duration("timeout", 2*time.Minute, "How long to wait for the cluster to become whole; 0 waits forever.")
-	servers := c.Flags.Uint("servers", 0, "Least number of voters. Default: bootstrap_expect of the servers.")
-	services := c.Flags.Bool("services", false, "Also wait until the catalog has every service of this agent, without a critical check.")
+	timeout := c.Flags.Duration("timeout", 2*time.Minute, "How long to wait for the cluster to become healthy; 0 waits forever.")
+	servers := c.Flags.Uint("servers", 0, "Minimum number of voters. Default: the servers' bootstrap_expect.")
+	services := c.Flags.Bool("services", false, "Also wait until all of this agent's services are in the catalog with no critical checks.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *timeout < 0 {
 			c.Fail("-timeout is %s: it must not be negative", *timeout)

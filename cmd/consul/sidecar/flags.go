@@ -27,17 +27,17 @@ type options struct {
 }
 
 func (o *options) declare(f *flag.FlagSet) {
-	f.StringVar(&o.sidecarFor, "sidecar-for", "", "ID of the service whose registered proxy this is. Also CONNECT_SIDECAR_FOR.")
-	f.StringVar(&o.proxyID, "proxy-id", "", "ID of the registered proxy. Also CONNECT_PROXY_ID.")
-	f.StringVar(&o.service, "service", "", "Name of the service, for a proxy that flags configure.")
-	f.Func("upstream", "With -service: name:port or name:host:port at which to offer a service; name.query is a prepared query. May be repeated.", o.addUpstream)
+	f.StringVar(&o.sidecarFor, "sidecar-for", "", "Run the sidecar proxy registered for the service with this ID. Can also be set with CONNECT_SIDECAR_FOR.")
+	f.StringVar(&o.proxyID, "proxy-id", "", "ID of the registered proxy. Can also be set with CONNECT_PROXY_ID.")
+	f.StringVar(&o.service, "service", "", "Name of the service, when the proxy is configured with flags.")
+	f.Func("upstream", "With -service: upstream service and its local listener, as name:port or name:host:port; name.query is a prepared query. May be repeated.", o.addUpstream)
 	f.StringVar(&o.listen, "listen", "", "With -service: host:port for connections from the mesh.")
-	f.StringVar(&o.serviceAddr, "service-addr", "", "With -listen: host:port of the program.")
+	f.StringVar(&o.serviceAddr, "service-addr", "", "With -listen: host:port of the local application.")
 	f.BoolVar(&o.register, "register", false, "With -listen: register the proxy with the agent while it runs.")
-	f.StringVar(&o.registerID, "register-id", "", "Suffix for the ID of that registration.")
+	f.StringVar(&o.registerID, "register-id", "", "With -register: suffix for the proxy's service ID.")
 	f.StringVar(&o.logLevel, "log-level", "INFO", "Log level.")
 	f.BoolVar(&o.logJSON, "log-json", false, "Log in JSON.")
-	f.StringVar(&o.pprof, "pprof-addr", "", "host:port at which to offer profiles under /debug/pprof, and metrics for Prometheus under /metrics.")
+	f.StringVar(&o.pprof, "pprof-addr", "", "host:port on which to serve profiles (/debug/pprof) and Prometheus metrics (/metrics).")
 }
 
 func hostPort(text string) (string, int, error) {

@@ -37,7 +37,7 @@ func Commands() command.Set { return command.Set{"connect proxy": proxyCommand} 
 
 func proxyCommand(a *command.App) *command.Command {
 	c := a.New("consul connect proxy [options]", "Runs the proxy of one service",
-		`Runs the built-in proxy as a process of its own, until it is interrupted. The token needs
+		`Runs the built-in proxy as a separate process until it is interrupted. The token needs
 service:write for the service. Every local user can connect to its upstreams, unless it is
 the sidecar of a service with connect.unit or connect.user.
 
