@@ -17,6 +17,7 @@ import (
 	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/mesh/ca"
 	"consul.internal/mesh/intention"
 	"consul.internal/mesh/proxy"
 	"consul.internal/view"
@@ -116,7 +117,9 @@ func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identit
 		}
 		id := &proxy.Identity{Roots: x509.NewCertPool(), TrustDomain: list.TrustDomain}
 		for _, r := range list.Roots {
-			id.Roots.AppendCertsFromPEM([]byte(r.RootCertPEM))
+			if root, err := ca.ParseCert(r.RootCertPEM); err == nil { // its issuers may follow, and are not trusted
+				id.Roots.AddCert(root)
+			}
 		}
 		return id, meta, nil
 	})
