@@ -148,15 +148,21 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result
 		a.limits.timeout = cmp.Or(a.limits.timeout, timeout)
 		return found, err
 	}
-	known := a.route.lastQuery.Load()
-	if known != nil {
+	if known := a.route.lastQuery.Load(); known != nil && len(known.Instances) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
 	res, err := a.p.deps.Source.Query(ctx, to.datacenter, to.name, a.sidecar.token())
-	if err != nil && known != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
-		res, err = *known, nil
+	switch {
+	case err == nil:
+		a.route.lastQuery.Store(new(res))
+	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
+		a.route.lastQuery.Store(nil) // a later outage must not bring the instances back
+	default:
+		if known := a.route.lastQuery.Load(); known != nil {
+			res, err = *known, nil
+		}
 	}
 	if err == nil && len(res.Instances) == 0 {
 		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh: check its service's health and sidecars", to.name)
@@ -166,7 +172,6 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result
 		return nil, err
 	}
 	res.Datacenter = a.p.datacenter(res.Datacenter)
-	a.route.lastQuery.Store(&res)
 	found := make([]Result, len(res.Instances)) // one Result per instance preserves the query's order
 	for i := range found {
 		found[i] = Result{res.Datacenter, res.Service, res.Instances[i : i+1]}
