@@ -47,6 +47,7 @@ type wire struct {
 
 	in      []byte // received bytes that Read has not yet returned
 	drained bool   // crypto/tls has no complete record
+	eof     bool   // the socket has reached its end
 
 	mu     sync.Mutex // needed because crypto/tls writes alerts and key updates from Read
 	out    []byte     // if non-nil, buffers writes until flush
@@ -58,6 +59,9 @@ func (w *wire) Read(p []byte) (int, error) {
 		n, err := w.stream.Read(p)
 		w.heard = w.heard || n > 0
 		return n, err
+	}
+	if w.eof {
+		return 0, io.EOF
 	}
 	if len(w.in) == 0 {
 		return 0, errEmpty
@@ -255,6 +259,9 @@ func (l *link) decrypt(fd uintptr, b *buffer) error {
 			read, err = readNow(fd, b.cipher[:min(len(b.plain), chunk-16<<10)]) // leave room for a previously buffered partial record
 			if w.in = b.cipher[:read]; err == io.EOF && w.ours {
 				return io.ErrUnexpectedEOF // a built-in proxy always sends close_notify
+			}
+			if w.eof = err == io.EOF; w.eof {
+				_, err = l.tls.Read(b.plain) // io.ErrUnexpectedEOF if a record is incomplete
 			}
 		}
 		if err == io.EOF {
