@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,6 +48,10 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 	server := &http.Server{
 		Protocols: &in, ErrorLog: quiet, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: connectTimeout, ReadTimeout: exposedTimeout, WriteTimeout: exposedTimeout,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !p.exposes(s.service.ID, e) {
+				l.abort()
+				return
+			}
 			if r.URL.Path != e.Path || r.Method == http.MethodConnect {
 				http.NotFound(w, r)
 				return
@@ -56,6 +61,15 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 		}),
 	}
 	_ = server.Serve(&single{Conn: l.accepted, closed: make(chan struct{})})
+}
+
+// exposes reports whether the sidecar with the given ID still exposes e. A connection can outlive
+// its listener.
+func (p *Proxy) exposes(id string, e definition.Exposed) bool {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	s := p.sidecars[id]
+	return s != nil && (slices.Contains(s.exposed, e) || slices.Contains(s.Checks, e))
 }
 
 // single adapts one connection to a net.Listener that yields only that connection.
