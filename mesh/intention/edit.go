@@ -3,6 +3,7 @@ package intention
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -84,7 +85,7 @@ func Empty(e *configentry.Entry) bool { return len(sources(e)) == 0 }
 // is the index of the source being replaced, or -1.
 func checkPut(e *configentry.Entry, at int, i *Intention) error {
 	switch {
-	case i.JWT != nil && e.Body.ServiceIntentions.JWT == nil:
+	case i.JWT != nil && !reflect.DeepEqual(i.JWT, e.Body.ServiceIntentions.JWT):
 		return fault.Newf(fault.Invalid, "JWT must not be specified: set it in the service-intentions config entry")
 	case len(i.Meta) == 0:
 		return nil
@@ -104,6 +105,8 @@ func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
 		}
 	}
 	switch {
+	case op == UpdateByID && at < 0:
+		return fault.Newf(fault.NotFound, "Cannot modify non-existent intention: %q; another request has just removed this ID", i.ID)
 	case i.SourceName == "" || i.DestinationName == "":
 		return fault.Newf(fault.Invalid, "SourceName and DestinationName must be set")
 	case len(i.Permissions) > 0 || i.JWT != nil || i.SourcePeer != "" || i.SourceSamenessGroup != "":
