@@ -73,6 +73,9 @@ func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]boo
 	if p.state != nil {
 		for id, e := range p.state.allServices() {
 			busy[e.service.Port] = busy[e.service.Port] || id != sidecar
+			for _, path := range definition.ExposedPaths(&e.service.Proxy) {
+				busy[path.ListenerPort] = true
+			}
 		}
 	}
 	p.mu.Lock()

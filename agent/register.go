@@ -30,8 +30,7 @@ func (l *Local) RegisterService(ctx context.Context, def *definition.Service, op
 	if _, err := l.cfg.planRegistered(given); err != nil {
 		return err
 	}
-	if l.reg.proxy != nil && given.Proxy.LocalServiceSocketPath != "" && !l.cfg.EnableScriptChecks {
-		// Otherwise a caller could reach any socket the agent can open, such as Docker's.
+	if l.reg.proxy != nil && l.cfg.refusesSocket(&given.Proxy) {
 		return fault.Newf(fault.Invalid, "The built-in proxy connects to a Unix socket only for services in the agent's configuration files, unless enable_script_checks is true")
 	}
 	l.reg.ports.planning.RLock()

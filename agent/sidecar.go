@@ -5,6 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/catalog"
 	"consul.internal/definition"
 )
@@ -59,6 +61,12 @@ func (c *Config) planSidecar(def *definition.Service, parent *servicePlan, free 
 	return p, nil
 }
 
+// refusesSocket reports whether the built-in proxy must not run p for a client of the HTTP API,
+// which could otherwise reach any socket that the agent can open, such as Docker's.
+func (c *Config) refusesSocket(p *catalog.Proxy) bool {
+	return p.LocalServiceSocketPath != "" && !c.EnableScriptChecks
+}
+
 // updateProxy tells the proxy about the current registration, if any, of the service with the given
 // ID. mu must be held.
 func (r *registrar) updateProxy(id string) {
@@ -66,6 +74,9 @@ func (r *registrar) updateProxy(id string) {
 	switch e, _ := r.state.service(id); {
 	case r.proxy == nil:
 	case e.sidecar == nil:
+		r.proxy.Remove(id)
+	case e.from == fromAPI && r.cfg.refusesSocket(&e.base.Proxy): // it was saved under other settings
+		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; define its service in the agent's configuration files", zap.String("service", id))
 		r.proxy.Remove(id)
 	default:
 		r.proxy.Set(e.base, *e.sidecar, func() string { return cmp.Or(r.state.tokenFor(e.token, e.from, false), r.state.tokens.Agent()) })

@@ -84,3 +84,53 @@ func TestExposedChecks(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// openWithSidecars opens an agent without servers and registers services in it. proxy may be nil.
+func openWithSidecars(t *testing.T, dir string, scripts bool, proxy Proxy, services ...string) *Local {
+	cfg := DefaultConfig()
+	cfg.NodeName, cfg.Address, cfg.DataDir, cfg.EnableScriptChecks = "n", "192.0.2.1", dir, scripts
+	l, err := New(cfg, Deps{Caller: runningSidecars{}})
+	if err == nil {
+		l.UseProxy(proxy)
+		err = l.Open(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	for _, text := range services {
+		s, err := definition.DecodeService(strings.NewReader(text))
+		if err == nil {
+			err = l.RegisterService(t.Context(), s, RegisterOptions{})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return l
+}
+
+func TestSavedSidecarWithASocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		_ = openWithSidecars(t, dir, false, nil, `{"Name":"a","SocketPath":"`+dir+`/s","Connect":{"SidecarService":{"Check":{"TTL":"1h"}}}}`).Close()
+		for _, scripts := range []bool{false, true} {
+			running := runningSidecars{}
+			l := openWithSidecars(t, dir, scripts, running)
+			if (len(running) == 1) != scripts {
+				t.Errorf("with enable_script_checks = %t the proxy runs %v", scripts, running)
+			}
+			_ = l.Close()
+		}
+	})
+}
+
+func TestPortOfAnExposedPathIsNotAssigned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openWithSidecars(t, t.TempDir(), false, nil,
+			`{"Name":"a","Connect":{"SidecarService":{"Check":{"TTL":"1h"},"Proxy":{"Expose":{"Paths":[{"Path":"/m","ListenerPort":21500}]}}}}}`)
+		if port, err := l.reg.ports.take("b-sidecar-proxy", "service:b", l.cfg.ExposePorts, namedPorts()); port != 21501 {
+			t.Errorf("got port %d and error %v, want 21501", port, err)
+		}
+	})
+}
