@@ -122,7 +122,7 @@ func mergedUpstream(given any, own *ServiceDefaults, all *ProxyDefaults, get fun
 			apply(c.Defaults)
 		}
 		for _, o := range c.Overrides {
-			if o != nil && catalog.EqualFold(o.Name, name) {
+			if o != nil && catalog.EqualFold(o.Name, name) && (o.Peer == "" || o.Peer == u["DestinationPeer"]) {
 				apply(o)
 			}
 		}

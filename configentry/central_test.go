@@ -100,3 +100,18 @@ func TestNames(t *testing.T) {
 		}
 	}
 }
+
+func TestOverrideForAPeer(t *testing.T) {
+	e, err := configentry.DecodeJSON([]byte(`{"Kind":"service-defaults","Name":"web",
+		"UpstreamConfig":{"Overrides":[{"Name":"db","ConnectTimeoutMs":1},{"Name":"db","Peer":"p","ConnectTimeoutMs":2}]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	get := func(kind, _ string) *configentry.Entry { return map[string]*configentry.Entry{e.Kind: e}[kind] }
+	for peer, want := range map[string]int{"": 1, "p": 2} {
+		svc := &catalog.Service{Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{"DestinationName": "db", "DestinationPeer": peer}}}}
+		if got := catalog.Objects(configentry.Merge(svc, get).Proxy.Upstreams)[0].Child("Config").Int("connect_timeout_ms"); got != want {
+			t.Errorf("peer %q: timeout %d, want %d", peer, got, want)
+		}
+	}
+}
