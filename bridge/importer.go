@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,6 +19,8 @@ const (
 	// batchOps is the number of operations at which a transaction is considered full. A transaction
 	// of this size delays other writes by a few milliseconds.
 	batchOps = 128
+	// groupBytes is the JSON size at which one node's operations are full. The raft log accepts 4 MiB.
+	groupBytes = 1 << 20
 )
 
 // importPass brings the imported entries in line with the source. It returns how long to wait
@@ -139,12 +142,14 @@ func reconcile(ctx context.Context, c Catalog, have, want nodes) (complete bool,
 		if old := have[key]; old != nil {
 			guard.Node.ModifyIndex = old.ModifyIndex
 		}
-		ops := []kv.Op{{Node: guard}}
+		ops, size := []kv.Op{{Node: guard}}, 0
 		for _, r := range additions {
-			if len(ops) >= batchOps {
+			if len(ops) >= batchOps || size >= groupBytes {
 				complete = false
 				break
 			}
+			text, _ := json.Marshal(r) // cannot fail: r was decoded from JSON
+			size += len(text)
 			if r.Service != nil {
 				ops = append(ops, kv.Op{Service: &kv.ServiceOp{Verb: kv.Set, Node: n.Name, Service: *r.Service}})
 			}
