@@ -40,7 +40,8 @@ type follower struct {
 	reads     chan struct{} // semaphore for non-blocking service reads
 	life      context.Context
 	wg        sync.WaitGroup
-	// sawServers records whether the last service list included "consul". Only decodeNames uses it.
+	// sawServers records whether the last service list included "consul", which is assumed for the
+	// list behind seeded entries. After seed, only decodeNames uses it.
 	sawServers bool
 
 	mu        sync.Mutex
@@ -105,6 +106,7 @@ func (f *follower) seed(have nodes) {
 			}
 		}
 	}
+	f.sawServers = len(f.services) > 0
 	f.alive.set(due, f.changed)
 	for w := range f.watches() {
 		w.due.set(due, f.changed)
@@ -150,7 +152,7 @@ func (f *follower) service(name string) *service {
 		if err := json.Unmarshal(body, &list); err != nil {
 			return nil, nil, err
 		}
-		if filtered && len(list) == 0 {
+		if len(list) == 0 && (filtered || f.expectsInstances(s)) {
 			return nil, nil, errFiltered // a token that expired or lost permissions must not erase known instances
 		}
 		instances, warning := decodeInstances(list, name)
@@ -165,6 +167,14 @@ func (f *follower) service(name string) *service {
 	}
 	f.services[key] = s
 	return s
+}
+
+// expectsInstances reports whether s has instances and is still listed. An empty response then does
+// not remove them, because Consul does not always flag filtered results. The service list does.
+func (f *follower) expectsInstances(s *service) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(s.instances) > 0 && !s.unlisted
 }
 
 // start starts the goroutine that watches s, unless it is already running. f.mu must be held.
@@ -222,12 +232,12 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 	}, warning, nil
 }
 
-func (f *follower) decodeNodes(body []byte, filtered bool) (store func(), warning, err error) {
+func (f *follower) decodeNodes(body []byte, _ bool) (store func(), warning, err error) {
 	var list []json.RawMessage
 	if err := json.Unmarshal(body, &list); err != nil {
 		return nil, nil, err
 	}
-	if filtered && len(list) == 0 {
+	if len(list) == 0 { // the servers are always nodes, so ACLs hide them
 		return nil, nil, errFiltered
 	}
 	var all []*catalog.Node

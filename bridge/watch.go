@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -31,7 +32,7 @@ type watch struct {
 	decode func(body []byte, filtered bool) (store func(), warning, err error)
 
 	due      deadline // when the result becomes stale; set only while it is unconfirmed
-	tried    bool     // at least one request has finished, successfully or not
+	tried    bool     // a request has succeeded, or has failed for a lasting reason
 	read     uint64   // sequence number of the last response, from follower.answers
 	size     int
 	modified time.Time // when an answer last differed from the one before
@@ -66,7 +67,7 @@ func (f *follower) keep(ctx context.Context, w *watch) {
 			if err := r.next(both); err == nil {
 				backoff = minPause
 			} else if both.Err() == nil {
-				r.fail(err)
+				r.fail(err, backoff == maxBackoff)
 				backoff = min(4*backoff, maxBackoff)
 				sleep.For(both, backoff/2+rand.N(backoff/2))
 			}
@@ -167,7 +168,8 @@ func (r *reader) advance(index uint64) {
 	r.index = index
 }
 
-func (r *reader) fail(err error) {
+// fail records a failed request. repeated reports that it has failed for several seconds in one session.
+func (r *reader) fail(err error, repeated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// A broken connection or an invalid token affects every service, so only the list watches report it.
@@ -176,7 +178,10 @@ func (r *reader) fail(err error) {
 	}
 	r.throttle(err)
 	r.due.set(r.alive.at, r.changed)
-	if r.index = 0; !r.tried {
+	// Any other failure may begin an outage. The copy would then count as loaded without this result.
+	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
+		refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
+	if r.index = 0; !r.tried && lasting {
 		r.tried = true
 		r.changed()
 	}
