@@ -55,6 +55,10 @@ func TestBadInput(t *testing.T) {
 		{"403", keys(), scripted{kv: "403 Permission denied"}, nil, "the source: status 403"},
 		{"hidden keys are not pruned", keys(), scripted{kv: `filtered [{"Key":"c"}]`}, scripted{kv: ab}, "create c; partial"},
 		{"a 404 of a proxy prunes nothing", keys(), scripted{kv: "404 page not found"}, scripted{kv: ab}, "the source: status 404"},
+		{"a 404 prunes no queries", queries(), scripted{"/v1/query": "404"}, scripted{"/v1/query": `200 [{"Name":"a"}]`}, "the source: status 404"},
+		{"a 404 makes no agent external", externalNodes(), scripted{"/v1/health/state/any": "404"}, nil, "the source: status 404"},
+		{"a creation that may have happened", queries(), scripted{"/v1/query": `200 [{"ID":"1"}]`},
+			scripted{"/v1/query": "200 []|500 No cluster leader; the change may or may not have happened|200"}, "fatal the destination"},
 		{"one key is refused", keys(), scripted{kv: ab}, scripted{"/v1/txn": "409|409 long|200"}, `create a the destination: status 409 "long"; create b;`},
 		{"name is not UTF-8", keys(), scripted{kv: `200 [{"Key":"\ufffd"}]`, "/v1/txn": "409"}, nil, "blocked \uFFFD the key's name is not UTF-8"},
 		{"locked here", keys(), scripted{kv: a}, scripted{kv: `200 [{"Key":"a","Flags":1,"Session":"s"}]`}, "blocked a in the destination a session"},
@@ -96,6 +100,16 @@ func TestBadInput(t *testing.T) {
 				t.Errorf("%s:\ngot  %s\nwant %s", c.name, got, c.want)
 			}
 		})
+	}
+}
+
+// TestMissingListPrunesNothing uses a 404, which may come from an older version or from a proxy.
+func TestMissingListPrunesNothing(t *testing.T) {
+	cluster := func(answer string) *Cluster {
+		return &Cluster{Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://x", Transport: scripted{"/v1/acl/roles": answer}}}
+	}
+	if p, err := Compare(t.Context(), roles(), cluster("404"), cluster(`200 [{"Name":"a"}]`)); err != nil || len(p.Changes) > 0 {
+		t.Errorf("%+v, %v", p, err)
 	}
 }
 

@@ -11,9 +11,11 @@ import (
 	"consul.internal/internal/consulhttp"
 )
 
+// keys returns the Kind for KV entries. All writes use check-and-set, because a session may lock a
+// key after the comparison.
 func keys() Kind {
 	return Kind{Name: "keys", list: listKeys, put: putKey, putMany: putKeys, remove: func(ctx context.Context, to *Cluster, e *entry) error {
-		return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete", "Key": e.key}}})
+		return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete-cas", "Key": e.key, "Index": e.index}}})
 	}}
 }
 
@@ -25,13 +27,14 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		Value        []byte
 		Flags        uint64
 		CreateIndex  uint64
+		ModifyIndex  uint64
 	}
 	l := new(listing)
 	if err := l.get(ctx, c, "/v1/kv/?recurse", &all); err != nil {
 		return nil, err
 	}
 	for _, k := range all {
-		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags}
+		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags, index: k.ModifyIndex}
 		if k.Session != "" {
 			e.locked = "a session holds its lock"
 		}
@@ -57,15 +60,23 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
 	ops := make([]object, len(batch))
 	for i, c := range batch {
-		ops[i] = object{"KV": object{"Verb": "set", "Key": c.from.key, "Value": c.from.value, "Flags": c.from.flags}}
+		ops[i] = object{"KV": object{"Verb": "cas", "Key": c.from.key, "Index": casIndex(c.to), "Value": c.from.value, "Flags": c.from.flags}}
 	}
 	return to.write(ctx, http.MethodPut, "/v1/txn", ops)
 }
 
-func putKey(ctx context.Context, to *Cluster, e, _ *entry) error {
+func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
 	const large = 256 << 10 // larger values may exceed the transaction limit once base64-encoded
 	if len(e.value) < large {
-		return putKeys(ctx, to, []*Change{{from: e}})
+		return putKeys(ctx, to, []*Change{{from: e, to: old}})
 	}
-	return to.write(ctx, http.MethodPut, fmt.Sprintf("%s?flags=%d", keyPath(e.key), e.flags), e.value)
+	return to.write(ctx, http.MethodPut, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value)
+}
+
+// casIndex returns the index that replaces old, or creates the key if old is nil.
+func casIndex(old *entry) uint64 {
+	if old == nil {
+		return 0
+	}
+	return old.index
 }

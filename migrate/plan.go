@@ -43,6 +43,7 @@ type entry struct {
 	body  object
 	value []byte // KV entries only, instead of body
 	flags uint64
+	index uint64 // a KV entry's ModifyIndex
 
 	skip   string // why the entry is not meant to be copied
 	err    error  // why it could not be read
@@ -54,6 +55,7 @@ type listing struct {
 	entries []*entry
 	partial bool            // some entries were hidden by ACLs or unreadable
 	off     bool            // ACLs are disabled in the cluster
+	absent  bool            // an older version lacks the endpoint, or a proxy hides it
 	agents  map[string]bool // case-folded names of nodes that run an agent
 }
 
@@ -65,7 +67,10 @@ func (l *listing) get(ctx context.Context, c *Cluster, path string, out any) err
 	case status.Code == http.StatusUnauthorized && strings.Contains(status.Text, "ACL support disabled"):
 		l.off = true
 		return nil
-	case status.Code == http.StatusNotFound && (meta.Index > 0 || !strings.HasPrefix(path, "/v1/kv/")): // no keys, or an older version
+	case status.Code == http.StatusNotFound && meta.Index > 0: // no keys
+		return nil
+	case status.Code == http.StatusNotFound && (strings.HasPrefix(path, "/v1/acl/") || strings.HasPrefix(path, "/v1/config/")):
+		l.absent = true
 		return nil
 	case status.Code == http.StatusForbidden:
 		return fmt.Errorf("%w: use a management token of that cluster", err)
@@ -143,7 +148,7 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 		delete(rest, e.key)
 	}
 	for _, e := range slices.Backward(dest.entries) {
-		if rest[e.key] != nil && !p.Partial && e.skip == "" && e.locked == "" && e.err == nil {
+		if rest[e.key] != nil && !p.Partial && !source.absent && e.skip == "" && e.locked == "" && e.err == nil {
 			p.Changes = append(p.Changes, &Change{Action: Extra, Name: e.name, to: e})
 		}
 	}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/internal/consulhttp"
+	"consul.internal/migrate"
+)
+
+// TestMigrateKeepsNewLocks locks keys of the destination between the plan and the copy.
+func TestMigrateKeepsNewLocks(t *testing.T) {
+	from, to := startSide(t, migratedSecret(1e9)), startSide(t, migratedSecret(2e9))
+	for _, key := range []string{"created", "updated", "free"} {
+		from.put("/v1/kv/"+key, "source")
+	}
+	from.put("/v1/kv/large", "%s", strings.Repeat("x", 300<<10))
+	for _, key := range []string{"updated", "pruned", "free"} {
+		to.put("/v1/kv/"+key, "earlier")
+	}
+	cluster := func(s *side) *migrate.Cluster {
+		return &migrate.Cluster{Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://" + s.addr, Token: s.token, Transport: http.DefaultTransport}}
+	}
+	kinds := migrate.Kinds()
+	plan, err := migrate.Compare(t.Context(), kinds[len(kinds)-1], cluster(from), cluster(to))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var session struct{ ID string }
+	to.call(http.MethodPut, "/v1/session/create", nil, &session)
+	for _, key := range []string{"created", "updated", "pruned", "large"} {
+		to.put("/v1/kv/"+key+"?acquire="+session.ID, "holder")
+	}
+	if err := plan.Apply(t.Context(), cluster(to), true, func(int) {}); err != nil {
+		t.Fatal(err)
+	}
+	got := ""
+	for _, k := range to.keys() {
+		got += k.Key + "=" + string(k.Value[:6]) + " "
+	}
+	if want := "created=holder free=source large=holder pruned=holder updated=holder "; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
