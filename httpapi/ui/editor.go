@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 	"consul.internal/rpc"
 )
@@ -39,6 +40,7 @@ type draft struct {
 	Fields     []field
 	Error      string
 	Conflict   bool
+	Uncertain  bool   // the write may have happened despite Error
 	Secret     string // secret of a newly created token
 
 	list     string // URL to redirect to after a deletion
@@ -140,6 +142,7 @@ func submit(c *call) (any, error) {
 // reject shows the editor again, with the user's input and the error.
 func (c *call) reject(d *draft, err error) (any, error) {
 	_, status := problemOf(err)
+	d.Uncertain = fault.Of(err) == fault.Unknown
 	if d.Conflict = errors.Is(err, errConflict); d.Conflict {
 		status = http.StatusConflict
 	}

@@ -178,6 +178,8 @@ func (c *call) maintainExternal(id, reason string, on bool) error {
 		err = missing("This node is not registered.")
 	case findCheck(out.Nodes[0].Checks, catalog.SerfHealth) != nil:
 		err = fault.Newf(fault.Invalid, "Node %q has its own agent: run \"consul maint\" there, or use its pages.", node)
+	case out.Nodes[0].Meta[catalog.MetaFollowed] != "": // the next import would undo the change
+		err = fault.Newf(fault.Invalid, "Node %q is a copy from a followed cluster of Consul: change its maintenance there.", node)
 	case on:
 		check := &catalog.Check{
 			CheckID: maintenanceID(id), Name: "Maintenance Mode", ServiceID: id, Status: catalog.Critical, Notes: reason, Type: string(catalog.Maintenance),

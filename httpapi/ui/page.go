@@ -253,7 +253,7 @@ func (c *call) fill(pg *page) error {
 		pg.samePath = []string{"services"}
 		return missing("This page does not exist.")
 	}
-	if known, ok := c.datacenterExists(); ok && !known {
+	if known, ok := c.datacenterExists(); ok && !known || strings.HasPrefix(c.dc, ".") {
 		pg.samePath = nil
 		return missing("This datacenter does not exist.")
 	}
@@ -359,6 +359,8 @@ func (c *call) failed(err error) (any, error) {
 	c.setProblem(pg, err)
 	if pg.Problem.Input = c.r.PostForm.Get("value"); c.r.Method == http.MethodGet {
 		pg.Title = pg.Problem.Title
+	} else if fault.Of(err) == fault.Unknown {
+		pg.Title = "The change was not confirmed"
 	}
 	return c.show(pg)
 }

@@ -56,6 +56,7 @@ type world struct {
 	closed    string        // blocked endpoint
 	cost      time.Duration // of a summary
 	summaries int
+	edit      func(reply any) error // optional; changes a reply or makes the call fail
 }
 
 // news returns a text that differs at each call if restless is set.
@@ -231,6 +232,9 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		out.Servers = []*rpc.RaftServer{{ID: w.name, Node: w.name, Address: w.name}}
 	case *rpc.AutopilotStateReply:
 		out.Servers = map[string]rpc.AutopilotServer{w.name: {ID: w.name, Name: w.name, Address: w.name, Version: w.name, Status: w.name}}
+	}
+	if w.edit != nil {
+		return w.edit(out)
 	}
 	return nil
 }
