@@ -225,13 +225,13 @@ func (a *agent) raft(ctx context.Context) (map[string]string, error) {
 	return self.Stats["raft"], nil
 }
 
-// id returns the node ID from the agent's data folder.
+// id returns the node ID from the agent's data folder, in lower case as the agent reads it.
 func (a *agent) id() string {
 	text, err := os.ReadFile(filepath.Join(a.dir, "node-id"))
 	if err != nil {
 		return err.Error()
 	}
-	return strings.TrimSpace(string(text))
+	return strings.ToLower(strings.TrimSpace(string(text)))
 }
 
 // logs returns the output of all processes of the agent.

@@ -85,6 +85,17 @@ func (f *flipper) flip(kind, glob string) {
 	}
 	s.kill()
 	bit, err := l.flipBit(s, glob)
+	if errors.Is(err, errNoEntry) {
+		// The server took a snapshot after the last write, so it takes none after the next.
+		s.start()
+		l.settle()
+		if err := l.leader().put(l.ctx, "/v1/kv/after-snapshot", nil); err != nil {
+			t.Fatal(err)
+		}
+		l.settle()
+		s.kill()
+		bit, err = l.flipBit(s, glob)
+	}
 	what := bit.what
 	if err != nil {
 		t.Errorf("%s of %s: %v", kind, s.name, err)
@@ -284,6 +295,9 @@ func entries(path string) (list []logEntry, err error) {
 	return list, nil
 }
 
+// errNoEntry is the error of entryInUse if the newest snapshot covers the whole log.
+var errNoEntry = errors.New("the log has no entry after the newest snapshot")
+
 // entryInUse picks a random log entry after the newest snapshot and returns the offsets
 // of its bytes. All entries are committed, since no writer was active when the server
 // ended.
@@ -308,7 +322,7 @@ func (l *lab) entryInUse(a *agent, segments []string) (path string, used []int64
 	}
 	list = slices.DeleteFunc(list, func(e logEntry) bool { return e.index <= snapshot })
 	if len(list) == 0 {
-		return "", nil, fmt.Errorf("the log has no entry after %d", snapshot)
+		return "", nil, errNoEntry
 	}
 	e := list[l.rand.IntN(len(list))]
 	for i := range e.size {
