@@ -20,4 +20,11 @@ if [ "$(id -u)" != 0 ]; then
 fi
 mkdir -p build
 "$go" test -c -o build/lab.test ./internal/lab || exit 1
-cd internal/lab && exec ../../build/lab.test -test.v -test.count=1 -test.timeout "$limit" ${RUN:+-test.run "$RUN"} "${args[@]}"
+cd internal/lab || exit 1
+../../build/lab.test -test.v -test.count=1 -test.timeout "$limit" ${RUN:+-test.run "$RUN"} "${args[@]}" | tee ../../build/lab.txt
+status=$?
+# Repeats what the failed tests reported, because the agents' logs and later tests bury it.
+awk '/^=== RUN +[^\/]+$/ { said = "" }
+	/^ +[a-z_]+\.go:[0-9]+: / { said = said substr($0, 1, 2000) "\n" }
+	/^--- FAIL/ { printf "lab: FAILED %s\n%s", $3, said }' ../../build/lab.txt
+exit $status

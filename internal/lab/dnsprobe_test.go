@@ -251,7 +251,7 @@ func (p *dnsProbe) end() {
 		t.Logf("DNS at %s, slower than %v: %v", p.agent.name, slow, p.late)
 	}
 	if p.asked == 0 || p.right != p.asked {
-		fail(t, "DNS at %s: %d of %d queries for %s were answered correctly, %d not at all; wrong answers:\n  %s",
+		t.Errorf("DNS at %s: %d of %d queries for %s were answered correctly, %d not at all; wrong answers:\n  %s",
 			p.agent.name, p.right, p.asked, p.name, len(p.sent), strings.Join(p.bad, "\n  "))
 	}
 }

@@ -72,7 +72,7 @@ func TestTorture(t *testing.T) {
 				call := h.Begin(rig.Op{Client: callers + 1, Kind: rig.Read, Key: key})
 				value, err := l.readKey(l.ctx, l.clients[0], key, "consistent")
 				if err != nil {
-					fail(t, "the last read of %s: %v", key, err)
+					t.Errorf("the last read of %s: %v", key, err)
 					call.Failed(rig.Unknown)
 					continue
 				}
@@ -80,12 +80,12 @@ func TestTorture(t *testing.T) {
 			}
 			begin := time.Now()
 			if err := rig.CheckLinearizable(h.Ops(), checkLimit); err != nil {
-				fail(t, "%v\n%s", err, explain(h.Ops()))
+				t.Errorf("%v\n%s", err, explain(h.Ops()))
 			}
 			figures(t, t.Name(), nil, "operations=%d ok=%d unknown=%d not-done=%d keys=%d checked-in=%v faults=%v",
 				len(ops), counts[rig.OK], counts[rig.Unknown], counts[rig.Fail], len(services), time.Since(begin).Round(time.Millisecond), m.done)
 			if counts[rig.OK] < 100 {
-				fail(t, "only %d operations succeeded", counts[rig.OK])
+				t.Errorf("only %d operations succeeded", counts[rig.OK])
 			}
 			keys.judge()
 			l.sameState()
@@ -312,7 +312,7 @@ func (l *lab) sameState() {
 		}
 		return nil
 	}); err != nil {
-		fail(l.t, "THE SERVERS' STATES DIFFER: %v", err)
+		l.t.Errorf("THE SERVERS' STATES DIFFER: %v", err)
 	}
 	l.sameHashes()
 }

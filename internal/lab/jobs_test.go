@@ -171,7 +171,7 @@ func (o *operator) round(apply func(*agent), name string, text func(*agent) stri
 
 func (o *operator) reload(a *agent) {
 	if out := o.run(a, "reload"); strings.Contains(out, "restart") {
-		fail(o.t, "%s: the reload was not enough: %s", a.name, out)
+		o.t.Errorf("%s: the reload was not enough: %s", a.name, out)
 	}
 }
 
@@ -212,7 +212,7 @@ func (o *operator) run(a *agent, args ...string) string {
 	}
 	out, err := a.host.Run(o.ctx, slices.Concat(line, []string{binary}, args)...)
 	if err != nil {
-		fail(o.t, "%s: consul %v: %v\n%s", a.name, args, err, out)
+		o.t.Errorf("%s: consul %v: %v\n%s", a.name, args, err, out)
 		o.t.FailNow()
 	}
 	return string(out)
@@ -249,7 +249,7 @@ func (o *operator) measure(job string, do func()) {
 	do()
 	o.awaitFresh()
 	if _, err := w.written(w.now(), longWait); err != nil {
-		fail(o.t, "%s: %v: %v", job, err, w.errors())
+		o.t.Errorf("%s: %v: %v", job, err, w.errors())
 	}
 	pause(o.ctx, span(2*time.Second, 15*time.Second)) // time for a wrong verdict of the leader
 	took := w.now()
@@ -264,7 +264,7 @@ func (o *operator) measure(job string, do func()) {
 		wrong := func(r reply) bool { return !r.right(o.addrs...) && !o.restarting(s.agent, r) }
 		gap = max(gap, longestRun(replies, wrong))
 		if i := slices.IndexFunc(replies, wrong); i >= 0 {
-			fail(o.t, "%s: DNS at %s has a gap, first %v", job, s.agent.name, replies[i])
+			o.t.Errorf("%s: DNS at %s has a gap, first %v", job, s.agent.name, replies[i])
 		}
 	}
 	figures(o.t, job, nil, "took=%v dns-gap=%v own-restart=%v write-gap=%v", took.Round(time.Second), gap, own,

@@ -255,13 +255,13 @@ func (l *lab) close() {
 			expected := a.expected[p]
 			a.mu.Unlock()
 			if !p.Alive() && !expected && l.isAgent(p) {
-				fail(l.t, "%s: process %d ended unexpectedly: %v\n%s", a.name, i+1, p.Wait(context.Background()), p.Tail(tail))
+				l.t.Errorf("%s: process %d ended unexpectedly: %v\n%s", a.name, i+1, p.Wait(context.Background()), p.Tail(tail))
 			}
 		}
 		for line := range strings.Lines(a.logs()) {
 			for _, bad := range []string{"panic:", "fatal error:", "DATA RACE", "recovered from a panic"} {
 				if strings.Contains(line, bad) {
-					fail(l.t, "%s logged: %s", a.name, line)
+					l.t.Errorf("%s logged: %s", a.name, line)
 				}
 			}
 		}

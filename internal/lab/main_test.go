@@ -69,28 +69,7 @@ func run(m *testing.M) int {
 	if machine.skipped > 0 {
 		fmt.Printf("lab: %d measurements were not judged, because the machine stalled: run the tests again, or with FULL=1\n", machine.skipped)
 	}
-	for _, line := range failures.lines {
-		fmt.Println("lab: FAILED", line)
-	}
 	return status
-}
-
-// failures collects the failures of all tests. run prints them again at the end,
-// because the agents' logs follow the first report and often only the end of the output
-// is seen.
-var failures struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-// fail fails the test and adds the message to failures.
-func fail(t *testing.T, format string, args ...any) {
-	t.Helper()
-	text := fmt.Sprintf(format, args...)
-	t.Error(text)
-	failures.mu.Lock()
-	defer failures.mu.Unlock()
-	failures.lines = append(failures.lines, fmt.Sprintf("%s: %.2000s", t.Name(), text))
 }
 
 func build(ctx context.Context, to string) error {
@@ -178,7 +157,7 @@ func judge(t *testing.T, name string, times []time.Duration, median, worst time.
 	if median > 0 && s.Median > median {
 		text := fmt.Sprintf("%s: the median is %v, the limit %v: %v", name, s.Median, median, times)
 		if !stopwatches[root(t)].disturbed(t, text) {
-			fail(t, "%s", text)
+			t.Error(text)
 		}
 	}
 	if *full && worst > 0 && s.Worst > worst {

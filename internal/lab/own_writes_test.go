@@ -36,7 +36,7 @@ func TestOwnWrites(t *testing.T) {
 		n++
 		if err := a.ownWrites(l.ctx, other, fmt.Sprintf("own-%d", n)); err != nil {
 			if missed++; missed <= maxBad {
-				fail(t, "round %d, written at %s, read at %s: %v", n, a.name, other.name, err)
+				t.Errorf("round %d, written at %s, read at %s: %v", n, a.name, other.name, err)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func (l *lab) withoutServers(c *agent) {
 	for i := range services {
 		begin := time.Now()
 		if err := c.put(l.ctx, "/v1/agent/service/register", map[string]any{"Name": fmt.Sprintf("alone-%d", i), "Port": 80}); err != nil {
-			fail(l.t, "registration %d without servers: %v", i+1, err)
+			l.t.Errorf("registration %d without servers: %v", i+1, err)
 		}
 		took = append(took, time.Since(begin))
 	}
@@ -128,7 +128,7 @@ func (l *lab) withoutServers(c *agent) {
 		return nil
 	})
 	if err != nil {
-		fail(l.t, "%v", err)
+		l.t.Error(err)
 	}
 	figures(l.t, "first registration without servers", took[:1], "")
 	judge(l.t, "further registrations without servers", took[1:], lateBy, 0)

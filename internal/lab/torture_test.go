@@ -78,31 +78,31 @@ func (k *locks) judge() {
 	last := &keyCaller{locks: k, id: keyCallers + 1, seen: map[string]pairSeen{}}
 	for pair := range pairs {
 		if err := last.read(k.lab.ctx, k.lab.clients[0], pair, doBoth, 0, "consistent", false); err != nil {
-			fail(t, "the last read of %s: %v", pair, err)
+			t.Errorf("the last read of %s: %v", pair, err)
 		}
 	}
 	begin := time.Now()
 	for _, e := range checkPairs(k.hist.calls, checkLimit) {
-		fail(t, "%s", e)
+		t.Error(e)
 	}
 	for _, e := range overlaps(k.held) {
-		fail(t, "%s", e)
+		t.Error(e)
 	}
 	figures(t, t.Name()+" keys", nil, "operations=%d done=%v refused=%d unknown=%d pairs=%d sessions=%d tenures=%d abandoned=%d checked-in=%v",
 		len(k.hist.calls), counts, refused, unknown, len(pairs), len(k.sessions), len(k.held), k.ends, time.Since(begin).Round(time.Millisecond))
 	if tortureSpan() < time.Minute { // on a busy machine a short run is only sure to have some reads and writes
 		if counts[doGet] == 0 || counts[doSet] == 0 {
-			fail(t, "no read or no write succeeded: %v", counts)
+			t.Errorf("no read or no write succeeded: %v", counts)
 		}
 		return
 	}
 	for v := doGet; v <= doEnd; v++ {
 		if counts[v] == 0 {
-			fail(t, "no operation of type %s succeeded", v)
+			t.Errorf("no operation of type %s succeeded", v)
 		}
 	}
 	if len(k.held) == 0 {
-		fail(t, "no elector ever held the lock")
+		t.Errorf("no elector ever held the lock")
 	}
 }
 
@@ -272,7 +272,7 @@ func (c *keyCaller) read(ctx context.Context, at *agent, pair string, verb keyVe
 		call.got[i] = seen[i].version
 	}
 	if err != nil && status(err) == 0 {
-		fail(c.lab.t, "%v", err)
+		c.lab.t.Error(err)
 	}
 	c.hist.finish(call, rig.OK)
 	return nil

@@ -372,7 +372,7 @@ func each(t *testing.T, what string, rs []reply, ok func(reply) bool) {
 	}
 	figures(t, what, times(rs), "wrong=%d", n)
 	if n > 0 || len(rs) == 0 {
-		fail(t, "%s: %d of %d replies are wrong:\n  %s", what, n, len(rs), strings.Join(bad, "\n  "))
+		t.Errorf("%s: %d of %d replies are wrong:\n  %s", what, n, len(rs), strings.Join(bad, "\n  "))
 	}
 }
 
@@ -388,7 +388,7 @@ func prompt(t *testing.T, what string, rs []reply, bar time.Duration) {
 		bad = len(late) > len(rs)/100 || slices.ContainsFunc(late, func(r reply) bool { return r.rcode < 0 })
 	}
 	if bad {
-		fail(t, "%s: %d of %d replies took longer than %v, as %v", what, len(late), len(rs), bar, late[:min(len(late), maxBad)])
+		t.Errorf("%s: %d of %d replies took longer than %v, as %v", what, len(late), len(rs), bar, late[:min(len(late), maxBad)])
 	}
 }
 
