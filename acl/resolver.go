@@ -30,7 +30,7 @@ const (
 	DownAllow  = "allow"        // allow everything
 	DownDeny   = "deny"         // deny everything
 	DownExtend = "extend-cache" // use the cached result, even if expired, or else the default policy
-	DownAsync  = "async-cache"  // like DownExtend, and refresh expired results in the background
+	DownAsync  = "async-cache"  // like DownExtend, but also refreshes expired results in the background
 )
 
 // Resolved is the result of looking up a token secret on the servers.

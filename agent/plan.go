@@ -28,7 +28,7 @@ type servicePlan struct {
 	sidecar *definition.Sidecar // nil unless it comes from a sidecar_service block
 }
 
-// checkPlan is a validated check with its defaults.
+// checkPlan is a validated check with defaults applied.
 type checkPlan struct {
 	id        string
 	def       *checks.Definition // nil for maintenance mode

@@ -82,7 +82,7 @@ func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
 	c := change{from: fromAPI, service: p, checks: p.checks}
 	if opts.ReplaceExistingChecks {
 		for _, id := range l.state.checkIDsOf(p.service.ID) {
-			// Only an operator ends maintenance.
+			// Keep maintenance checks: only an operator may remove them.
 			if !definition.IsMaintenance(id) && !hasCheck(p.checks, id) {
 				c.dropChecks = append(c.dropChecks, id)
 			}

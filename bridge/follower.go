@@ -204,8 +204,8 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 	if len(tags) > maxServices {
 		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
 	}
-	// The "consul" service always exists, so an empty list means that ACLs filtered it. Consul omits
-	// the header that says so in older versions and for the anonymous token.
+	// The "consul" service always exists, so an empty list means that ACLs filtered it. Older versions
+	// of Consul send no X-Consul-Results-Filtered-By-ACLs header, and none does for the anonymous token.
 	if len(tags) == 0 && !filtered && f.sawServers {
 		return nil, nil, errFiltered
 	}

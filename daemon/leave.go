@@ -45,7 +45,7 @@ func (d *Daemon) leaveFor(client context.Context) error {
 // leadership, deregisters the node, then leaves the gossip pools. A failed step is only logged,
 // because the remaining members will notice that the agent is gone.
 func (d *Daemon) depart(ctx context.Context) (alone bool) {
-	alone = d.pools.Alone() // if so, there is nobody to notify
+	alone = d.pools.Alone() // a lone agent has no members to notify
 	d.leaving.Do(func() {
 		defer close(d.left)
 		defer d.wg.Go(func() { d.drainProxy(context.Background()) }) // after the services have left the catalog

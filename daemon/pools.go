@@ -231,7 +231,7 @@ func (p *pools) notifyLeader() {
 	}
 }
 
-// logText picks the server or client wording of a log message. Operators search for both.
+// logText picks the server or client wording of a log message. Existing log searches rely on both.
 func (p *pools) logText(server, client string) string {
 	if p.cfg.Server.Enabled {
 		return server

@@ -54,7 +54,7 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 	}
 	out, err := rpc.Call(ctx, q.d.caller, rpc.QueryExecute, in)
 	if errors.Is(err, fault.NoRoute) {
-		// The datacenter does not exist, or cannot be reached now.
+		// Tell a datacenter that does not exist from one that cannot be reached now.
 		if _, unknown := q.d.views.source.State(ctx, ask.Datacenter); errors.Is(unknown, fault.NotFound) {
 			err = unknown
 		}

@@ -56,7 +56,7 @@ func (s operatorAPI) raftTransferLeader(_ http.ResponseWriter, r *http.Request) 
 type usageReply struct {
 	Usage                 map[string]rpc.Usage
 	Index                 uint64
-	LastContact           time.Duration // nanoseconds
+	LastContact           time.Duration // a number of nanoseconds in JSON
 	KnownLeader           bool
 	ConsistencyLevel      string
 	NotModified           bool

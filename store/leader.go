@@ -398,7 +398,7 @@ func (s *Store) confirmLeadership() error {
 	}
 	if err := s.await(s.ctx, n.VerifyLeader()); err != nil {
 		if err = s.classify(err); errors.Is(err, fault.Unknown) {
-			return s.notLeader() // a read has no side effects, so its outcome is never unknown
+			return s.notLeader() // a read has no side effects, so the caller can safely retry it
 		}
 		return err
 	}

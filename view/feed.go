@@ -29,7 +29,7 @@ func DefaultFeedConfig() FeedConfig {
 		Hold:        time.Second,            // if this server lags more, the subscriber should use another
 		Subjects:    1<<16 + 512,            // enough for a remote server's subscriptions plus its one-off lookups
 		Sessions:    1 << 16,                // more than the number of agents in a datacenter
-		RingBatches: 16384,                  // seconds of history at the peak write rate, hours at a typical rate
+		RingBatches: 16384,                  // lasts for seconds at the peak write rate, and for hours at a typical one
 		RingBytes:   8 << 20,                // small compared with the catalog
 	}
 }

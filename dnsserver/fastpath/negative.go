@@ -31,7 +31,7 @@ type Negative struct {
 
 type suffix struct {
 	name   []byte // in wire format
-	domain int    // length of the trailing domain part of name
+	domain int    // length of name's domain suffix
 	node   bool
 }
 

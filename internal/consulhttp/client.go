@@ -44,7 +44,7 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 			return nil, fmt.Errorf("could not read the certificate authority: %w", err)
 		}
 		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate in PEM format", t.CAFile)
+			return nil, fmt.Errorf("%s has no certificate in PEM format: give the file of the CA's certificate", t.CAFile)
 		}
 	}
 	if t.CertFile != "" || t.KeyFile != "" {

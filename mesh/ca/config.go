@@ -184,7 +184,7 @@ func (s *Settings) validate() error {
 		return fmt.Errorf("root cert TTL (%s) must be greater or equal than the intermediate cert TTL (%s)", s.RootCertTTL, s.IntermediateCertTTL)
 	}
 	if _, err := uuid.ParseUUID(s.ClusterID); err != nil && s.ClusterID != "" {
-		return fmt.Errorf("ClusterID %q is not a UUID", s.ClusterID)
+		return fmt.Errorf("the CA setting ClusterID %q is not a UUID: correct it, or leave it out", s.ClusterID)
 	}
 	return checkKeyKind(s.PrivateKeyType, s.PrivateKeyBits)
 }

@@ -149,7 +149,7 @@ func ParseCSR(text string) (*x509.CertificateRequest, error) {
 	}
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
-		return nil, errors.New("the signing request is not in PEM form")
+		return nil, errors.New("the signing request is not in PEM form: it must begin with -----BEGIN CERTIFICATE REQUEST-----")
 	}
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
 	if err == nil {
@@ -193,10 +193,10 @@ func (p *Proof) Check(csr string, id ID, roots *x509.CertPool, now time.Time) er
 		return err
 	}
 	if has, _ := IDOf(chain[0]); has != id {
-		return errors.New("the renewal request's earlier certificate is for another service or agent")
+		return fmt.Errorf("the renewal request for %s has the earlier certificate of another service or agent", id.URI())
 	}
 	if key, ok := chain[0].PublicKey.(*ecdsa.PublicKey); !ok || !ecdsa.VerifyASN1(key, proofDigest(csr), p.Signature) {
-		return errors.New("the request is not signed with the key of the earlier certificate")
+		return fmt.Errorf("the renewal request for %s is not signed with the key of the earlier certificate", id.URI())
 	}
 	return Verify(chain, roots, now)
 }

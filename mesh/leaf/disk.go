@@ -65,7 +65,7 @@ func (m *Manager) saveLeaf(id ca.ID, l *Leaf, lastRead time.Time) error {
 
 func (m *Manager) saveRoots() {
 	if err := m.writeRoots(); err != nil {
-		m.deps.Log.Error("could not save the roots of the mesh; they are used from memory", zap.Error(err))
+		m.deps.Log.Error("could not save the root certificates of the mesh; they are lost at a restart. Check the disk and the permissions of the directory", zap.String("directory", m.cfg.Dir), zap.Error(err))
 	}
 }
 
@@ -94,7 +94,7 @@ func (m *Manager) remove(e *entry) {
 		return
 	}
 	if err := os.Remove(filepath.Join(m.cfg.Dir, leafFile(e.id))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.deps.Log.Warn("could not remove a certificate that is no longer used", zap.Error(err))
+		m.deps.Log.Warn("could not remove a certificate that is no longer used; delete the file, which also holds its key", zap.Error(err))
 	}
 }
 
@@ -102,7 +102,7 @@ func (m *Manager) remove(e *entry) {
 func (m *Manager) load() {
 	files, err := os.ReadDir(m.cfg.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.deps.Log.Warn("could not read the saved certificates; new ones are requested", zap.Error(err))
+		m.deps.Log.Warn("could not read the saved certificates; new ones are requested", zap.String("directory", m.cfg.Dir), zap.Error(err))
 	}
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), ".json") {

@@ -97,7 +97,7 @@ func (m *Manager) renew(e *entry) error {
 		return fmt.Errorf("could not save the new certificate, so the old one stays in use: %w", err)
 	}
 	if e.value, e.due = next, next.renewalTime(); err != nil {
-		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart", zap.String(e.kind(), e.name()), zap.Error(err))
+		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart. Check the disk of data_dir", zap.String(e.kind(), e.name()), zap.Error(err))
 	}
 	// Renew after retryMax if the leaf is very short-lived, as happens when its issuer is about to
 	// expire, or if a partitioned server signed it under an old root.

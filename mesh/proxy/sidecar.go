@@ -225,7 +225,7 @@ func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 		policy, err = old.policy, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the intentions of %s are not known: %w", s.name, err)
+		return nil, fmt.Errorf("the intentions of %s are not known, so its connections are refused until a server sends them: %w", s.name, err)
 	}
 	if old != nil && old.Identity == id && old.policy == policy {
 		return old, nil

@@ -69,7 +69,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 	return errors.Join(
 		eachFile(c, "services", func(old *oldService, _ time.Time) error {
 			if old.Service == nil || old.Service.Name == "" {
-				return errors.New("the old agent's service file contains no service")
+				return errors.New("the old agent's service file contains no service: register that service again at the new agent")
 			}
 			svc := old.Service
 			svc.ID, svc.Weights = cmp.Or(svc.ID, svc.Name), cmp.Or(svc.Weights, catalog.DefaultWeights)

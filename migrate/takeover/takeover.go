@@ -78,7 +78,7 @@ func Run(o Options) (*Report, error) {
 		return &c.Report, nil
 	}
 	if err := c.write(preload); err != nil {
-		return nil, errors.Join(fmt.Errorf("could not write the new directories: %w", err), empty(c.NewConfigDir), empty(c.NewDataDir))
+		return nil, errors.Join(fmt.Errorf("could not write the new directories (-new-config-dir, -new-data-dir): %w", err), empty(c.NewConfigDir), empty(c.NewDataDir))
 	}
 	return &c.Report, nil
 }

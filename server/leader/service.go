@@ -37,7 +37,7 @@ func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool)
 		}
 		failed = out.Errors
 	}
-	return fmt.Errorf("register server %q in the catalog: %w", m.Name, failed)
+	return fmt.Errorf("could not register server %q in the catalog: %w", m.Name, failed)
 }
 
 // serverOps returns the operations that bring a live server's catalog entries up to date.

@@ -15,7 +15,7 @@ import (
 	"consul.internal/store/state"
 )
 
-// Deps connects a Comparer to the server it runs in.
+// Deps holds the operations that a Comparer needs from its server.
 type Deps struct {
 	Self   string // node ID
 	Logger *zap.Logger

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// ErrGateShut is returned to raft while the gate is shut.
+// ErrGateShut is returned to raft while the disk accepts no writes.
 var ErrGateShut = errors.New("this server's disk accepts no writes, so it takes no part in the cluster: free space or repair the disk")
 
 // hungAfter is how long a log write may take before this server is considered down. It is far longer

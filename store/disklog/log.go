@@ -76,7 +76,7 @@ type Config struct {
 }
 
 const (
-	trailerUntimed = 1 // legacy, only read: the checksum omits the entry's timestamp
+	trailerUntimed = 1 // still read, but no longer written: the checksum omits the entry's timestamp
 	trailerVersion = 2
 	trailerSize    = 1 + 8 + 4 // version, committed index, CRC32C
 	metaFile       = "meta"

@@ -20,7 +20,7 @@ func (f *FSM) Trim(body any, shared uint16) (trimmed any, left []string, err err
 	if f.trimmer.clear(v, shared, false, &left); len(left) == 0 {
 		return body, nil, nil
 	}
-	// Clear the fields in a copy, because body may be shared.
+	// Copy body by encoding and decoding it: it may be shared, so its fields must not be cleared.
 	raw, err := f.codec.enc.Marshal(body)
 	if err != nil {
 		return nil, nil, err

@@ -246,7 +246,7 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 	}
 	r := (*w.mirrors.Load())[dc]
 	if r == nil {
-		return nil, fault.Newf(fault.NotFound, "datacenter %q no longer exists", dc)
+		return nil, fault.Newf(fault.NotFound, "datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", dc)
 	}
 	return r, nil
 }

@@ -28,7 +28,7 @@ type templateVariables struct {
 	Name string `hcl:"Name"`
 }
 
-// toAPI converts the variables. It returns nil if there are none.
+// toAPI converts the variables to the API client's type. It returns nil if there are none.
 func (v *templateVariables) toAPI() *api.ACLTemplatedPolicyVariables {
 	if v == nil || v.Name == "" {
 		return nil

@@ -120,7 +120,7 @@ func (o observer) observe(ctx context.Context) observation {
 	if _, err := o.client.Raw().Query("/v1/agent/members", &members, q); err != nil { // Agent.Members takes no context
 		return failedObservation("could not read the members", err)
 	}
-	if len(members) == 0 { // an agent is a member of its own pool
+	if len(members) == 0 { // every agent lists at least itself, so ACLs have hidden the members
 		return observation{missing: []string{"the token may read no member: it lacks node:read"}, denied: true}
 	}
 	missing := missingServers(state, members, o.voters)

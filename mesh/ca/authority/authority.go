@@ -151,7 +151,7 @@ func (a *Authority) Ensure(ctx context.Context) error {
 		return nil
 	}
 	if err := a.failure(dutyUpkeep); err != nil {
-		return notCreated(err) // the leader is retrying with backoff; requests must not add attempts
+		return notCreated(err) // do not try again here: the leader is already retrying with backoff
 	}
 	return notCreated(a.create(ctx))
 }

@@ -76,7 +76,7 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 		}
 		a.setFailure(duty, err)
 		if err != nil && time.Since(warned) >= warnInterval {
-			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying", zap.String("duty", duty), zap.Error(err))
+			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"", zap.String("duty", duty), zap.Error(err))
 			warned = time.Now()
 		}
 		wait, cancel := ctx, func() {}

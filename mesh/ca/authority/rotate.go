@@ -76,7 +76,7 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 func checkDepth(root ca.Root, depth int) error {
 	c, err := ca.ParseCert(root.RootCert)
 	if err == nil && c.MaxPathLen >= 0 && c.MaxPathLen < depth {
-		err = fmt.Errorf("the certificate %q has pathlen %d, and needs at least %d", c.Subject, c.MaxPathLen, depth)
+		err = fmt.Errorf("the certificate %q has pathlen %d: create it with at least %d", c.Subject, c.MaxPathLen, depth)
 	}
 	return err
 }
