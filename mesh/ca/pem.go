@@ -193,10 +193,10 @@ func (p *Proof) Check(csr string, id ID, roots *x509.CertPool, now time.Time) er
 		return err
 	}
 	if has, _ := IDOf(chain[0]); has != id {
-		return fmt.Errorf("the renewal request for %s has the earlier certificate of another service or agent", id.URI())
+		return fmt.Errorf("the earlier certificate in the renewal request of %s is for another service or agent", id.URI())
 	}
 	if key, ok := chain[0].PublicKey.(*ecdsa.PublicKey); !ok || !ecdsa.VerifyASN1(key, proofDigest(csr), p.Signature) {
-		return fmt.Errorf("the renewal request for %s is not signed with the key of the earlier certificate", id.URI())
+		return fmt.Errorf("the renewal request is not signed with the key of the earlier certificate of %s", id.URI())
 	}
 	return Verify(chain, roots, now)
 }
