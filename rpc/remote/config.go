@@ -30,6 +30,10 @@ const (
 	// SYN. This is affordable because few agents connect over a WAN.
 	redialInterval = 300 * time.Millisecond
 	backoffWAN     = 300 * time.Millisecond
+	// redialTime is how long after its last call a Conn keeps dialing a server of its datacenter.
+	// gRPC would go on until idleTimeout: after an outage, 10,000 agents would then open thousands
+	// of connections a second that no call waits for.
+	redialTime = 2 * time.Second
 	// handshakeTimeout is how long the server waits for a new connection's handshake.
 	handshakeTimeout = 5 * time.Second
 	// idleTimeout is how long an unused connection stays open; the next call reconnects. Most

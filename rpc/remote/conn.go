@@ -22,15 +22,17 @@ import (
 // Conn is a client for a single server. It connects on the first call and reconnects on the next
 // call after a failure. It implements rpc.Caller and rpc.Streamer.
 type Conn struct {
-	cfg  ConnConfig
-	cc   *grpc.ClientConn
-	stop context.CancelFunc
-	life context.Context // context for pings; canceled when the Conn is closed
-	wg   sync.WaitGroup  // tracks running liveness checks
+	cfg     ConnConfig
+	options []grpc.DialOption
+	stop    context.CancelFunc
+	life    context.Context // context for pings; canceled when the Conn is closed
+	wg      sync.WaitGroup  // tracks running liveness checks and the closing of replaced channels
 
 	mu      sync.Mutex
+	channel *grpc.ClientConn
 	current *monitoredConn // nil before the first connection
 	calls   int            // number of open calls and streams
+	used    time.Time      // when the last call or stream ended
 	timer   *time.Timer    // schedules the next liveness check; nil if none is pending
 	missed  int            // number of intervals without received data
 	retired bool
@@ -57,7 +59,7 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 	}
 	c := &Conn{cfg: cfg}
 	c.life, c.stop = context.WithCancel(context.Background())
-	c.cc, err = grpc.NewClient("passthrough:///"+cfg.Addr,
+	c.options = []grpc.DialOption{
 		grpc.WithContextDialer(c.dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // Dial adds TLS
 		grpc.WithNoProxy(),
@@ -69,15 +71,38 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 		grpc.WithReadBufferSize(ioBuffer),
 		grpc.WithWriteBufferSize(ioBuffer),
 		grpc.WithMaxHeaderListSize(maxTrailer),
-		grpc.WithUserAgent("consul/"+version.Version),
+		grpc.WithUserAgent("consul/" + version.Version),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(encoding), grpc.MaxCallRecvMsgSize(codec.MaxMessage), grpc.MaxCallSendMsgSize(codec.MaxMessage)),
-	)
-	if err != nil {
+	}
+	if c.channel, err = c.newChannel(); err != nil {
 		c.stop()
 		return nil, fmt.Errorf("rpc/remote: server %s: %w", cfg.Addr, err)
 	}
 	return c, nil
+}
+
+// newChannel returns a gRPC channel that connects on its first call.
+func (c *Conn) newChannel() (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+c.cfg.Addr, c.options...)
+}
+
+// dropUnused replaces the channel by an idle one if no call has used it for redialTime, and reports
+// whether it did. gRPC has no other way to stop a channel from redialing.
+func (c *Conn) dropUnused() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.calls > 0 || time.Since(c.used) < redialTime {
+		return false
+	}
+	idle, err := c.newChannel()
+	if err != nil { // NewConn has accepted the same arguments
+		return false
+	}
+	old := c.channel
+	c.channel = idle
+	c.wg.Go(func() { _ = old.Close() }) // not here, because the caller is old's dialer
+	return true
 }
 
 // Addr returns the server's address.
@@ -87,6 +112,8 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 	dial := c.cfg.Dial
 	if c.cfg.WAN {
 		dial = c.dialParallel
+	} else if c.dropUnused() {
+		return nil, net.ErrClosed
 	}
 	raw, err := dial(ctx, addr)
 	if err != nil {
@@ -101,10 +128,10 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // Call implements rpc.Caller. It sends the request to the server once and never retries.
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
-	c.begin()
+	channel := c.begin()
 	defer c.end()
 	req, rep := &request{in: in}, &reply{out: out}
-	err := c.cc.Invoke(outgoing(ctx), pathPrefix+method, req, rep)
+	err := channel.Invoke(outgoing(ctx), pathPrefix+method, req, rep)
 	if err == nil && rep.err == nil {
 		return nil
 	}
@@ -130,9 +157,9 @@ func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply)
 
 // Stream opens a stream. It implements rpc.Streamer.
 func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
-	c.begin()
+	channel := c.begin()
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := c.cc.NewStream(outgoing(ctx), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, pathPrefix+name)
+	s, err := channel.NewStream(outgoing(ctx), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, pathPrefix+name)
 	if err != nil {
 		err = newLostError(ctx, c.cfg.Addr, false, err)
 		cancel()
@@ -169,7 +196,7 @@ func (c *Conn) Close() error {
 // Abort ends all calls and streams without waiting.
 func (c *Conn) Abort() {
 	c.mu.Lock()
-	already := c.closed
+	already, channel := c.closed, c.channel
 	c.closed = true
 	if c.timer != nil && c.timer.Stop() {
 		c.wg.Done()
@@ -179,7 +206,7 @@ func (c *Conn) Abort() {
 		return
 	}
 	c.stop()
-	_ = c.cc.Close() // fails only if it is closed already
+	_ = channel.Close() // fails only if it is closed already
 }
 
 // Closed reports whether the Conn is closed, by Close or after Retire.

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc"
 )
 
 // monitoredConn is a connection that records whether it has received data.
@@ -21,8 +23,9 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// begin registers an in-flight call and starts the liveness checks. It must be paired with end.
-func (c *Conn) begin() {
+// begin registers an in-flight call, starts the liveness checks and returns the channel for the
+// call. It must be paired with end.
+func (c *Conn) begin() *grpc.ClientConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls++
@@ -33,11 +36,13 @@ func (c *Conn) begin() {
 		}
 		c.scheduleCheck(pingInterval)
 	}
+	return c.channel
 }
 
 func (c *Conn) end() {
 	c.mu.Lock()
 	c.calls--
+	c.used = time.Now()
 	last := c.calls == 0 && c.retired
 	c.mu.Unlock()
 	if last {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -207,6 +208,35 @@ func TestComesBack(t *testing.T) {
 		p.net.Host("10.0.0.1").Up()
 		time.Sleep(1300 * time.Millisecond)
 		if _, err := rpc.Call(t.Context(), p.conn, echo, &thing{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestRedialEnds checks that a Conn stops dialing a server that is down when no call needs it, and
+// that the next call connects at once.
+func TestRedialEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		defer p.close(t)
+		var dials atomic.Int64
+		conn := connect(t, func(ctx context.Context, addr string) (net.Conn, error) {
+			dials.Add(1)
+			return p.net.Host("10.0.0.2").Dial(ctx, addr)
+		})
+		defer conn.Close()
+		p.net.Host("10.0.0.1").Down()
+		if _, err := rpc.Call(t.Context(), conn, echo, &thing{}); !errors.Is(err, fault.Unavailable) {
+			t.Fatal(err)
+		}
+		<-time.After(5 * time.Second)
+		dials.Store(0)
+		<-time.After(20 * time.Second)
+		if n := dials.Load(); n != 0 {
+			t.Errorf("%d dials without a call", n)
+		}
+		p.net.Host("10.0.0.1").Up()
+		if _, err := rpc.Call(t.Context(), conn, echo, &thing{}); err != nil {
 			t.Error(err)
 		}
 	})
