@@ -68,8 +68,8 @@ type MirrorDeps struct {
 	Budget *Budget // shared by all mirrors of the agent
 	Saved  Storage // optional; nil disables persistence
 	Logger *zap.Logger
-	// Members returns the number of agents in the datacenter. In a small datacenter, new names are
-	// announced immediately, so MirrorConfig.Confirm is ignored. Optional.
+	// Members returns the number of agents in the datacenter, which scales the backoff. In a small
+	// datacenter, new names are announced immediately, so MirrorConfig.Confirm is ignored. Optional.
 	Members func() int
 	// Refused is called with ErrNoToken or ErrOtherToken when a server rejects the mirror's token,
 	// and returns the error to report to lookups. It must not call into the mirror. If Refused is

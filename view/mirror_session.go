@@ -56,9 +56,9 @@ const firstPause = 50 * time.Millisecond
 // agents refused at the same time do not all retry at once.
 const maxLater = 5 * time.Second
 
-// pausePerMember scales the maximum backoff with the datacenter's size, limiting all agents
-// combined to about 1,300 failed attempts per second.
-const pausePerMember = time.Millisecond
+// pausePerMember scales the random backoff with the datacenter's size, limiting all agents
+// combined to about 1,000 failed attempts per second.
+const pausePerMember = 2 * time.Millisecond
 
 const (
 	// shortSession is the session age below which a timeout raises silenceLimit. If an older session
@@ -78,7 +78,7 @@ var (
 
 // run keeps a session open, reconnecting with backoff, until the mirror is closed.
 func (c *connector) run() {
-	var pause time.Duration
+	failures := 0
 	for c.m.life.Err() == nil {
 		began := time.Now()
 		c.heard = false
@@ -86,13 +86,14 @@ func (c *connector) run() {
 		if c.m.life.Err() != nil {
 			return
 		}
-		if c.heard && time.Since(began) > 2*c.m.cfg.RetryMax {
-			pause = 0 // the session was successful
+		lived := time.Since(began)
+		if c.succeeded(err, lived) {
+			failures = 0
 		}
-		c.recordEnd(err, time.Since(began))
+		failures++
+		c.recordEnd(err, lived)
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
-		pause = c.nextPause(pause)
-		wait := jitter(pause)
+		wait := c.backoff(failures)
 		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
 			after := min(later.After, maxLater)
 			wait = max(wait, after+rand.N(after))
@@ -104,18 +105,36 @@ func (c *connector) run() {
 	}
 }
 
-// nextPause returns the reconnect backoff that follows last. After the first retry, the backoff
-// scales with the datacenter's size, so that retries cannot keep overloaded servers from
-// recovering.
-func (c *connector) nextPause(last time.Duration) time.Duration {
-	limit := c.m.cfg.RetryMax
-	if last == 0 {
-		return min(firstPause, limit)
+// succeeded reports whether a session worked for long enough to reset the backoff. An overloaded
+// server accepts sessions and soon falls silent, so one that ends in silence must have lasted longer.
+func (c *connector) succeeded(err error, lived time.Duration) bool {
+	if errors.Is(err, errSilent) && lived < c.herdTime() {
+		return false
 	}
-	if c.m.deps.Members != nil {
-		limit = max(limit, time.Duration(c.m.deps.Members())*pausePerMember)
+	return c.heard && lived > 2*c.m.cfg.RetryMax
+}
+
+// backoff returns the pause after the given number of consecutive failed sessions. It doubles up to
+// RetryMax. Agents that lose their servers fail at the same moments, so from the third failure on
+// they spread evenly over herdTime: a burst of reconnects could keep the servers from recovering.
+func (c *connector) backoff(failures int) time.Duration {
+	const maxDoublings = 10
+	pause := jitter(min(firstPause<<min(failures-1, maxDoublings), c.m.cfg.RetryMax))
+	switch failures {
+	case 1:
+		return pause
+	case 2:
+		return max(pause, rand.N(c.herdTime()/10+1))
 	}
-	return min(max(2*last, limit/10), limit)
+	return max(pause, rand.N(c.herdTime()+1))
+}
+
+// herdTime returns how long all agents of the datacenter may take to reconnect.
+func (c *connector) herdTime() time.Duration {
+	if c.m.deps.Members == nil {
+		return 0
+	}
+	return time.Duration(c.m.deps.Members()) * pausePerMember
 }
 
 // recordEnd counts sessions that received events but soon timed out. Repeated occurrences point

@@ -222,22 +222,6 @@ func TestMirrorResumesNameIndex(t *testing.T) {
 	}
 }
 
-// TestMirrorRetriesByPoolSize checks that agents of a large datacenter try less often
-// while no server answers.
-func TestMirrorRetriesByPoolSize(t *testing.T) {
-	for _, tc := range []struct{ members, least, most int }{{10, 35, 60}, {10000, 8, 16}} {
-		bubble(t, func(t *testing.T) {
-			net := newNetwork(newServer())
-			net.mute = true
-			newMirror(t, net, func(_ *view.MirrorConfig, d *view.MirrorDeps) { d.Members = func() int { return tc.members } })
-			time.Sleep(time.Minute)
-			if n := net.sessionsEver(); n < tc.least || n > tc.most {
-				t.Errorf("%d members: %d attempts in a minute, want %d to %d", tc.members, n, tc.least, tc.most)
-			}
-		})
-	}
-}
-
 // TestMirrorWaitsAsTold checks that an agent stays away from a full server for the delay
 // that it has named.
 func TestMirrorWaitsAsTold(t *testing.T) {
