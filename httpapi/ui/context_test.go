@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
+	"consul.internal/catalog/summary"
 	"consul.internal/history"
 	"consul.internal/httpapi/edge"
 	"consul.internal/rpc"
@@ -79,6 +80,31 @@ func TestFormsKeepInput(t *testing.T) {
 		r := post(serve(t, tt.world, true, Config{}), "/ui/dc1/"+tt.path, form)
 		if _, page, _ := strings.Cut(r.Body.String(), "<main"); r.Code != tt.code || !strings.Contains(page, tt.want) || !strings.Contains(page, "# &lt;mine&gt;") {
 			t.Errorf("%s, want %d %s: %d %s", tt.path, tt.code, tt.want, r.Code, page)
+		}
+	}
+}
+
+// TestFailingCheckWithoutOutput checks that a page says where to find the output of a check that
+// has been critical since its registration.
+func TestFailingCheckWithoutOutput(t *testing.T) {
+	for status, want := range map[catalog.Status]bool{catalog.Critical: true, catalog.Passing: false} {
+		node := &catalog.Node{Name: "n"}
+		service := &catalog.Service{ID: "web", Name: "web"}
+		checks := []*catalog.Check{{Node: "n", CheckID: "c", ServiceID: "web", ServiceName: "web", Type: "tcp", Status: status}}
+		w := &world{edit: func(reply any) error {
+			switch out := reply.(type) {
+			case *rpc.InstancesReply:
+				out.Instances = []*catalog.Instance{{Node: node, Service: service, Checks: checks}}
+			case *rpc.SummaryReply:
+				out.Result = summary.Of([]*catalog.Inventory{{Node: node, Services: []*catalog.Service{service}, Checks: checks}}).Select(summary.Query{List: summary.Causes, Size: 10}, nil)
+			}
+			return nil
+		}}
+		for _, path := range []string{"/ui/dc1/overview", "/ui/dc1/services/web"} {
+			page := get(serve(t, w, false, Config{}), path).Body.String()
+			if got := strings.Contains(page, "No output yet"); got != want {
+				t.Errorf("%s with a %s check: hint shown: %v", path, status, got)
+			}
 		}
 	}
 }
