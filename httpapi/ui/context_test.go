@@ -87,7 +87,7 @@ func TestFormsKeepInput(t *testing.T) {
 // TestFailingCheckWithoutOutput checks that a page says where to find the output of a check that
 // has been critical since its registration.
 func TestFailingCheckWithoutOutput(t *testing.T) {
-	for status, want := range map[catalog.Status]bool{catalog.Critical: true, catalog.Passing: false} {
+	for status, want := range map[catalog.Status]bool{catalog.Critical: true, catalog.Warning: false, catalog.Passing: false} {
 		node := &catalog.Node{Name: "n"}
 		service := &catalog.Service{ID: "web", Name: "web"}
 		checks := []*catalog.Check{{Node: "n", CheckID: "c", ServiceID: "web", ServiceName: "web", Type: "tcp", Status: status}}
