@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -87,14 +88,9 @@ func TestRequestLimits(t *testing.T) {
 			}
 		}
 	}
-	figures, err := server.client.Agent().Metrics()
-	if err != nil {
-		t.Fatal(err)
-	}
+	totals := server.totals(t)
 	for _, kind := range []string{"global/read", "global/write"} {
-		if !slices.ContainsFunc(figures.Counters, func(c api.SampledValue) bool {
-			return strings.HasSuffix(c.Name, "rpc.rate_limit.exceeded") && c.Labels["limit_type"] == kind && c.Labels["mode"] == "permissive" && c.Count > 0
-		}) {
+		if !regexp.MustCompile(`rpc_rate_limit_exceeded\{.*limit_type="` + kind + `".*mode="permissive".*\} [1-9]`).MatchString(totals) {
 			t.Errorf("permissive: nothing was counted for %s", kind)
 		}
 	}

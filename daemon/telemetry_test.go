@@ -18,6 +18,22 @@ import (
 	"go.uber.org/zap"
 )
 
+// totals returns the agent's metrics since its start, in Prometheus' text format. The JSON format
+// covers only one interval of ten seconds, which may begin or end in the middle of a test.
+func (n *node) totals(t *testing.T) string {
+	t.Helper()
+	res, err := http.Get("http://" + n.addr + ":8500/v1/agent/metrics?format=prometheus")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	b, err := io.ReadAll(res.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
 // TestTelemetry checks that every part of an agent has metrics, and that the official
 // client and Prometheus can read them.
 func TestTelemetry(t *testing.T) {
@@ -42,16 +58,7 @@ func TestTelemetry(t *testing.T) {
 	}
 	var page string
 	n.await(t, "metrics of every part", func() bool {
-		res, err := http.Get("http://" + n.addr + ":8500/v1/agent/metrics?format=prometheus")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer res.Body.Close()
-		b, err := io.ReadAll(res.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		page = string(b)
+		page = n.totals(t)
 		for _, w := range wanted {
 			if !regexp.MustCompile(`(?m)^` + w).MatchString(page) {
 				t.Logf("not yet: %s", w)
