@@ -78,11 +78,10 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("warnings %q", warnings)
 	}
 	want := &Settings{
-		Server: Server{RejoinAgeMax: 168 * time.Hour},
-		Node:   Node{Name: "machine", Datacenter: "dc1", PrimaryDatacenter: "dc1"},
-		Raft:   store.Config{Autopilot: store.DefaultConfig().Autopilot, DataDir: "d", Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240},
-		Paths:  Paths{DataDir: "d"},
-		Ports:  Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
+		Node:  Node{Name: "machine", Datacenter: "dc1", PrimaryDatacenter: "dc1"},
+		Raft:  store.Config{Autopilot: store.DefaultConfig().Autopilot, DataDir: "d", Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240, RejoinAgeMax: 168 * time.Hour},
+		Paths: Paths{DataDir: "d"},
+		Ports: Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100, RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,
 			Requests: RequestLimits{Mode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1}, KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10},
 		Connect: Connect{Enabled: true},
@@ -410,6 +409,17 @@ func TestTLSAndGossip(t *testing.T) {
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// TestRejoinAgeMax checks that only a key that the operator has set makes a server refuse old data,
+// even if it has the default value.
+func TestRejoinAgeMax(t *testing.T) {
+	for fragment, want := range map[string]bool{`server = true`: false, `server_rejoin_age_max = "168h"`: true} {
+		s, _ := mustLoad(t, "-data-dir=d", "-hcl="+fragment)
+		if s.Raft.RefuseOldData != want || s.Raft.RejoinAgeMax != 168*time.Hour {
+			t.Errorf("%s: refuses %v after %s", fragment, s.Raft.RefuseOldData, s.Raft.RejoinAgeMax)
 		}
 	}
 }

@@ -92,17 +92,10 @@ func (r *resolver) settings() *Settings {
 	return s
 }
 
-// minRejoinAge is the smallest allowed server_rejoin_age_max. Downtime for an upgrade or a
-// repair must never prevent a server from rejoining.
-const minRejoinAge = 6 * time.Hour
-
 // server resolves the server and bootstrap settings, treating -bootstrap-expect=1 as -bootstrap.
 func (r *resolver) server() Server {
 	f := r.f
-	s := Server{Enabled: value(f.Server), Bootstrap: value(f.Bootstrap), BootstrapExpect: value(f.BootstrapExpect), ReadReplica: value(f.ReadReplica), RejoinAgeMax: value(f.ServerRejoinAgeMax)}
-	if s.RejoinAgeMax < minRejoinAge {
-		r.errorf("server_rejoin_age_max", "server_rejoin_age_max cannot be lower than %s", minRejoinAge)
-	}
+	s := Server{Enabled: value(f.Server), Bootstrap: value(f.Bootstrap), BootstrapExpect: value(f.BootstrapExpect), ReadReplica: value(f.ReadReplica)}
 	expect := s.BootstrapExpect
 	switch {
 	case expect < 0:
@@ -228,6 +221,10 @@ func (r *resolver) paths() Paths {
 	return p
 }
 
+// minRejoinAge is the smallest allowed server_rejoin_age_max. Downtime for an upgrade or a
+// repair must never prevent a server from rejoining.
+const minRejoinAge = 6 * time.Hour
+
 func (r *resolver) raft(s *Settings) store.Config {
 	f := r.f
 	c := store.DefaultConfig()
@@ -241,6 +238,10 @@ func (r *resolver) raft(s *Settings) store.Config {
 	}
 	c.Multiplier, c.SnapshotInterval = value(f.Performance.RaftMultiplier), value(f.RaftSnapshotInterval)
 	c.SnapshotThreshold, c.TrailingLogs = uint64(value(f.RaftSnapshotThreshold)), uint64(value(f.RaftTrailingLogs))
+	if c.RejoinAgeMax = value(f.ServerRejoinAgeMax); c.RejoinAgeMax < minRejoinAge {
+		r.errorf("server_rejoin_age_max", "server_rejoin_age_max cannot be lower than %s", minRejoinAge)
+	}
+	_, c.RefuseOldData = r.where["server_rejoin_age_max"]
 	switch version := value(f.RaftProtocol); version {
 	case 3:
 	case 2:

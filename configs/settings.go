@@ -90,10 +90,9 @@ type Node struct {
 // Server specifies whether the agent runs as a server, and how it bootstraps the cluster.
 type Server struct {
 	Enabled         bool
-	Bootstrap       bool          // also set for bootstrap_expect = 1
-	BootstrapExpect int           // either 0 or at least 2
-	ReadReplica     bool          // run as a non-voter
-	RejoinAgeMax    time.Duration // maximum downtime after which the server may still rejoin
+	Bootstrap       bool // also set for bootstrap_expect = 1
+	BootstrapExpect int  // either 0 or at least 2
+	ReadReplica     bool // run as a non-voter
 }
 
 // Paths lists the files and directories that the agent uses.

@@ -148,12 +148,15 @@ func (s *script) say(line string) []string {
 //	announce NAME                   announce a restart, as SIGUSR2 does
 //	move NAME                       give a machine that is down a new address
 //	wipe NAME [id=N]                empty its data directory
+//	age NAME 200h                   say in its data directory that it last ran so long ago
+//	recover NAME                    make a server that is down the only voter, by peers.json
 //	cut A B | cutoneway A B | isolate A | heal | loss 30% | delay 100ms
 //	advance 10s
 //	await 15s COMMAND == ANSWER     poll until COMMAND says ANSWER ("|" between lines)
 //	hold 60s COMMAND == ANSWER      the same, but COMMAND must always say ANSWER
 //	lead NAME                       transfer the leadership to it
 //	leader                          whether there is one
+//	leaders                         the servers that believe that they lead
 //	clusters                        number of cluster IDs
 //	members|peers|catalog NAME      as this agent reads them
 //	alive NAME                      number of live members
@@ -173,7 +176,7 @@ func (s *script) run(f []string) ([]string, error) {
 	switch f[0] {
 	case "server", "client":
 		return nil, s.define(f)
-	case "start", "stop", "leave", "kill", "restart", "move", "isolate", "wipe":
+	case "start", "stop", "leave", "kill", "restart", "move", "isolate", "wipe", "recover":
 		return s.each(f)
 	case "cut", "cutoneway", "heal", "loss", "delay":
 		return nil, s.disturb(f)
@@ -188,6 +191,10 @@ func (s *script) run(f []string) ([]string, error) {
 			return []string{"none"}, nil
 		}
 		return []string{"one"}, nil
+	case "leaders":
+		return c.leaders(), nil
+	case "age":
+		return nil, c.nodes[f[1]].age(f[2])
 	case "clusters":
 		return []string{strconv.Itoa(len(c.clusterIDs()))}, nil
 	case "state":
@@ -335,6 +342,8 @@ func (s *script) each(f []string) ([]string, error) {
 			}
 		case "move":
 			c.move(n, "")
+		case "recover":
+			err = n.recoverAlone()
 		case "isolate":
 			c.net.Isolate(n.ip)
 		case "wipe":

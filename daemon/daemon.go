@@ -110,11 +110,8 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		shutdown: shutdown{done: make(chan struct{}), left: make(chan struct{}), cancel: func() {}},
 	}
 	d.latest.Store(settings)
-	err := checkAbsence(settings, time.Now())
+	err := Check(settings)
 	if err != nil {
-		return nil, err
-	}
-	if err := Check(settings); err != nil {
 		return nil, err
 	}
 	if d.tls, err = tlsx.New(d.meshTLS(settings)); err != nil {
@@ -195,7 +192,6 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		d.wg.Go(func() { watchTokens(life, d) })
 		d.wg.Go(func() { d.reportDuties(life) })
 	}
-	d.wg.Go(func() { saveLastSeen(life, lastSeenPath(d.settings), d.log) })
 	if !d.settings.Server.Enabled {
 		err = d.openDNS(life)
 	}

@@ -35,6 +35,11 @@ type Config struct {
 	// TrailingLogs is the number of log entries retained after taking a snapshot, so that lagging
 	// followers can catch up (raft_trailing_logs).
 	TrailingLogs uint64
+	// RejoinAgeMax is the downtime after which this server's data count as old
+	// (server_rejoin_age_max); see downtime.go.
+	RejoinAgeMax time.Duration
+	// RefuseOldData makes Open fail if the data are old and name other voters.
+	RefuseOldData bool
 	// Autopilot is used until the replicated state contains an autopilot configuration.
 	Autopilot catalog.Autopilot
 
@@ -71,7 +76,10 @@ const (
 
 // DefaultConfig returns the defaults of all settings that do not depend on the machine.
 func DefaultConfig() Config {
-	return Config{Autopilot: defaultAutopilot(), Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240}
+	return Config{
+		Autopilot: defaultAutopilot(), Multiplier: 1, RejoinAgeMax: 168 * time.Hour,
+		SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240,
+	}
 }
 
 // Validate checks the configuration and returns all problems as one joined error.

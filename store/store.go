@@ -77,6 +77,7 @@ type Store struct {
 	tasks        taskGroup
 	leadership   leadership
 	lease        *lease
+	rejoin       rejoin
 	level        atomic.Pointer[cachedLevel]
 	rounds       rounds
 	bootstrapper *Bootstrapper
@@ -128,6 +129,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	s.fsm.OnRewind(s.warnDropped)
 	s.leadership.init(s)
 	s.lease = newLease(s)
+	s.rejoin.s = s
 	s.bootstrapper, s.autopilot, s.comparer = newBootstrapper(s), newAutopilot(s), newComparer(s)
 	return s, nil
 }
@@ -180,16 +182,25 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	}
 	f := raftDeps{disk: s.disk, rc: rc, transport: d}
 	if err != nil {
-		return s.repair(f, err)
+		err = s.repair(f, err)
+	} else {
+		err = s.start(f.withDisk(s.disk), known)
 	}
-	return s.start(f.withDisk(s.disk), known)
+	if err != nil {
+		return err
+	}
+	s.tasks.run(func() {
+		s.rejoin.run()
+		s.saveLastSeen() // only now, so that a restart does not end the rejoin
+	})
+	return nil
 }
 
 // newGuard wraps Deps.Transport in the guarded transport that raft uses.
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address, Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
-		Redial: s.awaitsFollower,
+		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote,
 	})
 }
 
@@ -202,6 +213,9 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 			return err
 		}
 		if err := s.disk.checkMember(known, d.LocalAddr()); err != nil {
+			return err
+		}
+		if err := s.rejoin.open(known.config); err != nil {
 			return err
 		}
 	}

@@ -112,6 +112,9 @@ type Config struct {
 	// Redial reports whether the leader for term should keep retrying an unreachable follower. It
 	// may be nil.
 	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
+	// CheckVote returns an error if no vote or pre-vote may be requested or granted for a candidate
+	// whose log ends in lastTerm. It may be nil.
+	CheckVote func(lastTerm uint64) error
 }
 
 // Elections observes the messages that a leader's lease depends on.
@@ -174,6 +177,10 @@ func (d *Guard) Open() {
 
 func (d *Guard) dispatch(call raft.RPC) {
 	d.received(call)
+	if err := d.checkVote(call.Command); err != nil {
+		respondError(call, err)
+		return
+	}
 	switch call.Command.(type) {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
 		if d.cfg.Votes != nil {
@@ -182,6 +189,23 @@ func (d *Guard) dispatch(call raft.RPC) {
 		}
 	}
 	d.Deliver(call)
+}
+
+// checkVote applies Config.CheckVote to a message that is sent or received. An election that the
+// leader has asked for is exempt.
+func (d *Guard) checkVote(message any) error {
+	if d.cfg.CheckVote == nil {
+		return nil
+	}
+	switch in := message.(type) {
+	case *raft.RequestPreVoteRequest:
+		return d.cfg.CheckVote(in.LastLogTerm)
+	case *raft.RequestVoteRequest:
+		if !in.LeadershipTransfer {
+			return d.cfg.CheckVote(in.LastLogTerm)
+		}
+	}
+	return nil
 }
 
 func (d *Guard) received(call raft.RPC) {
@@ -314,6 +338,9 @@ func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.
 			return err
 		}
 	}
+	if err := d.checkVote(in); err != nil {
+		return err
+	}
 	return d.Transport.RequestVote(id, d.currentAddress(id, addr), in, out)
 }
 
@@ -330,6 +357,9 @@ func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, in *ra
 		if err := d.cfg.Elections.CheckCandidacy(); err != nil {
 			return err
 		}
+	}
+	if err := d.checkVote(in); err != nil {
+		return err
 	}
 	return t.RequestPreVote(id, d.currentAddress(id, addr), in, out)
 }

@@ -1,0 +1,193 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+)
+
+const (
+	// rejoinInterval is how often a rejoining server asks the other servers for their raft state.
+	rejoinInterval = 500 * time.Millisecond
+	// rejoinWait is how long the pool must show neither a leader nor a new server before a rejoining
+	// server takes part in elections. It covers a few attempts to join, and an election among
+	// the servers that may have replaced this one.
+	rejoinWait = 5 * time.Second
+)
+
+// rejoin keeps a server out of elections after a downtime longer than Config.RejoinAgeMax, until it
+// has an entry of a current leader. A recovery or a restore may have replaced the server meanwhile.
+// raft cannot know that, so a majority of the former voters would elect a second leader and bring
+// back old data.
+//
+// Withholding votes never endangers raft's safety. If the whole cluster was down, the pool shows no
+// objection, and the servers elect a leader after rejoinWait.
+type rejoin struct {
+	s       *Store
+	verdict atomic.Pointer[rejoinVerdict] // nil unless this server is rejoining
+}
+
+// rejoinVerdict says which candidates a rejoining server supports, itself included.
+type rejoinVerdict struct {
+	objection error  // if not nil, it supports none
+	term      uint64 // a candidate's log must reach this term, which is the latest one in the pool
+	holder    string // name of a server whose log reaches term
+}
+
+// rejoinPeer is another live server of the pool, with its answer to Peers.Stats.
+type rejoinPeer struct {
+	Candidate
+	lastTerm  uint64 // 0 if it did not answer, or has an empty log
+	hasLeader bool   // it is the leader, or has just heard from one
+}
+
+var (
+	errRejoinAlone = errors.New(`no other server of its cluster answers: start them, or use "consul join"`)
+	errRejoinWait  = errors.New("it is still looking for a leader in the gossip pool")
+)
+
+// open decides how a server with the given raft configuration starts. It must be called before raft
+// starts.
+func (r *rejoin) open(config raft.Configuration) error {
+	cfg, down := &r.s.cfg, r.s.downtime()
+	if down <= cfg.RejoinAgeMax || len(config.Servers) == 0 {
+		return nil
+	}
+	others := slices.ContainsFunc(config.Servers, func(sv raft.Server) bool {
+		return sv.Suffrage == raft.Voter && string(sv.ID) != cfg.NodeID
+	})
+	if others && cfg.RefuseOldData {
+		return fmt.Errorf("refusing to rejoin cluster because server has been offline for more than the configured "+
+			"server_rejoin_age_max (%s) - the data in %s were last used %s ago: raise or remove server_rejoin_age_max to start "+
+			"with them. Only if the other servers have a leader may you empty the directory instead, to join as a new server",
+			cfg.RejoinAgeMax, cfg.DataDir, down.Round(time.Hour))
+	}
+	next := "it is the only voter, and starts with these data"
+	if others && r.s.deps.Peers != nil {
+		next = "it takes part in elections only if no other servers have replaced it"
+		r.verdict.Store(&rejoinVerdict{objection: errRejoinWait})
+	}
+	r.s.logger.Warn("this server's data were last used longer ago than server_rejoin_age_max; "+next,
+		zap.String("directory", cfg.DataDir), zap.Duration("downtime", down.Round(time.Hour)))
+	return nil
+}
+
+// run keeps the verdict up to date. It returns when this server has rejoined or the store closes.
+func (r *rejoin) run() {
+	tick := time.NewTicker(rejoinInterval)
+	defer tick.Stop()
+	var (
+		seen       = map[string]bool{} // IDs of the servers that have answered
+		lastChange time.Time           // of the last objection or new server
+		logged     string
+	)
+	for r.verdict.Load() != nil {
+		select {
+		case <-tick.C:
+		case <-r.s.ctx.Done():
+			return
+		}
+		n := r.s.node.Load()
+		if n == nil {
+			continue // a repair is in progress
+		}
+		if r.s.LeaderID() != "" && lastTerm(n) == n.CurrentTerm() {
+			r.s.logger.Info("this server has rejoined its cluster after a long downtime")
+			r.verdict.Store(nil)
+			return
+		}
+		peers := r.askPeers(n)
+		v := judgeRejoin(r.s.ClusterID(), n.GetConfiguration().Configuration(), peers)
+		if err := v.check(lastTerm(n)); err != nil && err.Error() != logged {
+			logged = err.Error()
+			r.s.logger.Warn(`this server does not campaign after its long downtime; see "After a long downtime" in docs/recovery.md`,
+				zap.Error(err))
+		}
+		for _, p := range peers {
+			if p.lastTerm > 0 && !seen[p.ID] {
+				seen[p.ID], lastChange = true, time.Now()
+			}
+		}
+		if v.objection != nil {
+			lastChange = time.Now()
+		} else if time.Since(lastChange) < rejoinWait {
+			v.objection = errRejoinWait
+		}
+		r.verdict.Store(&v)
+	}
+}
+
+// askPeers returns the other live servers of the pool, ordered by name.
+func (r *rejoin) askPeers(n *node) []rejoinPeer {
+	ctx, cancel := context.WithTimeout(r.s.ctx, foreignTimeout)
+	defer cancel()
+	d := &delegate{s: r.s}
+	stats := d.FetchServerStats(ctx, d.KnownServers())
+	var peers []rejoinPeer
+	for _, c := range r.s.deps.pool() {
+		if c.Status != "alive" || c.ID == r.s.cfg.NodeID {
+			continue
+		}
+		p := rejoinPeer{Candidate: c}
+		if st := stats[raft.ServerID(c.ID)]; st != nil {
+			p.lastTerm, p.hasLeader = st.LastTerm, st.LastContact >= 0 && st.LastContact < n.deps.rc.HeartbeatTimeout
+		}
+		peers = append(peers, p)
+	}
+	slices.SortFunc(peers, func(a, b rejoinPeer) int { return strings.Compare(a.Name, b.Name) })
+	return peers
+}
+
+// judgeRejoin returns the verdict for a server with the given cluster ID and raft configuration.
+// Any leader is an objection: one that has this server as a member makes an election needless.
+func judgeRejoin(cluster string, config raft.Configuration, peers []rejoinPeer) (v rejoinVerdict) {
+	answered := false
+	for _, p := range peers {
+		i := slices.IndexFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
+		switch {
+		case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
+			v.objection = fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
+		case p.hasLeader:
+			v.objection = fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
+		case i < 0 && p.ClusterID != "" && p.lastTerm == 0:
+			v.objection = fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
+		case p.lastTerm > v.term && (i < 0 || config.Servers[i].Suffrage == raft.Voter):
+			// A non-voter's term does not count: it may have an uncommitted entry, and is never elected.
+			v.term, v.holder = p.lastTerm, p.Name
+		}
+		if v.objection != nil {
+			return v
+		}
+		answered = answered || p.lastTerm > 0
+	}
+	if !answered {
+		v.objection = errRejoinAlone
+	}
+	return v
+}
+
+// check returns an error if the verdict forbids a candidate whose log ends in the given term.
+func (v *rejoinVerdict) check(term uint64) error {
+	if v.objection == nil && term < v.term {
+		return fmt.Errorf("server %s has newer data: start the other servers of its cluster, or recover from that server", v.holder)
+	}
+	return v.objection
+}
+
+// checkVote returns an error if this server must neither send nor grant a vote request of a
+// candidate whose log ends in the given term.
+func (r *rejoin) checkVote(term uint64) error {
+	if v := r.verdict.Load(); v != nil {
+		if err := v.check(term); err != nil {
+			return fmt.Errorf("server %s stays out of this election after its long downtime: %w", r.s.cfg.NodeID, err)
+		}
+	}
+	return nil
+}
