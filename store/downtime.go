@@ -37,7 +37,7 @@ type rejoin struct {
 // rejoinVerdict says which candidates a rejoining server supports, itself included.
 type rejoinVerdict struct {
 	objection error  // if not nil, it supports none
-	term      uint64 // a candidate's log must reach this term, which is the latest one in the pool
+	term      uint64 // a candidate's log must reach this term, which is the latest that the pool has shown
 	holder    string // name of a server whose log reaches term
 }
 
@@ -104,7 +104,7 @@ func (r *rejoin) run() {
 			return
 		}
 		peers := r.askPeers(n)
-		v := judgeRejoin(r.s.ClusterID(), n.GetConfiguration().Configuration(), peers)
+		v := r.verdict.Load().next(r.s.ClusterID(), n.GetConfiguration().Configuration(), lastTerm(n), peers)
 		if err := v.check(lastTerm(n)); err != nil && err.Error() != logged {
 			logged = err.Error()
 			r.s.logger.Warn(`this server does not campaign after its long downtime; see "After a long downtime" in docs/recovery.md`,
@@ -145,30 +145,36 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	return peers
 }
 
-// judgeRejoin returns the verdict for a server with the given cluster ID and raft configuration.
-// Any leader is an objection: one that has this server as a member makes an election needless.
-func judgeRejoin(cluster string, config raft.Configuration, peers []rejoinPeer) (v rejoinVerdict) {
-	answered := false
+// next returns the verdict for a server with the given cluster ID and raft configuration, whose own
+// log ends in the given term. It keeps the term of v, because newer data still exist while their
+// server is stopped.
+func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint64, peers []rejoinPeer) rejoinVerdict {
+	v.objection = errRejoinAlone
 	for _, p := range peers {
-		i := slices.IndexFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
+		if p.lastTerm > 0 {
+			v.objection = nil
+		}
+		// A non-voter's term does not count: it may have an uncommitted entry, and is never elected.
+		nonVoter := func(sv raft.Server) bool { return string(sv.ID) == p.ID && sv.Suffrage != raft.Voter }
+		if p.lastTerm > v.term && !slices.ContainsFunc(config.Servers, nonVoter) {
+			v.term, v.holder = p.lastTerm, p.Name
+		}
+	}
+	for _, p := range peers {
+		member := slices.ContainsFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
 		switch {
 		case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
 			v.objection = fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
-		case p.hasLeader:
+		case p.hasLeader && p.lastTerm >= max(term, v.term):
+			// It does not matter whether that leader lacks this server: if not, no election is needed.
+			// A leader with an older log was elected by replaced servers, and is not waited for.
 			v.objection = fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
-		case i < 0 && p.ClusterID != "" && p.lastTerm == 0:
+		case !member && p.ClusterID != "" && p.lastTerm == 0:
 			v.objection = fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
-		case p.lastTerm > v.term && (i < 0 || config.Servers[i].Suffrage == raft.Voter):
-			// A non-voter's term does not count: it may have an uncommitted entry, and is never elected.
-			v.term, v.holder = p.lastTerm, p.Name
+		default:
+			continue
 		}
-		if v.objection != nil {
-			return v
-		}
-		answered = answered || p.lastTerm > 0
-	}
-	if !answered {
-		v.objection = errRejoinAlone
+		break
 	}
 	return v
 }
@@ -176,7 +182,7 @@ func judgeRejoin(cluster string, config raft.Configuration, peers []rejoinPeer) 
 // check returns an error if the verdict forbids a candidate whose log ends in the given term.
 func (v *rejoinVerdict) check(term uint64) error {
 	if v.objection == nil && term < v.term {
-		return fmt.Errorf("server %s has newer data: start the other servers of its cluster, or recover from that server", v.holder)
+		return fmt.Errorf("server %s has newer data: start the servers of its cluster, or recover from that server", v.holder)
 	}
 	return v.objection
 }

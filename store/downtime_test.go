@@ -84,8 +84,8 @@ func TestOldDataOpen(t *testing.T) {
 	}
 }
 
-// TestJudgeRejoin checks what keeps server a, whose log ends in term 5, from campaigning.
-func TestJudgeRejoin(t *testing.T) {
+// TestRejoinVerdict checks what keeps server a, whose log ends in term 5, from campaigning.
+func TestRejoinVerdict(t *testing.T) {
 	config := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "replica", Suffrage: raft.Nonvoter}}}
 	peer := func(id, cluster string, term uint64, hasLeader bool) rejoinPeer {
 		return rejoinPeer{Candidate{ID: id, Name: id, ClusterID: cluster}, term, hasLeader}
@@ -101,6 +101,7 @@ func TestJudgeRejoin(t *testing.T) {
 		{"empty new server", peer("d", "", 0, false), ""},
 		{"removed long ago", peer("d", "x", 2, false), ""},
 		{"newer non-voter", peer("replica", "x", 6, false), ""},
+		{"outdated leader", peer("c", "x", 4, true), ""},
 		{"newer member", peer("c", "x", 1006, false), "server c has newer data"},
 		{"newer replacement", peer("d", "x", 1006, false), "server d has newer data"},
 		{"member with a leader", peer("c", "x", 5, true), "server c has a leader"},
@@ -108,15 +109,15 @@ func TestJudgeRejoin(t *testing.T) {
 		{"silent replacement", peer("d", "x", 0, false), "server d has joined the cluster since"},
 		{"another cluster", peer("c", "y", 0, false), "server c belongs to another cluster"},
 	} {
-		v := judgeRejoin("x", config, []rejoinPeer{peer("b", "x", 5, false), tt.peer})
+		v := rejoinVerdict{}.next("x", config, 5, []rejoinPeer{peer("b", "x", 5, false), tt.peer})
 		if err := v.check(5); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.want)
 		}
 	}
-	if v := judgeRejoin("x", config, []rejoinPeer{peer("b", "x", 0, false)}); v.check(5) != errRejoinAlone {
+	if v := (rejoinVerdict{}).next("x", config, 5, []rejoinPeer{peer("b", "x", 0, false)}); v.check(5) != errRejoinAlone {
 		t.Errorf("without an answer: %v", v.check(5))
 	}
-	if v := judgeRejoin("x", config, []rejoinPeer{peer("b", "x", 6, false)}); v.check(6) != nil {
+	if v := (rejoinVerdict{}).next("x", config, 5, []rejoinPeer{peer("b", "x", 6, false)}); v.check(6) != nil {
 		t.Errorf("no vote for the server with the newest data: %v", v.check(6))
 	}
 }

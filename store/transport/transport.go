@@ -339,7 +339,7 @@ func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.
 		}
 	}
 	if err := d.checkVote(in); err != nil {
-		return err
+		return fmt.Errorf("the request was not sent: %w", err)
 	}
 	return d.Transport.RequestVote(id, d.currentAddress(id, addr), in, out)
 }
@@ -359,7 +359,7 @@ func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, in *ra
 		}
 	}
 	if err := d.checkVote(in); err != nil {
-		return err
+		return fmt.Errorf("the request was not sent: %w", err)
 	}
 	return t.RequestPreVote(id, d.currentAddress(id, addr), in, out)
 }
