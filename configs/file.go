@@ -33,7 +33,7 @@ type file struct {
 	BootstrapExpect       *int              `hcl:"bootstrap_expect" doc:"number of servers to wait for before bootstrapping the cluster"`
 	Restore               *string           `hcl:"restore" doc:"snapshot file (from consul snapshot save) to bootstrap a new cluster from; ignored if the server has data or joins an existing cluster"`
 	ReadReplica           *bool             `hcl:"read_replica,non_voting_server" doc:"run this server as a non-voter"`
-	ServerRejoinAgeMax    *time.Duration    `hcl:"server_rejoin_age_max" doc:"downtime after which a server warns, and checks that it was not replaced before it votes; if the key is set, a server with other voters refuses to start instead"`
+	ServerRejoinAgeMax    *time.Duration    `hcl:"server_rejoin_age_max" doc:"downtime that gets a warning; if set, a server with other voters refuses to start"`
 	RaftProtocol          *int              `hcl:"raft_protocol" doc:"raft protocol version; only 3 is supported"`
 	Protocol              *int              `hcl:"protocol" doc:"gossip protocol version: 2 or 3"`
 	RaftSnapshotThreshold *int              `hcl:"raft_snapshot_threshold" doc:"number of new log entries that triggers a snapshot"`

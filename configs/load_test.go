@@ -78,8 +78,11 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("warnings %q", warnings)
 	}
 	want := &Settings{
-		Node:  Node{Name: "machine", Datacenter: "dc1", PrimaryDatacenter: "dc1"},
-		Raft:  store.Config{Autopilot: store.DefaultConfig().Autopilot, DataDir: "d", Multiplier: 1, SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240, RejoinAgeMax: 168 * time.Hour},
+		Node: Node{Name: "machine", Datacenter: "dc1", PrimaryDatacenter: "dc1"},
+		Raft: store.Config{
+			Autopilot: store.DefaultConfig().Autopilot, DataDir: "d", Multiplier: 1, RejoinAgeMax: 168 * time.Hour,
+			SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10240,
+		},
 		Paths: Paths{DataDir: "d"},
 		Ports: Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100, RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,

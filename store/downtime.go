@@ -98,14 +98,15 @@ func (r *rejoin) run() {
 		if n == nil {
 			continue // a repair is in progress
 		}
-		if r.s.LeaderID() != "" && lastTerm(n) == n.CurrentTerm() {
+		term := lastTerm(n)
+		if r.s.LeaderID() != "" && term == n.CurrentTerm() {
 			r.s.logger.Info("this server has rejoined its cluster after a long downtime")
 			r.verdict.Store(nil)
 			return
 		}
 		peers := r.askPeers(n)
-		v := r.verdict.Load().next(r.s.ClusterID(), n.GetConfiguration().Configuration(), lastTerm(n), peers)
-		if err := v.check(lastTerm(n)); err != nil && err.Error() != logged {
+		v := r.verdict.Load().next(r.s.ClusterID(), n.GetConfiguration().Configuration(), term, peers)
+		if err := v.check(term); err != nil && err.Error() != logged {
 			logged = err.Error()
 			r.s.logger.Warn(`this server does not campaign after its long downtime; see "After a long downtime" in docs/recovery.md`,
 				zap.Error(err))
@@ -161,22 +162,29 @@ func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint
 		}
 	}
 	for _, p := range peers {
-		member := slices.ContainsFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
-		switch {
-		case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
-			v.objection = fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
-		case p.hasLeader && p.lastTerm >= max(term, v.term):
-			// It does not matter whether that leader lacks this server: if not, no election is needed.
-			// A leader with an older log was elected by replaced servers, and is not waited for.
-			v.objection = fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
-		case !member && p.ClusterID != "" && p.lastTerm == 0:
-			v.objection = fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
-		default:
-			continue
+		if err := p.objection(cluster, config, max(term, v.term)); err != nil {
+			v.objection = err
+			break
 		}
-		break
 	}
 	return v
+}
+
+// objection returns the reason that p gives against any election, or nil. latest is the latest term
+// that a log is known to reach.
+func (p rejoinPeer) objection(cluster string, config raft.Configuration, latest uint64) error {
+	member := slices.ContainsFunc(config.Servers, func(sv raft.Server) bool { return string(sv.ID) == p.ID })
+	switch {
+	case cluster != "" && p.ClusterID != "" && p.ClusterID != cluster:
+		return fmt.Errorf("server %s belongs to another cluster: stop the servers of the one that you do not keep", p.Name)
+	case p.hasLeader && p.lastTerm >= latest:
+		// A leader that has this server as a member counts too, because it makes an election needless.
+		// A leader with an older log does not count: replaced servers have elected it.
+		return fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
+	case !member && p.ClusterID != "" && p.lastTerm == 0:
+		return fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
+	}
+	return nil
 }
 
 // check returns an error if the verdict forbids a candidate whose log ends in the given term.
