@@ -42,7 +42,10 @@ const (
 // A server stops at a command with a higher level, because it cannot know what it would miss. A
 // leader therefore writes no command above the level that all servers share, and omits newer fields
 // (see Trim).
-const Level = 3
+const Level = 4
+
+// OutageLevel is the command level that introduced the ID of the replicated data and the grace of sessions.
+const OutageLevel = 4
 
 // MeshLevel is the command level that introduced the service mesh's commands and tables.
 const MeshLevel = 3
