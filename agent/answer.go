@@ -144,8 +144,8 @@ func (l *Local) Service(id string) (*ServiceInfo, error) {
 		return nil, fault.Newf(fault.NotFound, "unknown service ID: %s", id)
 	}
 	info := l.info(e.service)
-	if car := e.sidecar; car != nil && car.Unit+car.User != "" {
-		info.Caller = &CallerInfo{car.Unit, car.User}
+	if caller := l.reg.callerOf(&e); caller != (CallerInfo{}) {
+		info.Caller = &caller
 	}
 	var err error
 	info.ContentHash, err = contentHash(info)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,6 +24,8 @@ type registrar struct {
 	runner *checks.Runner
 	ports  *ports
 	proxy  Proxy // optional
+	// callers is nil until the configuration files have been loaded.
+	callers atomic.Pointer[fileCallers]
 	// ttlStarted is called when a TTL check starts with a status better than critical.
 	ttlStarted func(id string, deadline time.Time)
 

@@ -83,6 +83,7 @@ func (r *registrar) dropOldSet(plan *setPlan) error {
 
 // applyServices registers the services in the configuration files. mu must be held.
 func (r *registrar) applyServices(plan *setPlan, restored map[string]savedState) error {
+	r.setCallers(plan)
 	for _, p := range plan.services {
 		r.warnUndiscoverable(p)
 		// Delete any persisted registration with the same ID. Otherwise it would reappear when

@@ -79,7 +79,9 @@ func (r *registrar) updateProxy(id string) {
 		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; define its service in the agent's configuration files", zap.String("service", id))
 		r.proxy.Remove(id)
 	default:
-		r.proxy.Set(e.base, *e.sidecar, func() string { return cmp.Or(r.state.tokenFor(e.token, e.from, false), r.state.tokens.Agent()) })
+		local, caller := *e.sidecar, r.callerOf(&e)
+		local.Unit, local.User = caller.Unit, caller.User
+		r.proxy.Set(e.base, local, func() string { return cmp.Or(r.state.tokenFor(e.token, e.from, false), r.state.tokens.Agent()) })
 	}
 }
 

@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"maps"
+
+	"consul.internal/catalog"
+	"consul.internal/definition"
+)
+
+// fileCaller holds the connect.unit and connect.user of a service in the configuration files.
+type fileCaller struct {
+	CallerInfo
+	service string // the name under which its sidecar connects
+}
+
+// fileCallers holds the fileCaller of each sidecar ID that has one. The HTTP API cannot set these
+// keys, so they outlive the registration: otherwise a service that registers itself again would
+// open its sidecar to every local user.
+type fileCallers map[string]fileCaller
+
+// callers returns the connect.unit and connect.user of the services in p.
+func (p *setPlan) callers() fileCallers {
+	all := fileCallers{}
+	for _, s := range p.services {
+		if car := s.sidecar; car != nil && car.Unit+car.User != "" {
+			all[s.service.ID] = fileCaller{CallerInfo{car.Unit, car.User}, s.service.Proxy.DestinationServiceName}
+		}
+	}
+	return all
+}
+
+// of returns the unit and user that apply to a proxy from the HTTP API. A proxy with an ID of its
+// own gets them only if it also names the service, for which its token needs service:write.
+func (c fileCallers) of(proxy *catalog.Service) CallerInfo {
+	if own, ok := c[proxy.ID]; ok {
+		return own.CallerInfo
+	}
+	if other := c[proxy.Proxy.DestinationServiceID+definition.SidecarSuffix]; other.service == proxy.Proxy.DestinationServiceName {
+		return other.CallerInfo
+	}
+	return CallerInfo{}
+}
+
+// callerOf returns the unit and user whose programs may use the proxy e. Both are empty if any may.
+func (r *registrar) callerOf(e *serviceEntry) CallerInfo {
+	switch callers := r.callers.Load(); {
+	case e.from == fromAPI && callers != nil:
+		return callers.of(e.base)
+	case e.from == fromFile && e.sidecar != nil:
+		return CallerInfo{e.sidecar.Unit, e.sidecar.User}
+	}
+	return CallerInfo{}
+}
+
+// setCallers applies the connect.unit and connect.user of plan to the proxies from the HTTP API
+// that plan does not replace. mu must be held.
+func (r *registrar) setCallers(plan *setPlan) {
+	next := plan.callers()
+	if old := r.callers.Swap(&next); old == nil || maps.Equal(*old, next) {
+		return
+	}
+	for id, e := range r.state.allServices() {
+		if e.from == fromAPI && e.sidecar != nil && !plan.hasService(id) {
+			r.updateProxy(id)
+		}
+	}
+	r.state.apply(change{}) // wakes "consul connect proxy", which waits for its registration to change
+}
