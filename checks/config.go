@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/catalog"
+	"consul.internal/internal/connlimit"
 )
 
 const (
@@ -23,18 +24,19 @@ const (
 	DefaultScriptTimeout = 30 * time.Second
 	// MinInterval is the minimum interval between probes. It keeps a typo from causing high load.
 	MinInterval = time.Second
-	// DefaultMaxProbes limits concurrent network probes. Each needs a socket, and the open file
-	// limit may be as low as 1024.
-	DefaultMaxProbes = 512
-	// DefaultMaxScripts limits concurrent scripts, each of which is a process.
-	DefaultMaxScripts = 64
+	// Each network probe needs a socket. Together they get an eighth of the open file limit,
+	// within these bounds.
+	probeParts, leastProbes, mostProbes = 8, 512, 8192
+	// Each script needs up to four descriptors, a thread and its processes. The upper bound
+	// leaves room below the TasksMax of the systemd unit.
+	scriptParts, leastScripts, mostScripts = 16, 128, 512
 )
 
 // Config configures a Runner. The zero value is usable.
 type Config struct {
 	OutputMaxSize int // bytes of output per check; 0 means DefaultOutputMaxSize
-	MaxProbes     int // concurrent network probes; 0 means DefaultMaxProbes
-	MaxScripts    int // concurrent scripts and commands in containers; 0 means DefaultMaxScripts
+	MaxProbes     int // concurrent network probes; 0 derives it from the open file limit
+	MaxScripts    int // concurrent scripts and commands in containers; 0 as for MaxProbes
 	Docker        Docker
 	Systemd       Systemd
 }
@@ -52,10 +54,10 @@ func (c Config) withDefaults() Config {
 		c.OutputMaxSize = DefaultOutputMaxSize
 	}
 	if c.MaxProbes == 0 {
-		c.MaxProbes = DefaultMaxProbes
+		c.MaxProbes = max(leastProbes, connlimit.FileShare(probeParts, mostProbes))
 	}
 	if c.MaxScripts == 0 {
-		c.MaxScripts = DefaultMaxScripts
+		c.MaxScripts = max(leastScripts, connlimit.FileShare(scriptParts, mostScripts))
 	}
 	return c
 }

@@ -112,6 +112,7 @@ func httpProbe(d *Definition, client *http.Client, maxSize int) probe {
 		}
 		resp, err := client.Do(req)
 		if err != nil {
+			client.CloseIdleConnections() // also ends a dial or TLS handshake, which net/http continues after the request
 			if errors.Is(err, context.DeadlineExceeded) {
 				return catalog.Critical, fmt.Sprintf("%s %q: no response within the timeout", method, d.HTTP)
 			}

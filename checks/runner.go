@@ -21,8 +21,8 @@ type Runner struct {
 	cfg     Config
 	deps    Deps
 	clients *httpClients
-	probes  chan struct{} // slots for concurrent network probes
-	scripts chan struct{} // slots for concurrent scripts
+	probes  *slots // for network probes
+	scripts *slots // for commands
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -48,7 +48,7 @@ func New(cfg Config, deps Deps) (*Runner, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Runner{
 		cfg: cfg, deps: deps, clients: newHTTPClients(deps.TLS),
-		probes: make(chan struct{}, cfg.MaxProbes), scripts: make(chan struct{}, cfg.MaxScripts),
+		probes: newSlots(cfg.MaxProbes), scripts: newSlots(cfg.MaxScripts),
 		ctx: ctx, cancel: cancel, checks: make(map[string]*check),
 	}, nil
 }
@@ -62,7 +62,8 @@ type check struct {
 	timeout  time.Duration
 	maxSize  int
 	probe    probe
-	slots    chan struct{}
+	slots    *slots
+	slow     bool // the last run took quickRun or timed out; only the current run uses it
 	ctx      context.Context
 	cancel   context.CancelFunc
 
@@ -245,15 +246,7 @@ func (r *Runner) runActive(c *check, f func(*check)) {
 
 // run runs the probe once and sets the timer for the next run.
 func (r *Runner) run(c *check) {
-	select {
-	case c.slots <- struct{}{}:
-	case <-c.ctx.Done():
-		return
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.timeout)
-	status, output := c.probe(ctx)
-	cancel()
-	<-c.slots
+	status, output := r.probeInSlot(c)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
