@@ -55,6 +55,7 @@ func (r *resolver) settings() *Settings {
 	s.Addresses = r.loc.addresses(s.Ports)
 	r.loc.distinct(&s.Addresses, s.Server.Enabled, s.Ports)
 	s.DNS = r.dns(&s.Addresses)
+	r.maxStale(s.DNS.MaxStale)
 	s.Limits = r.limits()
 	s.Audit = r.audit()
 	s.Leaving = Leaving{
