@@ -11,8 +11,12 @@ import (
 // Proven is a client identity that an auth method has verified: either the mapped claims of a
 // JWT or a Kubernetes service account.
 type Proven struct {
-	Value          map[string]string
-	List           map[string][]string
+	Value map[string]string
+	List  map[string][]string
+	// AbsentValues and AbsentLists name the mapped claims that the JWT lacks. They are not in Value
+	// and List, but read as empty in comparisons and bind names.
+	AbsentValues, AbsentLists []string
+
 	ServiceAccount *ServiceAccount // set only by kubernetes auth methods
 }
 
@@ -29,6 +33,13 @@ type (
 		Value map[string]string   `json:"value"`
 		List  map[string][]string `json:"list"`
 	}
+	// claimsOrEmpty adds the empty values that an absent claim is compared as.
+	claimsOrEmpty struct {
+		Value   map[string]string   `json:"value"`
+		List    map[string][]string `json:"list"`
+		NoValue string
+		NoList  []string
+	}
 	account struct {
 		ServiceAccount *ServiceAccount `json:"serviceaccount"`
 	}
@@ -40,8 +51,24 @@ func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 		f, err := filter.New[account](text)
 		return func() (bool, error) { return f.Match(account{p.ServiceAccount}) }, err
 	}
-	f, err := filter.New[claims](text)
-	return func() (bool, error) { return f.Match(claims{p.Value, p.List}) }, err
+	if _, err := filter.New[claims](text); err != nil { // a selector must not name NoValue or NoList itself
+		return nil, err
+	}
+	f, err := filter.NewRedirected[claimsOrEmpty](text, p.redirectAbsent)
+	return func() (bool, error) { return f.Match(claimsOrEmpty{Value: p.Value, List: p.List}) }, err
+}
+
+// redirectAbsent makes the selector of an absent claim read an empty value. A missing key would be
+// unequal to every string, so that value.x != "" would grant its role to a JWT without x.
+func (p *Proven) redirectAbsent(path []string) []string {
+	switch {
+	case len(path) != 2:
+	case path[0] == "value" && slices.Contains(p.AbsentValues, path[1]):
+		return []string{"NoValue"}
+	case path[0] == "list" && slices.Contains(p.AbsentLists, path[1]):
+		return []string{"NoList"}
+	}
+	return path
 }
 
 // variable returns the value of a binding rule variable, such as value.NAME.
@@ -52,6 +79,7 @@ func (p *Proven) variable(name string) (v string, known bool) {
 	}
 	if name, known = strings.CutPrefix(name, "value."); known {
 		v, known = p.Value[name]
+		known = known || slices.Contains(p.AbsentValues, name)
 	}
 	return v, known
 }

@@ -152,7 +152,6 @@ func latest(a, b *jwt.NumericDate) time.Time {
 func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 	p := &acl.Proven{Value: map[string]string{}, List: map[string][]string{}}
 	for claim, name := range v.cfg.ClaimMappings {
-		p.Value[name] = ""
 		found := claimAt(all, claim)
 		if found == nil {
 			continue
@@ -164,11 +163,11 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 		p.Value[name] = text
 	}
 	for claim, name := range v.cfg.ListClaimMappings {
-		p.List[name] = nil
 		found := claimAt(all, claim)
 		if found == nil {
 			continue
 		}
+		p.List[name] = nil
 		items, ok := found.([]any)
 		if !ok {
 			items = []any{found} // issuers often encode a one-element list as a bare value
@@ -184,7 +183,19 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 			p.List[name] = append(p.List[name], text)
 		}
 	}
+	p.AbsentValues = absentNames(v.cfg.ClaimMappings, p.Value)
+	p.AbsentLists = absentNames(v.cfg.ListClaimMappings, p.List)
 	return p, nil
+}
+
+// absentNames returns the names in mappings that no claim has given a value.
+func absentNames[T any](mappings map[string]string, present map[string]T) (names []string) {
+	for _, name := range mappings {
+		if _, ok := present[name]; !ok {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // scalarText returns a string, boolean or number as text.

@@ -162,11 +162,14 @@ func TestMappings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := map[string]string{"role": "web", "namespace": "prod", "second": "y", "n": "12.5", "b": "true", "none": ""}; !reflect.DeepEqual(got.Value, want) {
+	if want := map[string]string{"role": "web", "namespace": "prod", "second": "y", "n": "12.5", "b": "true"}; !reflect.DeepEqual(got.Value, want) {
 		t.Errorf("values %v", got.Value)
 	}
-	if want := map[string][]string{"groups": {"a", "7", "false"}, "one": {"single"}, "nope": nil}; !reflect.DeepEqual(got.List, want) {
+	if want := map[string][]string{"groups": {"a", "7", "false"}, "one": {"single"}}; !reflect.DeepEqual(got.List, want) {
 		t.Errorf("lists %v", got.List)
+	}
+	if !reflect.DeepEqual(got.AbsentValues, []string{"none"}) || !reflect.DeepEqual(got.AbsentLists, []string{"nope"}) {
+		t.Errorf("absent values %v and lists %v", got.AbsentValues, got.AbsentLists)
 	}
 	for _, claims := range []map[string]any{{"role": []any{"web"}}, {"role": map[string]any{}}, {"groups": []any{[]any{}}}, {"groups": make([]any, maxItems+1)}} {
 		claims["exp"] = end

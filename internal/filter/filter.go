@@ -31,7 +31,9 @@ type Filter[T any] struct {
 }
 
 // New compiles an expression for values of type T; "" returns a nil filter.
-func New[T any](expr string) (*Filter[T], error) {
+func New[T any](expr string) (*Filter[T], error) { return newFilter[T](expr, nil) }
+
+func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 	if expr == "" {
 		return nil, nil
 	}
@@ -43,7 +45,7 @@ func New[T any](expr string) (*Filter[T], error) {
 		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: %w", err)
 	}
 	compile := func(guard bool) (*bexpr.Evaluator, error) {
-		w := rewriter{guard: guard}
+		w := rewriter{guard: guard, redirect: redirect}
 		if err := w.expression(ast.(grammar.Expression), scope{root: reflect.TypeFor[T]()}); err != nil {
 			return nil, err
 		}
@@ -116,8 +118,9 @@ func (s scope) with(name string, t reflect.Type) scope {
 // Users expect the implicit form to work, but current go-bexpr does not support it.
 type rewriter struct {
 	strings.Builder
-	bound int
-	guard bool // see absent
+	bound    int
+	guard    bool     // see absent
+	redirect Redirect // optional
 }
 
 // absent writes a guard that makes the following term evaluate to result if an element of path
@@ -200,7 +203,7 @@ func (w *rewriter) expression(e grammar.Expression, s scope) error {
 		}
 		return w.grouped(and && isOr(e.Right), e.Right, s)
 	case *grammar.MatchExpression:
-		return w.match(e, e.Selector.Path, s)
+		return w.match(e, w.redirected(e.Selector.Path, s), s)
 	case *grammar.CollectionExpression:
 		return w.collection(e, s)
 	}
