@@ -111,3 +111,9 @@ func appliesIn(datacenters []string, datacenter string) bool {
 
 // AppliesIn reports whether the policy applies in a datacenter.
 func (p *Policy) AppliesIn(datacenter string) bool { return appliesIn(p.Datacenters, datacenter) }
+
+// ManagesACLs reports whether the policy grants acl:write, with which a token can obtain every other right.
+func (p *Policy) ManagesACLs() bool {
+	rules, err := Parse(p.Rules)
+	return err == nil && NewAuthorizer(rules, Options{}).Allowed(ACL, "", Write)
+}

@@ -45,11 +45,11 @@ func (s aclOps) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rp
 	if err != nil {
 		return nil, err
 	}
-	reset := uint64(0)
-	if s.cfg.ACL.TakeReset != nil && s.store.State().ACLs(nil).Bootstrapped() > 0 {
+	needed, reset := s.store.State().ACLs(nil).ResetIndex(time.Now()), uint64(0)
+	if s.cfg.ACL.TakeReset != nil && needed > 0 {
 		reset = s.cfg.ACL.TakeReset()
 	}
-	if err := s.store.State().ACLs(nil).MayBootstrap(reset); err != nil {
+	if err := state.MayBootstrap(needed, reset); err != nil {
 		return nil, err // fail before writing, so that unauthenticated callers cannot fill the raft log
 	}
 	if err := s.applyACLs(ctx, &fsm.ChangeACL{Bootstrap: token, Reset: reset}); err != nil {

@@ -101,11 +101,25 @@ func (r ACLs) Bootstrapped() uint64 {
 	return row.Index
 }
 
-// MayBootstrap returns an error if an ACL bootstrap would currently fail. The authoritative check
-// happens when the command is applied.
-func (r ACLs) MayBootstrap(reset uint64) error {
-	row, _ := first[*indexRow](r.tx, tableIndexes, primary, joinKey(keyBootstrap))
-	return mayBootstrap(row, reset)
+// ResetIndex returns the index that an operator must present to bootstrap ACLs, or 0 if anyone may
+// bootstrap them. It is the index of the last bootstrap. A former secondary datacenter never had
+// one, and uses the index of its oldest token that is valid at now and may write ACLs.
+func (r ACLs) ResetIndex(now time.Time) uint64 {
+	if index := r.Bootstrapped(); index > 0 {
+		return index
+	}
+	managing := map[string]bool{} // by policy ID
+	for p := range withPrefix[*acl.Policy](r.tx, tablePolicies, primary, "") {
+		managing[p.ID] = p.ManagesACLs()
+	}
+	manages := func(p *acl.Policy) bool { return managing[p.ID] }
+	var oldest uint64
+	for t := range withPrefix[*acl.Token](r.tx, tableTokens, primary, "") {
+		if (oldest == 0 || t.CreateIndex < oldest) && !t.Expired(now) && slices.ContainsFunc(t.Grants(r).Policies, manages) {
+			oldest = t.CreateIndex
+		}
+	}
+	return oldest
 }
 
 // Token returns the token with the given accessor ID, or nil.
@@ -200,9 +214,10 @@ func deleteRow[T any](t ACLWriter, table, key string) bool {
 // Bootstrap creates the first token. It succeeds once, and again only if reset is the index of
 // the last bootstrap.
 func (t ACLWriter) Bootstrap(token *acl.Token, reset uint64) error {
-	row, _ := get[*indexRow](t, tableIndexes, joinKey(keyBootstrap))
-	if err := mayBootstrap(row, reset); err != nil {
-		return err
+	if last, ok := get[*indexRow](t, tableIndexes, joinKey(keyBootstrap)); ok {
+		if err := MayBootstrap(last.Index, reset); err != nil {
+			return err
+		}
 	}
 	if err := t.PutToken(token, false); err != nil {
 		return err
@@ -213,9 +228,10 @@ func (t ACLWriter) Bootstrap(token *acl.Token, reset uint64) error {
 	return nil
 }
 
-func mayBootstrap(last *indexRow, reset uint64) error {
-	if last != nil && last.Index != reset {
-		return fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed (reset index: %d)", last.Index)
+// MayBootstrap returns an error if a bootstrap needs a reset index, and reset is not that index.
+func MayBootstrap(needed, reset uint64) error {
+	if needed > 0 && needed != reset {
+		return fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed (reset index: %d)", needed)
 	}
 	return nil
 }
