@@ -1,8 +1,8 @@
 // Package memnet simulates a lossy network in memory, for tests. Hosts listen, dial and
 // exchange packets. A rule for each direction between two hosts can delay, drop, cut or
-// refuse traffic, and may change at any time. The package uses no goroutines or sockets:
-// callers block on channels and timers, so an hour passes instantly in a testing/synctest
-// bubble.
+// refuse traffic, and may change at any time. A single port can be cut, and a host frozen. The
+// package uses no goroutines or sockets: callers block on channels and timers, so an hour
+// passes instantly in a testing/synctest bubble.
 //
 // A stream behaves like TCP: data stays in order and is never lost, but retransmissions
 // delay it. A cut in either direction stalls the stream, since acknowledgements cannot get

@@ -29,6 +29,7 @@ type Host struct {
 
 	// guarded by net.mu
 	down      bool
+	frozen    bool
 	nextPort  uint16
 	listeners map[netip.AddrPort]*listener
 	packets   map[netip.AddrPort]*packetConn
@@ -43,6 +44,29 @@ func (h *Host) Down() { h.net.change(func() { h.down = true }) }
 
 // Up brings the host back after Down.
 func (h *Host) Up() { h.net.change(func() { h.down = false }) }
+
+// Freeze makes the host look to the others as if its process were stopped: its kernel accepts
+// connections, but no data moves and packets vanish. The goroutines that use the host keep running.
+func (h *Host) Freeze() { h.net.change(func() { h.frozen = true }) }
+
+// Thaw undoes Freeze. Streams resume at once, because no segment was lost.
+func (h *Host) Thaw() {
+	h.net.change(func() {
+		if !h.frozen {
+			return
+		}
+		h.frozen = false
+		now := time.Now()
+		for p := range h.net.pipes {
+			if p.link.from != h.addr && p.link.to != h.addr {
+				continue
+			}
+			for i := range p.queue {
+				p.queue[i].sent = now
+			}
+		}
+	})
+}
 
 // Listen listens for streams on addr, such as "10.1.0.1:8300". An empty or unspecified host
 // (":8300", "0.0.0.0:8300") means all of h's addresses, and port 0 picks a free port.
@@ -190,7 +214,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	defer n.mu.Unlock()
 	n.link(way).count.Dials++
 	for try := range synTries {
-		there, back, passes := n.handshake(way)
+		there, back, passes := n.handshake(way, to.Port())
 		if !passes {
 			if err := n.sleep(ctx, synWait<<try); err != nil {
 				return nil, err
@@ -223,8 +247,8 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 }
 
 // handshake randomly decides whether a SYN and its reply get through, and how long each takes.
-func (n *Net) handshake(way pair) (there, back time.Duration, passes bool) {
-	if n.stalled(way) {
+func (n *Net) handshake(way pair, port uint16) (there, back time.Duration, passes bool) {
+	if n.stalled(way) || n.drops[portWay{way, port}] || n.frozen(way) && n.hosts[way.from].frozen {
 		return 0, 0, false
 	}
 	for _, w := range []pair{way, way.back()} {

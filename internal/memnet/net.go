@@ -16,6 +16,7 @@ type Net struct {
 	base  Rule
 	rules map[pair]Rule
 	links map[pair]*link
+	drops map[portWay]bool // ports that CutPort has cut
 	hosts map[netip.Addr]*Host
 	pipes map[*pipe]struct{} // directions of streams that may still be read
 	order uint64             // packets sent so far
@@ -26,7 +27,7 @@ type Net struct {
 // New returns an empty network. When using testing/synctest, call it inside the bubble.
 func New(seed uint64) *Net {
 	return &Net{
-		seed: seed, rules: map[pair]Rule{}, links: map[pair]*link{},
+		seed: seed, rules: map[pair]Rule{}, links: map[pair]*link{}, drops: map[portWay]bool{},
 		hosts: map[netip.Addr]*Host{}, pipes: map[*pipe]struct{}{},
 	}
 }
@@ -112,6 +113,17 @@ func (n *Net) Heal(a, b string) {
 	})
 }
 
+// CutPort drops what the first host sends to one port of the second, as a firewall does. Packets
+// to the port vanish, dials get no answer, and the streams that were dialed there stall.
+func (n *Net) CutPort(from, to string, port uint16) {
+	n.change(func() { n.drops[portWay{pair{parse(from), parse(to)}, port}] = true })
+}
+
+// HealPort undoes CutPort.
+func (n *Net) HealPort(from, to string, port uint16) {
+	n.change(func() { delete(n.drops, portWay{pair{parse(from), parse(to)}, port}) })
+}
+
 // Isolate cuts a host off from all other existing hosts.
 func (n *Net) Isolate(ip string) {
 	n.change(func() {
@@ -146,6 +158,7 @@ func (n *Net) Partition(groups ...[]string) {
 func (n *Net) HealAll() {
 	n.change(func() {
 		n.base.Cut = false
+		clear(n.drops)
 		for p := range n.rules {
 			n.setCut(p, false)
 		}
@@ -203,7 +216,7 @@ func (n *Net) settle() {
 			n.link(p.link).count.Resets++
 			n.sever(p, now)
 		}
-		if !n.stalled(p.link) {
+		if !n.held(p) {
 			n.release(p, now)
 		}
 	}

@@ -31,6 +31,12 @@ type pair struct{ from, to netip.Addr }
 
 func (p pair) back() pair { return pair{p.to, p.from} }
 
+// portWay is the direction from a host to one port of another.
+type portWay struct {
+	pair
+	port uint16
+}
+
 // link is the state of one direction between two hosts. It is kept small because a thousand
 // hosts have a million links.
 type link struct {
@@ -81,6 +87,15 @@ func (n *Net) rule(p pair) Rule {
 // stalled reports whether a stream is cut: it needs both directions, for data and
 // acknowledgements.
 func (n *Net) stalled(p pair) bool { return n.rule(p).Cut || n.rule(p.back()).Cut }
+
+// held reports whether nothing moves in p, because of a cut or a frozen host.
+func (n *Net) held(p *pipe) bool { return n.stalled(p.link) || n.drops[p.dial] || n.frozen(p.link) }
+
+// frozen reports whether one of two different hosts is frozen.
+func (n *Net) frozen(p pair) bool {
+	to := n.hosts[p.to]
+	return p.from != p.to && (n.hosts[p.from].frozen || to != nil && to.frozen)
+}
 
 // refused reports whether a stream is refused or reset.
 func (n *Net) refused(p pair) bool { return n.rule(p).Refuse || n.rule(p.back()).Refuse }

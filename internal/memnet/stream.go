@@ -38,6 +38,7 @@ type segment struct {
 // pipe is one direction of a stream. Everything in it is guarded by Net.mu.
 type pipe struct {
 	link  pair
+	dial  portWay // who dialed the stream, and which port
 	queue []segment
 	size  int       // bytes in queue
 	last  time.Time // arrival time of the latest segment, to preserve order
@@ -59,7 +60,7 @@ func (n *Net) send(p *pipe, s segment) {
 	}
 	now := time.Now()
 	s.sent = now
-	if !n.stalled(p.link) {
+	if !n.held(p) {
 		s.at = p.arrival(now.Add(n.lateness(p.link)))
 	}
 	p.queue = append(p.queue, s)
@@ -108,7 +109,7 @@ func (n *Net) sever(p *pipe, now time.Time) {
 		p.size -= len(s.data)
 	}
 	s := segment{end: reset, sent: now}
-	if !n.stalled(p.link) {
+	if !n.held(p) {
 		s.at = now
 	}
 	p.queue, p.last = append(p.queue[:kept], s), now
@@ -132,7 +133,8 @@ var _ net.Conn = (*conn)(nil)
 
 func (n *Net) connect(way pair, from, to netip.AddrPort) (mine, theirs *conn) {
 	moved := &signal{}
-	there, back := &pipe{link: way, moved: moved}, &pipe{link: way.back(), moved: moved}
+	dial := portWay{way, to.Port()}
+	there, back := &pipe{link: way, dial: dial, moved: moved}, &pipe{link: way.back(), dial: dial, moved: moved}
 	n.pipes[there], n.pipes[back] = struct{}{}, struct{}{}
 	mine = &conn{net: n, in: back, out: there, local: from, remote: to}
 	theirs = &conn{net: n, in: there, out: back, local: to, remote: from}
