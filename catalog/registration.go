@@ -16,6 +16,9 @@ type Registration struct {
 	SkipNodeUpdate bool
 	Service        *Service // optional
 	Checks         []*Check
+	// Grace has the IDs of those Checks that are critical for lack of news: the node is silent, or the
+	// check has not run yet. They do not end sessions.
+	Grace []string `cbor:",omitempty" json:"-" level:"4"`
 }
 
 // Deregistration removes a service and its checks if ServiceID is set, a single check if only

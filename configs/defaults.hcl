@@ -94,6 +94,7 @@ retry_max             = 0
 retry_max_wan         = 0
 reconnect_timeout     = "72h"
 reconnect_timeout_wan = "72h"
+session_grace         = "10s"
 session_ttl_min       = "10s"
 disable_remote_exec   = true
 

@@ -111,6 +111,7 @@ type file struct {
 	Locality             *catalog.Locality `hcl:"locality" doc:"region and zone of this agent; shown with the node"`
 	Cache                cacheFile         `hcl:"cache" later:"never" doc:"no effect: servers push changes to the agent's cache"`
 	RPC                  rpcFile           `hcl:"rpc" doc:"streaming between agents"`
+	SessionGrace         *time.Duration    `hcl:"session_grace" doc:"servers only: how long sessions outlive the failure of their node; 0s ends them at once"`
 	SessionTTLMin        *time.Duration    `hcl:"session_ttl_min" doc:"servers only: minimum TTL for new sessions; at least 1s"`
 	DisableRemoteExec    *bool             `hcl:"disable_remote_exec" doc:"refuse consul exec on this node"`
 	Telemetry            telemetryFile     `hcl:"telemetry" doc:"metrics collection and export"`

@@ -90,6 +90,7 @@ func TestDefaults(t *testing.T) {
 		Connect: Connect{Enabled: true},
 		Operations: server.Config{
 			CA: authority.Config{Domain: "consul."}, Datacenter: "dc1", PrimaryDatacenter: "dc1", RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
+			SessionGrace:     10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
 		Leaving:   Leaving{OnTerminate: true, DrainTime: 5 * time.Second},

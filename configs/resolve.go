@@ -266,7 +266,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 		Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
 		ConfigEntries:  r.configEntries(s.Server.Enabled && s.Node.PrimaryDatacenter == s.Node.Datacenter),
 		RPCHoldTimeout: value(f.Performance.RPCHoldTimeout), SessionTTLMin: value(f.SessionTTLMin),
-		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime),
+		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime), SessionGrace: value(f.SessionGrace),
 		MeshOff: !s.Connect.Enabled, CA: r.authority(s), DefaultIntention: value(f.DefaultIntention),
 		ACL: server.ACL{
 			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy,

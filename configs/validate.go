@@ -95,6 +95,7 @@ func (r *resolver) bounds() {
 		{"acl.policy_ttl", f.ACL.PolicyTTL, 0},
 		{"acl.role_ttl", f.ACL.RoleTTL, 0},
 		{"advertise_reconnect_timeout", f.AdvertiseReconnect, 0},
+		{"session_grace", f.SessionGrace, 0},
 		{"session_ttl_min", f.SessionTTLMin, kv.LeastTTL},
 	} {
 		if one.given != nil && *one.given < one.least {

@@ -269,12 +269,15 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		r := &leader.Reconciler{
 			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(), ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
 			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive, PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
+			KeepSessions: cfg.SessionGrace > 0,
 		}
 		r.Run(ctx)
 	})
 	d.store.RunLeader(d.store.Autopilot().Run)
 	tidier := &leader.Janitor{Store: d.store, Log: log}
 	d.store.RunLeader(leases.Run)
+	grace := &leader.Grace{Store: d.store, Period: cfg.SessionGrace, Log: log}
+	d.store.RunLeader(grace.Run)
 	d.store.RunLeader(tidier.EndLockDelays)
 	d.store.RunLeader(tidier.ReapTombstones)
 	d.store.RunLeader(d.srv.WriteCoordinates)

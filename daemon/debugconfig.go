@@ -91,6 +91,7 @@ func olderNames(s *configs.Settings) map[string]any {
 		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir, "HTTPUIPath": s.HTTP.Pages.Path,
 		"QueriesDefaultTime": o.DefaultQueryTime, "QueriesMaxTime": o.MaxQueryTime, "QueriesDiscoveryMaxStale": s.HTTP.DiscoveryMaxStale,
 		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout, "ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,
+		"ServerSessionGrace": o.SessionGrace,
 	}
 }
 

@@ -28,6 +28,8 @@ type Config struct {
 	// SessionTTLMin is the shortest TTL that a new session may have; 0 means kv.MinTTL.
 	// Existing sessions keep their TTL.
 	SessionTTLMin time.Duration
+	// SessionGrace is how long the sessions of a silent node last; 0 ends them when it is marked critical.
+	SessionGrace time.Duration
 	// ACL configures access control; the zero value permits everything.
 	ACL ACL
 	// CA configures the mesh's certificate authority. Its Disabled, Datacenter and Primary fields

@@ -19,6 +19,11 @@ const enqueueTimeout = 10 * time.Second
 
 // Register registers a node, a service and checks. It returns the index of the log entry.
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
+	if len(r.Grace) > 0 && s.RequireLevel(fsm.OutageLevel) != nil {
+		plain := *r
+		plain.Grace = nil // a server of an earlier release would end the sessions, so all must
+		r = &plain
+	}
 	_, index, err := s.apply(ctx, fsm.TypeRegister, r)
 	return index, err
 }

@@ -72,7 +72,9 @@ type Reconciler struct {
 	// ForgetAfter is how long a registered member that the pool has never seen stays in the
 	// catalog; 0 means forever.
 	ForgetAfter time.Duration
-	Log         *zap.Logger
+	// KeepSessions leaves the sessions of a silent node to Grace, instead of ending them at once.
+	KeepSessions bool
+	Log          *zap.Logger
 
 	mu      sync.Mutex
 	probing map[string]bool // suspects that are being probed

@@ -167,9 +167,11 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 
 // critical marks a registered node critical.
 func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
-	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
-		Registration: catalog.Registration{Node: n, SkipNodeUpdate: true, Checks: []*catalog.Check{health(n.Name, catalog.Critical, failedOutput)}},
-	})
+	reg := catalog.Registration{Node: n, SkipNodeUpdate: true, Checks: []*catalog.Check{health(n.Name, catalog.Critical, failedOutput)}}
+	if r.KeepSessions {
+		reg.Grace = []string{catalog.SerfHealth}
+	}
+	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
 	return err
 }
 

@@ -68,8 +68,9 @@ func (s *State) ChecksInState(ws memdb.WatchSet, status catalog.Status) (uint64,
 	return indexAt(tx, ws, keyState+string(status), nil), checks
 }
 
-// ensureCheck writes a check of a node, unless it is unchanged.
-func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check) error {
+// ensureCheck writes a check of a node, unless it is unchanged. A critical check ends the sessions that
+// depend on it, unless grace is set; see catalog.Registration.
+func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check, grace bool) error {
 	c := *in
 	c.Node = node.Name
 	if c.CheckID == "" {
@@ -102,6 +103,9 @@ func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check) error {
 	} else if !old.SameContent(&c) {
 		t.putCheck(&c, old)
 	}
+	if c.Status == catalog.Critical && !grace { // also if unchanged: it may have been written with grace before
+		SessionWriter{t}.destroyOfCheck(&c)
+	}
 	return nil
 }
 
@@ -119,9 +123,6 @@ func (t *Txn) putCheck(c, old *catalog.Check) {
 	t.put(tableChecks, checkKey(c.Node, c.CheckID), c)
 	t.raise(keyState + string(c.Status))
 	t.checkChanged(c)
-	if c.Status == catalog.Critical {
-		SessionWriter{t}.destroyOfCheck(c)
-	}
 }
 
 // checkChanged raises the change index of every query that includes c, and publishes the affected

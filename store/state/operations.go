@@ -263,7 +263,7 @@ func (t Operations) check(op *kv.CheckOp) (*catalog.Check, error) {
 	if err := reg.Validate(); err != nil {
 		return nil, err
 	}
-	if err := t.ensureCheck(node, &in); err != nil {
+	if err := t.ensureCheck(node, &in, false); err != nil {
 		return nil, err
 	}
 	c, _ := get[*catalog.Check](t, tableChecks, checkKey(in.Node, in.CheckID))

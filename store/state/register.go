@@ -17,8 +17,12 @@ func (t *Txn) EnsureRegistration(r *catalog.Registration) error {
 	if r.Service != nil {
 		t.ensureService(node, r.Service)
 	}
+	grace := make(map[string]bool, len(r.Grace))
+	for _, id := range r.Grace {
+		grace[id] = true
+	}
 	for _, c := range r.Checks {
-		if err := t.ensureCheck(node, c); err != nil {
+		if err := t.ensureCheck(node, c, grace[c.CheckID]); err != nil {
 			return err
 		}
 	}

@@ -129,6 +129,9 @@ func (t SessionWriter) updateChecks(name string) {
 		c := *old
 		c.Status, c.Output = status, output
 		t.putCheck(&c, old)
+		if status == catalog.Critical {
+			t.destroyOfCheck(&c)
+		}
 	}
 }
 
