@@ -39,6 +39,7 @@ type servers struct {
 	// Indexes of the checks and services of "other".
 	checksAt, servicesAt mark
 	calls                []string
+	ended                []string // checks that were written as critical without grace, which ends their sessions
 }
 
 // mark is an index whose changes can be awaited.
@@ -206,6 +207,9 @@ func (s *servers) register(in *rpc.RegisterRequest) error {
 	}
 	for _, c := range in.Checks {
 		s.checks[c.CheckID] = c
+		if c.Status == catalog.Critical && !slices.Contains(in.Grace, c.CheckID) {
+			s.ended = append(s.ended, c.CheckID)
+		}
 	}
 	s.note("register %s", strings.Join(what, " "))
 	return nil

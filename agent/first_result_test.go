@@ -18,6 +18,7 @@ func TestChecksCountFromTheirFirstResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServers()
 		cfg := testConfig()
+		cfg.DataDir = t.TempDir()
 		script := func(id, service, command string) checks.Definition {
 			return checks.Definition{ID: id, Name: id, ServiceID: service, Args: []string{"sh", "-c", command}, Interval: time.Minute}
 		}

@@ -35,7 +35,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 	if err := r.removeOtherStates(states, all); err != nil {
 		return err
 	}
-	if err := r.takeResults(states, all); err != nil {
+	if err := r.takeResults(states, all, len(saved)); err != nil {
 		return err
 	}
 	r.applySettings(set)

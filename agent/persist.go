@@ -56,6 +56,8 @@ type savedState struct {
 	Status  catalog.Status
 	Output  string
 	Expires time.Time // when the TTL expires; a later file modification time overrides it
+
+	unchecked bool // see checkEntry; takeResults sets it
 }
 
 // files persists the registrations from the HTTP API in the data directory. If dir is "",

@@ -97,7 +97,7 @@ func (r *registrar) restore(before, after previous) error {
 		if e.from == fromAPI {
 			errs = append(errs, r.files.saveCheck(p))
 		}
-		state := savedState{ID: id, Status: e.check.Status, Output: e.check.Output}
+		state := savedState{ID: id, Status: e.check.Status, Output: e.check.Output, unchecked: e.unchecked}
 		if e.def != nil {
 			state.Expires = time.Now().Add(e.def.TTL)
 		}

@@ -24,10 +24,10 @@ type registrar struct {
 	runner *checks.Runner
 	ports  *ports
 	proxy  Proxy // optional
+	// ttlStarted is called with mu held when a TTL check starts; see ttlStates.started.
+	ttlStarted func(c *catalog.Check, ttl time.Duration, restored bool) error
 	// callers is nil until the configuration files have been loaded.
 	callers atomic.Pointer[fileCallers]
-	// ttlStarted is called when a TTL check starts with a status better than critical.
-	ttlStarted func(id string, deadline time.Time)
 
 	// mu serializes changes. File writes are queued while it is held. Reads do not need it.
 	mu sync.Mutex
@@ -80,15 +80,18 @@ func (r *registrar) start(c change) error {
 		if err := r.runner.Add(p.id, p.def, left); err != nil {
 			return err
 		}
-		// At agent startup, first runs are staggered across the interval, unless there is a restored
-		// result to verify or the check belongs to a built-in sidecar.
-		if sidecar && r.proxy == nil && !restored {
+		if saved.unchecked {
+			r.runner.StayCritical(p.id)
+		}
+		if sidecar && r.proxy == nil && (!restored || saved.unchecked) {
 			r.runner.RunAfter(p.id, proxyStart)
-		} else if c.restored == nil || restored || sidecar {
+		} else {
 			r.runner.RunNow(p.id)
 		}
-		if e, ok := r.state.check(p.id); ok && p.def.Kind() == checks.KindTTL && e.check.Status != catalog.Critical {
-			r.ttlStarted(p.id, time.Now().Add(left))
+		if e, ok := r.state.check(p.id); ok && p.def.Kind() == checks.KindTTL {
+			if err := r.ttlStarted(e.check, left, restored); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -32,6 +32,7 @@ type savedResult struct {
 	Definition string // see definitionSum
 	Status     catalog.Status
 	Output     string
+	Unchecked  bool `json:",omitempty"` // see checkEntry
 }
 
 func (f *files) resultsPath() string { return filepath.Join(f.dir, "check-results.json") }
@@ -49,10 +50,10 @@ func (r *registrar) saveResults() error {
 	saved := savedResults{Format: fileFormat, Saved: time.Now(), Results: map[string]savedResult{}}
 	for id, e := range r.state.allChecks() {
 		if e.def != nil && e.def.Kind() != checks.KindTTL {
-			saved.Results[id] = savedResult{definitionSum(*e.def), e.check.Status, e.check.Output}
+			saved.Results[id] = savedResult{definitionSum(*e.def), e.check.Status, e.check.Output, e.unchecked}
 		}
 	}
-	if len(saved.Results) == 0 {
+	if len(saved.Results) == 0 && len(r.state.allServices()) == 0 {
 		return nil
 	}
 	r.mu.Lock()
@@ -60,16 +61,36 @@ func (r *registrar) saveResults() error {
 	return errors.Join(r.files.write(r.files.resultsPath(), saved), r.files.queue.flush())
 }
 
-// takeResults copies recently saved results into states, for checks whose definitions have not
-// changed. It then deletes the results file, which is outdated as soon as the checks run.
-func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan) error {
+// takeResults adds to states what the checks begin with. After a quick restart that is the saved
+// result, if the definition has not changed. After a crash or a long stop the services may have
+// ended too, so every check is unchecked. The first checks of all, as many as persisted, came over HTTP.
+func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan, persisted int) error {
+	results, recent := r.readResults()
+	for i, p := range all {
+		if p.def == nil || p.def.Kind() == checks.KindTTL {
+			continue
+		}
+		switch last := results[p.id]; {
+		case last.Unchecked, !recent && i < persisted:
+			states[p.id] = savedState{ID: p.id, Status: catalog.Critical, unchecked: true}
+		case !recent: // this may be the first start, where the definition's status applies; see compareChecks
+			states[p.id] = savedState{ID: p.id, Status: p.check.Status, unchecked: true}
+		case last.Status.Valid() && last.Definition == definitionSum(*p.def):
+			states[p.id] = savedState{ID: p.id, Status: last.Status, Output: checks.Clean(last.Output, r.cfg.CheckOutputMaxSize)}
+		}
+	}
+	return r.files.remove(r.files.resultsPath()) // outdated as soon as the checks run
+}
+
+// readResults returns the saved results by check ID, if they are at most resultLife old.
+func (r *registrar) readResults() (results map[string]savedResult, recent bool) {
 	if r.files.dir == "" {
-		return nil
+		return nil, false
 	}
 	path := r.files.resultsPath()
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, false
 	}
 	var saved savedResults
 	if err == nil {
@@ -77,12 +98,10 @@ func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan) 
 	}
 	if err != nil {
 		r.log.Warn("Could not read the last results of checks; they are critical until their first run", zap.String("file", path), zap.Error(err))
-	} else if time.Since(saved.Saved).Abs() <= resultLife {
-		for _, p := range all {
-			if last := saved.Results[p.id]; p.def != nil && last.Status.Valid() && last.Definition == definitionSum(*p.def) {
-				states[p.id] = savedState{ID: p.id, Status: last.Status, Output: checks.Clean(last.Output, r.cfg.CheckOutputMaxSize)}
-			}
-		}
+		return nil, false
 	}
-	return r.files.remove(path)
+	if time.Since(saved.Saved).Abs() > resultLife {
+		return nil, false
+	}
+	return saved.Results, true
 }

@@ -70,6 +70,12 @@ type checkEntry struct {
 	criticalSince time.Time      // zero unless the check is critical
 	deferred      *time.Timer    // non-nil while an output update is being delayed
 	due           time.Time      // when deferred fires
+
+	// unchecked is true from a start without recent results until the check's first result. The check is
+	// critical meanwhile, but ends no sessions.
+	unchecked bool
+	// graced is true while the servers may believe that the check is unchecked.
+	graced bool
 }
 
 type goneCheck struct{ serviceID, token string }
@@ -221,7 +227,7 @@ func (s *state) apply(c change) {
 		saved, ok := c.restored[p.id]
 		s.putCheck(p, c.from, saved, ok)
 		// Checks from the HTTP API are sent immediately, even without a result.
-		if e := s.checks[p.id]; !ok && !e.synced && (c.from == fromFile || c.restored != nil) && e.known == nil {
+		if e := s.checks[p.id]; !ok && !e.synced && !e.unchecked && (c.from == fromFile || c.restored != nil) && e.known == nil {
 			e.pending = p.runsLater()
 		}
 	}
@@ -274,11 +280,12 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 	check := *p.check
 	check.Node = s.node.Name
 	old := s.checks[p.id]
+	unchecked := false
 	switch {
 	case restored:
-		check.Status, check.Output = saved.Status, saved.Output
+		check.Status, check.Output, unchecked = saved.Status, saved.Output, saved.unchecked
 	case old != nil && keepsResult(old, p, from):
-		check.Status, check.Output = old.check.Status, old.check.Output
+		check.Status, check.Output, unchecked = old.check.Status, old.check.Output, old.unchecked
 	}
 	if s.discardOutput {
 		check.Output = ""
@@ -286,7 +293,8 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 	if svc := s.services[check.ServiceID]; svc != nil {
 		check.ServiceName, check.ServiceTags = svc.service.Name, svc.service.Tags
 	}
-	e := &checkEntry{check: &check, def: p.def, token: p.token, from: from, ofService: p.ofService}
+	e := &checkEntry{check: &check, def: p.def, token: p.token, from: from, ofService: p.ofService, unchecked: unchecked}
+	e.graced = unchecked || old != nil && old.graced
 	if check.Status == catalog.Critical {
 		e.criticalSince = time.Now()
 		if old != nil && !old.criticalSince.IsZero() {
@@ -359,12 +367,14 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	if s.discardOutput {
 		output = ""
 	}
-	first := e.pending
-	e.pending = false
-	if !first && e.check.Status == status && e.check.Output == output {
+	first, wasUnchecked := e.pending, e.unchecked
+	e.pending, e.unchecked = false, status == catalog.Critical && s.followsUnchecked(id, e)
+	e.graced = e.graced || e.unchecked
+	confirms := wasUnchecked && e.unconfirmed()
+	if !first && !confirms && e.check.Status == status && e.check.Output == output {
 		return
 	}
-	same := e.check.Status == status && (!first || e.known != nil)
+	same := e.check.Status == status && !confirms && (!first || e.known != nil)
 	next := *e.check
 	next.Status, next.Output = status, output
 	e.check = &next

@@ -17,6 +17,7 @@ type job struct {
 	node         *catalog.Node // if service and checks are nil, only the node is written
 	service      *catalog.Service
 	checks       []*catalog.Check
+	grace        []string // see catalog.Registration
 	token        string
 	dropService  string
 	dropCheck    string
@@ -72,6 +73,9 @@ func (s *state) jobs() ([]*job, uint64) {
 	for _, g := range groups {
 		out = append(out, &job{node: s.node, checks: pending[g], token: g.token, skipNodeInfo: true})
 	}
+	for _, j := range out {
+		j.grace = s.uncheckedOf(j.checks)
+	}
 	return out, s.version
 }
 
@@ -115,7 +119,7 @@ func (s *state) resultsOnly(j *job) *job {
 	if known == nil {
 		return nil
 	}
-	return &job{node: j.node, checks: known, skipNodeInfo: true}
+	return &job{node: j.node, checks: known, grace: j.grace, skipNodeInfo: true}
 }
 
 // done records that the servers have accepted a job, or refused it permanently.
@@ -153,10 +157,12 @@ func (s *state) done(j *job, refused bool) {
 		}
 		if !refused {
 			e.known = c
+			e.graced = e.unchecked || slices.Contains(j.grace, c.CheckID)
 		}
 		switch {
 		case e.check == c:
 			e.synced, e.refused = true, refused
+		case e.unconfirmed():
 		case !refused && !e.synced && e.deferred == nil && s.updateInterval > 0 && e.check.Status == c.Status && sameButResult(e.check, c):
 			e.synced = true // only the output is newer
 			s.deferOutput(c.CheckID, e, s.outputWait())
@@ -231,7 +237,13 @@ func (s *state) compareChecks(checks []*catalog.Check) {
 			}
 			s.notify()
 		}
-		e.synced, e.refused = r != nil && sameCheck(e.check, r, e.deferred != nil), false
+		if e.unchecked && r != nil && e.known == nil && e.check.Status != catalog.Critical {
+			next := *e.check // the check is not new, so the status of its definition does not apply
+			next.Status = catalog.Critical
+			e.check, e.criticalSince = &next, time.Now()
+			s.notify()
+		}
+		e.synced, e.refused = r != nil && sameCheck(e.check, r, e.deferred != nil) && !e.unconfirmed(), false
 		e.known = nil
 		if r != nil && sameResults(e.check, r) {
 			e.known = e.check

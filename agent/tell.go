@@ -185,7 +185,10 @@ func ignoreNotFound(j *job, err error) error {
 func (s *Syncer) change(j *job) rpc.SyncChange {
 	if j.dropService == "" && j.dropCheck == "" {
 		return rpc.SyncChange{Register: &rpc.RegisterRequest{
-			Target: s.target(j.token), Registration: catalog.Registration{Node: j.node, SkipNodeUpdate: j.skipNodeInfo, Service: j.service, Checks: j.checks},
+			Target: s.target(j.token),
+			Registration: catalog.Registration{
+				Node: j.node, SkipNodeUpdate: j.skipNodeInfo, Service: j.service, Checks: j.checks, Grace: j.grace,
+			},
 		}}
 	}
 	return rpc.SyncChange{Deregister: &rpc.DeregisterRequest{

@@ -63,8 +63,27 @@ type writtenState struct {
 
 func newTTLStates(reg *registrar) *ttlStates {
 	t := &ttlStates{reg: reg, wake: make(chan struct{}, 1), written: make(map[string]writtenState), due: make(map[string]time.Time)}
-	reg.ttlStarted = t.schedule
+	reg.ttlStarted = t.started
 	return t
+}
+
+// started queues the state of a new TTL check, so that it reaches the disk with the registration.
+// Without that file, a restart would grant the status of the definition for another TTL. The
+// registrar's mu must be held.
+func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) error {
+	deadline := time.Now().Add(ttl)
+	if c.Status != catalog.Critical {
+		t.schedule(c.CheckID, deadline)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, replaces := t.written[c.CheckID]
+	delete(t.written, c.CheckID) // it describes an earlier check with this ID
+	if restored || c.Status == catalog.Critical && !replaces {
+		return nil
+	}
+	t.written[c.CheckID] = writtenState{c.Status, time.Now().Add(min(ttl, maxStateAge))}
+	return t.reg.files.saveState(savedState{ID: c.CheckID, Status: c.Status, Output: c.Output, Expires: deadline})
 }
 
 // UpdateCheck implements checks.Sink. It passes the result to the state, and saves TTL

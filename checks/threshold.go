@@ -5,11 +5,27 @@ import "consul.internal/catalog"
 // threshold delays a status change until the configured number of consecutive successes or failures.
 type threshold struct {
 	successes, failures int
+	critical            bool // see Runner.StayCritical
+}
+
+// StayCritical keeps failures of a new check from being reported as a warning before its first success.
+// A warning would bring back into the answers an instance that has never passed.
+func (r *Runner) StayCritical(id string) {
+	r.mu.Lock()
+	c := r.checks[id]
+	r.mu.Unlock()
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts.critical = true
 }
 
 // apply counts a result and returns the resulting status. ok is false if the status does
 // not change yet.
 func (t *threshold) apply(d *Definition, result catalog.Status) (status catalog.Status, ok bool) {
+	t.critical = t.critical && result == catalog.Critical
 	if result == catalog.Passing {
 		t.successes++
 		t.failures = 0
@@ -24,5 +40,5 @@ func (t *threshold) apply(d *Definition, result catalog.Status) (status catalog.
 	if result == catalog.Critical && t.failures >= d.FailuresBeforeCritical {
 		return catalog.Critical, true
 	}
-	return catalog.Warning, t.failures >= beforeWarning
+	return catalog.Warning, !t.critical && t.failures >= beforeWarning
 }

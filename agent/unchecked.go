@@ -1,0 +1,58 @@
+package agent
+
+import (
+	"strings"
+
+	"consul.internal/catalog"
+	"consul.internal/checks"
+)
+
+// unconfirmed reports whether the check has failed while the servers may still take it for unchecked.
+// It must then be sent even if its content is the same, so that its sessions end.
+func (e *checkEntry) unconfirmed() bool {
+	return e.graced && !e.unchecked && e.check.Status == catalog.Critical
+}
+
+// uncheckedOf returns the IDs of those checks that are unchecked. mu must be held.
+func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
+	for _, c := range all {
+		if s.checks[c.CheckID].unchecked {
+			ids = append(ids, c.CheckID)
+		}
+	}
+	return ids
+}
+
+// followsUnchecked reports whether alias is an alias check of this node that is critical only because
+// the checks that it follows are unchecked. mu must be held.
+func (s *state) followsUnchecked(id string, alias *checkEntry) bool {
+	d := alias.def
+	if d == nil || d.Kind() != checks.KindAlias || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
+		return false
+	}
+	found := false
+	for other, e := range s.checks {
+		if other == id || e.check.Status != catalog.Critical || !follows(e.check, d.AliasService) {
+			continue
+		}
+		if !e.unchecked {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+// Synced reports whether the catalog has this node with the current status of every check. The leader
+// waits for that before it lets the node return to the answers.
+func (l *Local) Synced() bool {
+	s := l.state
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, e := range s.checks {
+		if !e.synced && !e.pending {
+			return false
+		}
+	}
+	return s.nodeSynced
+}
