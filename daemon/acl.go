@@ -91,7 +91,8 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	if s.ACL.TokenReplication {
 		cfg.TTL, cfg.DownPolicy = min(cfg.TTL, replicatedSoon), acl.DownDeny
 	}
-	r, err := acl.NewResolver(cfg, server.AskPrimary(remoteCaller{d}, s.Node.PrimaryDatacenter))
+	primary := server.TokenSource(func() *server.Server { return d.srv })
+	r, err := acl.NewResolver(cfg, server.AskPrimary(primary, s.Node.PrimaryDatacenter))
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func (d *Daemon) publish() {
 	r.OnCollect(func() { d.publishCatalog(r) })
 	r.OnCollect(d.keyCount(r))
 	if p := d.settings.Node.PrimaryDatacenter; p != "" && p != d.settings.Node.Datacenter {
-		r.OnCollect(func() { collectCopies(r, d.srv.Replications()) })
+		r.OnCollect(func() { collectCopies(r, d.srv.Replications(), d.srv.ReplicationStopped()) })
 	}
 }
 
@@ -152,7 +152,11 @@ func (d *Daemon) keyCount(r *metrics.Registry) func() {
 }
 
 // collectCopies publishes the state of the replication from the primary datacenter.
-func collectCopies(r *metrics.Registry, copies []server.ReplicationStatus) {
+func collectCopies(r *metrics.Registry, copies []server.ReplicationStatus, stopped bool) {
+	r.Gauge(metrics.ReplicationStopped).Set(0)
+	if stopped {
+		r.Gauge(metrics.ReplicationStopped).Set(1)
+	}
 	for _, what := range metrics.Replicated() {
 		var c server.ReplicationStatus
 		lag := time.Duration(0)

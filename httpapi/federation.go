@@ -23,6 +23,25 @@ func (s operatorAPI) forgetDatacenter(_ http.ResponseWriter, r *http.Request) (a
 	return nil, nil
 }
 
+// acceptDatacenter serves PUT /v1/operator/federation/accept/.
+func (s operatorAPI) acceptDatacenter(_ http.ResponseWriter, r *http.Request) (any, error) {
+	name, err := edge.Item(r, "Missing datacenter name")
+	if err != nil {
+		return nil, err
+	}
+	return rpc.Call(r.Context(), s.deps.Caller, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: edge.Target(r), Name: name})
+}
+
+// primaryStatus serves GET /v1/operator/federation/primary.
+func (s operatorAPI) primaryStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	in := &rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}}
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus, in)
+	if err != nil {
+		return nil, err
+	}
+	return out.Primary, nil
+}
+
 // federationStatus serves GET /v1/operator/federation.
 func (s operatorAPI) federationStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})

@@ -95,6 +95,7 @@ func TestOperatorRequests(t *testing.T) {
 	}{
 		{"PUT", "/v1/agent/force-leave/n1?", "", &rpc.ForceLeaveRequest{Target: to, Node: "n1"}},
 		{"PUT", "/v1/agent/force-leave/n1.dc3?prune&wan=1", "", &rpc.ForceLeaveRequest{Target: to, Node: "n1.dc3", Prune: true, WAN: true}},
+		{"PUT", "/v1/operator/federation/accept/dc9?", "", &rpc.AcceptDatacenterRequest{Target: to, Name: "dc9"}},
 		{"PUT", "/v1/operator/federation/forget/dc9?", "", &rpc.ForgetDatacenterRequest{Target: to, Name: "dc9"}},
 		{"GET", "/v1/operator/raft/configuration?stale", "", &rpc.RaftConfigurationRequest{ReadOptions: stale}},
 		{"PUT", "/v1/operator/raft/compare?", "", &rpc.RaftCompareRequest{Target: to}},

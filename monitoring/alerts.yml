@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: nothing has been copied from the primary datacenter for {{ $value | humanizeDuration }}"
           description: "The primary datacenter cannot be reached, or the replication token may not read it."
+      - alert: ConsulReplicationStopped
+        expr: consul_leader_replication_stopped == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the primary datacenter does not hold the data that were copied from it"
+          description: "Restore a snapshot in the primary. If it was rebuilt on purpose, run consul federation accept here."
   - name: consul-dns
     rules:
       - alert: ConsulDNSErrors

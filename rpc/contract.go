@@ -56,6 +56,7 @@ func All() Contract {
 		PoolKeyring.Operation(),
 		PoolForceLeave.Operation(),
 		ForgetDatacenter.Operation(),
+		AcceptDatacenter.Operation(),
 		FederationStatus.Operation(),
 		OperatorUsage.Operation(),
 		RaftPledge.Operation(),
@@ -161,4 +162,21 @@ func ReadOf(in any) *ReadOptions {
 		return r.Read()
 	}
 	return nil
+}
+
+func (t *Target) expectData(id string) { t.DataID = id }
+
+// ExpectData sets the DataID of a request.
+func ExpectData(in any, id string) {
+	if t, ok := in.(interface{ expectData(string) }); ok {
+		t.expectData(id)
+	}
+}
+
+func (m *ReadMeta) dataChecked() bool { return m.DataChecked }
+
+// DataChecked reports whether a reply is that of a read, and has DataChecked set.
+func DataChecked(out any) bool {
+	m, ok := out.(interface{ dataChecked() bool })
+	return ok && m.dataChecked()
 }

@@ -10,6 +10,14 @@ type FederationStatusRequest struct{ ReadOptions }
 type FederationStatusReply struct {
 	ReadMeta
 	Followed []FollowedDatacenter
+	Primary  PrimaryStatus
+}
+
+// PrimaryStatus describes the primary datacenter as the leader of the answering one sees it.
+type PrimaryStatus struct {
+	Datacenter string
+	// ReplicationStopped is set while the primary does not hold the data that were copied from it.
+	ReplicationStopped bool
 }
 
 // FollowedDatacenter is the status of an external Consul datacenter that the leader follows.

@@ -83,4 +83,6 @@ type PrimaryRequest struct{ ReadOptions }
 type PrimaryReply struct {
 	ReadMeta
 	Datacenter string
+	// DataID identifies the data of the answering datacenter. Only a consistent read has it.
+	DataID string `cbor:",omitempty"`
 }

@@ -59,6 +59,9 @@ func (c Consistency) String() string {
 type Target struct {
 	Datacenter string
 	Token      string
+	// DataID makes the request fail unless the datacenter holds the data with this ID. Secondary
+	// datacenters set it when they copy from the primary; release 37203c2 ignores it.
+	DataID string `cbor:",omitempty" json:"-"`
 }
 
 // ReadOptions is embedded in every read request.
@@ -107,6 +110,8 @@ type ReadMeta struct {
 	Filtered bool
 	// Age is the maximum age of an answer from an agent's memory; 0 means current.
 	Age time.Duration
+	// DataChecked reports that the result comes from the data that Target.DataID names.
+	DataChecked bool `cbor:",omitempty" json:"-"`
 }
 
 // Empty is a request or reply without content.

@@ -452,6 +452,9 @@ func operatorCalls() map[string]call {
 			return &rpc.OverviewRequest{ReadOptions: asking(s)}
 		}),
 		"Operator.Usage": plain(rpc.OperatorUsage, func(_ *matrix, s string) *rpc.UsageRequest { return &rpc.UsageRequest{ReadOptions: asking(s)} }),
+		"Operator.AcceptDatacenter": plain(rpc.AcceptDatacenter, func(_ *matrix, s string) *rpc.AcceptDatacenterRequest {
+			return &rpc.AcceptDatacenterRequest{Target: by(s), Name: "dc1"}
+		}),
 		"Operator.Federation": plain(rpc.FederationStatus, func(_ *matrix, s string) *rpc.FederationStatusRequest {
 			return &rpc.FederationStatusRequest{ReadOptions: asking(s)}
 		}),

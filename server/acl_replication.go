@@ -125,7 +125,7 @@ type aclReplicator struct{ *Server }
 func (s aclReplicator) acls() state.ACLs { return s.store.State().ACLs(nil) }
 
 func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
 		return 0, err
 	}
@@ -140,7 +140,7 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 }
 
 func (s aclReplicator) pullRoles(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
 		return 0, err
 	}
@@ -160,7 +160,7 @@ func (s aclReplicator) pullRoles(ctx context.Context, index uint64) (uint64, err
 // pullTokens copies global tokens; local ones stay in their datacenter. It fails if the
 // replication token may not read secrets, because tokens without their secrets are useless.
 func (s aclReplicator) pullTokens(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.primaryReadOptions(index), Global: true})
+	out, err := rpc.Call(ctx, &s.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.primaryReadOptions(index), Global: true})
 	if err != nil {
 		return 0, err
 	}

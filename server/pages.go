@@ -23,9 +23,7 @@ func handlePages(s *Server) {
 	handle(s, rpc.CatalogSummary, catalogOps{s}.summary)
 	handle(s, rpc.HistoryList, s.history)
 	handle(s, rpc.KeyFind, kvOps{s}.find)
-	handle(s, rpc.StatusPrimary, func(_ context.Context, in *rpc.PrimaryRequest) (*rpc.PrimaryReply, error) {
-		return &rpc.PrimaryReply{Datacenter: s.primary()}, s.checkDatacenter(in.Target)
-	})
+	handle(s, rpc.StatusPrimary, s.primaryStatus)
 }
 
 func (s catalogOps) summary(ctx context.Context, in *rpc.SummaryRequest) (*rpc.SummaryReply, error) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"consul.internal/configentry"
@@ -62,13 +63,18 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		if ctx.Err() != nil {
 			return
 		}
-		if failures == 0 {
+		index = 0                       // the primary may return with lower indexes, and the next request must not wait for this one
+		stopped := s.source.isStopped() // the source logs that
+		if failures == 0 && !stopped {
 			log.Warn("replication from the primary datacenter failed; retrying, and this datacenter uses its last copy meanwhile. If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
 		}
 		failures++
 		current = false
 		s.replications.update(r.name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
 		pause := min(retryMin<<min(failures-1, 6), retryMax)
+		if stopped {
+			pause = sourceInterval
+		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause/2+1)):
 		case <-ctx.Done():
@@ -86,11 +92,14 @@ func (s *Server) ReplicateConfig(ctx context.Context) {
 	if s.primary() == s.cfg.Datacenter || s.deps.Remote == nil {
 		return
 	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.source.watch(ctx) })
 	s.replicate(ctx, replication{"config entries", s.pullConfig})
 }
 
 func (s *Server) pullConfig(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index)})
+	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
 		return 0, err
 	}

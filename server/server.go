@@ -34,6 +34,7 @@ type Server struct {
 	authority      *authority.Authority
 	// replications tracks the progress of replication from the primary datacenter.
 	replications replicationStatuses
+	source       source
 	// followed is nil unless this Server answers for a followed datacenter; see Serve.
 	followed *Followed
 }
@@ -72,6 +73,7 @@ type Deps struct {
 func New(cfg Config, deps Deps) *Server {
 	cfg.SessionTTLMin = cmp.Or(cfg.SessionTTLMin, kv.MinTTL)
 	s := &Server{cfg: cfg, deps: deps, store: deps.Store, handlers: map[string]handler{}, streams: map[string]streamHandler{}}
+	s.source.s = s
 	s.Authorizer = authz.New(authz.Config{
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy},
@@ -125,6 +127,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.PoolKeyring, pool.keyring)
 	handle(s, rpc.PoolForceLeave, pool.forceLeave)
 	handle(s, rpc.ForgetDatacenter, pool.forget)
+	handle(s, rpc.AcceptDatacenter, s.acceptDatacenter)
 	handle(s, rpc.FederationStatus, pool.federationStatus)
 	handle(s, rpc.RaftPledge, raft.pledge)
 	handle(s, rpc.RaftStats, raft.stats)
@@ -189,12 +192,12 @@ func (s *Server) ServeStream(ctx context.Context, name string, c rpc.Stream) err
 }
 
 // checkDatacenter returns an error if a request is for another datacenter. The router sends
-// such requests elsewhere, so one that arrives here was misrouted.
+// such requests elsewhere, so one that arrives here was misrouted. It also applies checkData.
 func (s *Server) checkDatacenter(t rpc.Target) error {
 	if t.Datacenter != "" && t.Datacenter != s.cfg.Datacenter {
 		return fault.Newf(fault.NoRoute, "No path to datacenter")
 	}
-	return nil
+	return s.checkData(t)
 }
 
 // write applies a change and waits up to RPCHoldTimeout for its raft log entry. It does not wait
@@ -281,6 +284,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 			ws.Add(policy)
 		}
 		restored := s.store.State().Restored()
+		if err := s.checkData(opts.Target); err != nil { // a restore may have ended the wait
+			return err
+		}
 		index, err := run(ws)
 		if restored != s.store.State().Restored() {
 			continue // run may have read the state from before the restore
@@ -309,7 +315,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		meta.NotModified = true
 		break
 	}
-	meta.Consistency = opts.Consistency
+	meta.Consistency, meta.DataChecked = opts.Consistency, opts.DataID != ""
 	meta.KnownLeader = s.store.LeaderAddr() != ""
 	meta.LastContact = s.store.LastContact()
 	if s.followed != nil {

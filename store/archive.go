@@ -98,9 +98,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 		}
 	}
 	index = max(index, n.LastIndex()) // raft uses a higher index for the restore
-	was, now := fresh.Cluster(), s.state.Cluster()
-	was.ID, was.Expect, was.Epoch = now.ID, now.Expect, max(now.Epoch, was.Epoch)+1
-	out, size, err := s.writeImage(fresh, was, index)
+	out, size, err := s.writeImage(fresh, restoredInto(s.state.Cluster(), fresh.Cluster(), s.readSharedLevel()), index)
 	if err != nil {
 		return err
 	}

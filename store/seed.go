@@ -99,8 +99,8 @@ func (s *Store) ignoreSeed(reason string) {
 // installSeed bootstraps an unused raft node from an archive, by delivering it a synthetic
 // InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
-	c := from.state.Cluster()
-	c.ID, c.Expect, c.Epoch = clusterID, s.cfg.minVoters(), c.Epoch+1
+	shared := sharedLevel(CommandLevel, s.cfg.NodeID, servers.Servers, s.deps.pool())
+	c := restoredInto(state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, from.state.Cluster(), shared)
 	index := from.index + 1
 	image, size, err := s.writeImage(from.state, c, index)
 	if err != nil {

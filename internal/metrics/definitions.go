@@ -12,6 +12,9 @@ const (
 	ReplicationLag    = "lag"
 )
 
+// ReplicationStopped is the name of the metric about a primary datacenter that holds other data.
+const ReplicationStopped = "leader.replication.stopped"
+
 // replicated are the kinds of replicated data.
 var replicated = []string{"config-entries", "acl-policies", "acl-roles", "acl-tokens"}
 
@@ -28,7 +31,8 @@ func replications() (all []Definition) {
 			Definition{Replication(what, ReplicationIndex), "gauge", "index", "", "Index in the primary datacenter up to which data is replicated."},
 			Definition{Replication(what, ReplicationLag), "gauge", "s", "", "How long replication from the primary datacenter has been failing; 0 while it works."})
 	}
-	return all
+	return append(all, Definition{ReplicationStopped, "gauge", "bool", "",
+		"1 on the leader of a secondary datacenter while the primary does not hold the data that were copied from it."})
 }
 
 // definitions are all of this program's metrics, sorted.

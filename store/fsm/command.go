@@ -81,6 +81,9 @@ func (p *rawBody) UnmarshalCBOR(data []byte) error {
 type InitCluster struct {
 	ID     string
 	Expect int // minimum number of voters; 0 if unknown to the leader
+	// Source replaces state.Cluster.Source. It is a field rather than a command, because release
+	// 37203c2 skips a field that it does not know: a secondary datacenter can still go back to it.
+	Source string `cbor:",omitempty" level:"4"`
 }
 
 // SetAutopilot is the body of a TypeAutopilot command.
@@ -132,6 +135,9 @@ func newCommands(c codec) map[Type]command {
 	all := keyCommands(c)
 	maps.Copy(all, map[Type]command{
 		TypeCluster: newCommand(FirstLevel, c, func(tx *state.Txn, in *InitCluster) (any, error) {
+			if in.Source != "" {
+				tx.SetSource(in.Source)
+			}
 			return tx.InitCluster(in.ID, in.Expect), nil
 		}),
 		TypeAutopilot: newCommand(FirstLevel, c, func(tx *state.Txn, in *SetAutopilot) (any, error) {

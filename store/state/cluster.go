@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"consul.internal/catalog"
 	"github.com/hashicorp/go-memdb"
 )
@@ -15,7 +17,18 @@ type Cluster struct {
 	Expect int
 	// Autopilot is nil until a user sets it.
 	Autopilot *catalog.Autopilot
+	// Origin is the ID of the cluster that created the data, if they were restored into another one.
+	Origin string `cbor:",omitempty"`
+	// Source is the DataID of the primary datacenter from which a secondary has copied.
+	Source string `cbor:",omitempty"`
 }
+
+// FirstID returns the ID of the cluster that created the data.
+func (c Cluster) FirstID() string { return cmp.Or(c.Origin, c.ID) }
+
+// DataID identifies the ACLs and config entries. It follows them into snapshots and into secondary
+// datacenters, so that neither a restore nor the promotion of a secondary changes it.
+func (c Cluster) DataID() string { return cmp.Or(c.Source, c.FirstID()) }
 
 const tableCluster = "cluster"
 
@@ -50,6 +63,13 @@ func (t *Txn) InitCluster(id string, expect int) string {
 	}
 	t.putCluster(c)
 	return c.ID
+}
+
+// SetSource records the ID of the data that this datacenter copies from its primary.
+func (t *Txn) SetSource(id string) {
+	c := t.cluster()
+	c.Source = id
+	t.putCluster(c)
 }
 
 // ReplaceCluster overwrites the entire cluster record, including its ID.

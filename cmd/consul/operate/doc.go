@@ -14,6 +14,7 @@ func Commands() command.Set {
 		"config write":                  writeCommand,
 		"debug":                         debugCommand,
 		"federation":                    federationCommand,
+		"federation accept":             federationAcceptCommand,
 		"federation forget":             federationForgetCommand,
 		"federation status":             federationStatusCommand,
 		"force-leave":                   forceLeaveCommand,

@@ -1,0 +1,26 @@
+package doctor
+
+import (
+	"context"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/rpc"
+)
+
+// replication checks whether a secondary datacenter has stopped copying from its primary.
+func (p *examination) replication(ctx context.Context) {
+	if !p.hasLeader {
+		return
+	}
+	var primary rpc.PrimaryStatus
+	_, err := p.client.Raw().Query("/v1/operator/federation/primary", &primary, new(api.QueryOptions).WithContext(ctx))
+	switch {
+	case err != nil && p.Node.PrimaryDatacenter != p.Node.Datacenter:
+		p.advise("replication", "set a token that has operator:read", "could not ask the leader about replication from the primary datacenter: %v", err)
+	case primary.ReplicationStopped:
+		p.fault("replication",
+			"restore a snapshot in "+primary.Datacenter+"; or, to replace the copies with its present data, run: consul federation accept "+primary.Datacenter,
+			"replication is stopped: the primary datacenter %s does not hold the data that this datacenter has copied from it", primary.Datacenter)
+	}
+}

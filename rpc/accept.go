@@ -1,0 +1,17 @@
+package rpc
+
+// AcceptDatacenter tells the receiving datacenter that another one was rebuilt on purpose, and that
+// no restore of its former data will come.
+var AcceptDatacenter = Method[AcceptDatacenterRequest, AcceptDatacenterReply]{Name: "Operator.AcceptDatacenter", Idempotent: true}
+
+// AcceptDatacenterRequest names the datacenter whose present data are accepted.
+type AcceptDatacenterRequest struct {
+	Target
+	Name string
+}
+
+// AcceptDatacenterReply says what accepting a datacenter has changed.
+type AcceptDatacenterReply struct {
+	// Replicates is set if the datacenter is the primary, and its data now replace the copies of other data.
+	Replicates bool
+}

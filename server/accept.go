@@ -1,0 +1,57 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"go.uber.org/zap"
+)
+
+// acceptDatacenter accepts the present data of a datacenter that was rebuilt on purpose. If it is
+// the primary, its data replace this datacenter's copies.
+func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterRequest) (*rpc.AcceptDatacenterReply, error) {
+	if err := s.checkDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if in.Name == "" {
+		return nil, required("datacenter")
+	}
+	if err := s.verifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	name := strings.ToLower(in.Name)
+	isSource := name == s.primary() && name != s.cfg.Datacenter && s.deps.Remote != nil
+	if err := s.authorizeAccept(ctx, in.Target, isSource); err != nil {
+		return nil, err
+	}
+	if !isSource && !slices.Contains(s.deps.Datacenters.Datacenters(), name) {
+		return nil, fault.Newf(fault.NotFound, "no datacenter %.80q is known: \"consul catalog datacenters\" lists them", in.Name)
+	}
+	out := new(rpc.AcceptDatacenterReply)
+	if isSource {
+		var err error
+		if out.Replicates, err = s.source.accept(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if out.Replicates {
+		s.deps.Log.Warn("an operator accepted the data of the primary datacenter; they replace this datacenter's copies", zap.String("primary", name))
+	}
+	return out, nil
+}
+
+// authorizeAccept checks for operator:write. Without token replication a datacenter may know no
+// token at all while replication is stopped, so a token of the rebuilt primary can accept it.
+func (s *Server) authorizeAccept(ctx context.Context, t rpc.Target, isSource bool) error {
+	err := s.Authorize(ctx, t, acl.Operator, "", acl.Write)
+	if err == nil || !isSource || s.cfg.ACL.TokenReplication || !s.source.isStopped() || t.Token == "" {
+		return err
+	}
+	there := &rpc.ACLPermittedRequest{Target: rpc.Target{Datacenter: s.primary(), Token: t.Token}, Resource: acl.Operator, Access: acl.Write}
+	_, err = rpc.Call(ctx, s.deps.Remote, rpc.ACLPermitted, there)
+	return err
+}

@@ -1,0 +1,349 @@
+package server_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/store"
+)
+
+// site is the only server of a datacenter.
+type site struct {
+	*server.Server
+	st *store.Store
+}
+
+// primaryLink connects a secondary to whichever server is the primary at the moment.
+type primaryLink struct {
+	mu      sync.Mutex
+	to      site
+	earlier bool // behave like release 37203c2
+	lost    context.Context
+	lose    context.CancelFunc
+}
+
+func (l *primaryLink) connect(to site, earlier bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lose != nil {
+		l.lose()
+	}
+	l.to, l.earlier = to, earlier
+	l.lost, l.lose = context.WithCancel(context.Background())
+}
+
+// Call repeats a call at the next primary, as the router does.
+func (l *primaryLink) Call(ctx context.Context, method string, in, out any) error {
+	l.mu.Lock()
+	to, earlier, lost := l.to, l.earlier, l.lost
+	l.mu.Unlock()
+	if earlier {
+		rpc.ExpectData(in, "")
+	}
+	attempt, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(lost, cancel)()
+	err := to.Call(attempt, method, in, out)
+	if lost.Err() != nil {
+		return l.Call(ctx, method, in, out)
+	}
+	if reply, ok := out.(*rpc.PrimaryReply); ok && earlier {
+		reply.DataID = ""
+	}
+	if reply, ok := out.(*rpc.RaftStatsReply); ok {
+		reply.ClusterID = to.st.ClusterID()
+	}
+	return err
+}
+
+// federated is a primary with a policy, a role, a token and a config entry, and a secondary that copies them.
+type federated struct {
+	t                *testing.T
+	link             primaryLink
+	first, secondary site
+	token            *acl.Token
+	stop             func()
+}
+
+type threeDatacenters struct{ noDatacenters }
+
+func (threeDatacenters) Datacenters() []string { return []string{"dc1", "dc2", "dc3"} }
+
+func openPrimary(t *testing.T, secret string) site {
+	s, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+		c.ACL, d.Datacenters = server.ACL{Enabled: true, InitialManagement: secret}, threeDatacenters{}
+	})
+	s.BootstrapACL(t.Context())
+	return site{s, st}
+}
+
+func federate(t *testing.T, earlier, copyTokens bool) *federated {
+	f := &federated{t: t, first: openPrimary(t, master)}
+	f.link.connect(f.first, earlier)
+	p := policy(t, f.first, "kept", `operator = "read"`)
+	do(t, f.first, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: writing(master), Set: acl.Role{Name: "kept"}})
+	set := acl.Token{Policies: []acl.Link{{ID: p.ID}}}
+	f.token = do(t, f.first, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set}).Token
+	do(t, f.first, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: by(master), Put: entry(t, keptEntry)})
+	tokens := server.AskPrimary(server.TokenSource(func() *server.Server { return f.secondary.Server }), "dc1")
+	resolver, err := acl.NewResolver(acl.ResolverConfig{Datacenter: "dc2", TTL: time.Second, DownPolicy: acl.DownExtend}, tokens)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.secondary.Server, f.secondary.st = openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+		c.ACL = server.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return master }}
+		c.Datacenter, c.PrimaryDatacenter = "dc2", "dc1"
+		d.Remote, d.Primary, d.Datacenters = &f.link, resolver, threeDatacenters{}
+	})
+	f.lead()
+	t.Cleanup(func() {
+		f.stop()
+		_ = resolver.Close() // never fails
+	})
+	f.want("at first", true, false)
+	return f
+}
+
+// lead begins a new term of the secondary's leader.
+func (f *federated) lead() {
+	if f.stop != nil {
+		f.stop()
+	}
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { f.secondary.ReplicateACL(ctx) })
+	wg.Go(func() { f.secondary.ReplicateConfig(ctx) })
+	wg.Go(func() { f.secondary.Authority().Lead(ctx) })
+	f.stop = func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// want lets the replications settle, and checks whether the secondary has the first primary's objects.
+func (f *federated) want(when string, copies, stopped bool) {
+	f.t.Helper()
+	time.Sleep(2 * time.Minute)
+	st := f.secondary.st.State()
+	_, entry := st.ConfigEntries().Get(nil, "service-defaults", "kept")
+	for what, has := range map[string]bool{
+		"policy": st.ACLs(nil).PolicyNamed("kept") != nil, "role": st.ACLs(nil).RoleNamed("kept") != nil, "config entry": entry != nil,
+		"token": f.secondary.Authorize(f.t.Context(), by(f.token.SecretID), acl.Operator, "", acl.Read) == nil,
+	} {
+		if has != copies {
+			f.t.Errorf("%s: the secondary has the %s: %v", when, what, has)
+		}
+	}
+	if got := f.secondary.ReplicationStopped(); got != stopped {
+		f.t.Errorf("%s: replication is stopped: %v", when, got)
+	}
+}
+
+// follows checks that a new policy of the primary reaches the secondary.
+func (f *federated) follows(primary site, name string) {
+	f.t.Helper()
+	policy(f.t, primary, name, "")
+	time.Sleep(time.Second)
+	if f.secondary.st.State().ACLs(nil).PolicyNamed(name) == nil {
+		f.t.Errorf("policy %s is not copied", name)
+	}
+}
+
+func (f *federated) accept(secret, name string) (bool, error) {
+	out, err := rpc.Call(f.t.Context(), f.secondary, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: by(secret), Name: name})
+	return err == nil && out.Replicates, err
+}
+
+func (s site) save(t *testing.T) []byte {
+	var archive bytes.Buffer
+	if err := s.st.Save(t.Context(), func(uint64) (io.Writer, error) { return &archive, nil }); err != nil {
+		t.Fatal(err)
+	}
+	return archive.Bytes()
+}
+
+func (s site) restore(t *testing.T, archive []byte) {
+	if err := s.st.Restore(t.Context(), bytes.NewReader(archive)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const (
+	otherMaster = "99999999-9999-9999-9999-999999999999"
+	keptEntry   = `{"Kind":"service-defaults","Name":"kept"}`
+)
+
+func TestEmptyPrimaryIsRestored(t *testing.T) {
+	for name, secret := range map[string]string{"same replication token": master, "unknown replication token": otherMaster} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := federate(t, false, true)
+				for range 2 { // the second archive is that of a restored cluster
+					archive := f.link.to.save(t)
+					empty := openPrimary(t, secret)
+					f.link.connect(empty, false)
+					time.Sleep(time.Second)
+					status := do(t, f.secondary, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: asking(master)})
+					if status.Primary != (rpc.PrimaryStatus{Datacenter: "dc1", ReplicationStopped: true}) {
+						t.Errorf("a second after the loss: %+v", status.Primary)
+					}
+					f.want("empty primary", true, true)
+					f.lead()
+					f.want("next leader", true, true)
+					empty.restore(t, archive)
+					f.want("restored", true, false)
+				}
+				f.follows(f.link.to, "new")
+			})
+		})
+	}
+}
+
+func TestEmptyPrimaryIsAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		if replicates, err := f.accept(master, "dc1"); replicates || err != nil {
+			t.Errorf("accepting the unchanged primary: %v, %v", replicates, err)
+		}
+		empty := openPrimary(t, master)
+		set := acl.Token{SecretID: otherMaster, Policies: []acl.Link{{ID: acl.ManagementID}}}
+		do(t, empty, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set})
+		f.link.connect(empty, false)
+		f.want("empty primary", true, true)
+		for _, secret := range []string{"", f.token.SecretID, otherMaster} {
+			if _, err := f.accept(secret, "dc1"); err == nil {
+				t.Errorf("token %q may accept", secret)
+			}
+		}
+		for name, want := range map[string]error{"dc2": nil, "dc3": nil, "dc9": fault.NotFound} {
+			if replicates, err := f.accept(master, name); replicates || !errors.Is(err, want) {
+				t.Errorf("accepting %s: %v, %v", name, replicates, err)
+			}
+		}
+		f.want("others accepted", true, true)
+		if replicates, err := f.accept(master, "dc1"); !replicates || err != nil {
+			t.Fatalf("accepting the empty primary: %v, %v", replicates, err)
+		}
+		f.lead()
+		f.want("accepted", false, false)
+		f.follows(empty, "new")
+		f.link.connect(f.first, false)
+		f.want("the former data return", false, true)
+	})
+}
+
+// TestEmptyPrimaryWithoutTokenReplication checks that cached tokens stay valid, and that a token of
+// the new primary can accept it and do nothing else before.
+func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, false)
+		f.link.connect(openPrimary(t, otherMaster), false)
+		f.want("empty primary", true, true)
+		authorize := func() error { return f.secondary.Authorize(t.Context(), by(otherMaster), acl.Operator, "", acl.Read) }
+		if authorize() == nil {
+			t.Error("a token of the empty primary is valid")
+		}
+		if _, err := f.accept(master, "dc1"); err == nil {
+			t.Error("a token that neither datacenter knows may accept")
+		}
+		if replicates, err := f.accept(otherMaster, "dc1"); !replicates || err != nil {
+			t.Fatalf("accept: %v, %v", replicates, err)
+		}
+		if err := authorize(); err != nil {
+			t.Errorf("a token of the accepted primary: %v", err)
+		}
+	})
+}
+
+func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		domain := func(s site) string { return do(t, s, rpc.CARoots, &rpc.CARootsRequest{Create: true}).Roots.TrustDomain }
+		former := domain(f.first)
+		f.want("with a mesh", true, false)
+		empty := openPrimary(t, master)
+		other := domain(empty)
+		f.link.connect(empty, false)
+		f.want("empty primary", true, true)
+		if got := domain(f.secondary); got != former {
+			t.Errorf("the trust domain is %s, want %s", got, former)
+		}
+		if _, err := f.accept(master, "dc1"); err != nil {
+			t.Fatal(err)
+		}
+		f.want("accepted", false, false)
+		if got := domain(f.secondary); got != other {
+			t.Errorf("the trust domain is %s, want %s", got, other)
+		}
+	})
+}
+
+func TestPrimaryOfEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, true, true)
+		before := f.secondary.save(t)
+		restored := openPrimary(t, master)
+		restored.restore(t, f.first.save(t))
+		f.link.connect(restored, true)
+		f.want("a primary that never had an ID", true, false)
+
+		f.link.connect(f.first, false)
+		time.Sleep(3 * time.Second)
+		f.link.connect(openPrimary(t, master), true)
+		f.want("empty, just after an upgrade", true, true)
+		f.secondary.restore(t, before)
+		f.want("the secondary restored an archive without the ID", true, true)
+
+		f.link.connect(f.first, true)
+		f.want("gone back a release", true, false)
+		f.follows(f.first, "new")
+	})
+}
+
+// TestPromotedSecondary checks that a secondary follows another one that has become the primary.
+func TestPromotedSecondary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		promoted := openPrimary(t, master)
+		promoted.restore(t, f.secondary.save(t))
+		f.link.connect(promoted, false)
+		f.want("promoted", true, false)
+		f.follows(promoted, "new")
+	})
+}
+
+// TestSecondaryWithoutCopies checks a new federation whose primary gets its data by a restore.
+func TestSecondaryWithoutCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var link primaryLink
+		var saved, primary site
+		saved.Server, saved.st = open(t, true, time.Second)
+		do(t, saved, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, keptEntry)})
+		primary.Server, primary.st = open(t, true, time.Second)
+		link.connect(primary, false)
+		secondary, st := openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
+			c.Datacenter, c.PrimaryDatacenter, d.Remote = "dc2", "dc1", &link
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		wg.Go(func() { secondary.ReplicateConfig(ctx) })
+		time.Sleep(time.Second)
+		primary.restore(t, saved.save(t))
+		time.Sleep(5 * time.Second)
+		if _, entry := st.State().ConfigEntries().Get(nil, "service-defaults", "kept"); entry == nil {
+			t.Error("the restored config entry is not copied")
+		}
+	})
+}

@@ -1,0 +1,37 @@
+package store
+
+import (
+	"context"
+
+	"consul.internal/store/fsm"
+	"consul.internal/store/state"
+)
+
+// RecordSource stores the ID of the data that this datacenter copies from its primary. It stores
+// nothing and returns false while a server runs a release that would drop the ID.
+func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
+	if s.sharedLevel() < fsm.OutageLevel {
+		return false, nil
+	}
+	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Source: id})
+	return err == nil, err
+}
+
+// restoredInto returns the record of the cluster now after it has restored an archive with the
+// record saved. The data keep their ID, unless a server below the shared level would drop it.
+func restoredInto(now, saved state.Cluster, shared uint16) state.Cluster {
+	c := saved
+	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1
+	c.Origin, c.Source = "", ""
+	if shared < fsm.OutageLevel {
+		return c
+	}
+	if origin := saved.FirstID(); origin != now.ID {
+		c.Origin = origin
+	}
+	c.Source = saved.Source
+	if c.Source == "" && saved.FirstID() == now.FirstID() {
+		c.Source = now.Source // the archive is this datacenter's own, and older than the record
+	}
+	return c
+}
