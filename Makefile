@@ -38,7 +38,7 @@ REF       ?= HEAD
 
 .PHONY: interop-mesh interop-mesh-traefik bench-mesh
 .PHONY: discover install-discover test-discover test-migrate test-follow
-.PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-compare vulnerabilities lint fix check install uninstall clean
+.PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture torture-names test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-compare vulnerabilities lint fix check install uninstall clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -126,6 +126,11 @@ test-cluster: ## run a cluster of real processes under faults (root; FULL=1 for 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
 torture: ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
 	@GO=$(GO) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
+
+# Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
+torture-names: ## judge the answers of three datacenters under 40 random FAULTS for each of 50 SEEDS (ten minutes; SEED=n LOG=file for one with the agents' logs)
+	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 2h -run '^TestTortureNames$$' ./daemon -args \
+		-names.seed=$(or $(SEED),1) -names.seeds=$(or $(SEEDS),$(if $(SEED),1,50)) -names.faults=$(or $(FAULTS),40) $(if $(LOG),-names.log=$(abspath $(LOG)))
 
 test-hostile: ## besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full

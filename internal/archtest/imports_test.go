@@ -25,12 +25,13 @@ var (
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
 		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
-		{[]string{""}, []string{"internal/aclmatrix", "internal/conformance", "internal/lab", "internal/memnet", "internal/released", "internal/rig", "cmd/consul/commandtest"}, "they serve tests"},
+		{[]string{""}, []string{"internal/aclmatrix", "internal/conformance", "internal/judge", "internal/lab", "internal/memnet", "internal/released", "internal/rig", "cmd/consul/commandtest"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
-		"daemon":       {"cmd/consul"},
-		"internal/rig": {"internal/lab"},
+		"daemon":          {"cmd/consul"},
+		"internal/rig":    {"internal/lab"},
+		"internal/memnet": {"internal/judge"},
 	}
 )
 
@@ -53,7 +54,7 @@ func broken(pkg, imported string) *rule {
 
 // libraries lists the packages that may import a library.
 var libraries = map[string][]string{
-	"github.com/miekg/dns":             {"dnsserver", "internal/conformance"},
+	"github.com/miekg/dns":             {"dnsserver", "internal/conformance", "internal/judge"},
 	"github.com/hashicorp/hcl/v2":      {"internal/hclconf"},
 	"github.com/hashicorp/raft":        {"store"},
 	"github.com/hashicorp/raft-wal":    {"store"},
@@ -84,6 +85,9 @@ func TestImports(t *testing.T) {
 				t.Errorf("%s imports %s: %s", f.path, path, r.why)
 			}
 			checkLibrary(t, f, path)
+			if f.pkg == "internal/judge/model" && strings.HasPrefix(path, module+"/") {
+				t.Errorf("%s imports %s: the model must not share a mistake with the product", f.path, path)
+			}
 		}
 	}
 	for _, r := range rules {

@@ -1,0 +1,80 @@
+package daemon_test
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"sync"
+	"testing"
+
+	"consul.internal/configs"
+	"consul.internal/daemon"
+	"consul.internal/internal/judge"
+	"consul.internal/internal/judge/model"
+	"consul.internal/internal/memnet"
+	"go.uber.org/zap"
+)
+
+var (
+	namesSeed   = flag.Uint64("names.seed", 1, "first seed of TestTortureNames")
+	namesSeeds  = flag.Uint64("names.seeds", 2, "number of its seeds")
+	namesFaults = flag.Int("names.faults", 12, "least number of faults for each seed")
+	namesLog    = flag.String("names.log", "", "write the agents' logs into this file; for one seed")
+)
+
+// TestTortureNames judges the answers of three datacenters under random faults. "make torture-names"
+// runs its long form.
+func TestTortureNames(t *testing.T) {
+	opts := judge.Options{Start: startUnbound, Faults: *namesFaults}
+	if *namesLog != "" {
+		f, err := os.Create(*namesLog)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		opts.Log = f
+	}
+	var mu sync.Mutex
+	var counts judge.Counts
+	t.Run("seed", func(t *testing.T) {
+		for i := range *namesSeeds {
+			opts := opts
+			opts.Seed = *namesSeed + i
+			t.Run(fmt.Sprint(opts.Seed), func(t *testing.T) {
+				t.Parallel()
+				one := judge.Run(t, opts)
+				mu.Lock()
+				defer mu.Unlock()
+				counts.Add(one)
+			})
+		}
+	})
+	t.Log(counts)
+	for _, rule := range model.Rules() {
+		if counts.Rules[rule] == 0 {
+			t.Errorf("%s applied to no answer", rule)
+		}
+	}
+}
+
+func startUnbound(ctx context.Context, s *configs.Settings, host *memnet.Host, log *zap.Logger) (*judge.Agent, error) {
+	d, err := daemon.New(s, daemon.Options{Logger: log, Network: host})
+	if err != nil {
+		return nil, err
+	}
+	if err := d.Open(ctx); err != nil {
+		return nil, err
+	}
+	names, api, err := d.Unbound(ctx)
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	ask := func(query []byte) []byte {
+		reply, _ := names.Message(query, netip.IPv6Loopback())
+		return reply
+	}
+	return &judge.Agent{DNS: ask, HTTP: api, Store: d.Store(), Close: d.Close}, nil
+}

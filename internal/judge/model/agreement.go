@@ -1,0 +1,49 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+)
+
+// peers identifies the answers that must be equal by R4.
+type peers struct {
+	change  int // the last change before them
+	dc      Datacenter
+	name    string
+	servers Set // reachable servers of the own datacenter
+	reach   [Datacenters]reach
+}
+
+// agreement compares an answer with the first one of the same quiet period, by R4. The DNS tokens of all
+// agents have the same rights.
+func (t *trial) agreement() *Violation {
+	quiet := t.changes.at(t.Done)
+	if t.Asked-quiet.from < quietAfter || t.Stale || t.Failed {
+		return nil
+	}
+	key := peers{change: quiet.value, dc: t.own, name: t.Name.Text}
+	scene := t.Scenes[sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Done })-1]
+	for s, agent := range t.Agents {
+		if agent.Server && agent.DC == t.own && scene.Machines[t.Agent].Calls.Has(s) {
+			key.servers.Add(s)
+		}
+	}
+	for _, x := range t.targets {
+		key.reach[x.DC] = t.self.reach[x.DC].at(t.Done).value
+		if key.reach[x.DC] == doubtful || t.Name.HTTP && !x.settled {
+			return nil
+		}
+	}
+	first, ok := t.agreed[key]
+	if !ok {
+		t.agreed[key] = t.Answer
+		return nil
+	}
+	t.apply(R4)
+	if !slices.Equal(first.Addrs, t.Addrs) {
+		other := fmt.Sprintf("%s answered %v at %s", t.Agents[first.Agent].Name, first, Clock(first.Asked))
+		return t.wrong(R4, "two answers differ after 20 s without a change", other)
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+package model
+
+import "slices"
+
+// duration judges the time that a DNS answer took, by G1.
+func (t *trial) duration() *Violation {
+	if t.Name.HTTP {
+		return nil
+	}
+	t.apply(G1)
+	took := t.Done - t.Asked
+	local := len(t.targets) == 1 && t.targets[0].DC == t.own
+	lost := slices.ContainsFunc(t.targets, func(x *target) bool { return x.mustBeLost })
+	open := slices.ContainsFunc(t.targets, func(x *target) bool { return !x.mustBeLost && !x.settled })
+	switch {
+	case took > remoteLimit:
+		return t.wrong(G1, "an answer took more than 500 ms", "")
+	case took > localLimit && local:
+		return t.wrong(G1, "an answer for the own datacenter took more than 100 ms", "")
+	case took > noWaitLimit && len(t.targets) > 1 && lost && !open:
+		return t.wrong(G1, "an answer waited for a lost datacenter", "")
+	}
+	return nil
+}

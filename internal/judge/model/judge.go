@@ -1,0 +1,128 @@
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Rule names a promise of the product.
+type Rule string
+
+const (
+	G1 Rule = "G1" // a DNS query never hangs
+	G2 Rule = "G2" // known names stay answered
+	R1 Rule = "R1" // no means no
+	R2 Rule = "R2" // failover leaves a lost datacenter
+	R3 Rule = "R3" // nothing freezes
+	R4 Rule = "R4" // history does not matter
+	R5 Rule = "R5" // alive is alive
+)
+
+// Rules returns all rules.
+func Rules() []Rule { return []Rule{G1, G2, R1, R2, R3, R4, R5} }
+
+// Breach is one way to break a rule.
+type Breach struct {
+	Rule Rule
+	What string
+}
+
+// Violation is a wrong answer.
+type Violation struct {
+	Breach
+	Answer *Answer
+	// Detail names the datacenter, agent or other answer that shows the breach; optional.
+	Detail string
+}
+
+// Verdict is the result of Judge.
+type Verdict struct {
+	// Judged counts for each rule the answers of which it demanded something.
+	Judged     map[Rule]int
+	Violations []Violation
+	judge      *judge
+}
+
+// Judge judges all answers of a record.
+func Judge(r *Record) *Verdict {
+	j := &judge{
+		Record: r, agents: survey(r), changes: changes(r),
+		values: map[Target]series[addrs]{}, memories: map[asked]*memory{}, agreed: map[peers]*Answer{},
+	}
+	v := &Verdict{Judged: map[Rule]int{}, judge: j}
+	for i := range r.Answers {
+		t := j.newTrial(&r.Answers[i])
+		wrong := t.run()
+		for _, rule := range t.applied {
+			v.Judged[rule]++
+		}
+		if wrong != nil {
+			v.Violations = append(v.Violations, *wrong)
+		}
+		t.remember(wrong == nil)
+	}
+	return v
+}
+
+// addrs is a sorted list of addresses.
+type addrs = []netip.Addr
+
+func empty(a addrs) bool    { return len(a) == 0 }
+func notEmpty(a addrs) bool { return len(a) > 0 }
+
+type judge struct {
+	*Record
+	agents   []circumstances
+	changes  series[int] // grows with every change of a catalog or a scene
+	values   map[Target]series[addrs]
+	memories map[asked]*memory
+	agreed   map[peers]*Answer
+}
+
+// history returns the true addresses of a target over time.
+func (j *judge) history(t Target) series[addrs] {
+	s, ok := j.values[t]
+	if !ok {
+		s = newSeries[addrs]()
+		for _, c := range j.Catalogs[t.DC] {
+			s.put(c.At, c.selected(t), slices.Equal)
+		}
+		j.values[t] = s
+	}
+	return s
+}
+
+func (c *Catalog) selected(t Target) (found addrs) {
+	if t.Query != "" && !c.Queries[t.Query] {
+		return nil
+	}
+	if addr, ok := c.Nodes[t.Node]; ok {
+		return addrs{addr}
+	}
+	for _, i := range c.Healthy[t.Service] {
+		if (t.Tag == "" || t.Tag == i.Tag) && (t.Version == "" || t.Version == i.Version) {
+			found = append(found, i.Addr)
+		}
+	}
+	slices.SortFunc(found, netip.Addr.Compare)
+	return found
+}
+
+func changes(r *Record) series[int] {
+	var times []time.Duration
+	for _, s := range r.Scenes {
+		times = append(times, s.At)
+	}
+	for _, catalogs := range r.Catalogs {
+		for _, c := range catalogs {
+			times = append(times, c.At)
+		}
+	}
+	slices.Sort(times)
+	s := newSeries[int]()
+	for i, at := range times {
+		s.put(at, i+1, equal)
+	}
+	return s
+}

@@ -1,0 +1,211 @@
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	dc1, dc2, dc3 Datacenter = 0, 1, 2
+	// The agents of a story: a server in each datacenter, and a client in dc1.
+	s1, s2, s3, client = 0, 1, 2, 3
+)
+
+func second(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+func ip(dc Datacenter, n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, byte(dc + 1), 0, n}) }
+
+// story builds a record.
+type story struct{ Record }
+
+// newStory returns a record in which all is well, and dc2 and dc3 have instance 1 of "web".
+func newStory() *story {
+	s := &story{Record{Replication: true, Agents: []Agent{
+		{DC: dc1, Server: true, Presence: ip(dc1, 101)}, {DC: dc2, Server: true}, {DC: dc3, Server: true}, {DC: dc1, Presence: ip(dc1, 102)},
+	}}}
+	s.cut(0)
+	s.has(0, dc2, "web", 1)
+	s.has(0, dc3, "web", 1)
+	return s
+}
+
+// cut isolates some agents from a time on, and connects all others.
+func (s *story) cut(at float64, isolated ...int) {
+	scene := Scene{At: second(at)}
+	for a, agent := range s.Agents {
+		m := Machine{Up: true, Starts: 1, Accepted: [Datacenters]bool{true, true, true}}
+		m.Leads, m.HasLeader, m.InContact = agent.Server, agent.Server, agent.Server
+		for b, other := range s.Agents {
+			if a != b && (slices.Contains(isolated, a) || slices.Contains(isolated, b)) {
+				continue
+			}
+			m.Gossips.Add(b)
+			if other.Server {
+				m.Calls.Add(b)
+			}
+		}
+		scene.Machines = append(scene.Machines, m)
+	}
+	s.Scenes = append(s.Scenes, scene)
+}
+
+// has makes some instances the whole catalog of a datacenter from a time on.
+func (s *story) has(at float64, dc Datacenter, service string, numbers ...byte) {
+	c := Catalog{At: second(at), Healthy: map[string][]Instance{}}
+	for _, n := range numbers {
+		c.Healthy[service] = append(c.Healthy[service], Instance{Addr: ip(dc, n)})
+	}
+	s.Catalogs[dc] = append(s.Catalogs[dc], c)
+}
+
+// says adds an answer of the client.
+func (s *story) says(at float64, name *Name, addrs ...netip.Addr) *Answer {
+	s.Answers = append(s.Answers, Answer{Agent: client, Name: name, Asked: second(at), Done: second(at), Addrs: addrs})
+	return &s.Answers[len(s.Answers)-1]
+}
+
+// TestJudge has pairs of stories on both sides of each bound. Only the last answer of a story may be wrong.
+func TestJudge(t *testing.T) {
+	targets := []Target{{DC: dc1, Service: "web"}, {DC: dc2, Service: "web"}, {DC: dc3, Service: "web"}}
+	local := &Name{Text: "local", Targets: targets[:1]}
+	remote := &Name{Text: "remote", Targets: targets[1:2]}
+	failover := &Name{Text: "failover", Targets: targets}
+	nearest := &Name{Text: "any", Mode: Nearest, Targets: targets}
+	all := &Name{Text: "all", Mode: Union, Targets: targets}
+	app := &Name{Text: "app", Targets: []Target{{DC: dc1, Service: PresenceService}}}
+	in2, in3 := ip(dc2, 1), ip(dc3, 1)
+	for _, c := range []struct {
+		name         string
+		rule         Rule
+		right, wrong float64 // arguments of tell
+		tell         func(s *story, x float64)
+	}{
+		{"a slow local answer", G1, 0.1, 0.11, func(s *story, x float64) { s.says(30, local).Done += second(x) }},
+		{"a slow remote answer", G1, 0.5, 0.51, func(s *story, x float64) { s.says(30, remote, in2).Done += second(x) }},
+		{"a wait for a lost datacenter", G1, 33, 40, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.says(x, failover, in3).Done += 450 * time.Millisecond
+		}},
+		{"an error for a known name", G2, 0, 1, func(s *story, x float64) {
+			if x > 0 {
+				s.says(20, remote, in2)
+			}
+			s.cut(30, s2)
+			s.says(40, remote).Failed = true
+		}},
+		{"NXDOMAIN after a registration", R1, 32, 33, func(s *story, x float64) {
+			s.has(30, dc1, "web", 1)
+			s.says(x, local)
+		}},
+		{"stale NXDOMAIN", R1, 31, 25, func(s *story, x float64) {
+			s.has(x, dc1, "web", 1)
+			s.cut(30, client)
+			s.says(60, local).Stale = true
+		}},
+		{"staying in a dead datacenter", R2, 37, 39, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.says(x, failover, in2).Stale = true
+		}},
+		{"all with a dead datacenter", R2, 37, 39, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.says(x, all, in2, in3).Stale = true
+		}},
+		{"a lost datacenter as the last resort", R2, 20, 70, func(s *story, x float64) {
+			s.has(x, dc3, "web")
+			s.cut(30, s2)
+			s.says(60, failover, in2).Stale = true
+		}},
+		{"leaving too early", R2, 35, 33, func(s *story, x float64) {
+			s.says(29, failover, in2)
+			s.cut(30, s2)
+			s.says(x, failover, in3)
+		}},
+		{"returning too early", R2, 50, 48, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(40)
+			s.says(x, failover, in2)
+		}},
+		{"returning between two failures", R2, 58, 51, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(40)
+			s.cut(43, s2)
+			s.cut(48)
+			s.says(x, failover, in2)
+		}},
+		{"returning too late", R2, 56, 57, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(40)
+			s.says(x, failover, in3)
+		}},
+		{"a client without servers keeps its verdict", R2, 20, 29.9, func(s *story, x float64) {
+			s.says(19, failover, in2)
+			s.cut(x, s2)
+			s.cut(30, s2, client)
+			s.says(60, failover, in3).Stale = true
+		}},
+		{"the target that was current most recently", R2, 3, 2, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.says(45, failover, in3)
+			s.cut(46, s2, s3)
+			s.says(60, failover, ip(Datacenter(x-1), 1)).Stale = true
+		}},
+		{"an old answer without the mark", R3, 32, 33, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.has(30, dc2, "web", 2)
+			s.says(x, remote, in2)
+		}},
+		{"stale after a repair", R3, 45, 46, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(40)
+			s.says(x, remote, in2).Stale = true
+		}},
+		{"an error after a repair", R3, 45, 46, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.cut(40)
+			s.says(x, remote).Failed = true
+		}},
+		{"going back to an older state", R3, 2, 1, func(s *story, x float64) {
+			s.has(10, dc2, "web", 2)
+			s.says(20, remote, ip(dc2, 2))
+			s.cut(30, s2)
+			s.says(40, remote, ip(dc2, byte(x))).Stale = true
+		}},
+		{"an instance that never existed", R3, 1, 9, func(s *story, x float64) { s.says(30, remote, ip(dc2, byte(x))) }},
+		{"agents disagree", R4, 19, 21, func(s *story, x float64) {
+			s.says(x, nearest, in2).Agent = s1
+			s.says(x, nearest, in3)
+		}},
+		{"a live agent is missing", R5, 35, 45, func(s *story, x float64) {
+			s.has(0, dc1, PresenceService, 101)
+			s.cut(0, client)
+			s.cut(30)
+			s.says(x, app, ip(dc1, 101))
+		}},
+		{"a dead agent is answered", R5, 35, 40, func(s *story, x float64) {
+			s.has(0, dc1, PresenceService, 101, 102)
+			s.cut(30, client)
+			s.Scenes[1].Machines[client].Up = false
+			s.says(x, app, ip(dc1, 101), ip(dc1, 102)).Agent = s1
+		}},
+		{"an instance returns without a check", R5, 39, 20, func(s *story, x float64) {
+			s.Reports = map[netip.Addr][]time.Duration{ip(dc1, 1): {second(x)}}
+			s.has(40, dc1, "web", 1)
+			s.says(41, local, ip(dc1, 1))
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			right, wrong := newStory(), newStory()
+			c.tell(right, c.right)
+			c.tell(wrong, c.wrong)
+			if found := Judge(&right.Record).Violations; len(found) > 0 {
+				t.Errorf("with %v: %v", c.right, found)
+			}
+			found := Judge(&wrong.Record).Violations
+			if len(found) != 1 || found[0].Rule != c.rule || found[0].Answer != &wrong.Answers[len(wrong.Answers)-1] {
+				t.Errorf("with %v: %v, want a violation of %s by the last answer", c.wrong, found, c.rule)
+			}
+		})
+	}
+}

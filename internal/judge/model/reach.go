@@ -1,0 +1,207 @@
+package model
+
+import "time"
+
+// reach says whether an agent can get the current names of a datacenter.
+type reach int
+
+const (
+	// doubtful is all that the rules leave open, such as a path over relays or a token that may be cached.
+	doubtful reach = iota
+	// reachable means that a current server can be reached directly, or by a client through an own
+	// server, and that each server on the way can check the token.
+	reachable
+	// unreachable means that no chain of connections leads to a server that has a leader.
+	unreachable
+)
+
+func (r reach) String() string { return [...]string{"in doubt", "reachable", "unreachable"}[r] }
+
+// presence says whether the leader must take an agent for alive or for dead (R5).
+type presence int
+
+const (
+	undecided presence = iota
+	alive
+	dead
+)
+
+// circumstances are the consequences of the scenes for one agent.
+type circumstances struct {
+	reach      [Datacenters]series[reach]
+	forgotten  [Datacenters]series[bool]
+	hasServers series[bool] // the agent is a running server, or connects to one of its datacenter
+	accepted   series[bool] // the token is valid everywhere
+	starts     series[int]
+	resets     series[int]
+	presence   series[presence]
+}
+
+// survey derives the circumstances of all agents from the scenes.
+func survey(r *Record) []circumstances {
+	all := make([]circumstances, len(r.Agents))
+	for a := range all {
+		c := &all[a]
+		c.hasServers, c.accepted = newSeries[bool](), newSeries[bool]()
+		c.starts, c.resets, c.presence = newSeries[int](), newSeries[int](), newSeries[presence]()
+		for dc := range Datacenters {
+			c.reach[dc], c.forgotten[dc] = newSeries[reach](), newSeries[bool]()
+		}
+	}
+	for _, scene := range r.Scenes {
+		n := network{r, scene, all}
+		for a, m := range scene.Machines {
+			all[a].starts.put(scene.At, m.Starts, equal)
+		}
+		for a, m := range scene.Machines {
+			c := &all[a]
+			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
+			c.accepted.put(scene.At, m.Accepted == [Datacenters]bool{true, true, true}, equal)
+			c.resets.put(scene.At, m.Resets, equal)
+			c.presence.put(scene.At, n.presence(a), equal)
+			for dc := range Datacenters {
+				c.reach[dc].put(scene.At, n.reach(a, dc), equal)
+				c.forgotten[dc].put(scene.At, scene.Forgotten[dc] && dc != r.Agents[a].DC, equal)
+			}
+		}
+	}
+	return all
+}
+
+// network answers questions about one scene.
+type network struct {
+	*Record
+	Scene
+	past []circumstances
+}
+
+func (n network) anyServer(dc Datacenter, is func(server int) bool) bool {
+	for s, agent := range n.Agents {
+		if agent.Server && agent.DC == dc && is(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// leads reports whether a server leads and is connected to a majority.
+func (n network) leads(server int) bool {
+	var servers, connected int
+	for s, agent := range n.Agents {
+		if agent.Server && agent.DC == n.Agents[server].DC {
+			servers++
+			if n.Machines[server].Calls.Has(s) && n.Machines[s].InContact {
+				connected++
+			}
+		}
+	}
+	return n.Machines[server].Leads && 2*connected > servers
+}
+
+// current reports whether a server certainly has the committed state.
+func (n network) current(server int) bool {
+	return n.Machines[server].InContact && n.anyServer(n.Agents[server].DC, func(l int) bool {
+		return n.Machines[l].Calls.Has(server) && n.leads(l)
+	})
+}
+
+// checks reports whether a server can certainly check the DNS token of an agent. Without replication it
+// asks the primary datacenter, or has learned its own token there since its start.
+func (n network) checks(server, agent int) bool {
+	dc := n.Agents[server].DC
+	switch {
+	case !n.Machines[agent].Accepted[dc]:
+		return false
+	case dc == Primary || n.Replication:
+		return true
+	case n.anyServer(Primary, func(p int) bool { return n.Machines[server].Calls.Has(p) && n.current(p) }):
+		return true
+	case n.Agents[agent].OwnToken:
+		return false
+	}
+	started := n.past[server].starts.at(n.At).from
+	for sp := range n.past[server].reach[Primary].before(n.At) {
+		if sp.value == reachable && sp.to-max(sp.from, started) >= catchUp {
+			return true
+		}
+	}
+	return false
+}
+
+func (n network) reach(agent int, dc Datacenter) reach {
+	m, own := n.Machines[agent], n.Agents[agent].DC
+	serves := func(s int) bool { // s is a server of the agent's datacenter
+		if dc == own {
+			return n.current(s) && n.checks(s, agent)
+		}
+		return !n.Forgotten[dc] && !n.Forgotten[own] && n.checks(s, agent) && n.checks(s, s) && n.anyServer(dc, func(r int) bool {
+			return n.Machines[s].Calls.Has(r) && n.current(r) && n.checks(r, s) && n.checks(r, agent)
+		})
+	}
+	switch {
+	case !m.Up:
+		return doubtful
+	case n.Agents[agent].Server && m.Calls.Has(agent) && serves(agent):
+		return reachable
+	case !n.Agents[agent].Server && n.anyServer(own, func(s int) bool { return m.Calls.Has(s) && serves(s) }):
+		return reachable
+	}
+	chain := n.chain(agent)
+	if n.anyServer(dc, func(s int) bool { return chain.Has(s) && n.Machines[s].HasLeader }) {
+		return doubtful
+	}
+	return unreachable
+}
+
+// chain returns the agent and the servers that it reaches over any number of others. A client connects to
+// the servers of its own datacenter only.
+func (n network) chain(agent int) Set {
+	var found Set
+	var visit func(from int)
+	visit = func(from int) {
+		found.Add(from)
+		for s, to := range n.Agents {
+			if to.Server && !found.Has(s) && n.Machines[from].Calls.Has(s) && (n.Agents[from].Server || to.DC == n.Agents[from].DC) {
+				visit(s)
+			}
+		}
+	}
+	visit(agent)
+	return found
+}
+
+func (n network) presence(agent int) presence {
+	m, dc := n.Machines[agent], n.Agents[agent].DC
+	gossip := func(a, b int) bool { return n.Machines[a].Gossips.Has(b) && n.Machines[b].Gossips.Has(a) }
+	for l, leader := range n.Agents {
+		if leader.DC != dc || !leader.Server || !n.leads(l) {
+			continue
+		}
+		answers := func(s int) bool {
+			subscribed := !n.Agents[agent].Server && m.Calls.Has(s) && n.reach(agent, dc) == reachable
+			return gossip(agent, s) && gossip(s, l) || subscribed && n.Machines[l].Calls.Has(s)
+		}
+		switch {
+		case !m.Up || m.Frozen:
+			return dead
+		case n.anyServer(dc, answers):
+			return alive
+		}
+	}
+	return undecided
+}
+
+// settled reports whether the agent's names of a datacenter must be current at a time (R3).
+func (c *circumstances) settled(dc Datacenter, from, to time.Duration) bool {
+	return holds(c.reach[dc], reachable, from-catchUp, to)
+}
+
+// lastSettled returns the latest time up to at when the datacenter was settled.
+func (c *circumstances) lastSettled(dc Datacenter, at time.Duration) time.Duration {
+	for sp := range c.reach[dc].before(at) {
+		if sp.value == reachable && sp.to-sp.from >= catchUp {
+			return sp.to
+		}
+	}
+	return always
+}

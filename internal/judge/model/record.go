@@ -1,0 +1,146 @@
+package model
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// Datacenter is the number of a datacenter, from 0.
+type Datacenter int
+
+const (
+	// Primary stores the tokens.
+	Primary Datacenter = 0
+	// Datacenters is the number of datacenters.
+	Datacenters Datacenter = 3
+)
+
+func (d Datacenter) String() string { return fmt.Sprintf("dc%d", int(d)+1) }
+
+// Record is the truth about a run, and the answers that were given. Times count from the beginning
+// of the run, and each list is in the order of time.
+type Record struct {
+	Agents []Agent
+	// Replication reports whether the secondary datacenters have copies of the tokens.
+	Replication bool
+	Catalogs    [Datacenters][]Catalog
+	Scenes      []Scene
+	// Reports has the times at which the program behind an address reported to its TTL check.
+	Reports map[netip.Addr][]time.Duration
+	Answers []Answer
+}
+
+// Agent is what never changes about an agent. Its index in Record.Agents identifies it.
+type Agent struct {
+	Name   string
+	DC     Datacenter
+	Server bool
+	// OwnToken reports that no other agent has the same DNS token.
+	OwnToken bool
+	// Presence is the address of its instance of PresenceService.
+	Presence netip.Addr
+}
+
+// PresenceService has an instance without checks on every agent.
+const PresenceService = "app"
+
+// Catalog is the committed state of a datacenter from a moment on.
+type Catalog struct {
+	At      time.Duration
+	Healthy map[string][]Instance // by service
+	Nodes   map[string]netip.Addr
+	Queries map[string]bool
+	// Restored reports that the state comes from a backup.
+	Restored bool
+}
+
+// Instance is an instance of a service. No two instances have the same address.
+type Instance struct {
+	Addr    netip.Addr
+	Tag     string
+	Version string
+}
+
+// Scene is the state of the machines and the network from a moment on.
+type Scene struct {
+	At       time.Duration
+	Machines []Machine // as Record.Agents
+	// Forgotten reports that an operator has removed the datacenter and that it has not returned.
+	Forgotten [Datacenters]bool
+}
+
+// Machine is the state of an agent in a Scene.
+type Machine struct {
+	Up, Frozen bool
+	Starts     int // number of starts so far
+	// Resets counts the events at which the agent forgets its names: a new disk or a new DNS token.
+	Resets int
+	// Leads, HasLeader and InContact are raft's view on a server. InContact reports that the server
+	// leads or has just heard from the leader, and that it has applied the log.
+	Leads, HasLeader, InContact bool
+	// Calls are the agents whose server port this one can connect to. Gossips are those that get its
+	// gossip packets. Both are empty unless the agent runs, and have running agents only.
+	Calls, Gossips Set
+	// Accepted reports for each datacenter whether the agent's DNS token is valid there.
+	Accepted [Datacenters]bool
+}
+
+// Set is a set of agents.
+type Set uint32
+
+// Has reports whether the agent is in the set.
+func (s Set) Has(agent int) bool { return s&(1<<agent) != 0 }
+
+// Add puts the agent into the set.
+func (s *Set) Add(agent int) { *s |= 1 << agent }
+
+// Mode says how a name combines its targets.
+type Mode int
+
+const (
+	InOrder Mode = iota // the first target that has instances
+	Nearest             // the first target, else the others in the order of their distance
+	Union               // all targets
+)
+
+// Name is a DNS name or an HTTP path, with its meaning at one agent.
+type Name struct {
+	Text string
+	Form string // kind of name, for the statistics
+	Mode Mode
+	// Targets is empty if the name has a datacenter that never existed.
+	Targets []Target
+	// Query reports that the name is a prepared query, which a server may execute for the agent.
+	Query bool
+	// HTTP reports that the answer cannot be marked as stale, and that it needs a leader.
+	HTTP bool
+}
+
+// Target selects a node or instances of a service in one datacenter.
+type Target struct {
+	DC                    Datacenter
+	Service, Tag, Version string
+	Node                  string
+	// Query is a prepared query without which the target is empty; optional.
+	Query string
+}
+
+// Answer is what an agent said about a name.
+type Answer struct {
+	Agent       int
+	Name        *Name
+	Asked, Done time.Duration
+	Failed      bool // SERVFAIL, or an error of HTTP other than 404
+	Stale       bool
+	Addrs       []netip.Addr // sorted
+	Status      string       // as the agent gave it, for people
+}
+
+func (a *Answer) String() string {
+	mark := ""
+	if a.Stale {
+		mark = " stale"
+	}
+	return fmt.Sprintf("%s%s %v after %v", a.Status, mark, a.Addrs, (a.Done - a.Asked).Round(time.Millisecond))
+}

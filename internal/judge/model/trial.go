@@ -1,0 +1,168 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// trial is the judgement of one answer.
+type trial struct {
+	*judge
+	*Answer
+	own     Datacenter
+	self    *circumstances
+	memory  *memory
+	targets []*target
+	source  *target // the target that explains the addresses, once it is found
+	applied []Rule
+}
+
+// asked identifies a name at an agent, until the agent forgets its names.
+type asked struct {
+	agent, resets int
+	name          string
+}
+
+// memory is what earlier answers show an agent to know about a name.
+type memory struct {
+	// answered is when the agent last gave an answer other than an error.
+	answered time.Duration
+	// shown has for each target the time of the last answer from it that was not marked as stale.
+	shown map[Target]time.Duration
+	// askedSettled has for each datacenter the time of the last query while it was settled.
+	askedSettled map[Datacenter]time.Duration
+}
+
+// target is a Target with what the model knows about it at the time of an answer.
+type target struct {
+	Target
+	history series[addrs]
+	// settled reports that the agent must have the current instances.
+	settled bool
+	// mayBeLost and mustBeLost bound the verdict of R2.
+	mayBeLost, mustBeLost bool
+	// forgotten reports that the agent may take the datacenter for one that does not exist, and gone
+	// that it must.
+	forgotten, gone bool
+	// heard is a time at which the agent certainly knew the target as it was then.
+	heard time.Duration
+}
+
+func (j *judge) newTrial(a *Answer) *trial {
+	t := &trial{judge: j, Answer: a, own: j.Agents[a.Agent].DC, self: &j.agents[a.Agent]}
+	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.Text}
+	if j.memories[key] == nil {
+		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Datacenter]time.Duration{}}
+	}
+	t.memory = j.memories[key]
+	for _, of := range a.Name.Targets {
+		t.targets = append(t.targets, t.examine(of))
+	}
+	return t
+}
+
+// deciders returns those on whose knowledge of a remote datacenter the answer may rest: the agent, and for
+// a prepared query the servers that may have executed it.
+func (t *trial) deciders(dc Datacenter) []*circumstances {
+	all := []*circumstances{t.self}
+	if !t.Name.Query || dc == t.own {
+		return all
+	}
+	for s, agent := range t.Agents {
+		c := &t.agents[s]
+		if agent.Server && agent.DC == t.own && s != t.Agent && !holds(c.hasServers, false, t.Asked-catchUp, t.Done) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+func (t *trial) examine(of Target) *target {
+	dc := of.DC
+	x := &target{Target: of, history: t.history(of), settled: true, mustBeLost: dc != t.own, heard: t.Asked}
+	for _, c := range t.deciders(dc) {
+		x.settled = x.settled && c.settled(dc, t.Asked, t.Done)
+		x.heard = min(x.heard, c.lastSettled(dc, t.Asked))
+		if dc != t.own {
+			x.mayBeLost = x.mayBeLost || c.mayBeLost(dc, t.Asked) || c.mayBeLost(dc, t.Done)
+			x.mustBeLost = x.mustBeLost && c.mustBeLost(t.own, dc, t.Asked) && c.mustBeLost(t.own, dc, t.Done)
+		}
+	}
+	if t.Name.Query && !t.self.settled(t.own, t.Asked, t.Done) {
+		x.settled, x.mustBeLost = false, false // the agent may have no more than the last result
+		x.heard = min(x.heard, t.self.lastSettled(t.own, t.Asked))
+	}
+	if at, ok := t.memory.askedSettled[dc]; ok {
+		x.heard = min(x.heard, at)
+	}
+	forgotten := t.self.forgotten[dc]
+	x.forgotten = !x.settled && !holds(forgotten, false, x.heard, t.Done)
+	x.gone = holds(forgotten, true, t.Asked-catchUp, t.Done) && t.self.settled(t.own, t.Asked, t.Done)
+	return x
+}
+
+// remember notes what the answer shows the agent to know.
+func (t *trial) remember(right bool) {
+	if t.Failed {
+		return
+	}
+	t.memory.answered = always
+	if notEmpty(t.Addrs) {
+		t.memory.answered = t.Asked
+	}
+	for _, x := range t.targets {
+		if x.settled {
+			t.memory.askedSettled[x.DC] = t.Asked
+		}
+	}
+	if right && t.source != nil && !t.mayBeOld(t.source) {
+		t.memory.shown[t.source.Target] = t.Asked
+	}
+}
+
+// mayBeOld reports whether the answer may have the last known instances of x instead of the current ones.
+func (t *trial) mayBeOld(x *target) bool { return !x.settled && (t.Stale || t.Name.HTTP) }
+
+// current reports whether the target's addresses had a property within the last two seconds.
+func (t *trial) current(x *target, is func(addrs) bool) bool {
+	return x.history.some(t.Asked-fresh, t.Done, is)
+}
+
+// mayBeEmpty reports whether the agent may know x to have no instances.
+func (t *trial) mayBeEmpty(x *target) bool {
+	return x.forgotten || x.history.some(x.heard-fresh, t.Done, empty)
+}
+
+// available reports whether the agent must know that x counts and has instances.
+func (t *trial) available(x *target) bool { return x.settled && !x.mayBeLost && !t.current(x, empty) }
+
+// apply notes that a rule demands something of the answer.
+func (t *trial) apply(rule Rule) {
+	if !slices.Contains(t.applied, rule) {
+		t.applied = append(t.applied, rule)
+	}
+}
+
+func (t *trial) wrong(rule Rule, what, detail string) *Violation {
+	t.apply(rule)
+	return &Violation{Breach{rule, what}, t.Answer, detail}
+}
+
+// run returns the first violation of the answer, or nil.
+func (t *trial) run() *Violation {
+	content := t.choice
+	switch {
+	case t.Failed:
+		content = t.failure
+	case empty(t.Addrs):
+		content = t.denial
+	case t.Name.Mode == Union:
+		content = t.union
+	}
+	for _, check := range []func() *Violation{content, t.currency, t.duration, t.liveness, t.agreement} {
+		if v := check(); v != nil {
+			return v
+		}
+	}
+	return nil
+}
