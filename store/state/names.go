@@ -60,31 +60,42 @@ func (t *Txn) updateName(name string, old, row *serviceRow) {
 
 // updateTags updates the tags after old was replaced by row in r.rows.
 func (r *nameRow) updateTags(old, row *serviceRow) {
-	tags := r.tags
 	if row != nil {
+		var added []string
 		for _, tag := range row.Service.Tags {
-			if at, found := slices.BinarySearch(tags, tag); !found {
-				tags = slices.Insert(slices.Clone(tags), at, tag)
+			if _, found := slices.BinarySearch(r.tags, tag); !found {
+				added = append(added, tag)
 			}
 		}
-	}
-	if old != nil {
-		for _, tag := range old.Service.Tags {
-			if at, found := slices.BinarySearch(tags, tag); found && !r.hasTag(tag) {
-				tags = slices.Delete(slices.Clone(tags), at, at+1)
-			}
+		if len(added) > 0 {
+			all := slices.Concat(r.tags, added)
+			slices.Sort(all)
+			r.tags = slices.Clip(slices.Compact(all))
 		}
 	}
-	r.tags = slices.Clip(tags)
+	if old == nil {
+		return
+	}
+	if unused := r.unusedTags(old.Service.Tags); len(unused) > 0 {
+		r.tags = slices.Clip(slices.DeleteFunc(slices.Clone(r.tags), func(tag string) bool { return unused[tag] }))
+	}
 }
 
-func (r *nameRow) hasTag(tag string) bool {
+// unusedTags returns the set of those tags that no instance has.
+func (r *nameRow) unusedTags(tags []string) map[string]bool {
+	unused := make(map[string]bool, len(tags))
+	for _, tag := range tags {
+		unused[tag] = true
+	}
 	for row := range r.all() {
-		if slices.Contains(row.Service.Tags, tag) {
-			return true
+		if len(unused) == 0 {
+			break
+		}
+		for _, tag := range row.Service.Tags {
+			delete(unused, tag)
 		}
 	}
-	return false
+	return unused
 }
 
 // all yields the instances, ordered by node and service ID. If r is nil, it yields nothing.
