@@ -48,7 +48,7 @@ func Decode(tree map[string]any) (*Entry, error) {
 		return nil, CheckKind(name)
 	}
 	e := &Entry{Kind: name}
-	var d decoder
+	d := decoder{fields: map[reflect.Type]map[string]int{}}
 	own := map[string]any{}
 	var h struct {
 		Kind, Name, Namespace, Partition string
@@ -76,24 +76,25 @@ func Decode(tree map[string]any) (*Entry, error) {
 }
 
 // decoder fills structs from trees and collects errors.
-type decoder struct{ wrong []string }
-
-func (d *decoder) fail(format string, args ...any) {
-	d.wrong = append(d.wrong, fmt.Sprintf(format, args...))
+type decoder struct {
+	wrong  []string // the first fault.MaxListed errors
+	errors int
+	fields map[reflect.Type]map[string]int // results of fieldsOf
 }
 
-// err returns all errors in Consul's format.
+func (d *decoder) fail(format string, args ...any) {
+	if d.errors++; d.errors <= fault.MaxListed {
+		d.wrong = append(d.wrong, fmt.Sprintf(format, args...))
+	}
+}
+
+// err returns the errors in Consul's format.
 func (d *decoder) err() error {
-	n := len(d.wrong)
-	if n == 0 {
+	if d.errors == 0 {
 		return nil
 	}
 	slices.Sort(d.wrong)
-	noun := "errors"
-	if n == 1 {
-		noun = "error"
-	}
-	return fault.Newf(fault.Invalid, "%d %s occurred:\n\t* %s\n\n", n, noun, strings.Join(d.wrong, "\n\t* "))
+	return fault.List(fault.Invalid, d.errors, d.wrong)
 }
 
 // foldKey returns the same string for a key in CamelCase and in snake_case.
@@ -171,7 +172,11 @@ func (d *decoder) structure(to reflect.Value, v any, path string) {
 		d.fail("'%s' expected a map, got '%s'", path, typeName(v))
 		return
 	}
-	fields := fieldsOf(to.Type())
+	fields := d.fields[to.Type()]
+	if fields == nil {
+		fields = fieldsOf(to.Type())
+		d.fields[to.Type()] = fields
+	}
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
 		i, ok := fields[foldKey(key)]
 		if !ok {
@@ -197,7 +202,16 @@ func (d *decoder) mapping(to reflect.Value, v any, path string) {
 	to.Set(out)
 }
 
+// maxPath limits the path in an error. Each item below a key has a copy of it.
+const maxPath = 160
+
 func joinPath(path, key string) string {
+	if len(path) > maxPath {
+		return path
+	}
+	if len(path)+len(key) > maxPath {
+		key = key[:maxPath-len(path)] + "..."
+	}
 	if path == "" {
 		return key
 	}

@@ -12,6 +12,7 @@ import (
 	"consul.internal/definition"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/filter"
+	"consul.internal/internal/shape"
 )
 
 // filtered deletes the entries of a map that do not match ?filter.
@@ -86,6 +87,14 @@ func (s agentAPI) serviceRegister(_ http.ResponseWriter, r *http.Request) (any, 
 	def, err := definition.DecodeService(r.Body)
 	if err != nil {
 		return nil, edge.DecodeFailed(err)
+	}
+	for _, d := range []*definition.Service{def, def.SidecarService("", 1)} {
+		if d == nil {
+			continue
+		}
+		if err := shape.Checks(len(d.Checks), d.Tags, d.Name, d.ID); err != nil {
+			return nil, err
+		}
 	}
 	replace, err := edge.Bool(r, "replace-existing-checks")
 	if err != nil {

@@ -14,9 +14,15 @@ import (
 	"go.uber.org/zap"
 )
 
+// maxErrorText limits an error in a reply and in the log, because errors quote their input.
+const maxErrorText = 16 << 10
+
 // fail writes err as a plain-text response with the matching HTTP status.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status, text := edge.StatusOf(err), edge.TextOf(r, err)
+	if len(text) > maxErrorText {
+		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
+	}
 	if status == http.StatusInternalServerError && r.Context().Err() == nil { // don't log errors caused by a client disconnect or by shutdown
 		s.log.Error("Request error", zap.String("method", r.Method), zap.String("url", audit.Path(r.URL.Path, edge.Token(r))),
 			zap.String("from", r.RemoteAddr), zap.String("error", audit.Text(r.URL.Path, text)))

@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
 
@@ -64,6 +65,10 @@ func (s catalogAPI) register(_ http.ResponseWriter, r *http.Request) (any, error
 		in.Checks = append(in.Checks, body.Check)
 	}
 	if err := edge.CheckNames(in.Node.Name, in.Service, in.Checks...); err != nil {
+		return nil, err
+	}
+	service := cmp.Or(in.Service, new(catalog.Service))
+	if err := shape.Checks(len(in.Checks), service.Tags, service.Name, in.Node.Name); err != nil {
 		return nil, err
 	}
 	for _, c := range in.Checks {

@@ -31,6 +31,9 @@ func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, erro
 		return nil, edge.DecodeFailed(err)
 	}
 	e, err := configentry.DecodeJSON(body)
+	if err == nil {
+		err = e.CheckShape()
+	}
 	if err != nil {
 		return nil, edge.BadRequest("Request decoding failed: " + err.Error())
 	}

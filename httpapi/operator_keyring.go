@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
@@ -119,13 +118,10 @@ func keyringErrors(pools []rpc.KeyringPool) error {
 			lines = append(lines, node+": "+p.Messages[node])
 		}
 	}
-	switch len(lines) {
-	case 0:
+	if len(lines) == 0 {
 		return nil
-	case 1:
-		return fault.Newf(fault.Unavailable, "1 error occurred:\n\t* %s\n\n", lines[0])
 	}
-	return fault.Newf(fault.Unavailable, "%d errors occurred:\n\t* %s\n\n", len(lines), strings.Join(lines, "\n\t* "))
+	return fault.List(fault.Unavailable, len(lines), lines)
 }
 
 // counts returns m, or an empty map if m is nil, so that it encodes as {} and not null.

@@ -14,6 +14,9 @@ import (
 	"consul.internal/query"
 )
 
+// maxHinted is the number of fields above which a body is no misspelled query.
+const maxHinted = 64
+
 // queryBody is the JSON of a prepared query. As in Consul, unknown fields are ignored.
 type queryBody struct{ raw json.RawMessage }
 
@@ -22,7 +25,10 @@ func (b *queryBody) decode(r *http.Request, q *query.Query) error {
 	if err := edge.Decode(r, &b.raw); err != nil {
 		return err
 	}
-	return edge.DecodeFailed(json.Unmarshal(b.raw, q))
+	if err := json.Unmarshal(b.raw, q); err != nil {
+		return edge.DecodeFailed(err)
+	}
+	return q.CheckShape()
 }
 
 // explain adds a hint to a validation error if the body appears to misspell the "Service" field.
@@ -34,6 +40,9 @@ func (b *queryBody) explain(err error) error {
 	for range 2 { // Service and Service.Service
 		var fields map[string]json.RawMessage
 		_ = json.Unmarshal(raw, &fields) // ignore the error: a non-object simply has no fields
+		if len(fields) > maxHinted {
+			break
+		}
 		for _, key := range slices.Sorted(maps.Keys(fields)) {
 			if strings.EqualFold(key, "Service") {
 				raw = fields[key]

@@ -195,6 +195,10 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
 			return
 		}
+		if err := checkShape(rt, r); err != nil {
+			s.fail(w, r, err)
+			return
+		}
 		if r.Method == http.MethodGet {
 			// Reads may block for minutes, so cancel them when the server closes.
 			var done func()

@@ -382,20 +382,25 @@ func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity, n
 
 // validateIdentities validates service identities, node identities and templated policies.
 func validateIdentities(services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy) error {
-	var err error
+	var errs []error
+	note := func(err error) {
+		if err != nil && len(errs) < fault.MaxListed {
+			errs = append(errs, err)
+		}
+	}
 	for i := range services {
-		err = errors.Join(err, services[i].Validate())
+		note(services[i].Validate())
 	}
 	for i := range nodes {
-		err = errors.Join(err, nodes[i].Validate())
+		note(nodes[i].Validate())
 	}
 	for i := range templated {
-		err = errors.Join(err, templated[i].Validate())
+		note(templated[i].Validate())
 		if t, ok := acl.FindTemplate(templated[i].TemplateName); ok {
 			templated[i].TemplateID = t.ID
 		}
 	}
-	if err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return fault.With(fault.Invalid, err)
 	}
 	return nil

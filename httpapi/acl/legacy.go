@@ -12,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
 
@@ -51,7 +52,7 @@ func legacyRoutes(h handlers) []edge.Route {
 		edge.Put("/v1/acl/destroy/", a.destroy),
 		edge.Get("/v1/acl/info/", a.info),
 		edge.Get("/v1/acl/list", a.list),
-		edge.On("/v1/acl/rules/translate", a.translate, http.MethodPost),
+		edge.On("/v1/acl/rules/translate", a.translate, http.MethodPost).WithOpaqueBody(),
 	}
 }
 
@@ -129,9 +130,20 @@ func (a legacyHandlers) deletePolicy(r *http.Request, policy string) {
 	_, _ = rpc.Call(ctx, a.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write(r), ID: policy})
 }
 
+// cheapRules is the size in bytes up to which rules are parsed before the token is checked.
+const cheapRules = 4 << 10
+
 // setRules stores rules in a token's dedicated policy. It updates the policy with the given id,
 // or creates one if id is empty.
 func (a legacyHandlers) setRules(r *http.Request, accessor, id, rules string) (*acl.Policy, error) {
+	if err := shape.Rules(rules); err != nil {
+		return nil, err
+	}
+	if len(rules) > cheapRules {
+		if err := a.needACL(r, acl.Write); err != nil {
+			return nil, err
+		}
+	}
 	text, err := acl.Translate(rules)
 	if err != nil {
 		return nil, edge.BadRequest("ACL rule compilation failed: " + err.Error())
@@ -282,6 +294,9 @@ func (a legacyHandlers) translate(w http.ResponseWriter, r *http.Request) (any, 
 	}
 	body, err := edge.Body(r)
 	if err != nil {
+		return nil, err
+	}
+	if err := shape.Rules(string(body)); err != nil {
 		return nil, err
 	}
 	text, err := acl.Translate(string(body))

@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
 
@@ -97,6 +98,9 @@ func (a logins) bindings(w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (a logins) setBinding(r *http.Request, b *acl.BindingRule) (any, error) {
+	if err := shape.Filter(b.Selector); err != nil {
+		return nil, err
+	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLBindingSet, &rpc.ACLBindingSetRequest{ACLWrite: write(r), Set: *b})
 	if err != nil {
 		return nil, failed(err)

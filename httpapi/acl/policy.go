@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
 
@@ -34,6 +35,9 @@ func (a handlers) policies(w http.ResponseWriter, r *http.Request) (any, error) 
 }
 
 func (a handlers) setPolicy(r *http.Request, p *acl.Policy) (any, error) {
+	if err := shape.Rules(p.Rules); err != nil {
+		return nil, err
+	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: write(r), Set: *p})
 	if err != nil {
 		return nil, failed(err)

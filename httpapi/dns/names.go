@@ -34,7 +34,7 @@ const (
 func Routes(dns Server) []edge.Route {
 	a := handlers{dns}
 	return []edge.Route{
-		edge.On(QueryPath, a.query, http.MethodGet, http.MethodPost),
+		edge.On(QueryPath, a.query, http.MethodGet, http.MethodPost).WithOpaqueBody(),
 	}
 }
 

@@ -12,6 +12,14 @@ type Route struct {
 	Path    string
 	Methods []string
 	Handle  Handler
+	// Opaque is set if request bodies are not JSON. All other bodies are limited by shape.JSON.
+	Opaque bool
+}
+
+// WithOpaqueBody returns rt with Opaque set.
+func (rt Route) WithOpaqueBody() Route {
+	rt.Opaque = true
+	return rt
 }
 
 // On returns a route for the given HTTP methods.

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/shape"
 	"consul.internal/kv"
 	"consul.internal/rpc"
 )
@@ -27,6 +29,9 @@ func (s eventAPI) fire(_ http.ResponseWriter, r *http.Request) (any, error) {
 	in := &rpc.EventFireRequest{Target: edge.Target(r), Event: kv.Event{
 		Name: name, NodeFilter: q.Get("node"), ServiceFilter: q.Get("service"), TagFilter: q.Get("tag"), Version: kv.EventVersion,
 	}}
+	if err := cmp.Or(shape.Regexp(in.Event.NodeFilter), shape.Regexp(in.Event.ServiceFilter), shape.Regexp(in.Event.TagFilter)); err != nil {
+		return nil, err
+	}
 	if _, err := in.Event.Filter(); err != nil {
 		return nil, edge.Remote(err) // 500 as in Consul
 	}

@@ -21,9 +21,9 @@ type Events interface {
 func Routes(b *edge.Base, events Events) []edge.Route {
 	keys, txns, sessions, evs := keyAPI{b}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
 	return []edge.Route{
-		edge.Put("/v1/event/fire/", evs.fire),
+		edge.Put("/v1/event/fire/", evs.fire).WithOpaqueBody(),
 		edge.Get("/v1/event/list", evs.list),
-		edge.On("/v1/kv/", keys.serve, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/kv/", keys.serve, http.MethodGet, http.MethodPut, http.MethodDelete).WithOpaqueBody(),
 		edge.Put("/v1/session/create", sessions.create),
 		edge.Put("/v1/session/destroy/", sessions.destroy),
 		edge.Get("/v1/session/info/", sessions.info),

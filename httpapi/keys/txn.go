@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/kv"
 	"consul.internal/rpc"
 )
@@ -90,7 +91,7 @@ func (s txnAPI) change(r *http.Request, ops []kv.Op) (any, error) {
 
 func answerOf(out *rpc.TxnReply) txnAnswer {
 	if len(out.Errors) > 0 {
-		return txnAnswer{Errors: out.Errors}
+		return txnAnswer{Errors: out.Errors[:min(len(out.Errors), fault.MaxListed)]}
 	}
 	results := edge.List(out.Results)
 	for i, r := range results {

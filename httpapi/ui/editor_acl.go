@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
 
@@ -46,8 +47,8 @@ func policyDraft(c *call) (*draft, error) {
 	}
 	d.save = func(f url.Values) (string, error) {
 		p.Name, p.Description, p.Rules, p.Datacenters = strings.TrimSpace(f.Get("name")), f.Get("description"), string(valueOf(f)), words(f["datacenters"]...)
-		if _, err := acl.Parse(p.Rules); err != nil {
-			return "", fault.With(fault.Invalid, err)
+		if err := c.checkRules(p.Rules); err != nil {
+			return "", err
 		}
 		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: p})
 		if err != nil {
@@ -56,6 +57,16 @@ func policyDraft(c *call) (*draft, error) {
 		return c.link(c.dc, "acls", "policies", out.Policy.ID), nil
 	}
 	return d, nil
+}
+
+// checkRules parses rules, so that the editor can show the line of a mistake. Parsing is costly, so it
+// leaves users without acl:write to the refusal of the server.
+func (c *call) checkRules(rules string) error {
+	if err := shape.Rules(rules); err != nil || !c.Settings().ACLs || !c.allowed(acl.ACL, "", acl.Write) {
+		return err
+	}
+	_, err := acl.Parse(rules)
+	return fault.With(fault.Invalid, err)
 }
 
 func roleDraft(c *call) (*draft, error) {
@@ -140,8 +151,8 @@ func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenR
 	if err := c.unblocked("/v1/acl/policy"); err != nil {
 		return nil, err
 	}
-	if _, err := acl.Parse(rules); err != nil {
-		return nil, fault.With(fault.Invalid, err)
+	if err := c.checkRules(rules); err != nil {
+		return nil, err
 	}
 	name := strings.Join(regexp.MustCompile(`\w+`).FindAllString(shorten("token "+in.Set.Description, shortText), -1), "-")
 	made, err := rpc.Call(ctx, c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: in.ACLWrite, Set: acl.Policy{Name: name, Rules: rules}})

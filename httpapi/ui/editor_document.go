@@ -11,6 +11,7 @@ import (
 	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/shape"
 	"consul.internal/query"
 	"consul.internal/rpc"
 )
@@ -68,13 +69,23 @@ func entryDraft(c *call) (*draft, error) {
 	return d, nil
 }
 
+func parseDocument(text []byte) (*hclconf.Node, error) {
+	if err := shape.Document(text); err != nil {
+		return nil, err
+	}
+	return hclconf.Parse("definition", text)
+}
+
 func parseEntry(text []byte) (*configentry.Entry, error) {
-	root, err := hclconf.Parse("definition", text)
+	root, err := parseDocument(text)
 	if err != nil {
 		return nil, err
 	}
 	tree, _ := root.Any().(map[string]any) // Decode rejects a nil tree
 	e, err := configentry.Decode(tree)
+	if err == nil {
+		err = e.CheckShape()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +119,12 @@ func queryDraft(c *call) (*draft, error) {
 	}
 	d.save = func(f url.Values) (string, error) {
 		q := new(query.Query)
-		root, err := hclconf.Parse("definition", valueOf(f))
+		root, err := parseDocument(valueOf(f))
 		if err == nil {
 			_, err = hclconf.Decode(root, q, hclconf.Options{Loose: true})
+		}
+		if err == nil {
+			err = q.CheckShape()
 		}
 		if err != nil {
 			return "", fault.With(fault.Invalid, err)

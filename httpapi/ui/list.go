@@ -110,8 +110,12 @@ type tagLinks struct {
 // TagLinks returns the links for a row's tags.
 func (l *layoutData) TagLinks(tags []string) tagLinks {
 	t := tagLinks{More: few(tags).More()}
+	from := l
+	if len(l.Query.Encode()) > outputShort { // too long to repeat for every tag of every row
+		from = &layoutData{Query: url.Values{"tag": l.Query["tag"]}}
+	}
 	for _, tag := range few(tags).First {
-		t.Links = append(t.Links, pair{shorten(tag, shortText), l.Toggle("tag", strings.TrimSuffix(shorten(tag, 2*outputShort), "…"))})
+		t.Links = append(t.Links, pair{shorten(tag, shortText), from.Toggle("tag", strings.TrimSuffix(shorten(tag, 2*outputShort), "…"))})
 	}
 	return t
 }

@@ -93,9 +93,8 @@ func (c *call) next(to string) string {
 
 // post dispatches a form submission to its handler.
 func (a *app) post(c *call) (any, error) {
-	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, c.r.ContentLength) // lifts ParseForm's 10 MB; the server has limited and measured the body
-	if err := c.r.ParseForm(); err != nil {
-		return nil, edge.BadRequest("the form could not be read; send it again")
+	if err := readForm(c.r); err != nil {
+		return nil, err
 	}
 	switch {
 	case c.dc == ".login":

@@ -61,7 +61,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	if err := a.readTemplates(); err != nil {
 		return nil, err
 	}
-	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost)}, nil
+	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost).WithOpaqueBody()}, nil
 }
 
 // serve handles all requests under the UI's path prefix.
@@ -72,6 +72,10 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	q := r.URL.Query()
+	if err := checkAddress(r, q); err != nil {
+		return nil, err
+	}
 	r = a.withCookie(r)
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), a.path), "/")
 	for i, p := range parts {
@@ -85,7 +89,7 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 		return a.static(w, r, parts[len(parts)-1], parts[1] == a.version)
 	}
 	h.Set("Cache-Control", "no-store")
-	c := &call{app: a, w: w, r: r, q: r.URL.Query(), dc: parts[0], at: parts[1:]}
+	c := &call{app: a, w: w, r: r, q: q, dc: parts[0], at: parts[1:]}
 	if r.Method == http.MethodPost {
 		return a.post(c)
 	}

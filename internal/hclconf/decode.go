@@ -84,6 +84,7 @@ type decoder struct {
 // field is a struct field with its key.
 type field struct {
 	names   []string // the canonical key, then its aliases
+	plain   []string // names without case and underscores
 	index   []int    // for reflect.Value.FieldByIndex
 	removed string
 	ignored bool // the field is called _: any value is accepted and dropped
@@ -105,7 +106,10 @@ func (d *decoder) fields(t reflect.Type) []field {
 		if sf.Type == rangeType {
 			continue
 		}
-		fs = append(fs, field{names: strings.Split(sf.Tag.Get("hcl"), ","), index: sf.Index, removed: sf.Tag.Get("removed"), ignored: sf.Name == "_", absent: sf.Tag.Get("absent")})
+		fs = append(fs, field{
+			names: strings.Split(sf.Tag.Get("hcl"), ","), plain: strings.Split(plain(sf.Tag.Get("hcl")), ","), index: sf.Index,
+			removed: sf.Tag.Get("removed"), ignored: sf.Name == "_", absent: sf.Tag.Get("absent"),
+		})
 	}
 	d.types[t] = fs
 	return fs
@@ -141,8 +145,9 @@ func (d *decoder) match(fs []field, key string) *field {
 		}
 	}
 	if d.opts.Loose {
+		key = plain(key)
 		for i := range fs {
-			if slices.ContainsFunc(fs[i].names, func(n string) bool { return plain(n) == plain(key) }) {
+			if slices.Contains(fs[i].plain, key) {
 				return &fs[i]
 			}
 		}
@@ -159,6 +164,19 @@ func join(path, key string) string {
 	return path + "." + key
 }
 
+// maxShownKey limits a key in an error. Each item below the key has a copy of it in its path.
+const maxShownKey = 128
+
+func shown(key string) string {
+	if len(key) > maxShownKey {
+		return strings.ToValidUTF8(key[:maxShownKey], "") + "..."
+	}
+	return key
+}
+
+// done reports whether decoding may stop, because DecodeBody returns only the first error.
+func (d *decoder) done() bool { return d.body && len(d.errs.errs) > 0 }
+
 func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 	t := v.Type()
 	for i := range t.NumField() {
@@ -169,6 +187,9 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 	fs := d.fields(t)
 	given := map[*field]Field{}
 	for _, f := range n.Fields {
+		if d.done() {
+			return
+		}
 		m := d.match(fs, f.Key)
 		if m == nil {
 			d.unknown(path, f, fs)
@@ -176,7 +197,7 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 		}
 		full := join(path, m.names[0])
 		if d.body {
-			full = join(path, f.Key)
+			full = join(path, shown(f.Key))
 		}
 		old, twice := given[m]
 		if twice && d.body && !d.synonym(full, m, f, old) {
@@ -223,7 +244,11 @@ func isBlocks(t reflect.Type) bool {
 // unknown records an error for an unrecognized key. It suggests a similarly spelled key in the
 // same block, or the same key in another block.
 func (d *decoder) unknown(path string, f Field, fs []field) {
-	full := join(path, f.Key)
+	if d.errs.full() {
+		d.errs.dropped++
+		return
+	}
+	full := join(path, shown(f.Key))
 	if d.body {
 		d.errs.add(f.KeyRange, "unknown field %q", full)
 		return
@@ -470,10 +495,18 @@ func (d *decoder) slice(path string, n *Node, v reflect.Value) {
 		d.mismatch(path, n, "list of "+typeName(elem))
 		return
 	}
+	if d.body && elem.Kind() == reflect.Struct { // allocate no structs for the items after an error
+		if bad := slices.IndexFunc(items, func(i *Node) bool { return i.Kind != Object && i.Kind != Null }); bad >= 0 {
+			items = items[:bad+1]
+		}
+	}
 	d.inList++
 	defer func() { d.inList-- }()
 	out := reflect.MakeSlice(v.Type(), len(items), len(items))
 	for i, item := range items {
+		if d.done() {
+			return
+		}
 		at := path
 		if n.Kind == List {
 			at = fmt.Sprintf("%s[%d]", path, i)
@@ -495,7 +528,10 @@ func (d *decoder) mapping(path string, n *Node, v reflect.Value) {
 		v.Set(reflect.MakeMapWithSize(t, len(n.Fields)))
 	}
 	for _, f := range n.Fields {
-		full := join(path, f.Key)
+		if d.done() {
+			return
+		}
+		full := join(path, shown(f.Key))
 		key := reflect.ValueOf(f.Key).Convert(t.Key())
 		if d.body && v.MapIndex(key).IsValid() {
 			d.errs.add(f.KeyRange, "field %q is given twice", full)
@@ -507,7 +543,7 @@ func (d *decoder) mapping(path string, n *Node, v reflect.Value) {
 			}
 			continue
 		}
-		if d.inList == 0 {
+		if d.inList == 0 && !d.body {
 			d.found[full] = f.KeyRange
 		}
 		elem := reflect.New(t.Elem()).Elem()

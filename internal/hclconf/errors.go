@@ -12,7 +12,7 @@ import (
 
 // maxErrors limits the errors reported for one input. More would not help, and malicious input
 // could produce millions.
-const maxErrors = 50
+const maxErrors = 20
 
 // Error is a parsing or decoding error at a position in the input.
 type Error struct {
@@ -66,8 +66,11 @@ func (c *collector) repeated(key string, r hcl.Range, first Field) {
 	c.add(r, "%s is set twice; the first time%s at %s", key, as, place(first.KeyRange))
 }
 
+// full reports whether add would only count a further error.
+func (c *collector) full() bool { return len(c.errs) >= maxErrors }
+
 func (c *collector) add(r hcl.Range, format string, args ...any) {
-	if len(c.errs) >= maxErrors {
+	if c.full() {
 		c.dropped++
 		return
 	}

@@ -120,7 +120,7 @@ func checkErrors(t *testing.T, err error, want []string) {
 func TestErrorsAreBounded(t *testing.T) {
 	_, err := Parse("f", []byte(strings.Repeat("a = yes\n", 10000)))
 	errs, _ := errors.AsType[Errors](err)
-	if len(errs) != maxErrors+1 || !strings.Contains(errs[maxErrors].Msg, "9950 more") {
+	if len(errs) != maxErrors+1 || !strings.Contains(errs[maxErrors].Msg, "9980 more") {
 		t.Errorf("%d errors, the last %v", len(errs), errs[len(errs)-1])
 	}
 	if _, err := Parse("f", make([]byte, MaxInput+1)); err == nil || !strings.Contains(err.Error(), "f: the file is larger than 64 MiB") {

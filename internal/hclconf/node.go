@@ -1,6 +1,7 @@
 package hclconf
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/hashicorp/hcl/v2"
@@ -111,8 +112,13 @@ func newObject(rng hcl.Range, errs *collector) *object {
 // error, or a warning if Options.Warn is set.
 func (o *object) add(f Field) {
 	at, seen := o.index[f.Key]
-	if !seen || o.errs.flat {
-		o.index[f.Key] = len(o.node.Fields)
+	if !seen {
+		if !o.errs.flat {
+			o.index[f.Key] = len(o.node.Fields)
+		}
+		if n := len(o.node.Fields); n == cap(o.node.Fields) {
+			o.node.Fields = slices.Grow(o.node.Fields, n) // append grows long slices in small steps
+		}
 		o.node.Fields = append(o.node.Fields, f)
 		return
 	}
