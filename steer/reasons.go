@@ -1,0 +1,55 @@
+package steer
+
+import "slices"
+
+// Reason says what became of one target, for people.
+type Reason struct {
+	Datacenter, Service, Subset string
+
+	State   string // "current", "stale", "lost" or "unknown"
+	Healthy int    // number of matching instances, as far as they are known
+	Used    bool
+	Why     string
+}
+
+// Reasons explains the choice, with an entry for each target that was considered.
+func (c *Choice) Reasons() []Reason {
+	out := make([]Reason, len(c.Targets))
+	for i, t := range c.Targets {
+		used := slices.Contains(c.used, i)
+		out[i] = Reason{t.Datacenter, t.Service, t.Subset, t.stateName(), len(t.Instances), used, c.why(t, used)}
+	}
+	return out
+}
+
+func (t Target) stateName() string {
+	switch {
+	case t.Lost:
+		return "lost"
+	case t.State == Unknown:
+		return "unknown"
+	case t.State == Stale:
+		return "stale"
+	}
+	return "current"
+}
+
+func (c *Choice) why(t Target, used bool) string {
+	switch {
+	case used && t.Lost:
+		return "only lost targets have instances, and this one was current most recently"
+	case used:
+		return "it has healthy instances"
+	case t.State == Unknown:
+		return t.Err.Error()
+	case len(t.Instances) == 0:
+		return "it has no healthy instance"
+	case t.Lost && c.Used[0].Lost:
+		return "another lost target was current more recently"
+	case t.Lost && t.State == Current:
+		return "its datacenter is back, and counts again when it has been current for " + BackAfter.String()
+	case t.Lost:
+		return "its datacenter is lost"
+	}
+	return "an earlier target has healthy instances"
+}
