@@ -266,7 +266,7 @@ func (r *Resolver) fallback(old *cachedToken) *Principal {
 	case extend:
 		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
 	}
-	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: "nothing"}
+	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: byDenial}
 }
 
 // evict makes room in a full cache by removing expired entries and then, if needed, arbitrary

@@ -98,6 +98,10 @@ session_grace         = "10s"
 session_ttl_min       = "10s"
 disable_remote_exec   = true
 
+federation {
+  lost_after = "5s"
+}
+
 autopilot {
   cleanup_dead_servers      = true
   last_contact_threshold    = "200ms"

@@ -64,7 +64,11 @@ func (r *resolver) federation(s *Settings) Federation {
 			r.errorf("federation.prefetch", "federation.prefetch: %v", err)
 		}
 	}
-	return Federation{Prefetch: r.f.Federation.Prefetch, Followed: r.followed(s)}
+	lostAfter := value(r.f.Federation.LostAfter)
+	if lostAfter <= 0 {
+		r.errorf("federation.lost_after", "federation.lost_after is %v: it must be longer than 0, such as \"5s\"", lostAfter)
+	}
+	return Federation{Prefetch: r.f.Federation.Prefetch, LostAfter: lostAfter, Followed: r.followed(s)}
 }
 
 // minReconnect is the smallest allowed reconnect timeout. It lets a machine that is repaired
@@ -136,6 +140,7 @@ type gossipFile struct {
 
 type federationFile struct {
 	Prefetch    []string                 `hcl:"prefetch" doc:"remote services to subscribe to before they are first queried, such as web, db-* or web.service.dc2"`
+	LostAfter   *time.Duration           `hcl:"lost_after" doc:"how long the names of a remote datacenter may be stale before failover passes over it"`
 	Datacenters map[string]bridge.Source `hcl:"datacenter" reload:"yes" doc:"servers only: Consul datacenters to follow through their HTTP API, by name; one may share the local datacenter's name"`
 }
 
@@ -191,6 +196,7 @@ type GossipTiming struct {
 
 // Federation configures access to remote datacenters.
 type Federation struct {
-	Prefetch []string        // services to subscribe to before they are first queried
-	Followed []bridge.Config // sorted by datacenter name; set only on servers
+	Prefetch  []string        // services to subscribe to before they are first queried
+	LostAfter time.Duration   // how long a remote datacenter may be stale before it is lost
+	Followed  []bridge.Config // sorted by datacenter name; set only on servers
 }

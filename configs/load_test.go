@@ -93,12 +93,13 @@ func TestDefaults(t *testing.T) {
 			SessionGrace:     10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
-		Leaving:   Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
-		Joining:   Joining{Interval: 30 * time.Second, IntervalWAN: 30 * time.Second},
-		Gossip:    Gossip{ReconnectTimeout: 72 * time.Hour, ReconnectWAN: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
-		ACL:       ACL{DefaultPolicy: "allow", DownPolicy: "extend-cache", TokenTTL: 30 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second},
-		Log:       Log{Level: "INFO", RotateDuration: 24 * time.Hour, SyslogFacility: "LOCAL0"},
-		Telemetry: Telemetry{Prefix: "consul", FilterDefault: true, PrometheusRetention: time.Minute, RetryFailed: true},
+		Leaving:    Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
+		Joining:    Joining{Interval: 30 * time.Second, IntervalWAN: 30 * time.Second},
+		Federation: Federation{LostAfter: 5 * time.Second},
+		Gossip:     Gossip{ReconnectTimeout: 72 * time.Hour, ReconnectWAN: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
+		ACL:        ACL{DefaultPolicy: "allow", DownPolicy: "extend-cache", TokenTTL: 30 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second},
+		Log:        Log{Level: "INFO", RotateDuration: 24 * time.Hour, SyslogFacility: "LOCAL0"},
+		Telemetry:  Telemetry{Prefix: "consul", FilterDefault: true, PrometheusRetention: time.Minute, RetryFailed: true},
 	}
 	want.Agent = agent.DefaultConfig()
 	want.Agent.NodeName, want.Agent.Address, want.Agent.Version, want.Agent.DataDir = "machine", "10.0.0.5", version.Version, "d"

@@ -244,6 +244,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.views.savedRights = d.loadRights(primary)
 	d.srv = server.New(cfg, server.Deps{
 		Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
@@ -389,8 +390,8 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	d.wg.Go(func() { near.learn(ctx) })
 	var err error
 	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
-		Source: d.views.source, Hides: d.hidesService, Logger: d.log.Named("dns"),
-		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.Datacenters, Near: near.byNode,
+		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Logger: d.log.Named("dns"),
+		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.currentDatacenters, Near: near.byNode,
 		Services: newServiceNames(d.caller, d.tokens.DNS).list, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
 	})

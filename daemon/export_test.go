@@ -33,6 +33,9 @@ func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resu
 }
 
 // Datacenters lists the datacenters as the DNS server gets them.
-func (d *Daemon) Datacenters() []string { return d.pools.Datacenters() }
+func (d *Daemon) Datacenters() []string { return d.currentDatacenters() }
+
+// Far reports what zone.Options.Far does.
+func (d *Daemon) Far() bool { return d.views.far() }
 
 func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ type knownDatacenters struct {
 	names []string             // nearest first, from the last reply
 	seen  map[string]time.Time // when each datacenter was last reported
 	asked time.Time            // time of the last reply
+	tried time.Time            // time of the last refresh for a DNS query
 	busy  chan struct{}        // semaphore that allows one fetch at a time
 }
 
@@ -31,6 +33,8 @@ const (
 	// datacentersTimeout is how long a DNS query waits for the servers to confirm that a datacenter
 	// exists. It fits within the 500 ms allowed for a cross-datacenter query.
 	datacentersTimeout = 450 * time.Millisecond
+	// datacentersQuick is how long a DNS query waits for a newer list when it has one.
+	datacentersQuick = 40 * time.Millisecond
 	// datacentersExpiry is how long a datacenter is remembered after servers stop reporting it. A
 	// server that has just started may not have discovered the remote datacenters yet.
 	datacentersExpiry = 2 * time.Minute
@@ -73,6 +77,11 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 	}
 	now := time.Now()
 	a.mu.Lock()
+	if a.asked.IsZero() { // datacenters with saved names expire like the others
+		for _, dc := range p.deps.Mirrored() {
+			a.seen[dc] = now
+		}
+	}
 	a.names, a.asked = out.Datacenters, now
 	for _, dc := range out.Datacenters {
 		a.seen[dc] = now
@@ -82,6 +91,11 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 			delete(a.seen, dc)
 		}
 	}
+	for _, dc := range slices.Sorted(maps.Keys(a.seen)) {
+		if !slices.Contains(a.names, dc) {
+			a.names = append(a.names, dc)
+		}
+	}
 	known := make([]string, 0, len(a.seen))
 	for dc := range a.seen {
 		known = append(known, dc)
@@ -89,6 +103,37 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 	a.mu.Unlock()
 	p.deps.Tell.Datacenters(known)
 	return nil
+}
+
+// remove drops a datacenter that a server has called removed, without waiting for datacentersExpiry.
+func (a *knownDatacenters) remove(dc string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.seen, dc)
+	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == dc })
+}
+
+// due reports whether the list is no longer fresh and no refresh has been tried for as long. The caller then tries one.
+func (a *knownDatacenters) due() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	if now.Sub(a.asked) < datacentersFresh || now.Sub(a.tried) < datacentersFresh {
+		return false
+	}
+	a.tried = now
+	return true
+}
+
+// currentDatacenters is like pools.Datacenters, but a client agent that has servers first refreshes a list that is
+// older than a second. A name that covers all datacenters must not miss one that has just joined.
+func (d *Daemon) currentDatacenters() []string {
+	if d.views.names != nil && d.views.names.HasLeader() && d.pools.known.due() {
+		ctx, cancel := context.WithTimeout(context.Background(), datacentersQuick)
+		defer cancel()
+		_ = d.pools.known.ask(ctx, d.pools) // the former list is the next best
+	}
+	return d.pools.Datacenters()
 }
 
 func (a *knownDatacenters) fresh() bool {

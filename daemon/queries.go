@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/steer"
 )
 
 // followWait is the wait time of the blocking query that watches a prepared query's result. An
@@ -21,6 +22,7 @@ const followWait = 30 * time.Second
 // results.
 func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	cfg := prepared.DefaultConfig()
+	cfg.Source = queries{d}.source
 	if v.names != nil {
 		cfg.AwaitsRestore = v.names.AwaitsRestore
 	}
@@ -35,8 +37,25 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 // queries executes prepared queries on the servers.
 type queries struct{ d *Daemon }
 
-// fetch executes a prepared query for DNS. It allows stale reads, since an old answer is better
-// than none.
+// source returns what the views know of a datacenter and one of its services, without waiting.
+func (q queries) source(datacenter, service string) prepared.Source {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	views := &q.d.views
+	st, err := views.source.State(ctx, datacenter)
+	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.d.settings.Node.Datacenter)
+	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Version: st.Session}
+	if service == "" {
+		return s
+	}
+	if svc, _, _ := views.source.Service(ctx, datacenter, service); svc != nil {
+		s.Version += svc.Index
+	}
+	return s
+}
+
+// fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the
+// datacenter is stale, so may the others, since an old answer is better than none.
 func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (prepared.Answer, error) {
 	if catalog.EqualFold(ask.Datacenter, q.d.settings.Node.Datacenter) {
 		ask.Datacenter = ""
@@ -48,6 +67,9 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 		Query:  ask.Name,
 		Origin: rpc.QueryOrigin{Node: q.d.settings.Node.Name},
 		Brief:  true,
+	}
+	if q.source(ask.Datacenter, "").Current {
+		in.MaxStale = steer.StaleAfter
 	}
 	if ask.Client.IsValid() {
 		in.Origin.IP = ask.Client.String()
@@ -64,13 +86,17 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 		err = fault.Newf(fault.Unavailable, "prepared query %q: %w: %s", ask.Name, prepared.ErrRefused, err)
 	}
 	if err != nil {
-		return prepared.Answer{}, err
+		// "Query not found" is stale if it comes from a datacenter that has lost its leader.
+		st, unknown := q.d.views.source.State(ctx, ask.Datacenter)
+		return prepared.Answer{Result: zone.Result{Stale: unknown == nil && st.Stale}}, err
 	}
 	// Locally computed results are not worth caching.
 	elsewhere := q.d.srv == nil || ask.Datacenter != ""
+	stale := out.Stale || out.LastContact > steer.StaleAfter
 	a := prepared.Answer{
-		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: out.Stale},
-		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0,
+		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
+		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
+		FailedOver: out.Failovers > 0, Unknown: out.Unknown,
 	}
 	if names := q.d.views.names; names != nil {
 		a.Cluster = names.Cluster()

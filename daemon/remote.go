@@ -28,6 +28,12 @@ func (n names) Service(ctx context.Context, datacenter, name string) (*view.Serv
 	return n.d.views.source.Service(ctx, datacenter, name)
 }
 
+func (n names) State(ctx context.Context, datacenter string) (view.State, error) {
+	return n.d.views.source.State(ctx, datacenter)
+}
+
+func (n names) Token() string { return n.d.tokens.DNS() }
+
 // Follow implements server.Datacenters.
 func (a remoteDatacenters) Follow(ctx context.Context, dc string, direct bool, c rpc.Stream) error {
 	if followed := a.views.bridges.catalog(dc); followed != nil {

@@ -45,6 +45,7 @@ func (d *Daemon) applyDNSRights(ctx context.Context) {
 	if secret == d.tokens.DNS() { // otherwise the token has changed, and a later call applies it
 		d.views.filtered.SetFilter(filter, err)
 		d.transfers.SetRights(filter, err)
+		d.saveRights(secret)
 	}
 }
 

@@ -19,7 +19,10 @@ func (s viewSource) Session(ctx context.Context, datacenter string) (view.Sessio
 	if c := s.bridges.catalog(datacenter); c != nil {
 		return c.feed.Session(ctx)
 	}
-	c, err := s.router.StreamIn(ctx, datacenter, rpc.ViewFollow.Name)
+	return sessionOver(s.router.StreamIn(ctx, datacenter, rpc.ViewFollow.Name))
+}
+
+func sessionOver(c rpc.Stream, err error) (view.Session, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -36,6 +39,20 @@ type viewSession struct {
 func (s viewSession) Relayed() bool {
 	r, ok := s.c.(federation.Relayed)
 	return ok && r.Relayed()
+}
+
+// Others implements view.Alternatives.
+func (s viewSession) Others() (others []view.Opener) {
+	servers, ok := s.c.(interface {
+		Others() []federation.StreamOpener
+	})
+	if !ok {
+		return nil
+	}
+	for _, open := range servers.Others() {
+		others = append(others, func(ctx context.Context) (view.Session, error) { return sessionOver(open(ctx)) })
+	}
+	return others
 }
 
 // Ping requests a heartbeat from the server, if the server's version supports that.

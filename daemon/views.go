@@ -30,7 +30,12 @@ type views struct {
 	secret     string             // DNS token used by the current subscriptions; guarded by turn
 	filtered   *view.Local        // dir filtered by the DNS token; on servers with ACLs only
 	rights     sync.Mutex         // held while the filter changes
+
+	savedRights *savedRights // on servers that ask the primary datacenter for the DNS token only
 }
+
+// far reports whether this agent's servers are far away.
+func (v *views) far() bool { return v.names != nil && v.names.Far() }
 
 const (
 	// serverFollows is the maximum number of remote names that a server subscribes to. It is large
@@ -94,7 +99,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	}
 	limits := view.DefaultBudgetConfig()
 	limits.Subscriptions, limits.Names = serverFollows, serverFollows
-	if err := v.openRemote(d, own, view.NewBudget(limits), disk); err != nil {
+	if err := v.openRemote(ctx, d, own, view.NewBudget(limits), disk); err != nil {
 		return err
 	}
 	if d.settings.ACL.Enabled {
@@ -126,7 +131,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	d.onClose("views", v.names.Close)
-	return v.openRemote(d, v.names, deps.Budget, disk)
+	return v.openRemote(ctx, d, v.names, deps.Budget, disk)
 }
 
 // openDisk opens the on-disk name cache. It returns nil if there is no data directory, or on a
@@ -151,13 +156,14 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (*saved.Saved, error) {
 }
 
 // openRemote sets up v.all, which combines the local view with views of remote datacenters.
-func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, disk *saved.Saved) (err error) {
+func (v *views) openRemote(ctx context.Context, d *Daemon, own datacenters.Own, budget *view.Budget, disk *saved.Saved) (err error) {
 	server := d.settings.Server.Enabled
 	cfg := datacenters.Config{
 		Datacenter: d.settings.Node.Datacenter, Eager: server, Prefetch: d.settings.Federation.Prefetch,
 		Mirror: func(dc string) view.MirrorConfig {
 			c := view.RemoteMirrorConfig(dc)
 			c.Secret, c.CheckSecret, c.Heartbeat = d.tokens.DNS(), d.settings.ACL.Enabled, heartbeat(server)
+			c.LostAfter, c.Relayed = d.settings.Federation.LostAfter, !server
 			if server {
 				c.Pending, c.RetryMax, c.MayShare = serverPending, serverRetry, d.srv.MayShare
 			}
@@ -168,8 +174,13 @@ func (v *views) openRemote(d *Daemon, own datacenters.Own, budget *view.Budget, 
 		Own: own, Source: viewSource{d.router, &v.bridges}, Budget: budget, Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
 		Refused: d.dnsRefused(),
 	}
+	if !server {
+		deps.Members, deps.Removed = d.pools.Size, d.pools.known.remove
+	}
 	if disk != nil {
-		deps.Saved = disk
+		verdicts := readVerdicts(filepath.Join(d.viewsDir(), "lost"), deps.Logger)
+		d.wg.Go(func() { verdicts.run(ctx) })
+		deps.Saved, deps.Verdicts = disk, verdicts
 	}
 	if v.all, err = datacenters.New(cfg, deps); err != nil {
 		return err

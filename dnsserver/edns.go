@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/miekg/dns"
 
@@ -119,15 +120,21 @@ func appendOPT(reply, query []byte) []byte {
 	return append(reply, 0, 0, 0, 0, 0, 0) // no flags, no options
 }
 
-// explainRefusal adds explanatory text to the Extended DNS Error "prohibited" if err is an ACL
-// token rejection. The bare code would suggest that the client itself was refused.
-func explainRefusal(own *dns.OPT, err error) {
-	if !tokenRefused(err) {
-		return
+// explainFailure adds a text to the Extended DNS Error, if err is the rejection of an ACL token or a missing name.
+// The bare codes would suggest that the client itself was refused, or that the agent is starting.
+func explainFailure(own *dns.OPT, err error) {
+	const maxText = 160 // leaves room for the longest question in a reply of 512 bytes
+	var text string
+	if missing, ok := errors.AsType[*view.MissingError](err); ok {
+		text = missing.Error()
+		text = strings.ToValidUTF8(text[:min(len(text), maxText)], "?")
+	}
+	if tokenRefused(err) {
+		text = "the servers do not accept the ACL token of this agent or prepared query"
 	}
 	for _, o := range own.Option {
 		if e, is := o.(*dns.EDNS0_EDE); is {
-			e.ExtraText = "the servers do not accept the ACL token of this agent or prepared query"
+			e.ExtraText = text
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
+	"consul.internal/view"
 )
 
 // Explanation describes how a query is answered and why.
@@ -25,6 +27,7 @@ type Explanation struct {
 	By         string // source of the answer: "zone", "recursors" or "nobody: <reason>"
 	Stale      bool
 	Views      []ExplainedView     // view entries used to build the answer
+	Targets    []steer.Reason      `json:",omitempty"` // what became of each target, if the name has several
 	Instances  []ExplainedInstance // the service's instances, including those left out of the answer
 	Status     string              // response code, as printed by dig
 	Answer     string              // full reply in dig's format
@@ -112,8 +115,11 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 	z := live.zone.With(w, unshuffled)
 	a := z.AnswerTo(ctx, name, qtype, from)
 	out.Stale, out.Views = a.Stale, append(out.Views, w.Lookups...)
-	if tokenRefused(a.Err) {
+	if _, missing := errors.AsType[*view.MissingError](a.Err); missing || tokenRefused(a.Err) {
 		out.Note = "No answer: " + a.Err.Error()
+	}
+	if len(a.Choice.Targets) > 1 {
+		out.Targets = a.Choice.Reasons()
 	}
 	if name.Kind == zone.Query {
 		traceQuery(ctx, z, name, qtype, from, r, &a, out)
@@ -131,7 +137,9 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 // traceQuery adds the result of a prepared query to out. The whole argument is the untruncated
 // form of the reply r.
 func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
-	instances, datacenter, err := z.Prepared(ctx, name, from)
+	res, err := z.Prepared(ctx, name, from)
+	instances, datacenter := res.Instances, catalog.Fold(res.Datacenter)
+	out.Targets = res.Reasons
 	switch {
 	case errors.Is(err, fault.NotFound):
 		out.Note = `No answer: no prepared query or template has this name; see "consul query list"`

@@ -51,7 +51,7 @@ func (s *Server) countName(r *dns.Msg) {
 	}
 }
 
-// publishAges updates the data age gauge for each datacenter.
+// publishAges updates the gauges of each datacenter that has been asked for.
 func (s *Server) publishAges(r *metrics.Registry) {
 	list := []string{""}
 	if s.fast != nil {
@@ -59,10 +59,14 @@ func (s *Server) publishAges(r *metrics.Registry) {
 	}
 	for _, dc := range list {
 		st, err := s.deps.Source.State(s.ctx, dc)
-		if err != nil {
-			continue // not loaded yet
+		label, lost := metrics.Label{Name: "datacenter", Value: cmp.Or(dc, s.live.Load().cfg.Datacenter)}, 0.0
+		if st.Lost {
+			lost = 1
 		}
-		r.Gauge(metrics.DNSDataAge, metrics.Label{Name: "datacenter", Value: cmp.Or(dc, s.live.Load().cfg.Datacenter)}).Set(st.Age.Seconds())
+		r.Gauge(metrics.DNSDatacenterLost, label).Set(lost)
+		if err == nil { // otherwise it is not loaded yet
+			r.Gauge(metrics.DNSDataAge, label).Set(st.Age.Seconds())
+		}
 	}
 }
 

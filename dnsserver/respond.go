@@ -224,7 +224,7 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	var own *dns.OPT
 	if opt != nil {
 		own = replyOPT(opt, info)
-		explainRefusal(own, a.Err)
+		explainFailure(own, a.Err)
 		if e := subnetOf(own); e != nil && a.Scoped {
 			e.SourceScope = e.SourceNetmask // RFC 7871, section 7.2.1
 		}

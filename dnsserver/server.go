@@ -36,6 +36,7 @@ type Deps struct {
 	Shuffle zone.Shuffle                                   // optional; the default is math/rand
 	Execute zone.Execute                                   // optional; nil disables prepared queries
 	Hides   func(ctx context.Context, service string) bool // see zone.Options
+	Far     func() bool                                    // see zone.Options
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
@@ -139,7 +140,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
-	opt.Hides = s.deps.Hides
+	opt.Hides, opt.Far = s.deps.Hides, s.deps.Far
 	if cfg.Sort == sortNear {
 		opt.Near = s.deps.Near
 	}

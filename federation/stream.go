@@ -38,10 +38,12 @@ func (r *Router) StreamIn(ctx context.Context, datacenter, name string) (rpc.Str
 			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 		}
 		stream, failed := r.openStream(ctx, route{server: sv, set: set}, name)
-		if failed == nil {
-			return stream, nil
+		if failed == nil || errors.Is(failed, fault.Conflict) { // no other server would decide otherwise
+			return stream, failed
 		}
-		err = failed
+		if !errors.Is(err, fault.NotFound) { // a server's answer says more than the silence of the next
+			err = failed
+		}
 	}
 	return nil, err
 }
@@ -58,17 +60,22 @@ func (r *Router) streamRemote(ctx context.Context, dc, name string) (rpc.Stream,
 		if ctx.Err() != nil {
 			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 		}
-		hop := remote.Hop(ctx) + 1
-		if w.relay {
-			hop = max(hop, relayHop)
-		}
-		stream, failed := r.openStream(remote.WithHop(ctx, hop), w, name)
+		stream, failed := r.openStream(w.onward(ctx), w, name)
 		if failed == nil {
 			return stream, nil
 		}
 		err = failed
 	}
 	return nil, err
+}
+
+// onward returns ctx with the hop count for the next server on a route to a remote datacenter.
+func (w route) onward(ctx context.Context) context.Context {
+	hop := remote.Hop(ctx) + 1
+	if w.relay {
+		hop = max(hop, relayHop)
+	}
+	return remote.WithHop(ctx, hop)
 }
 
 // openStream opens a stream to one server. It gives up after firstTry.
@@ -90,7 +97,7 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 		}
 		return nil, err
 	}
-	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx)}, nil
+	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name}, nil
 }
 
 // streamAt opens a stream to sv. View subscriptions use a dedicated connection unless the server
@@ -127,6 +134,40 @@ type trackedStream struct {
 	r      *Router
 	route  route
 	dc     string
+	name   string
+}
+
+// StreamOpener opens a stream at one particular server.
+type StreamOpener func(context.Context) (rpc.Stream, error)
+
+// Others returns the other servers at which the same stream can be opened, in the order of preference.
+func (w *trackedStream) Others() []StreamOpener {
+	r := w.r
+	across := r.isRemote(w.dc) && r.deps.Local != nil
+	var routes []route
+	if across {
+		routes, _ = r.routes(w.dc, 0) // a datacenter that is not known has none
+	} else {
+		for _, sv := range w.route.set.candidates() {
+			routes = append(routes, route{server: sv, set: w.route.set})
+		}
+	}
+	var others []StreamOpener
+	for _, other := range routes {
+		if other.server.ID == w.route.server.ID {
+			continue
+		}
+		others = append(others, func(ctx context.Context) (rpc.Stream, error) {
+			if w.dc != "" {
+				ctx = rpc.ToDatacenter(ctx, w.dc)
+			}
+			if across {
+				ctx = other.onward(ctx)
+			}
+			return r.openStream(ctx, other, w.name)
+		})
+	}
+	return others
 }
 
 // Relayed reports whether the server forwards the stream.
@@ -159,14 +200,15 @@ func (w *trackedStream) Recv(into any) error {
 		if w.route.relay {
 			w.r.relayHistory.markFailed(w.dc, w.route.server.ID) // assume that the relay cannot reach the datacenter
 		}
-	case errors.Is(context.Cause(w.ctx), fault.Unavailable): // the receiver gave up on this server
-		w.route.set.demote(w.route.server.ID, true)
 	}
 	return err
 }
 
 // Close closes the underlying stream and cancels its context.
 func (w *trackedStream) Close() error {
+	if errors.Is(context.Cause(w.ctx), fault.Unavailable) { // the receiver gave up on this server
+		w.route.set.demote(w.route.server.ID, true)
+	}
 	err := w.Stream.Close()
 	w.cancel(context.Canceled)
 	return err

@@ -78,9 +78,11 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, t.bound)
 	defer cancel()
+	began := time.Now()
 	err := c.Call(bounded, t.method, t.in, t.out)
-	if bounded.Err() != nil {
-		t.bound *= 2 // the server may be slow, not frozen
+	// A server that forwards the call to a remote datacenter gives up after its share of the time.
+	if bounded.Err() != nil || t.remote && err != nil && time.Since(began) >= time.Duration(float64(t.bound)*relayShare) {
+		t.bound *= 2 // the server may be slow or far away, not frozen
 	}
 	return t.note(err)
 }

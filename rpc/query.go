@@ -3,6 +3,7 @@ package rpc
 import (
 	"consul.internal/catalog"
 	"consul.internal/query"
+	"consul.internal/steer"
 )
 
 // Operations on prepared queries.
@@ -91,6 +92,11 @@ type QueryExecuteReply struct {
 	Varies bool
 	// Stale reports that the instances are the last known answer from an unreachable datacenter.
 	Stale bool
+	// Unknown lists the datacenters that could not be asked, if no other has an instance. Only a Brief request
+	// gets it; others get an error.
+	Unknown []string `cbor:",omitempty"`
+	// Reasons says what became of each datacenter after a failover.
+	Reasons []steer.Reason `cbor:",omitempty"`
 }
 
 // QueryRemoteRequest executes a query definition sent by another datacenter, without further

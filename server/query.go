@@ -194,6 +194,9 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 			as.Token = in.Token
 		}
 		v, err := s.Filter(ctx, as)
+		if err == nil {
+			err = authz.Unchecked(v.Principal.Authorizer, v.Rules)
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -208,7 +211,9 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 	}
 	own := *in
 	own.Token = as.Token
-	s.failOver(ctx, q, &own, out)
+	if err := s.failOver(ctx, q, &own, out); err != nil {
+		return nil, err
+	}
 	if in.Brief {
 		out.Instances = query.Brief(out.Instances)
 	}
@@ -222,7 +227,7 @@ func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest)
 	}
 	out := new(rpc.QueryExecuteReply)
 	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		return s.readLocal(ws, v, out, in.Query, in.Connect, in.Limit, ""), nil
+		return s.readLocal(ws, v, out, in.Query, in.Connect, in.Limit, ""), authz.Unchecked(v.Principal.Authorizer, v.Rules)
 	})
 	return out, err
 }

@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"consul.internal/catalog"
@@ -10,54 +13,52 @@ import (
 	"consul.internal/query"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/steer"
 	"consul.internal/view"
-	"go.uber.org/zap"
 )
 
 // Names looks up remote datacenters' services in an in-memory view, like zone.Source.
 type Names interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	State(ctx context.Context, datacenter string) (view.State, error)
+	// Token returns the ACL token with which the view is read.
+	Token() string
 }
 
 const (
-	// failoverTimeout bounds the request to one datacenter if the client sets no deadline. It
+	// failoverTimeout bounds the requests to other datacenters if the client sets no deadline. It
 	// allows for several attempts with an intercontinental round trip each.
 	failoverTimeout = 3 * time.Second
 	// failoverShare is the fraction of the client's remaining time that failover may use, so that
 	// the answer still arrives before the deadline.
-	failoverShare = 0.8
-	// viewTimeout bounds the fallback lookup in the view after a datacenter fails to respond.
-	viewTimeout = 50 * time.Millisecond
+	failoverShare = 0.9
 )
 
-// failOver tries remote datacenters, in the order given by the query's failover policy, if there
-// are no local instances.
-func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest, out *rpc.QueryExecuteReply) {
+// failOver chooses among the datacenters of the query's failover policy if there are no local
+// instances. It returns an error if none is found and a datacenter could not be asked.
+func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest, out *rpc.QueryExecuteReply) error {
 	if len(out.Instances) > 0 || !q.Service.Failover.Enabled() {
-		return
+		return nil
 	}
-	known, err := catalogOps(s).datacenters(ctx, &rpc.DatacentersRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: in.Token}}})
-	if err != nil {
-		s.deps.Log.Warn("prepared query cannot fail over: could not list the datacenters; only the local result is returned", zap.String("query", in.Query), zap.Error(err))
-		return
-	}
-	plan := q.Service.Failover.Plan(s.cfg.Datacenter, known.Datacenters)
-	home := out.Stale // if the local result is stale, a followed cluster's instances may have recovered
+	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters())
+	lookups := make([]steer.Lookup, len(plan))
 	for i, dc := range plan {
-		out.Failovers++
-		tried, cancel := attemptContext(ctx, len(plan)-i)
-		found, err := s.executeAt(tried, dc, q, in)
-		cancel()
-		if err != nil {
-			s.deps.Log.Debug("prepared query failover: a datacenter did not answer",
-				zap.String("query", in.Query), zap.String("datacenter", dc), zap.Error(err))
-			continue
-		}
-		out.Datacenter, out.Instances, out.Stale = dc, found.Instances, found.Stale || home
-		if len(out.Instances) > 0 {
-			break
+		lookups[i] = func(ctx context.Context) steer.Target {
+			t := s.targetAt(ctx, dc, q, in)
+			t.Datacenter, t.Service = dc, q.Service.Service
+			return t
 		}
 	}
+	limit := failoverTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Duration(float64(time.Until(deadline))*failoverShare))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	home := view.State{Stale: out.Stale}.Target(nil)
+	home.Datacenter, home.Service = s.cfg.Datacenter, q.Service.Service
+	c := steer.Collect(ctx, steer.Policy{}, home, lookups)
+	describeFailover(&c, out)
 	for _, t := range q.Service.Failover.Targets { // a peer counts as a target that did not answer
 		if t.Peer != "" {
 			out.Failovers++
@@ -65,64 +66,120 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 			break
 		}
 	}
-}
-
-// attemptContext returns the context for the next failover attempt, dividing the available time
-// evenly among the attempts that are left.
-func attemptContext(ctx context.Context, left int) (context.Context, context.CancelFunc) {
-	limit := failoverTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Duration(float64(time.Until(deadline))*failoverShare)/time.Duration(left))
+	if c.Err != nil && !in.Brief {
+		return fault.Newf(fault.NoRoute, "No path to datacenter %s: the prepared query has no instance elsewhere: %s", out.Unknown[0], c.Err)
 	}
-	return context.WithTimeout(ctx, limit)
+	return nil
 }
 
-// executeAt executes a query in another datacenter.
-func (s queryOps) executeAt(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
-	remember := s.deps.Names != nil && !q.Service.Connect && !in.Connect
-	// With ACLs, the view holds only what this server's token may read, which may be less than the
-	// query's token may.
-	if remember && in.Brief && !s.cfg.ACL.Enabled {
-		out, err := s.executeFromView(ctx, dc, q, in.Limit)
-		if !errors.Is(err, fault.NotFound) {
-			return out, err
+// describeFailover writes a choice into the reply. Without an instance, the reply names the last
+// datacenter that has answered.
+func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
+	out.Stale, out.Reasons, out.Failovers = c.Stale, c.Reasons(), len(c.Targets)-1
+	if len(c.Used) > 0 {
+		used := c.Used[0]
+		out.Datacenter, out.Instances = used.Datacenter, used.Instances
+		out.Failovers = slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter })
+		if c.Stale {
+			out.Consistency = rpc.Stale
+		}
+		return
+	}
+	for _, t := range c.Targets {
+		if t.State == steer.Unknown {
+			out.Unknown = append(out.Unknown, t.Datacenter)
+		} else {
+			out.Datacenter = t.Datacenter
 		}
 	}
-	out, err := s.executeByRPC(ctx, dc, q, in)
-	if err == nil || !remember || errors.Is(err, fault.Denied) {
-		return out, err // a denied query is not answered from memory either
+}
+
+// targetAt returns a query's instances in another datacenter. The view answers if it is all that the
+// request needs, or if the datacenter is not current. Otherwise the datacenter is asked, and the view
+// learns the service meanwhile, for an outage.
+func (s queryOps) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) steer.Target {
+	if s.deps.Names == nil {
+		return s.targetByCall(ctx, dc, q, in, view.State{})
 	}
-	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), viewTimeout)
+	st, err := s.deps.Names.State(ctx, dc)
+	if errors.Is(err, fault.NotFound) {
+		return s.targetByCall(ctx, dc, q, in, st)
+	}
+	whole := s.viewSuffices(ctx, dc, in.Token)
+	if st.Stale && (st.Lost || err == nil) || whole && in.Brief && !q.Service.Connect && !in.Connect {
+		return s.targetInView(ctx, dc, q, in, whole)
+	}
+	var remembered steer.Target
+	var wg sync.WaitGroup
+	viewing, cancel := context.WithCancel(ctx)
 	defer cancel()
-	v, denied := s.Filter(ctx, in.Target)
-	if denied != nil {
-		return nil, err
+	wg.Go(func() { remembered = s.targetInView(viewing, dc, q, in, whole) })
+	t := s.targetByCall(ctx, dc, q, in, st)
+	if t.State != steer.Unknown {
+		cancel()
 	}
-	if out, err := s.executeFromView(late, dc, q, 0); err == nil {
-		out.Instances = limited(authz.Readable(v, out.Instances, v.Instance), in.Limit)
-		return out, nil
+	wg.Wait()
+	if t.State == steer.Unknown && remembered.State != steer.Unknown {
+		return remembered
 	}
-	return nil, err
+	return t
 }
 
-// executeFromView answers from this server's view of the other datacenter.
-func (s queryOps) executeFromView(ctx context.Context, dc string, q *query.Query, limit int) (*rpc.QueryExecuteReply, error) {
-	svc, st, err := s.deps.Names.Service(ctx, dc, catalog.Fold(q.Service.Service))
-	if err != nil {
-		return nil, err
+// viewSuffices reports whether the view of a datacenter has just what a token may read there.
+func (s queryOps) viewSuffices(ctx context.Context, dc, token string) bool {
+	own := s.deps.Names.Token()
+	if !s.cfg.ACL.Enabled || token == own {
+		return true
 	}
-	out := &rpc.QueryExecuteReply{Stale: st.Stale}
+	same, _ := s.MayShare(ctx, dc, own, token) // in doubt, the datacenter is asked
+	return same
+}
+
+// targetInView answers from this server's view of the other datacenter. Unless the view is whole for
+// the request's token, the token's local rights filter it, and finding nothing proves nothing.
+func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, whole bool) steer.Target {
+	name := catalog.Fold(q.Service.Service)
+	if q.Service.Connect || in.Connect {
+		name = catalog.Endpoints.Of(name)
+	}
+	svc, st, err := s.deps.Names.Service(ctx, dc, name)
+	var instances []*catalog.Instance
 	if svc != nil {
-		out.Instances = limited(selectShuffled(q, svc.Instances), limit)
+		instances = selectShuffled(q, svc.Instances)
 	}
-	return out, nil
+	if !whole {
+		v, denied := s.Filter(ctx, in.Target)
+		if denied != nil {
+			return st.Target(denied)
+		}
+		if instances = authz.Readable(v, instances, v.Instance); len(instances) == 0 {
+			err = fault.Newf(fault.Unavailable, "datacenter %s does not answer, and this server remembers no instance for this token", dc)
+		}
+	}
+	t := st.Target(err)
+	t.Instances = limited(instances, in.Limit)
+	return t
 }
 
-func (s queryOps) executeByRPC(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
+// targetByCall executes a query in another datacenter, whose view has the state st.
+func (s queryOps) targetByCall(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, st view.State) steer.Target {
 	if s.deps.Remote == nil {
-		return nil, fault.Newf(fault.NoRoute, "No path to datacenter")
+		return st.Target(fault.Newf(fault.NoRoute, "No path to datacenter"))
 	}
 	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: in.Token}, Consistency: in.Consistency, MaxStale: in.MaxStale}
-	return rpc.Call(ctx, s.deps.Remote, rpc.QueryExecuteRemote,
+	if in.Consistency == rpc.Stale && !st.Stale {
+		opts.MaxStale = cmp.Or(opts.MaxStale, steer.StaleAfter) // some server there has a leader
+	}
+	out, err := rpc.Call(ctx, s.deps.Remote, rpc.QueryExecuteRemote,
 		&rpc.QueryRemoteRequest{ReadOptions: opts, Query: q, Limit: in.Limit, Connect: in.Connect})
+	if errors.Is(err, fault.Denied) {
+		st.Stale = false // a denied query is not answered from memory either
+	}
+	if err != nil {
+		return st.Target(err)
+	}
+	st.Stale = out.Stale || out.LastContact > steer.StaleAfter
+	t := st.Target(nil)
+	t.Instances = out.Instances
+	return t
 }

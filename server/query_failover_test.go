@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func TestFailover(t *testing.T) {
 	for name, tt := range map[string]struct {
 		service query.Service
 		in      rpc.QueryExecuteRequest
-		there   fakeRemote
+		there   *fakeRemote
 		memory  *fakeView
 
 		want      string // datacenter and nodes
@@ -38,31 +39,38 @@ func TestFailover(t *testing.T) {
 	}{
 		"no failover":    {want: "dc1:"},
 		"local first":    {service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}, want: "dc1:n1"},
-		"the nearest":    {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
-		"a list":         {service: query.Service{Failover: query.Failover{Datacenters: []string{"dc3", "dc2"}}}, there: fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 2, asked: "dc3 dc2"},
-		"unknown ones":   {service: query.Service{Failover: query.Failover{Datacenters: []string{"dc9", "dc2"}}}, there: fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
+		"the nearest":    {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: &fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
+		"a list":         {service: query.Service{Failover: query.Failover{Datacenters: []string{"dc3", "dc2"}}}, there: &fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 2, asked: "dc2 dc3"},
+		"unknown ones":   {service: query.Service{Failover: query.Failover{Datacenters: []string{"dc9", "dc2"}}}, there: &fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
 		"nobody has any": {service: query.Service{Failover: query.Failover{NearestN: 5}}, want: "dc3:", failovers: 2, asked: "dc2 dc3"},
-		"one is broken": {service: query.Service{Failover: query.Failover{NearestN: 5}}, there: fakeRemote{broken: map[string]bool{"dc2": true}, answers: map[string][]*catalog.Instance{"dc3": passing}},
-			want: "dc3:far", failovers: 2, asked: "dc2 dc3"},
-		"all are broken": {service: query.Service{Failover: query.Failover{NearestN: 5}}, there: fakeRemote{broken: map[string]bool{"dc2": true, "dc3": true}},
-			want: "dc1:", failovers: 2, asked: "dc2 dc3"},
-		"broken, but remembered": {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: fakeRemote{broken: map[string]bool{"dc2": true}},
-			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}, stale: true}, want: "dc2:far", failovers: 1, asked: "dc2", stale: true},
+		"one is broken": {service: query.Service{Failover: query.Failover{NearestN: 5}}, there: &fakeRemote{broken: map[string]bool{"dc2": true}, answers: map[string][]*catalog.Instance{"dc3": passing}},
+			want: "dc3:far", failovers: 2, asked: "dc2 dc3", stale: true},
+		"all are broken": {service: query.Service{Failover: query.Failover{NearestN: 5}}, there: &fakeRemote{broken: map[string]bool{"dc2": true, "dc3": true}},
+			want: "No path to datacenter dc2"},
+		"a lost one is passed over": {service: query.Service{Failover: query.Failover{NearestN: 2}}, there: &fakeRemote{answers: map[string][]*catalog.Instance{"dc3": passing}},
+			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}, lost: "dc2"}, want: "dc3:far", failovers: 2, asked: "dc3"},
+		"only a lost one has any": {service: query.Service{Failover: query.Failover{NearestN: 2}},
+			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}, lost: "dc2"}, want: "dc2:far", failovers: 1, asked: "dc3", stale: true},
+		"broken, and still current in memory": {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: &fakeRemote{broken: map[string]bool{"dc2": true}},
+			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}}, want: "dc2:far", failovers: 1, asked: "dc2"},
+		"broken, but remembered": {service: query.Service{Failover: query.Failover{NearestN: 1}}, there: &fakeRemote{broken: map[string]bool{"dc2": true}},
+			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}, stale: true}, want: "dc2:far", failovers: 1, stale: true},
 		"brief: out of memory": {service: query.Service{Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}}, want: "dc2:far", failovers: 1},
 		"brief: the query's own wishes": {service: query.Service{OnlyPassing: true, Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: []*catalog.Instance{remoteInstance("x", catalog.Warning), passing[0]}}}}, want: "dc2:far", failovers: 1},
 		"brief: not there": {service: query.Service{Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true}, memory: &fakeView{}, want: "dc2:", failovers: 1},
 		"brief: cut off": {service: query.Service{Failover: query.Failover{NearestN: 2}}, in: rpc.QueryExecuteRequest{Brief: true},
-			memory: &fakeView{err: fault.Newf(fault.Unavailable, "cut off")}, want: "dc1:", failovers: 2},
+			memory: &fakeView{err: fault.Newf(fault.Unavailable, "cut off")}, want: "dc1: unknown dc2 dc3", failovers: 2, stale: true},
 		"brief: memory does not know the datacenter": {service: query.Service{Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
-			memory: &fakeView{err: fault.Newf(fault.NotFound, "no such datacenter")}, there: fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
-		"mesh instances are not in memory": {service: query.Service{Connect: true, Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
+			memory: &fakeView{err: fault.Newf(fault.NotFound, "no such datacenter")}, there: &fakeRemote{answers: map[string][]*catalog.Instance{"dc2": passing}}, want: "dc2:far", failovers: 1, asked: "dc2"},
+		"mesh instances are asked for": {service: query.Service{Connect: true, Failover: query.Failover{NearestN: 1}}, in: rpc.QueryExecuteRequest{Brief: true},
 			memory: &fakeView{services: map[string]*view.Service{"dc2": {Instances: passing}}}, want: "dc2:", failovers: 1, asked: "dc2"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			tt.there = cmp.Or(tt.there, new(fakeRemote))
 			s := openWith(t, func(d *server.Deps) {
-				d.Remote, d.Datacenters = &tt.there, datacenterPool{datacenters: []string{"dc1", "dc2", "dc3"}}
+				d.Remote, d.Datacenters = tt.there, datacenterPool{datacenters: []string{"dc1", "dc2", "dc3"}}
 				if tt.memory != nil {
 					d.Names = tt.memory
 				}
@@ -75,9 +83,16 @@ func TestFailover(t *testing.T) {
 			tt.in.Query, tt.in.Token = "q", "secret"
 			out, err := rpc.Call(t.Context(), s, rpc.QueryExecute, &tt.in)
 			if err != nil {
-				t.Fatal(err)
+				if text, _, _ := strings.Cut(err.Error(), ":"); text != tt.want {
+					t.Errorf("%v, want %q", err, tt.want)
+				}
+				return
 			}
-			if got := out.Datacenter + ":" + nodeNames(out.Instances); got != tt.want || out.Failovers != tt.failovers || out.Stale != tt.stale ||
+			got := out.Datacenter + ":" + nodeNames(out.Instances)
+			if len(out.Unknown) > 0 {
+				got += " unknown " + strings.Join(out.Unknown, " ")
+			}
+			if got != tt.want || out.Failovers != tt.failovers || out.Stale != tt.stale ||
 				out.DNS.TTL != "9s" || out.Service != tt.service.Service {
 				t.Errorf("%q with %+v, want %q after %d", got, out, tt.want, tt.failovers)
 			}
@@ -91,8 +106,7 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestFailoverFrozen checks that a datacenter that does not answer uses only its share of the
-// time.
+// TestFailoverFrozen checks that a datacenter that does not answer leaves time for the reply.
 func TestFailoverFrozen(t *testing.T) {
 	there := &fakeRemote{frozen: map[string]bool{"dc2": true}, answers: map[string][]*catalog.Instance{"dc3": {remoteInstance("far", catalog.Passing)}}}
 	s := openWith(t, func(d *server.Deps) {

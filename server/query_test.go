@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,8 +23,10 @@ type fakeRemote struct {
 	answers map[string][]*catalog.Instance // by datacenter
 	broken  map[string]bool
 	frozen  map[string]bool // never answer
-	asked   []string
-	last    *rpc.QueryRemoteRequest
+
+	mu    sync.Mutex
+	asked []string // sorted, because the datacenters are called at the same time
+	last  *rpc.QueryRemoteRequest
 }
 
 func (e *fakeRemote) Call(ctx context.Context, method string, in, out any) error {
@@ -31,7 +34,10 @@ func (e *fakeRemote) Call(ctx context.Context, method string, in, out any) error
 	if !ok || method != rpc.QueryExecuteRemote.Name {
 		return fmt.Errorf("unexpected call of %s", method)
 	}
+	e.mu.Lock()
 	e.asked, e.last = append(e.asked, req.Datacenter), req
+	slices.Sort(e.asked)
+	e.mu.Unlock()
 	switch {
 	case e.frozen[req.Datacenter]:
 		<-ctx.Done()
@@ -47,11 +53,19 @@ func (e *fakeRemote) Call(ctx context.Context, method string, in, out any) error
 type fakeView struct {
 	services map[string]*view.Service // by datacenter
 	stale    bool
+	lost     string // a datacenter
 	err      error
 }
 
-func (m *fakeView) Service(_ context.Context, dc, _ string) (*view.Service, view.State, error) {
-	return m.services[dc], view.State{Stale: m.stale}, m.err
+func (m *fakeView) Token() string { return "" }
+
+func (m *fakeView) State(_ context.Context, dc string) (view.State, error) {
+	return view.State{Stale: m.stale || dc == m.lost, Lost: dc == m.lost}, m.err
+}
+
+func (m *fakeView) Service(ctx context.Context, dc, _ string) (*view.Service, view.State, error) {
+	st, err := m.State(ctx, dc)
+	return m.services[dc], st, err
 }
 
 func remoteInstance(node string, status catalog.Status) *catalog.Instance {

@@ -27,6 +27,9 @@ type State struct {
 	// is none.
 	Session uint64
 	From    string // human-readable description of the server that supplied the answer
+	// Lost and LastCurrent are those of the steer.Verdict on a remote datacenter. They are also set if a lookup fails.
+	Lost        bool
+	LastCurrent time.Time
 }
 
 // Local answers lookups for the local datacenter from a Directory. Its methods never block; they

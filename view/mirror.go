@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
 )
 
 // MirrorConfig sets the ACL token, intervals and limits of a Mirror.
@@ -25,7 +26,7 @@ type MirrorConfig struct {
 	// MayShare reports whether data read with the mirror's ACL token may be relayed to a subscriber
 	// that uses a different token. Errors have the same meaning as for FilterFunc. Optional.
 	MayShare   func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
-	Wait       time.Duration // how long a lookup waits for a name that is not known yet
+	Wait       time.Duration // how long a lookup waits for a name that is not known yet; longer if the server is far away
 	Heartbeat  time.Duration // expected time between server heartbeats
 	StaleAfter time.Duration // age at which an answer counts as stale
 	Idle       time.Duration // how long an unused name keeps its subscription
@@ -37,6 +38,12 @@ type MirrorConfig struct {
 	Confirm int
 	// ConfirmPause is the minimum interval between Confirm checks of the same name.
 	ConfirmPause time.Duration
+	// LostAfter is how long the names may be stale before the datacenter is lost. It is 0 for the own
+	// datacenter, which is never lost.
+	LostAfter time.Duration
+	// Relayed says that the mirror's servers are those of the own datacenter. While it has none, it cannot tell
+	// how the mirrored one is doing.
+	Relayed bool
 }
 
 // DefaultMirrorConfig returns the default settings for mirroring the local datacenter.
@@ -45,20 +52,20 @@ func DefaultMirrorConfig(datacenter string) MirrorConfig {
 		Datacenter: datacenter,
 		Wait:       100 * time.Millisecond, // acceptable for a local DNS query
 		Heartbeat:  200 * time.Millisecond, // as in DefaultFeedConfig
-		StaleAfter: 2 * time.Second,        // longer than an election
-		Idle:       10 * time.Minute,       // longer than the usual time between two uses of a name
-		Pending:    1024,                   // enough to absorb a burst of new names
-		RetryMax:   time.Second,            // recover within a second of the servers coming back
-		Connect:    time.Second,            // same rationale as RetryMax
+		StaleAfter: steer.StaleAfter,
+		Idle:       10 * time.Minute, // longer than the usual time between two uses of a name
+		Pending:    1024,             // enough to absorb a burst of new names
+		RetryMax:   time.Second,      // recover within a second of the servers coming back
+		Connect:    time.Second,      // same rationale as RetryMax
 	}
 }
 
 // RemoteMirrorConfig returns the default settings for mirroring a remote datacenter.
 func RemoteMirrorConfig(datacenter string) MirrorConfig {
 	c := DefaultMirrorConfig(datacenter)
-	c.Wait = 450 * time.Millisecond // just under the 500 ms remote query timeout, leaving slack for a busy machine
-	c.Confirm = 5                   // enough for interactive lookups; a flood is answered from the name index
-	c.Connect = 3 * time.Second     // TCP and TLS take three round trips
+	c.Wait, c.LostAfter = maxWait, steer.DefaultLostAfter
+	c.Confirm = 5               // enough for interactive lookups; a flood is answered from the name index
+	c.Connect = 3 * time.Second // TCP and TLS take three round trips
 	return c
 }
 
@@ -78,6 +85,14 @@ type MirrorDeps struct {
 	// Replaced is called when the servers have been replaced by a new cluster or have restored a
 	// snapshot. It must not block or call into the mirror. Optional.
 	Replaced func()
+	// Verdict is the verdict on the datacenter from the agent's last run. Optional.
+	Verdict steer.Verdict
+	// Judged is called when the datacenter is lost, and when it counts again. It must not block or call into
+	// the mirror. Optional.
+	Judged func(datacenter string, v steer.Verdict)
+	// Removed is called when a server says that the datacenter has been removed. It must not wait for the
+	// mirror to close. Optional.
+	Removed func(datacenter string)
 }
 
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by
@@ -95,6 +110,7 @@ type Mirror struct {
 	cache  cacheHints
 
 	sweepWanted chan struct{} // requests a sweep; capacity 1
+	far         atomic.Bool   // see Far
 
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
@@ -102,6 +118,9 @@ type Mirror struct {
 	index         nameIndex
 	reach         reach
 	history       history
+	judge         judge
+	distance      distance
+	unserved      error  // why the last server could not serve the token; nil once a server has served it
 	floor         Token  // highest position seen from any server; a new name's first answer must not be older
 	last          *value // latest confirmation from a server, or nil if there is none yet
 	rightsVersion uint64 // incremented by each Relay.Reauthorize call
@@ -117,9 +136,10 @@ type Mirror struct {
 // counters.
 type MirrorStats struct {
 	Connected bool
-	Names     int // names that have an answer
-	Pending   int // names awaiting their first answer
-	Index     int // names in the name index
+	Lost      bool // the verdict on a remote datacenter
+	Names     int  // names that have an answer
+	Pending   int  // names awaiting their first answer
+	Index     int  // names in the name index
 	Sessions  uint64
 	Events    uint64
 	Refused   uint64 // lookups rejected because too many names were pending
@@ -165,6 +185,7 @@ type entry struct {
 	waiters  int           // number of lookups waiting for an answer
 	pins     int           // number of holders keeping the subscription alive, even if the name does not exist
 	since    time.Time     // time of the first lookup
+	asked    time.Time     // when the Ask was sent, if its reply measures the round trip
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
 	failed   error         // error returned to waiting lookups once the entry is removed
 	parts    *Event        // received parts of a large event
@@ -206,6 +227,7 @@ func (m *Mirror) Open(context.Context) error {
 		return fault.Newf(fault.Invalid, "bug: the view.Mirror of datacenter %s is already open", m.cfg.Datacenter)
 	}
 	m.opened, m.open = true, true
+	m.openVerdict()
 	excess := m.load()
 	m.mu.Unlock()
 	forget(excess)
@@ -274,11 +296,11 @@ func (m *Mirror) Service(ctx context.Context, datacenter, name string) (*Service
 	if v == nil {
 		var err error
 		if v, err = m.query(ctx, Subject{KindService, name}); err != nil {
-			return nil, m.freshness(), err
+			return nil, m.judged(m.freshness(), nil), err
 		}
 		now = time.Now()
 	}
-	return v.service, v.state(now, m.cfg.StaleAfter), nil
+	return v.service, m.judged(v.state(now, m.cfg.StaleAfter), v), nil
 }
 
 // Node looks up a node, subscribing to it if necessary. An empty datacenter means the mirrored
@@ -326,9 +348,9 @@ func (m *Mirror) State(_ context.Context, datacenter string) (State, error) {
 	}
 	st := m.freshness()
 	if st == (State{Stale: true}) {
-		return st, ErrNotReady
+		return m.judged(st, nil), ErrNotReady
 	}
-	return st, nil
+	return m.judged(st, nil), nil
 }
 
 // freshness returns the State as of the latest confirmation from a server. If there has been
@@ -413,14 +435,26 @@ func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.stats
-	st.Connected = m.conn.session.Load() != nil
+	st.Connected, st.Lost = m.conn.session.Load() != nil, m.verdict(time.Now()).Lost
 	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
 	return st
 }
 
-// errUnknown returns an error wrapping ErrNotReady that explains why s has no answer.
+// MissingError says which name has no answer, and why. It matches ErrNotReady under errors.Is.
+type MissingError struct {
+	Subject    Subject
+	Datacenter string
+	Why        string
+}
+
+func (e *MissingError) Error() string {
+	return fmt.Sprintf("%s of datacenter %s is not in this agent's memory, and %s", e.Subject, e.Datacenter, e.Why)
+}
+
+func (e *MissingError) Unwrap() error { return ErrNotReady }
+
 func (c *MirrorConfig) errUnknown(s Subject, why string) error {
-	return fmt.Errorf("%s of datacenter %s is not known yet, %s: %w", s, c.Datacenter, why, ErrNotReady)
+	return &MissingError{s, c.Datacenter, why}
 }
 
 // jitter returns a random time between d/2 and d.

@@ -57,14 +57,13 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	}
 	began := time.Now()
 	answered := func(v *value) bool { return v != old || m.conn.current(v) }
-	v, err := m.await(ctx, e, m.cfg.Wait, answered)
-	left := m.cfg.Wait - time.Since(began)
-	if err != nil || !e.removed || answered(v) || left <= 0 {
+	v, err := m.await(ctx, e, began, answered)
+	if err != nil || !e.removed || answered(v) || !time.Now().Before(m.waitUntil(e, began)) {
 		return v, err
 	}
 	// The entry was evicted before its answer came.
 	if e, err = m.want(s); err == nil {
-		v, err = m.await(ctx, e, left, answered)
+		v, err = m.await(ctx, e, began, answered)
 	}
 	if errors.Is(err, ErrNotReady) {
 		return old, nil
@@ -98,12 +97,12 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 	old := e.value.Load()
 	v := old
 	if old == nil || m.conn.session.Load() != nil {
-		if v, err = m.await(ctx, e, m.cfg.Wait, func(v *value) bool { return v != old || m.conn.current(v) }); err != nil {
+		if v, err = m.await(ctx, e, time.Now(), func(v *value) bool { return v != old || m.conn.current(v) }); err != nil {
 			return nil, State{}, err
 		}
 	}
 	life := v.token
-	v, err = m.await(ctx, e, 0, func(v *value) bool { return v.changed > min || !v.token.sameLife(life) })
+	v, err = m.await(ctx, e, time.Time{}, func(v *value) bool { return v.changed > min || !v.token.sameLife(life) })
 	if err != nil {
 		return nil, State{}, err
 	}
@@ -136,8 +135,9 @@ func (m *Mirror) Pin(name string) (unpin func(), err error) {
 func (m *Mirror) Forget() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	gone := fault.Newf(fault.NotFound, "datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", m.cfg.Datacenter)
 	for _, e := range m.entries {
-		m.remove(e, nil)
+		m.remove(e, gone)
 	}
 	m.index.hashes, m.index.absent, m.last = nil, nil, nil
 	m.publishAbsence()
@@ -148,11 +148,11 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	e := m.entries[s]
 	if e == nil {
 		if !m.open {
-			return nil, m.cfg.errUnknown(s, "because this agent is starting or shutting down")
+			return nil, m.cfg.errUnknown(s, "the agent is starting or shutting down")
 		}
 		if len(m.pending) >= m.cfg.Pending && !m.dropPending() {
 			m.stats.Refused++
-			return nil, m.cfg.errUnknown(s, "because too many other names wait for an answer")
+			return nil, m.cfg.errUnknown(s, "too many other names wait for an answer")
 		}
 		e = m.add(s)
 	}
@@ -161,16 +161,15 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	return e, nil
 }
 
-// await blocks until e's value satisfies done, limit elapses (0 means no limit), or ctx is
-// canceled. It returns the current value, or an error if there is none. The caller holds m.mu,
-// which await releases while blocked.
-func (m *Mirror) await(ctx context.Context, e *entry, limit time.Duration, done func(*value) bool) (*value, error) {
+// await blocks until e's value satisfies done, a lookup that began at the given time gives up (never,
+// if it is zero), or ctx is canceled. It returns the current value, or an error if there is none. The
+// caller holds m.mu, which await releases while blocked.
+func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func(*value) bool) (*value, error) {
 	e.waiters++
 	defer func() {
 		e.waiters--
 		m.settle(e)
 	}()
-	var late <-chan time.Time
 	for over := false; ; {
 		v := e.value.Load()
 		switch {
@@ -180,12 +179,11 @@ func (m *Mirror) await(ctx context.Context, e *entry, limit time.Duration, done 
 			return v, nil
 		case over || e.removed:
 			m.stats.Timeouts++
-			return nil, m.cfg.errUnknown(e.subject, "because no server answered in time")
+			return nil, m.errLate(e.subject)
 		}
-		if limit > 0 && late == nil {
-			t := time.NewTimer(limit)
-			defer t.Stop()
-			late = t.C
+		var late <-chan time.Time
+		if !began.IsZero() {
+			late = time.After(time.Until(m.waitUntil(e, began)))
 		}
 		if e.changed == nil {
 			e.changed = make(chan struct{})
@@ -203,6 +201,19 @@ func (m *Mirror) await(ctx context.Context, e *entry, limit time.Duration, done 
 		}
 		m.mu.Lock()
 	}
+}
+
+// errLate returns the error for a name that no server has delivered in time. The caller holds m.mu.
+func (m *Mirror) errLate(s Subject) error {
+	switch {
+	case m.unserved != nil:
+		return m.unserved
+	case m.judge.Lost:
+		return m.cfg.errUnknown(s, "that datacenter is lost")
+	case m.conn.session.Load() == nil:
+		return m.cfg.errUnknown(s, "no server can be reached that serves it")
+	}
+	return m.cfg.errUnknown(s, "no server has answered in time")
 }
 
 // settle removes an entry or ends its subscription, if no lookup needs it any more.

@@ -49,7 +49,11 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	m.noteHistory(e.Token)
 	asOf := time.Now().Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
+		m.judgeHeartbeat(session, e.Token, asOf)
 		m.handleHeartbeat(session, e.Token, e.LeaderAge, asOf)
+		if m.conn.doubts(session) {
+			signal(session.doubt)
+		}
 		return nil, nil
 	}
 	en := m.entries[e.Subject]
@@ -61,6 +65,9 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	}
 	if en == nil || en.seq == 0 || en.seq != e.Seq {
 		return nil, nil // the event belongs to a superseded Ask
+	}
+	if e.End != EndUnavailable {
+		m.noteReply(session, en)
 	}
 	if e.End != "" {
 		return nil, m.handleEnd(en, e)
@@ -93,6 +100,22 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	return m.setValue(en, old, now), nil
 }
 
+// noteReply records that a server has answered the Ask of e, which shows that it can check the token.
+func (m *Mirror) noteReply(session *serverSession, e *entry) {
+	if !e.asked.IsZero() {
+		m.measure(time.Since(e.asked))
+		e.asked = time.Time{}
+	}
+	if session.serves {
+		return
+	}
+	session.serves, m.unserved = true, nil
+	if b := session.beat.Load(); b != nil {
+		m.judgeHeartbeat(session, b.token, b.asOf)
+		m.relayHeartbeat(true)
+	}
+}
+
 // handleHeartbeat records a heartbeat. A heartbeat with a zero Token proves only that the server
 // is alive.
 func (m *Mirror) handleHeartbeat(session *serverSession, t Token, leaderAge time.Duration, asOf time.Time) {
@@ -108,7 +131,7 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Token, leaderAge time
 	first := session.beat.Load() == nil
 	session.beat.Store(&heartbeat{t, asOf, leaderAge < LeaderSilence})
 	m.last = &value{token: t, asOf: asOf}
-	if m.deps.Members != nil {
+	if m.deps.Members != nil && !m.cfg.Relayed {
 		m.confirm.disabled.Store(m.deps.Members() <= nameBurst)
 	}
 	m.floor.raise(t)
@@ -147,6 +170,9 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 		}
 		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more catalog subscriptions of this agent; try the query again later"))
 	default:
+		if why.Refused != "" { // the fault is the server's, so the known names stay
+			m.unserved = m.refused(e.subject, why.Refused)
+		}
 		return fault.Newf(fault.Unavailable, "the server cannot serve %s now (%s); this agent tries another server", e.subject, why.End)
 	}
 	return nil

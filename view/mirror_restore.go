@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	// re-register the services that are newer than the snapshot.
 	resyncWait = 10 * time.Second
 )
+
+var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
 
 // history is the cluster and epoch of the latest event. The mirror's mu guards it.
 type history struct {
@@ -86,6 +90,12 @@ func (m *Mirror) keep(e *entry) {
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
 	e.value.Store(&same)
 	e.wake()
+	for sub := range e.relayed {
+		if sub.unconfirmed { // it will never be confirmed; in a new session it holds up no heartbeat
+			sub.session.failed = errKept
+			sub.session.wake()
+		}
+	}
 }
 
 // sweepKept resubscribes to inherited entries once their grace period has expired. The caller

@@ -20,6 +20,9 @@ type serverSession struct {
 	direct bool                      // connected to a server in the mirrored datacenter rather than to a relay
 	id     uint64                    // random, never 0
 	peer   string                    // human-readable description of the server
+	opened time.Time
+	doubt  chan struct{} // signals a heartbeat that leaves the names stale; capacity 1
+	serves bool          // the server has answered an Ask; guarded by the mirror's mu
 }
 
 type heartbeat struct {
@@ -38,8 +41,9 @@ type connector struct {
 	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
 	send    chan struct{}                 // signals that outbox is not empty; capacity 1
 	seq     uint64
-	heard   bool // whether the last session received any event; used only by run
-	silent  int  // short sessions that timed out since the last healthy one; used only by run
+	heard   bool   // whether the last session received any event; used only by run
+	better  Opener // the server for the next session, if a search has found one; used only by run
+	silent  int    // short sessions that timed out since the last healthy one; used only by run
 }
 
 // current reports whether v is kept up to date by the active session.
@@ -87,11 +91,12 @@ func (c *connector) run() {
 			return
 		}
 		lived := time.Since(began)
-		if c.succeeded(err, lived) {
+		if c.succeeded(err, lived) || c.better != nil {
 			failures = 0
 		}
 		failures++
 		c.recordEnd(err, lived)
+		c.m.judgeEnd(err)
 		c.m.deps.Logger.Debug("the session for subscriptions ended", zap.String("datacenter", c.m.cfg.Datacenter), zap.Error(err))
 		wait := c.backoff(failures)
 		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
@@ -175,23 +180,40 @@ func (c *connector) runSession() error {
 	ctx, cancel := context.WithCancelCause(c.m.life)
 	defer cancel(nil)
 	limit := time.AfterFunc(c.m.cfg.Connect, func() { cancel(errConnect) })
-	s, err := c.m.deps.Source.Session(ctx, c.m.cfg.Datacenter)
+	began := time.Now()
+	s, err := c.open(ctx)
 	if !limit.Stop() && err == nil {
 		err = errors.Join(errConnect, s.Close())
 	}
 	if err != nil {
 		return err
 	}
-	session := c.attach(s)
+	session := c.attach(s, time.Since(began))
 	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
 	var wg sync.WaitGroup
 	wg.Go(func() { cancel(c.read(session, s, &heard)) })
 	wg.Go(func() { cancel(c.write(ctx, s)) })
+	if others, ok := s.(Alternatives); ok {
+		wg.Go(func() {
+			if c.better = c.search(ctx, session, others); c.better != nil {
+				cancel(errBetter)
+			}
+		})
+	}
 	c.watch(ctx, cancel, s, &heard)
 	cerr := s.Close()
 	wg.Wait()
 	c.detach()
 	return errors.Join(context.Cause(ctx), cerr)
+}
+
+// open opens a session at the server that a search has found, or else where the Source chooses.
+func (c *connector) open(ctx context.Context) (Session, error) {
+	if better := c.better; better != nil {
+		c.better = nil
+		return better(ctx)
+	}
+	return c.m.deps.Source.Session(ctx, c.m.cfg.Datacenter)
 }
 
 // watch requests a heartbeat when the server goes quiet, and ends the session if none arrives.
@@ -272,11 +294,16 @@ func (c *connector) write(ctx context.Context, s Session) error {
 }
 
 // attach makes s the active session. It resubscribes to the name index first, then to names with
-// waiting lookups, then to the remaining names.
-func (c *connector) attach(s Session) *serverSession {
+// waiting lookups, then to the remaining names. The time that the session took to open is the first
+// estimate of the distance.
+func (c *connector) attach(s Session, took time.Duration) *serverSession {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
-	session := &serverSession{direct: true}
+	session := &serverSession{direct: true, opened: time.Now(), doubt: make(chan struct{}, 1)}
+	if c.m.stats.Sessions == 0 {
+		c.m.measure(took)
+	}
+	c.m.measure(min(took, c.m.distance[0]))
 	if r, ok := s.(interface{ Relayed() bool }); ok {
 		session.direct = !r.Relayed()
 	}
@@ -329,10 +356,7 @@ func (c *connector) enqueue(e *entry) {
 	}
 	e.queued = true
 	c.outbox = append(c.outbox, e)
-	select {
-	case c.send <- struct{}{}:
-	default:
-	}
+	signal(c.send)
 }
 
 // nextAsk returns the next Ask to send.
@@ -356,7 +380,10 @@ func (c *connector) nextAsk() (Ask, bool) {
 		switch {
 		case subscribed && e.seq == 0: // replaces an earlier subscription too
 			c.seq++
-			e.seq, e.stop = c.seq, false
+			e.seq, e.stop, e.asked = c.seq, false, time.Time{}
+			if c.measures(e) {
+				e.asked = time.Now()
+			}
 			a := Ask{Subject: e.subject, Secret: c.m.cfg.Secret, Seq: e.seq}
 			switch e {
 			case c.m.reach.entry:
@@ -380,6 +407,15 @@ func (c *connector) nextAsk() (Ask, bool) {
 		}
 	}
 	return Ask{}, false
+}
+
+// measures reports whether the reply to an Ask for e takes one round trip to the server. Known names are asked for in
+// bulk, and a relay may have to ask its own source.
+func (c *connector) measures(e *entry) bool {
+	if c.m.cfg.Relayed {
+		return false
+	}
+	return e == c.m.index.entry || e != c.m.reach.entry && e.value.Load() == nil
 }
 
 // maxSingle limits concurrent one-off (unreserved) subscriptions. It fits within the 512

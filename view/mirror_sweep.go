@@ -32,9 +32,12 @@ func (m *Mirror) sweep() {
 }
 
 // sweepSoon schedules a sweep of the pending and inherited entries.
-func (m *Mirror) sweepSoon() {
+func (m *Mirror) sweepSoon() { signal(m.sweepWanted) }
+
+// signal fills a channel of capacity 1, unless it is full.
+func signal(c chan struct{}) {
 	select {
-	case m.sweepWanted <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

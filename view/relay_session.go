@@ -118,19 +118,16 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 	}
 }
 
-// heartbeat returns a heartbeat carrying the mirror's position. The position is omitted while the
-// mirror is disconnected or any subscription is unconfirmed, in which case the heartbeat shows
-// only that this server is alive.
+// heartbeat returns a heartbeat carrying the mirror's position. The position is omitted while no
+// server serves the mirror or any subscription is unconfirmed. Such a heartbeat shows that this
+// server is alive, and for how long the datacenter has been silent.
 func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
-	p := &pendingBeat{}
 	session := s.m.conn.session.Load()
-	if session == nil || s.unconfirmed > 0 {
-		return p
+	if session == nil || !session.serves || s.unconfirmed > 0 || session.beat.Load() == nil {
+		return &pendingBeat{age: max(0, now.Sub(s.m.verdict(now).Since()))}
 	}
-	if b := session.beat.Load(); b != nil {
-		p.token, p.age = b.token, max(0, now.Sub(b.asOf))
-	}
-	return p
+	b := session.beat.Load()
+	return &pendingBeat{token: b.token, age: max(0, now.Sub(b.asOf))}
 }
 
 // current returns the value to send for sub, or nil if none is ready. In that case, the mirror's

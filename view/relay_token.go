@@ -1,6 +1,13 @@
 package view
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrServerToken is the error of MirrorConfig.MayShare if the fault is with the relay's own token. The subscriber
+// then keeps its names and tries another server.
+var ErrServerToken = errors.New("this server's DNS token cannot read the names of the remote datacenter")
 
 // refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
 // accepted. The caller holds m.mu, which is released while the token is resolved.
@@ -16,6 +23,8 @@ func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
 		m.mu.Lock()
 		switch {
 		case own != m.cfg.Secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
+		case errors.Is(err, ErrServerToken):
+			return &Event{End: EndUnavailable, Refused: RefusedOther}
 		case err != nil:
 			return new(endWithoutFilter(err))
 		case !ok:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/catalog"
+	"consul.internal/internal/fault"
 )
 
 // Kind identifies what a Subject refers to.
@@ -138,7 +139,7 @@ type Event struct {
 	Removed   []uint64 // for KindIndex: hashes of removed names
 	End       string   // if set, why the subscription ended; one of the End constants
 	// Refused explains an EndDenied with one of the Refused constants. It is empty if the ACL token
-	// is valid but may not read the subject.
+	// is valid but may not read the subject. With EndUnavailable it says what this server lacks.
 	Refused string `cbor:",omitempty"`
 	// Shared caches the encoded content for all subscribers that receive this event. It is nil if the
 	// event is not shared.
@@ -189,6 +190,10 @@ type Session interface {
 type Source interface {
 	Session(ctx context.Context, datacenter string) (Session, error)
 }
+
+// ErrRemoved is how a server refuses a session for a datacenter that has been removed. Only its kind crosses the
+// network. It differs from fault.NotFound, with which a server that has just started refuses one that it does not know yet.
+const ErrRemoved = fault.Conflict
 
 // LaterError indicates that a server cannot accept a session now and the caller should retry.
 type LaterError struct {

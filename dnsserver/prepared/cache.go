@@ -4,7 +4,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -23,6 +22,10 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
+	// FailedOver is true if the servers had to look at other datacenters.
+	FailedOver bool `cbor:"-"`
+	// Unknown lists the datacenters that could not be asked, if no other has an instance.
+	Unknown []string `cbor:"-"`
 }
 
 // ErrRefused is wrapped by a Fetch error when the query's ACL token is invalid. It causes the
@@ -43,6 +46,7 @@ type Cache struct {
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
+	running    int                   // number of runs in the background
 	generation uint64                // incremented by Forget
 	owner      string                // identifies the ACL token used to fetch the results
 	dirty      chan struct{}         // signals that the cache file needs rewriting
@@ -58,7 +62,11 @@ type key struct{ datacenter, name string }
 type entry struct {
 	key
 	answer  Answer
-	watched bool      // a blocking query keeps the answer up to date
+	asOf    time.Time // when the answer was confirmed; zero if it is from the file
+	watch   *watch    // keeps the answer up to date; optional
+	version uint64    // Source.Version at asOf
+	late    bool      // the answer came after its DNS query had stopped waiting
+	overdue int       // number of runs that DNS queries have stopped waiting for
 	used    time.Time // time of the last query
 	failed  time.Time // time of the last failed fetch; zero after a success
 }
@@ -79,79 +87,27 @@ func (c *Cache) Close() error {
 	return nil
 }
 
-// Execute returns the result of a prepared query. A watched result is served from the cache.
-// Otherwise Execute runs the query and, on failure, falls back to the cached result, marked as
-// stale. It can be used as a zone.Execute.
-func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
-	k := key{ask.Datacenter, ask.Name}
-	old, use, generation := c.get(k)
-	if use {
-		return old, nil
-	}
-	bounded, cancel := ctx, context.CancelFunc(func() {})
-	if old.Stale {
-		bounded, cancel = context.WithTimeout(ctx, c.cfg.FetchTimeout)
-	}
-	defer cancel()
-	a, err := c.fetch(bounded, ask, 0)
-	switch {
-	case old.Stale && gone(a, err) && c.keeps(k): // treat as a failure and serve the stale result
-	case err == nil && len(a.Instances) == 0:
-		c.forget(k) // otherwise any name that a template matches would take memory
-		return a.Result, nil
-	case err == nil:
-		c.put(k, a, ask, generation)
-		return a.Result, nil
-	case invalidates(err):
-		c.forget(k)
-		return zone.Result{}, err
-	}
-	if c.failed(k); old.Stale {
-		return old, nil
-	}
-	return zone.Result{}, err
-}
-
-// get returns the cached result of a query, marked as stale unless it is watched. If use is
-// true, the query need not be executed. The caller passes the returned generation to put.
-func (c *Cache) get(k key) (res zone.Result, use bool, generation uint64) {
+// get marks a query as used and returns a copy of its entry, or nil. The generation tells whether Forget
+// has been called since.
+func (c *Cache) get(k key) (_ *entry, generation uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	el, ok := c.entries[k]
 	if !ok {
-		return zone.Result{}, false, c.generation
+		return nil, c.generation
 	}
 	c.lru.MoveToFront(el)
 	e := el.Value.(*entry)
 	e.used = time.Now()
-	res = e.answer.Result
-	if !e.answer.Sorted {
-		res.Instances = slices.Clone(res.Instances)
-		rand.Shuffle(len(res.Instances), func(i, j int) { res.Instances[i], res.Instances[j] = res.Instances[j], res.Instances[i] })
-	}
-	if e.watched {
-		return res, true, c.generation
-	}
-	res.Stale = true
-	return res, !e.failed.IsZero() && e.used.Sub(e.failed) < c.cfg.RetryAfter, c.generation
+	return new(*e), c.generation
 }
 
-// put caches a new result and starts to watch it if possible. It does nothing if Forget was
-// called after get returned the generation.
-func (c *Cache) put(k key, a Answer, ask zone.PreparedQuery, generation uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if generation != c.generation {
-		return
+// entry returns the entry of a query, or nil. The caller holds c.mu.
+func (c *Cache) entry(k key) *entry {
+	if el, ok := c.entries[k]; ok {
+		return el.Value.(*entry)
 	}
-	e := c.set(k, a)
-	e.used = time.Now()
-	if !a.Lasts || e.watched || c.watched >= c.cfg.Watched || c.ctx.Err() != nil {
-		return
-	}
-	e.watched = true
-	c.watched++
-	c.wg.Go(func() { c.watch(e, ask, a.Index) })
+	return nil
 }
 
 // set replaces the answer of an entry. It drops the least recently used entries if the cache is
@@ -178,16 +134,9 @@ func (c *Cache) set(k key, a Answer) *entry {
 func (c *Cache) drop(el *list.Element) {
 	e := c.lru.Remove(el).(*entry)
 	delete(c.entries, e.key)
+	c.unwatch(e)
 	c.instances -= len(e.answer.Instances)
 	c.markDirty()
-}
-
-func (c *Cache) forget(k key) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if el, ok := c.entries[k]; ok {
-		c.drop(el)
-	}
 }
 
 // invalidates reports whether an error means that cached results must not be used.
@@ -217,48 +166,4 @@ func (c *Cache) Forget(owner string) {
 	for el := c.lru.Front(); el != nil; el = c.lru.Front() {
 		c.drop(el)
 	}
-}
-
-func (c *Cache) failed(k key) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if el, ok := c.entries[k]; ok {
-		el.Value.(*entry).failed = time.Now()
-	}
-}
-
-// watch keeps an answer up to date by blocking queries. It stops if the query is no longer
-// used, fails, or has a result that depends on the client.
-func (c *Cache) watch(e *entry, ask zone.PreparedQuery, index uint64) {
-	for {
-		a, err := c.fetch(c.ctx, ask, index)
-		if !c.update(e, a, err) {
-			return
-		}
-		index = a.Index
-		c.sleep(c.cfg.MinInterval)
-	}
-}
-
-// update stores the result of a blocking query and reports whether to continue.
-func (c *Cache) update(e *entry, a Answer, err error) bool {
-	lost := gone(a, err)
-	kept := lost && c.keeps(e.key)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	el, there := c.entries[e.key]
-	there = there && el.Value.(*entry) == e
-	switch {
-	case kept:
-	case there && lost:
-		c.drop(el)
-	case there && err == nil:
-		c.set(e.key, a)
-	}
-	if there && !lost && err == nil && a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
-		return true
-	}
-	e.watched = false
-	c.watched--
-	return false
 }

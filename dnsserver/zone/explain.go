@@ -90,15 +90,11 @@ func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16, svc *view.S
 }
 
 // Prepared returns the result of the prepared query that a name selects.
-func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (instances []*catalog.Instance, datacenter string, err error) {
+func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Result, error) {
 	if z.opt.Execute == nil {
-		return nil, "", fault.NotFound
+		return Result{}, fault.NotFound
 	}
-	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
-	if err != nil {
-		return nil, "", err
-	}
-	return res.Instances, catalog.Fold(res.Datacenter), nil
+	return z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
 }
 
 // CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.

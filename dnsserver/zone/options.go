@@ -25,6 +25,8 @@ type Options struct {
 	Unbounded    bool // do not cap address and SRV records at what fits in one message
 	// LocalTimeout bounds lookups in the local datacenter; 0 means no limit.
 	LocalTimeout time.Duration
+	// Far reports whether the own servers are too far away for LocalTimeout, which then does not apply. Optional.
+	Far func() bool
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -29,6 +30,7 @@ type Result struct {
 	HasTTL     bool                // whether TTL is set; if not, the service's TTL applies
 	Instances  []*catalog.Instance // in answer order
 	Stale      bool
+	Reasons    []steer.Reason `cbor:"-"` // what became of each target, if the query has failed over
 }
 
 // Execute runs a prepared query. It returns the same errors as a Source, and fault.NotFound if
@@ -42,6 +44,12 @@ func (q *query) prepared() Reply {
 		return q.missing()
 	}
 	res, err := q.z.opt.Execute(q.ctx, PreparedQuery{Datacenter: q.name.Datacenter, Name: q.name.Label, Client: q.client})
+	if errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || err == nil {
+		q.note(view.State{Stale: res.Stale})
+		if st, err := q.z.src.State(q.ctx, ""); err == nil {
+			q.note(st) // if the view is stale, so is the result
+		}
+	}
 	switch {
 	case errors.Is(err, fault.NotFound) && (q.name.Label == labelTCP || q.name.Label == labelUDP):
 		return q.nodata() // the name is a parent of _name._tcp
@@ -49,10 +57,6 @@ func (q *query) prepared() Reply {
 		return q.missing()
 	case err != nil:
 		return q.failed(err)
-	}
-	q.note(view.State{Stale: res.Stale})
-	if st, err := q.z.src.State(q.ctx, ""); err == nil {
-		q.note(st) // if the view is stale, so is the result
 	}
 	if len(res.Instances) == 0 {
 		return q.missing()

@@ -1,115 +1,85 @@
 package zone
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	"consul.internal/catalog"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
-const (
-	// maxRedirects limits redirects between services, to guard against loops.
-	maxRedirects = 8
-	// maxTargets is the maximum number of failover targets that are looked up.
-	maxTargets = 32
-)
+// maxRedirects limits redirects between services, to guard against loops.
+const maxRedirects = 8
 
-// lookup returns the healthy instances in a subset of a service in dc; the subset "" selects the
-// default. It follows service resolver redirects up to and including the first that leads to
-// another datacenter. It does not modify q and may be called concurrently.
-func (q *query) lookup(ctx context.Context, dc, service, subset string) lookupResult {
-	f := lookupResult{datacenter: dc}
+// lookup returns the healthy instances of a target; the subset "" selects the default. It follows service
+// resolver redirects up to and including the first that leads to another datacenter. It also returns the
+// rules whose failover applies, or nil. The home rules are those that have failed over to the target, if
+// any. It does not modify q and may be called concurrently.
+func (q *query) lookup(ctx context.Context, at catalog.Target, home *view.Rules) (found steer.Target, rules *view.Rules) {
+	abroad, stale := false, false
 	for range maxRedirects {
-		svc, st, err := q.z.src.Service(ctx, f.datacenter, service)
-		if f.state.Stale = f.state.Stale || st.Stale; err != nil {
-			f.err = err
-			return f
+		svc, st, err := q.z.src.Service(ctx, at.Datacenter, at.Service)
+		stale = stale || st.Stale
+		st.Stale = stale
+		found = st.Target(err)
+		found.Datacenter, found.Service = cmp.Or(at.Datacenter, q.z.opt.Datacenter), at.Service
+		if svc == nil {
+			return found, nil
 		}
-		f.rules = nil
-		if svc != nil {
-			f.rules = svc.Rules
-		}
-		if f.subset = subset; subset == "" {
-			f.subset = f.rules.Default()
-		}
-		var to *catalog.Target
-		if f.rules != nil && !f.redirected {
-			to = f.rules.Redirect
-		}
-		if to != nil {
-			other := to.Service != "" && !catalog.EqualFold(to.Service, service)
-			if other {
-				service = catalog.Fold(to.Service)
+		if rules = svc.Rules; rules != nil && rules.Redirect != nil && !abroad {
+			from := at
+			at = view.Follow(from, *rules.Redirect)
+			if abroad = !q.z.sameDatacenter(at.Datacenter, from.Datacenter); abroad {
+				ctx = q.remoteCtx
 			}
-			if to.Datacenter != "" && !q.z.sameDatacenter(to.Datacenter, f.datacenter) {
-				f.datacenter, f.redirected = catalog.Fold(to.Datacenter), true
-			}
-			if other || f.redirected {
-				subset = to.Subset
-				if f.redirected {
-					ctx = q.remoteCtx
-				}
+			if abroad || at.Service != from.Service {
 				continue
-			}
-			if to.Subset != "" {
-				f.subset = to.Subset
 			}
 		}
 		here := *q
-		here.name.Datacenter = f.datacenter
-		f.instances = here.healthyOf(inSubset(svc, f.subset))
-		return f
+		here.name.Datacenter = at.Datacenter
+		found.Subset = cmp.Or(at.Subset, rules.Default())
+		if home != nil && catalog.EqualFold(home.Service, at.Service) {
+			svc = &view.Service{Instances: svc.Instances, Rules: rules.Defining(found.Subset, home)}
+		}
+		found.Instances = here.healthyOf(inSubset(svc, found.Subset))
+		if abroad {
+			return found, nil
+		}
+		return found, rules
 	}
-	return f
+	return found, nil
 }
 
-// lookupFailover looks up the queried service. If no instance is healthy, it looks up all
-// failover targets concurrently and returns the first in order that has healthy instances.
-func (q *query) lookupFailover() lookupResult {
-	home := q.lookup(q.ctx, q.name.Datacenter, q.name.Label, "")
-	if home.err != nil || len(home.instances) > 0 || home.rules == nil || home.redirected {
-		return home
-	}
-	targets, there := home.rules.Failover[home.subset]
-	if !there {
-		targets = home.rules.Failover["*"]
-	}
-	targets = targets[:min(len(targets), maxTargets)]
-	all := make([]chan lookupResult, len(targets))
-	ctx, cancel := context.WithCancel(q.remoteCtx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel() // stop the lookups that are no longer needed
+// lookups returns a function for each target that looks it up.
+func (q *query) lookups(targets []catalog.Target, home *view.Rules) []steer.Lookup {
+	out := make([]steer.Lookup, len(targets))
 	for i, t := range targets {
-		all[i] = make(chan lookupResult, 1)
-		dc, service := q.name.Datacenter, catalog.Fold(home.rules.Service)
-		if t.Datacenter != "" {
-			dc = catalog.Fold(t.Datacenter)
-		}
-		if t.Service != "" {
-			service = catalog.Fold(t.Service)
-		}
-		wg.Go(func() {
-			f := lookupSafely(ctx, q, dc, service, t.Subset)
-			all[i] <- f
-		})
-	}
-	for _, next := range all {
-		f := <-next
-		if f.panicked != nil {
-			panic(f.panicked)
-		}
-		if len(f.instances) > 0 {
-			f.state.Stale = f.state.Stale || home.state.Stale
-			return f
-		}
-		if f.err != nil {
-			home.err = f.err // the unreachable target may have instances, so avoid NXDOMAIN
+		out[i] = func(ctx context.Context) steer.Target {
+			found, _ := q.lookup(ctx, t, home)
+			return found
 		}
 	}
-	return home
+	return out
+}
+
+// choose returns the targets that answer the queried name: the service and its failover targets, or the
+// datacenters of "any" and "all".
+func (q *query) choose() steer.Choice {
+	if others, several := q.datacenters(); several {
+		home, _ := q.lookup(q.ctx, catalog.Target{Service: q.name.Label, Datacenter: q.z.opt.Datacenter}, nil)
+		targets := make([]catalog.Target, len(others))
+		for i, dc := range others {
+			targets[i] = catalog.Target{Service: q.name.Label, Datacenter: dc}
+		}
+		return steer.Collect(q.remoteCtx, steer.Policy{All: q.name.Datacenter == labelAll}, home, q.lookups(targets, nil))
+	}
+	home, rules := q.lookup(q.ctx, catalog.Target{Service: q.name.Label, Datacenter: q.name.Datacenter}, nil)
+	home.Lost = false // a name that spells out its datacenter keeps its last known answer
+	failover := rules.FailoverOf(catalog.Target{Service: home.Service, Subset: home.Subset, Datacenter: q.name.Datacenter})
+	return steer.Collect(q.remoteCtx, steer.Policy{}, home, q.lookups(failover, rules))
 }
 
 // sameDatacenter reports whether a and b name the same datacenter; "" means the local one.

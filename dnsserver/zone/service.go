@@ -16,25 +16,30 @@ import (
 
 // service answers queries for the name of a service, with or without a tag.
 func (q *query) service() Reply {
-	if all, several := q.datacenters(); several {
-		return q.acrossDatacenters(all)
+	c := q.choose()
+	q.choice, q.stale = c, q.stale || c.Stale
+	switch {
+	case c.Err != nil:
+		q.stale = false
+		return q.failed(c.Err)
+	case len(c.Used) == 0:
+		return q.noInstances()
+	case q.name.Datacenter != labelAll:
+		return q.answerFrom(c.Used[0])
 	}
-	f := q.lookupFailover()
-	if f.err != nil {
-		return q.failed(f.err)
+	replies := make([]Reply, len(c.Used))
+	for i, t := range c.Used {
+		part := *q
+		replies[i] = part.answerFrom(t)
+		q.stale = q.stale || part.stale
 	}
-	q.note(f.state)
-	if len(f.instances) == 0 {
-		return q.noInstances(func(q *query) []*catalog.Instance { return q.lookupFailover().instances })
-	}
-	q.name.Datacenter = f.datacenter // may have changed through a redirect or failover
-	return q.endpoints(f.instances, ttlOf(f.instances, q.z.ttls.of(q.name.Label)))
+	return q.merge(replies)
 }
 
 // noInstances answers for a service name that matches no instances. It returns NODATA instead of
 // NXDOMAIN if longer names exist below it, as with a dotted tag (02.db, given v1.02.db), an SVCB
-// scheme (_https.web) or an RFC 2782 protocol (_amqp.service). It calls look to find instances.
-func (q *query) noInstances(look func(*query) []*catalog.Instance) Reply {
+// scheme (_https.web) or an RFC 2782 protocol (_amqp.service).
+func (q *query) noInstances() Reply {
 	if q.name.Tag == "" {
 		if protocol(q.name.Label) && strings.HasPrefix(catalog.Fold(q.name.Owner), q.name.Label+".") {
 			return q.nodata()
@@ -44,7 +49,11 @@ func (q *query) noInstances(look func(*query) []*catalog.Instance) Reply {
 	all := *q
 	all.name.Tag, all.name.Port = "", 0
 	scheme, rest, _ := strings.Cut(q.name.Tag, ".")
-	for _, i := range look(&all) {
+	var untagged []*catalog.Instance
+	for _, t := range all.choose().Targets {
+		untagged = append(untagged, t.Instances...)
+	}
+	for _, i := range untagged {
 		if protocol(scheme) && q.name.Port == 0 && (rest == "" || i.HasTag(rest)) {
 			return q.nodata()
 		}

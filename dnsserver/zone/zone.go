@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -72,11 +73,12 @@ type Reply struct {
 	Authoritative bool
 	Answer        []dns.RR
 	Ns            []dns.RR
-	Extra         []dns.RR // without an OPT record
-	Stale         bool     // the data may be outdated
-	Scoped        bool     // the answer depends on the client
-	Limited       bool     // dns-answer-limit metadata caps the number of answers
-	Err           error    // reason for SERVFAIL
+	Extra         []dns.RR     // without an OPT record
+	Stale         bool         // the data may be outdated
+	Scoped        bool         // the answer depends on the client
+	Limited       bool         // dns-answer-limit metadata caps the number of answers
+	Err           error        // reason for SERVFAIL
+	Choice        steer.Choice // how a service's name was steered
 }
 
 // Answer builds the reply to a class IN query for a parsed name.
@@ -93,7 +95,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 		return Reply{Rcode: dns.RcodeNotImplemented, Authoritative: true}
 	}
 	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype, client: client, chain: maxChain}
-	if limit := z.opt.LocalTimeout; limit > 0 && name.Kind != Query && !z.Remote(name) {
+	if limit := z.opt.LocalTimeout; limit > 0 && name.Kind != Query && !z.Remote(name) && (z.opt.Far == nil || !z.opt.Far()) {
 		near, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		q.ctx = near
@@ -101,7 +103,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	r := q.answer()
 	r.Scoped = name.Kind == Query
 	r.Authoritative = true // set on failures too, since the name is in this server's zone
-	r.Stale, r.Limited = q.stale, q.limit > 0
+	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
 	return r
 }
 
@@ -123,7 +125,8 @@ type query struct {
 	client    netip.Addr // zero if unknown
 	chain     int        // how many names may still be followed, including this one
 	stale     bool       // the answer has outdated data
-	limit     int        // maximum number of answers from service metadata; 0 means no limit
+	choice    steer.Choice
+	limit     int // maximum number of answers from service metadata; 0 means no limit
 }
 
 func (q *query) answer() Reply {

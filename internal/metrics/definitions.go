@@ -65,6 +65,7 @@ var definitions = append(replications(), []Definition{
 	{ClientRPCExceeded, "counter", "requests", "", "RPC requests that this agent did not send because they exceeded limits.rpc_rate."},
 	{ClientRPCFailed, "counter", "requests", "", "Failed RPC requests from this client agent to servers."},
 	{DNSDataAge, "gauge", "s", "datacenter", "How long each datacenter's DNS data has been stale; 0 while it is up to date."},
+	{DNSDatacenterLost, "gauge", "bool", "datacenter", "1 while failover passes over a datacenter, because its names have been stale; otherwise 0."},
 	{DNSDomainQuery, "timer", "ms", "type", "Duration of DNS queries, by query type."},
 	{DNSDropped, "counter", "queries", "", "DNS messages not answered because too many were in progress."},
 	{DNSLatency, "histogram", "s", "path", "Time from DNS query to reply, by path: fast (prepared answers) or full."},

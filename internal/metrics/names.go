@@ -29,6 +29,7 @@ const (
 	ClientRPC            = "client.rpc"
 	ClientRPCExceeded    = "client.rpc.exceeded"
 	ClientRPCFailed      = "client.rpc.failed"
+	DNSDatacenterLost    = "dns.datacenter_lost"
 	DNSDataAge           = "dns.data_age_seconds"
 	DNSDomainQuery       = "dns.domain_query"
 	DNSDropped           = "dns.dropped"

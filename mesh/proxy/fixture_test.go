@@ -160,10 +160,10 @@ func (f *fixture) Policy(_ context.Context, service string) (*Policy, error) {
 	return f.policies[service], nil
 }
 
-func (f *fixture) Endpoints(_ context.Context, _, service string) (*view.Service, error) {
+func (f *fixture) Endpoints(_ context.Context, _, service string) (*view.Service, view.State, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()
-	return view.NewService(service, slices.Clone(f.instances), f.resolver), nil
+	return view.NewService(service, slices.Clone(f.instances), f.resolver), view.State{}, nil
 }
 
 func (f *fixture) Query(context.Context, string, string, string) (Result, error) {

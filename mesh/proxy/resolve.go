@@ -8,15 +8,12 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/definition"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
-const (
-	// maxRedirects breaks service-resolver redirect loops, and maxFailovers limits the number of
-	// failover targets. DNS lookups use the same limits.
-	maxRedirects = 8
-	maxFailovers = 32
-)
+// maxRedirects breaks service-resolver redirect loops. DNS lookups use the same limit.
+const maxRedirects = 8
 
 // target is the service or prepared query that a program connects to.
 type target struct {
@@ -37,62 +34,66 @@ func (p *Proxy) datacenter(name string) string {
 }
 
 // resolve returns a service's healthy instances in order of preference, and its resolver's
-// ConnectTimeout. If the all flag is false, it stops at the first target that has instances.
-// It returns an error if no instance is found.
+// ConnectTimeout. If the all flag is false, it stops at the first target that has instances, unless
+// these may be outdated. It returns an error if no instance is found.
 func (p *Proxy) resolve(ctx context.Context, to target, all bool) (found []Result, timeout time.Duration, err error) {
-	home, rules, subset, err := p.lookUp(ctx, catalog.Target{Service: to.name, Datacenter: to.datacenter})
-	if len(home.Instances) > 0 {
-		found = append(found, home)
+	home, rules := p.lookUp(ctx, catalog.Target{Service: to.name, Datacenter: to.datacenter}, "", nil)
+	if to.datacenter != "" && home.Datacenter == to.datacenter {
+		home.Lost = false // an upstream that spells out its datacenter keeps its last known instances
 	}
-	if rules != nil {
-		if rules.Mesh != nil {
-			timeout = rules.Mesh.ConnectTimeout
-		}
-		targets, ok := rules.Failover[subset]
-		if !ok {
-			targets = rules.Failover["*"]
-		}
-		for _, t := range targets[:min(len(targets), maxFailovers)] {
-			if len(found) > 0 && !all {
-				break
-			}
-			t.Service, t.Datacenter = cmp.Or(t.Service, home.Service), cmp.Or(t.Datacenter, home.Datacenter)
-			if next, _, _, _ := p.lookUp(ctx, t); len(next.Instances) > 0 {
-				found = append(found, next)
-			}
-		}
+	if rules != nil && rules.Mesh != nil {
+		timeout = rules.Mesh.ConnectTimeout
+	}
+	var failover []steer.Lookup
+	for _, t := range rules.FailoverOf(catalog.Target{Service: home.Service, Subset: home.Subset, Datacenter: home.Datacenter}) {
+		failover = append(failover, func(ctx context.Context) steer.Target {
+			next, _ := p.lookUp(ctx, t, home.Service, rules)
+			return next
+		})
+	}
+	c := steer.Collect(ctx, steer.Policy{All: all}, home, failover)
+	if !all && len(c.Used) > 0 && c.Used[0].State != steer.Current && c.Used[0].Datacenter != "" {
+		c = steer.Collect(ctx, steer.Policy{All: true}, home, failover) // with more to try, a dead instance gets less time
+	}
+	for _, t := range c.Used {
+		found = append(found, Result{t.Datacenter, t.Service, t.Instances})
 	}
 	if len(found) > 0 {
 		return found, timeout, nil
 	}
-	return nil, timeout, cmp.Or(err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
+	return nil, timeout, cmp.Or(c.Err, home.Err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s",
+		home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
 }
 
-// lookUp follows t's redirects and returns the final target's healthy instances, resolver rules
-// and subset.
-func (p *Proxy) lookUp(ctx context.Context, t catalog.Target) (res Result, rules *view.Rules, subset string, err error) {
+// lookUp follows t's redirects and returns the final target with its healthy instances, and its resolver's rules.
+// For a failover target, home and homeRules are the service that has failed over and its rules.
+func (p *Proxy) lookUp(ctx context.Context, t catalog.Target, home string, homeRules *view.Rules) (steer.Target, *view.Rules) {
 	for range maxRedirects {
-		res = Result{Datacenter: p.datacenter(t.Datacenter), Service: t.Service}
-		svc, err := p.deps.Source.Endpoints(ctx, res.Datacenter, res.Service)
+		svc, st, err := p.deps.Source.Endpoints(ctx, p.datacenter(t.Datacenter), t.Service)
+		found := st.Target(err)
+		found.Datacenter, found.Service, found.Err = p.datacenter(t.Datacenter), t.Service, err
 		if svc == nil {
-			return res, nil, "", err
+			return found, nil
 		}
-		if rules = svc.Rules; rules != nil && rules.Redirect != nil {
-			to := rules.Redirect
-			next := catalog.Target{Service: cmp.Or(to.Service, t.Service), Subset: to.Subset, Datacenter: cmp.Or(to.Datacenter, t.Datacenter)}
-			if !catalog.EqualFold(next.Service, t.Service) || p.datacenter(next.Datacenter) != res.Datacenter {
-				t = next
+		rules := svc.Rules
+		if rules != nil && rules.Redirect != nil {
+			t = view.Follow(t, *rules.Redirect)
+			if t.Service != found.Service || p.datacenter(t.Datacenter) != found.Datacenter {
 				continue
 			}
-			t.Subset = cmp.Or(to.Subset, t.Subset)
 		}
-		subset = cmp.Or(t.Subset, rules.Default())
+		found.Subset = cmp.Or(t.Subset, rules.Default())
+		if t.Service == home {
+			rules = rules.Defining(found.Subset, homeRules)
+		}
 		for _, i := range svc.Instances {
-			if status := i.Status(); (status == catalog.Passing || status == catalog.Warning && !rules.OnlyPassing(subset)) && rules.In(subset, i) {
-				res.Instances = append(res.Instances, i)
+			status := i.Status()
+			if (status == catalog.Passing || status == catalog.Warning && !rules.OnlyPassing(found.Subset)) && rules.In(found.Subset, i) {
+				found.Instances = append(found.Instances, i)
 			}
 		}
-		return res, rules, subset, nil
+		return found, rules
 	}
-	return res, nil, "", fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", t.Service)
+	circle := fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", t.Service)
+	return steer.Target{Service: t.Service, State: steer.Unknown, Err: circle}, nil
 }

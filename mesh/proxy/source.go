@@ -18,8 +18,8 @@ import (
 type Source interface {
 	Identity(ctx context.Context, service, token string) (Identity, error)
 	Policy(ctx context.Context, service string) (*Policy, error)
-	// Endpoints returns a service's proxies, native instances and resolver rules, or nil.
-	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error)
+	// Endpoints returns a service's proxies, native instances and resolver rules, or nil, and how current they are.
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	// Query executes a prepared query.
 	Query(ctx context.Context, datacenter, name, token string) (Result, error)
 }

@@ -98,9 +98,8 @@ func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, erro
 }
 
 // Endpoints implements Source.
-func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error) {
-	svc, _, err := s.Names.Service(ctx, datacenter, catalog.Endpoints.Of(service))
-	return svc, err
+func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+	return s.Names.Service(ctx, datacenter, catalog.Endpoints.Of(service))
 }
 
 // Query implements Source.

@@ -256,6 +256,9 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	if err != nil {
 		return view.Filter{}, err
 	}
+	if err := Unchecked(b.Auth, b.Rules); err != nil {
+		return view.Filter{}, err
+	}
 	return nameFilter(b.Auth, b.Rules), nil
 }
 

@@ -33,23 +33,38 @@ func readsAll(a *acl.Authorizer) bool {
 	return a.Under(acl.Service, "", acl.Read) && a.Under(acl.Node, "", acl.Read)
 }
 
+var errUnchecked = fault.Newf(fault.Unavailable, "the primary datacenter cannot be reached to check the ACL token: %w", view.ErrNoRights)
+
+// Unchecked returns an error if names would be hidden only because nobody can check the token. The caller must
+// not say that they do not exist.
+func Unchecked(a *acl.Authorizer, rules string) error {
+	if acl.Assumed(rules) && !readsAll(a) {
+		return errUnchecked
+	}
+	return nil
+}
+
 // MayShare reports whether names fetched from a remote datacenter with this server's token (own)
 // may be passed on to a subscriber that uses a different token. Both tokens must be able to read
 // all names there, so that nothing leaks and nothing appears to be missing. The remote default
-// policy is unknown, so the subscriber's token needs explicit rules.
+// policy is unknown, so the subscriber's token needs explicit rules. The error is view.ErrServerToken
+// if another server may do better.
 func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber string) (bool, error) {
 	ok, err := r.readsAllIn(ctx, datacenter, subscriber, false)
 	if err != nil && r.primary == nil && r.store.State().ACLs(nil).Bootstrapped() == 0 {
 		return false, fault.Newf(fault.Unavailable, "this server has no ACL tokens yet: run \"consul acl bootstrap\"")
 	}
-	if !ok {
+	if err != nil {
 		return false, err
 	}
-	ok, err = r.readsAllIn(ctx, datacenter, own, r.policy.Load().allow)
-	if fault.Of(err) == fault.Denied {
-		return false, nil // our own token was rejected, which is not the subscriber's error
+	ownOK, err := r.readsAllIn(ctx, datacenter, own, r.policy.Load().allow)
+	switch {
+	case err != nil && fault.Of(err) != fault.Denied:
+		return false, err
+	case !ownOK && (ok || own == "" || err != nil):
+		return false, view.ErrServerToken
 	}
-	return ok, err
+	return ok && ownOK, nil
 }
 
 // readsAllIn reports whether a secret may read all services and nodes of a remote datacenter.
@@ -57,6 +72,9 @@ func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, 
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil || b.Token.Local {
 		return false, err
+	}
+	if acl.Assumed(b.Rules) {
+		return false, errUnchecked
 	}
 	grants := acl.Grants{Policies: b.policies}
 	rules := grants.Fingerprint(datacenter)

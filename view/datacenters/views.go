@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
 	"consul.internal/view"
 	"go.uber.org/zap"
 )
@@ -52,6 +53,18 @@ type Deps struct {
 	Logger   *zap.Logger
 	// Refused is passed to the mirrors; see view.MirrorDeps.
 	Refused func(datacenter string, err error) error
+	// Members returns the number of agents that subscribe at the same servers; see view.MirrorDeps. Optional.
+	Members func() int
+	// Verdicts keeps the verdicts on the datacenters over a restart. Optional.
+	Verdicts Verdicts
+	// Removed is called when a server has said that a datacenter was removed, before its names are deleted. Optional.
+	Removed func(datacenter string)
+}
+
+// Verdicts stores the verdict on each remote datacenter. Its methods do not block.
+type Verdicts interface {
+	Get(datacenter string) steer.Verdict
+	Put(datacenter string, v steer.Verdict)
 }
 
 // Views answers lookups for all datacenters.
@@ -65,6 +78,7 @@ type Views struct {
 
 	mu        sync.Mutex // held to replace mirrors; guards the fields below
 	listed    map[string]bool
+	removed   map[string]time.Time              // datacenters that were listed and are no longer, with the time of their removal
 	listeners []func(dc string, s view.Subject) // called whenever any mirror changes
 	life      context.Context
 	end       context.CancelFunc
@@ -83,7 +97,7 @@ func New(cfg Config, deps Deps) (*Views, error) {
 	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil || deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
 	}
-	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}}
+	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}, removed: map[string]time.Time{}}
 	for _, text := range cfg.Prefetch {
 		p, err := parsePattern(text)
 		if err != nil {
@@ -158,23 +172,71 @@ func (w *Views) SetDatacenters(names []string) {
 		}
 	}
 	w.mu.Lock()
-	before := w.listed
-	w.listed = now
-	var removed []*remoteView
-	next := maps.Clone(*w.mirrors.Load())
-	for dc := range before {
-		if r := next[dc]; r != nil && !now[dc] {
-			removed = append(removed, r)
-			delete(next, dc)
+	var gone []string
+	for dc := range w.listed {
+		if !now[dc] {
+			gone = append(gone, dc)
+			w.removed[dc] = time.Now()
 		}
 	}
+	w.listed = now
+	maps.DeleteFunc(w.removed, func(dc string, at time.Time) bool { return now[dc] || time.Since(at) > removalMemory })
+	w.mu.Unlock()
+	for _, dc := range gone {
+		w.drop(dc)
+	}
+}
+
+// removalMemory is how long a server tells subscribers that a datacenter was removed. Agents that were away for longer
+// learn it from the list of datacenters.
+const removalMemory = 24 * time.Hour
+
+// drop closes the mirror of a datacenter, and deletes its names and its verdict.
+func (w *Views) drop(dc string) {
+	w.mu.Lock()
+	next := maps.Clone(*w.mirrors.Load())
+	r := next[dc]
+	delete(next, dc)
 	w.mirrors.Store(&next)
 	w.mu.Unlock()
-	for _, r := range removed {
-		r.end()
-		r.mirror.Forget()
-		_ = r.mirror.Close() // never fails
+	if r == nil {
+		return
 	}
+	r.end()
+	r.mirror.Forget()
+	_ = r.mirror.Close() // never fails
+	if w.deps.Verdicts != nil {
+		w.deps.Verdicts.Put(dc, steer.Verdict{})
+	}
+}
+
+// dropRemoved drops a datacenter that a server has called removed. Its mirror is the caller, so this cannot wait.
+func (w *Views) dropRemoved(dc string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.life.Err() != nil || w.deps.Removed == nil {
+		return
+	}
+	delete(w.listed, dc)
+	w.wg.Go(func() {
+		w.deps.Removed(dc)
+		w.drop(dc)
+	})
+}
+
+// relay returns the relay for a subscriber. It tells a datacenter that was removed from one that is not known.
+func (w *Views) relay(ctx context.Context, dc string) (*view.Relay, error) {
+	w.mu.Lock()
+	_, removed := w.removed[dc]
+	w.mu.Unlock()
+	if removed {
+		return nil, fault.Newf(view.ErrRemoved, "datacenter %q has left the federation or was forgotten", dc)
+	}
+	r, err := w.remote(ctx, dc)
+	if err != nil {
+		return nil, err
+	}
+	return r.relay, nil
 }
 
 func (w *Views) warn(dc string, err error) {
@@ -209,9 +271,14 @@ func (w *Views) add(dc string) error {
 	if w.life.Err() != nil {
 		return fault.Newf(fault.Unavailable, "this agent is shutting down and answers no more queries for remote datacenters")
 	}
-	m, err := view.NewMirror(w.cfg.Mirror(dc), view.MirrorDeps{
+	deps := view.MirrorDeps{
 		Source: w.deps.Source, Budget: w.deps.Budget, Saved: w.deps.Saved, Logger: w.deps.Logger, Refused: w.deps.Refused,
-	})
+		Members: w.deps.Members, Removed: w.dropRemoved,
+	}
+	if v := w.deps.Verdicts; v != nil {
+		deps.Verdict, deps.Judged = v.Get(dc), v.Put
+	}
+	m, err := view.NewMirror(w.cfg.Mirror(dc), deps)
 	if err != nil {
 		return err
 	}
@@ -343,19 +410,19 @@ func (w *Views) Below(ctx context.Context, dc, name string) bool {
 // the stream. If direct is set, the session also ends when this agent loses its direct
 // connection to a server in dc.
 func (w *Views) ServeStream(ctx context.Context, dc string, direct bool, c view.Stream) error {
-	r, err := w.remote(ctx, dc)
+	r, err := w.relay(ctx, dc)
 	if err != nil {
 		return errors.Join(err, c.Close())
 	}
-	return r.relay.ServeStream(ctx, direct, c)
+	return r.ServeStream(ctx, direct, c)
 }
 
 // Subscribe is like ServeStream but returns a session for the transport to drive. See
 // view.Feed.Subscribe for the constraints on wake.
 func (w *Views) Subscribe(ctx context.Context, dc string, direct bool, wake func()) (view.Subscriber, error) {
-	r, err := w.remote(ctx, dc)
+	r, err := w.relay(ctx, dc)
 	if err != nil {
 		return nil, err
 	}
-	return r.relay.Subscribe(ctx, direct, wake)
+	return r.Subscribe(ctx, direct, wake)
 }

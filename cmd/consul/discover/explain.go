@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/intentions"
+	"consul.internal/steer"
 )
 
 // explanation is the part of the agent's answer that is printed.
@@ -22,6 +23,7 @@ type explanation struct {
 		Stale                                 bool
 		AgeMillis                             int64
 	}
+	Targets   []steer.Reason
 	Instances []struct {
 		Node, ID, Address, Status, Reason string
 		Port                              int
@@ -102,15 +104,19 @@ func printExplanation(c *command.Command, e *explanation) {
 		}
 		c.Table(table)
 	}
+	if len(e.Targets) > 0 {
+		c.Say("")
+		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "State", "Healthy", "Reason"}}
+		for _, t := range e.Targets {
+			table = append(table, []string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), t.State, fmt.Sprint(t.Healthy), t.Why})
+		}
+		c.Table(table)
+	}
 	if len(e.Instances) > 0 {
 		c.Say("")
 		table := [][]string{{"Given", "Node", "ID", "Address", "Status", "Reason"}}
 		for _, i := range e.Instances {
-			given := "no"
-			if i.Given {
-				given = "yes"
-			}
-			table = append(table, []string{given, i.Node, i.ID, fmt.Sprintf("%s:%d", i.Address, i.Port), i.Status, i.Reason})
+			table = append(table, []string{yesOrNo(i.Given), i.Node, i.ID, fmt.Sprintf("%s:%d", i.Address, i.Port), i.Status, i.Reason})
 		}
 		c.Table(table)
 	}
@@ -118,6 +124,13 @@ func printExplanation(c *command.Command, e *explanation) {
 		c.Say("\n%s", e.Note)
 	}
 	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
+}
+
+func yesOrNo(yes bool) string {
+	if yes {
+		return "yes"
+	}
+	return "no"
 }
 
 // showTop prints the n most queried names.

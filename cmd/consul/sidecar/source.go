@@ -37,10 +37,11 @@ type source struct {
 	changed func() // called after each query completes
 	wg      sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below, and the watches
-	watches map[string]*watch
-	policy  *proxy.Policy
-	madeOf  [4]*entries
+	mu       sync.Mutex // guards the fields below, and the watches
+	watches  map[string]*watch
+	verdicts map[string]*verdict // by remote datacenter
+	policy   *proxy.Policy
+	madeOf   [4]*entries
 }
 
 // watch caches the latest result of one blocking query.
@@ -174,10 +175,16 @@ func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, e
 }
 
 // Endpoints implements proxy.Source.
-func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, error) {
+func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+	st := s.stateOf(datacenter)
 	resolvers, err := s.entries(ctx, configentry.KindServiceResolver, "")
 	if err != nil {
-		return nil, err
+		return nil, st, err
+	}
+	if st.Lost && st.Stale { // do not wait for instances that are not known yet
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 0)
+		defer cancel()
 	}
 	instances, err := follow(ctx, s, "health/"+datacenter+"/"+service, func(q *api.QueryOptions) (*[]*catalog.Instance, *api.QueryMeta, error) {
 		var list []*catalog.Instance
@@ -186,7 +193,7 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 		return &list, meta, err
 	})
 	if err != nil {
-		return nil, err
+		return nil, st, err
 	}
 	var rules *catalog.Resolver
 	for _, e := range resolvers.list {
@@ -195,7 +202,7 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 			rules.Mesh = &catalog.Mesh{ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout)}
 		}
 	}
-	return view.NewService(service, *instances, rules), nil
+	return view.NewService(service, *instances, rules), st, nil
 }
 
 // Query implements proxy.Source.

@@ -1,0 +1,66 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/internal/sleep"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// leaderPause is the time between two requests for the leader of a remote datacenter.
+const leaderPause = 500 * time.Millisecond
+
+// verdict is the proxy's verdict on a remote datacenter. A blocking query cannot tell a quiet datacenter
+// from a frozen one, so the proxy asks for its leader.
+type verdict struct {
+	steer.Verdict
+	blind bool // the agent itself does not answer
+}
+
+// stateOf returns how current a datacenter is. The first call for a remote one starts to watch it.
+func (s *source) stateOf(datacenter string) view.State {
+	if datacenter == "" {
+		return view.State{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	v := s.verdicts[datacenter]
+	if v == nil {
+		v = new(verdict)
+		v.Excuse(now.Add(-steer.StaleAfter))
+		if s.verdicts == nil {
+			s.verdicts = map[string]*verdict{}
+		}
+		s.verdicts[datacenter] = v
+		s.wg.Go(func() { s.watchLeader(datacenter, v) })
+	}
+	v.Advance(now, steer.DefaultLostAfter, v.blind)
+	return view.State{Stale: !v.Current(now), Lost: v.Lost, LastCurrent: v.LastCurrent}
+}
+
+// watchLeader confirms v whenever the datacenter names a leader.
+func (s *source) watchLeader(datacenter string, v *verdict) {
+	for ; s.life.Err() == nil; sleep.For(s.life, leaderPause) {
+		ctx, cancel := context.WithTimeout(s.life, steer.StaleAfter)
+		leader, err := s.client.Status().LeaderWithQueryOptions((&api.QueryOptions{Datacenter: datacenter}).WithContext(ctx))
+		_, unreachable := errors.AsType[*url.Error](err)
+		blind := unreachable && ctx.Err() == nil
+		cancel()
+		now := time.Now()
+		s.mu.Lock()
+		v.Advance(now, steer.DefaultLostAfter, v.blind)
+		if v.blind = blind; blind {
+			v.Excuse(now.Add(-steer.StaleAfter))
+		} else if leader != "" {
+			v.Confirm(now, now)
+		}
+		s.mu.Unlock()
+	}
+}

@@ -1,0 +1,159 @@
+package daemon_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/query"
+	"consul.internal/rpc"
+)
+
+// sourceOf returns the key of the server from which an agent gets a datacenter's names.
+func (s *sites) sourceOf(key, datacenter string) string {
+	st, _ := s.nodes[key].d.Names().State(context.Background(), datacenter)
+	return strings.Fields(st.From + " ? ?")[1]
+}
+
+// TestSubscriberLeavesStaleSource cuts a server off from its peers, but not from its subscribers.
+func TestSubscriberLeavesStaleSource(t *testing.T) {
+	for _, subscriber := range []string{"1c1", "2s1"} {
+		withSites(t, "1s1 1s2 1s3 1c1 2s1 2c1", nil, func(s *sites) {
+			const names = "web.service.dc1 web.query.dc1 near.query.dc1"
+			s.place("1s1", "web", "10.1.0.1")
+			s.prepare("1s1", "web", query.Service{Service: "web"})
+			s.prepare("1s1", "near", query.Service{Service: "web", Near: query.NearAgent})
+			time.Sleep(time.Second)
+			s.expect("at first", "1c1 2s1 2c1", names, "NOERROR 10.1.0.1")
+			source, other := s.sourceOf(subscriber, "dc1"), "1s1"
+			if source == other {
+				other = "1s2"
+			}
+			s.between(source, "1s", s.net.Cut)
+			s.place(other, "web", "10.1.0.2")
+			time.Sleep(5 * time.Second)
+			s.expect(source+" is cut off", "1c1 2s1 2c1", names, "NOERROR 10.1.0.2")
+		})
+	}
+}
+
+// TestSubscribersStayWithoutLeader checks that agents do not circle between servers that are all stale.
+func TestSubscribersStayWithoutLeader(t *testing.T) {
+	withSites(t, "1s1 1s2 1s3 1c1", nil, func(s *sites) {
+		s.place("1s1", "web", "10.1.0.1")
+		time.Sleep(time.Second)
+		s.expect("at first", "1c1", "web.service", "NOERROR 10.1.0.1")
+		before := s.nodes["1c1"].d.Mirror().Stats().Sessions
+		s.between("1s1", "1s", s.net.Cut)
+		s.between("1s2", "1s", s.net.Cut)
+		time.Sleep(time.Minute)
+		s.expect("no leader", "1c1", "web.service", "NOERROR stale 10.1.0.1")
+		if moves := s.nodes["1c1"].d.Mirror().Stats().Sessions - before; moves > 0 {
+			t.Errorf("the agent has changed its server %d times", moves)
+		}
+	})
+}
+
+// denying returns the configuration of an agent under the default policy deny.
+func denying(dnsToken string, replication bool) string {
+	return fmt.Sprintf(`primary_datacenter = "dc1"
+		acl {
+			enabled = true, default_policy = "deny", enable_token_replication = %t
+			tokens { initial_management = %[2]q, agent = %[2]q, replication = %[2]q, dns = %q }
+		}`, replication, rootToken, dnsToken)
+}
+
+// TestServerWithoutDNSToken checks that client agents find the one server that can pass remote names on, and keep their
+// names while it is down.
+func TestServerWithoutDNSToken(t *testing.T) {
+	hcl := func(key string) string {
+		if key == "1s2" || key == "1s3" {
+			return denying("", true)
+		}
+		return denying(rootToken, true)
+	}
+	withSites(t, "1s1 1s2 1s3 1c1 1c2 1c3 1c4 2s1", hcl, func(s *sites) {
+		const clients = "1c1 1c2 1c3 1c4"
+		s.place("2s1", "web", "10.2.0.1")
+		s.expect("one server has the token", clients, "web.service.dc2", "NOERROR 10.2.0.1")
+		s.down("1s1")
+		time.Sleep(time.Minute)
+		s.expect("no server has it", clients, "web.service.dc2", "NOERROR stale 10.2.0.1")
+		s.expect("no server has it", clients, "other.service.dc2", "SERVFAIL")
+		s.up("1s1")
+		time.Sleep(15 * time.Second)
+		s.expect("it is back", clients, "web.service.dc2", "NOERROR 10.2.0.1")
+	})
+}
+
+// TestTokenCannotBeChecked restarts a secondary's server while the primary, which alone knows the tokens, is down.
+func TestTokenCannotBeChecked(t *testing.T) {
+	for name, tt := range map[string]struct{ serverToken, client, unknown, server string }{
+		"the server has saved the rights": {rootToken, "NOERROR 10.2.0.1", "NOERROR 10.2.0.2", "NOERROR 10.2.0.1"},
+		"the server has another token":    {"", "NOERROR stale 10.2.0.1", "SERVFAIL", "NXDOMAIN"},
+	} {
+		hcl := func(key string) string {
+			if key == "2s1" {
+				return denying(tt.serverToken, false)
+			}
+			return denying(rootToken, false)
+		}
+		withSites(t, "1s1 2s1 2c1", hcl, func(s *sites) {
+			for i, service := range []string{"web", "unasked"} {
+				s.place("2s1", service, fmt.Sprint("10.2.0.", i+1))
+				s.prepare("2s1", service, query.Service{Service: service})
+			}
+			time.Sleep(time.Second)
+			s.expect("at first", "2c1", "web.service web.query", "NOERROR 10.2.0.1")
+			s.down("1s1", "2s1")
+			s.up("2s1")
+			time.Sleep(15 * time.Second)
+			for range 10 {
+				s.expect(name, "2c1", "web.service web.query", tt.client)
+				s.expect(name, "2c1", "unasked.service unasked.query", tt.unknown)
+				s.expect(name, "2s1", "web.service", tt.server)
+				time.Sleep(5 * time.Second)
+			}
+		})
+	}
+}
+
+// TestRemovalIsPushed checks that client agents drop a datacenter as soon as their server does.
+func TestRemovalIsPushed(t *testing.T) {
+	withFailover(t, func(s *sites) {
+		if err := s.leave(s.nodes["2s1"]); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		s.expect("dc2 has left", "1s1 1c1 1c2", failingOver+" db.service.all", "NOERROR 10.3.0.1")
+		s.expect("dc2 has left", "1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN")
+		s.up("2s1")
+		insist(s, "2s1", rpc.CatalogNodes, &rpc.NodesRequest{})
+		time.Sleep(5 * time.Second)
+		s.expect("dc2 has joined again", "1s1 1c1 1c2", "db.service.all", "NOERROR 10.2.0.1 10.3.0.1")
+	})
+}
+
+// TestFarClient checks that an agent far from its servers answers the first query for a name, and that a near one keeps its limit.
+func TestFarClient(t *testing.T) {
+	withSites(t, "1s1 1c1 1c2", nil, func(s *sites) {
+		s.down("1c1")
+		s.distance("1c1", "", 300*time.Millisecond)
+		s.up("1c1")
+		for _, service := range []string{"a", "b", "c"} {
+			s.place("1s1", service, "10.1.0.1")
+		}
+		s.prepare("1s1", "a", query.Service{Service: "a"})
+		time.Sleep(10 * time.Second)
+		s.expect("far away", "1c1", "a.service b.service node-a.node a.query", "NOERROR 10.1.0.1")
+		s.between("1s1", "", s.net.Cut)
+		if took := s.expect("cut off", "1c2", "c.service", "SERVFAIL"); took > 100*time.Millisecond {
+			t.Errorf("a near agent waited %v", took)
+		}
+		if _, _, err := s.nodes["1c1"].d.Names().Service(s.t.Context(), "", "c"); err == nil || !strings.Contains(err.Error(), "service c of datacenter dc1") {
+			t.Errorf("the error does not say what is missing: %v", err)
+		}
+	})
+}

@@ -1,0 +1,159 @@
+package prepared
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/fault"
+	"consul.internal/steer"
+)
+
+// Execute returns the result of a prepared query. A watched result is served from the cache.
+// Otherwise Execute runs the query. If that fails or is slow, it falls back to the cached result,
+// and a slow run finishes in the background. It can be used as a zone.Execute.
+func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
+	k := key{ask.Datacenter, ask.Name}
+	old, generation := c.get(k)
+	r := &run{ask: ask, key: k, generation: generation, began: time.Now(), done: make(chan struct{})}
+	var late <-chan time.Time
+	if old != nil {
+		source := c.cfg.source(k.datacenter, old.answer.Service)
+		switch {
+		case old.watch != nil && (source.Version == old.version || old.recent()):
+			return old.result(!source.Current), nil
+		case time.Since(old.failed) < c.cfg.RetryAfter:
+			return old.result(true), nil
+		case old.overdue > 0:
+			return old.result(!old.keepsUp()), nil
+		}
+		r.version = source.Version
+		late = time.After(c.patience(source, old))
+	}
+	if !c.start(r) {
+		c.perform(ctx, r)
+	}
+	select {
+	case <-r.done:
+	case <-late:
+	case <-ctx.Done():
+	}
+	switch {
+	case c.abandon(r) && old != nil:
+		return old.result(!old.keepsUp()), nil
+	case r.abandoned:
+		return zone.Result{}, fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
+	case r.useOld && old != nil:
+		return old.result(true), nil
+	}
+	return r.result, r.err
+}
+
+// patience returns how long a query waits for the servers although there is a cached result.
+func (c *Cache) patience(source Source, old *entry) time.Duration {
+	if source.Current && (source.Far || old.answer.FailedOver) {
+		return c.cfg.FarTimeout
+	}
+	return c.cfg.FetchTimeout
+}
+
+// recent reports whether the answer was confirmed so lately that it is not stale.
+func (e *entry) recent() bool { return time.Since(e.asOf) <= steer.StaleAfter }
+
+// keepsUp reports whether the servers are merely slow: the answer is recent, and it came late too.
+func (e *entry) keepsUp() bool { return e.late && e.recent() }
+
+// result returns the cached result, shuffled unless its order is significant.
+func (e *entry) result(stale bool) zone.Result {
+	res := e.answer.Result
+	res.Stale = res.Stale || stale
+	if !e.answer.Sorted {
+		res.Instances = slices.Clone(res.Instances)
+		rand.Shuffle(len(res.Instances), func(i, j int) { res.Instances[i], res.Instances[j] = res.Instances[j], res.Instances[i] })
+	}
+	return res
+}
+
+// run is one execution of a query at the servers. Cache.mu guards the fields below done.
+type run struct {
+	key
+	ask        zone.PreparedQuery
+	generation uint64
+	version    uint64 // Source.Version before the run
+	began      time.Time
+	done       chan struct{}
+
+	finished  bool
+	abandoned bool   // the DNS query has been answered without it
+	delays    *entry // the entry whose overdue count includes this run, or nil
+	useOld    bool   // the cached result is better than the outcome
+	result    zone.Result
+	err       error
+}
+
+// start performs r in the background. It reports false if the cache is closed or has too many runs.
+func (c *Cache) start(r *run) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() != nil || c.running >= c.cfg.Running {
+		return false
+	}
+	c.running++
+	c.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.RunTimeout)
+		defer cancel()
+		c.perform(ctx, r)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.running--
+	})
+	return true
+}
+
+// abandon reports whether r is unfinished. Further queries for its name then do not wait until it ends.
+func (c *Cache) abandon(r *run) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.finished {
+		return false
+	}
+	r.abandoned = true
+	if r.delays = c.entry(r.key); r.delays != nil {
+		r.delays.overdue++
+	}
+	return true
+}
+
+// perform executes a query and stores the outcome in the cache and in r.
+func (c *Cache) perform(ctx context.Context, r *run) {
+	a, err := c.fetch(ctx, r.ask, 0)
+	kept := gone(a, err) && c.keeps(r.key)
+	if r.version == 0 && err == nil && a.Lasts {
+		r.version = c.cfg.source(r.datacenter, a.Service).Version
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer close(r.done)
+	if r.finished = true; r.delays != nil {
+		r.delays.overdue--
+	}
+	r.result, r.err = a.Result, err
+	if err == nil && len(a.Unknown) > 0 {
+		r.err = fault.Newf(fault.Unavailable, "prepared query %q has no instance in the datacenters that answer, and %s does not answer", r.name, a.Unknown[0])
+	}
+	e := c.entry(r.key)
+	switch {
+	case e != nil && e.asOf.After(r.began): // a later run has overtaken this one
+		r.useOld = err != nil && !invalidates(err)
+	case e != nil && (kept || !gone(a, err) && err != nil || slices.Contains(a.Unknown, e.answer.Datacenter)):
+		e.failed, r.useOld = time.Now(), true
+	case e != nil && gone(a, err):
+		c.drop(c.entries[r.key])
+	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
+		e = c.set(r.key, a)
+		e.used, e.asOf, e.version, e.late = time.Now(), r.began, r.version, r.abandoned
+		c.rewatch(e, r.ask)
+	}
+}

@@ -1,0 +1,68 @@
+package prepared
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/dnsserver/zone"
+)
+
+// watch is a series of blocking queries that keeps an answer up to date.
+type watch struct{ stop context.CancelFunc }
+
+// rewatch watches an entry from its present answer on, if that is possible. An earlier watch has
+// missed a change, so it is ended. The caller holds c.mu.
+func (c *Cache) rewatch(e *entry, ask zone.PreparedQuery) {
+	c.unwatch(e)
+	if !e.answer.Lasts || c.watched >= c.cfg.Watched || c.ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(c.ctx)
+	w, index, service := &watch{cancel}, e.answer.Index, e.answer.Service
+	e.watch = w
+	c.watched++
+	c.wg.Go(func() {
+		defer cancel()
+		for {
+			a, err := c.fetch(ctx, ask, index)
+			if !c.update(e, w, a, err, c.cfg.source(ask.Datacenter, service).Version) {
+				return
+			}
+			index, service = a.Index, a.Service
+			c.sleep(c.cfg.MinInterval)
+		}
+	})
+}
+
+// unwatch ends the watch of an entry, if it has one. The caller holds c.mu.
+func (c *Cache) unwatch(e *entry) {
+	if e.watch != nil {
+		e.watch.stop()
+		e.watch = nil
+		c.watched--
+	}
+}
+
+// update stores the result of a blocking query and reports whether to continue. A watch stops if
+// the query is no longer used, fails, or has a result that depends on the client.
+func (c *Cache) update(e *entry, w *watch, a Answer, err error, version uint64) bool {
+	lost := gone(a, err)
+	kept := lost && c.keeps(e.key)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case e.watch != w:
+		return false
+	case kept:
+	case lost:
+		c.drop(c.entries[e.key])
+	case err == nil:
+		c.set(e.key, a)
+		e.asOf, e.version = time.Now(), version
+		if a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
+			return true
+		}
+	}
+	c.unwatch(e)
+	return false
+}

@@ -1,0 +1,116 @@
+package view
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+)
+
+// Opener opens a session at one particular server.
+type Opener func(context.Context) (Session, error)
+
+// Alternatives is implemented by a Session whose datacenter other servers can serve too.
+type Alternatives interface {
+	// Others returns the other servers, the most promising first.
+	Others() []Opener
+}
+
+const (
+	// searchPause is the least time between two searches for a better server. With the two seconds that it takes to
+	// become stale, it keeps a name stale for less than five.
+	searchPause = time.Second
+	// searchStagger is the head start that each server gets over the next one.
+	searchStagger = 100 * time.Millisecond
+	// searchTimeout bounds the trial of one server: a connection, TLS and one subscription across a WAN.
+	searchTimeout = 2 * time.Second
+	// maxSearch is how many servers one search tries.
+	maxSearch = 8
+)
+
+var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale, and another server has current ones")
+
+// search ends a session that stays stale when another server has proved that it can do better. The mirror keeps its
+// session meanwhile, so agents do not move while there is no leader anywhere. The more agents there are, the less
+// often each one looks.
+func (c *connector) search(ctx context.Context, session *serverSession, others Alternatives) Opener {
+	for {
+		select {
+		case <-session.doubt:
+		case <-ctx.Done():
+			return nil
+		}
+		if !sleep.For(ctx, rand.N(c.herdTime()+1)) {
+			return nil
+		}
+		if !c.doubts(session) {
+			continue
+		}
+		if better := c.firstCurrent(ctx, others.Others()); better != nil && c.doubts(session) {
+			return better
+		}
+		sleep.For(ctx, searchPause)
+	}
+}
+
+// doubts reports whether the session's names are stale. A new session gets a heartbeat's time to show its position.
+func (c *connector) doubts(session *serverSession) bool {
+	if b := session.beat.Load(); b != nil {
+		return time.Since(b.asOf) > c.m.cfg.StaleAfter
+	}
+	return time.Since(session.opened) > c.askAfter()
+}
+
+// firstCurrent tries servers concurrently, and returns the first that is current, or nil.
+func (c *connector) firstCurrent(ctx context.Context, servers []Opener) Opener {
+	servers = servers[:min(len(servers), maxSearch)]
+	ctx, cancel := context.WithCancel(ctx)
+	results := make(chan Opener, len(servers))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	for i, open := range servers {
+		wg.Go(func() {
+			if !sleep.For(ctx, time.Duration(i)*searchStagger) || !c.isCurrent(ctx, open) {
+				open = nil
+			}
+			results <- open
+		})
+	}
+	for range servers {
+		if open := <-results; open != nil {
+			return open
+		}
+	}
+	return nil
+}
+
+// isCurrent subscribes to a name that cannot exist. A fresh answer shows that the server accepts the mirror's token,
+// has a leader, and is not behind what the mirror has seen.
+func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	s, err := open(ctx)
+	if err != nil {
+		return false
+	}
+	defer s.Close() // the outcome does not depend on it
+	c.m.mu.Lock()
+	ask := Ask{Subject: probeSubject(), From: c.m.floor, Whole: true, Secret: c.m.cfg.Secret, Seq: 1}
+	c.m.mu.Unlock()
+	if s.Send(ask) != nil {
+		return false
+	}
+	for {
+		e, err := s.Recv()
+		switch {
+		case err != nil, e.End != "", e.LeaderAge > c.m.cfg.StaleAfter, e.Heartbeat && e.Token == Token{}:
+			return false
+		case !e.Heartbeat:
+			return true
+		}
+	}
+}
