@@ -71,9 +71,10 @@ func (p *examination) leader(ctx context.Context) {
 }
 
 // membership reports failed members, and servers that are split across several raft clusters.
-func (p *examination) membership(context.Context) {
+func (p *examination) membership(ctx context.Context) {
+	blocked := p.blockedGossip(ctx)
 	for _, m := range slices.Concat(p.members, p.wan) {
-		if m.Status != memberFailed {
+		if m.Status != memberFailed || blocked[m] {
 			continue
 		}
 		cure := "check that machine"

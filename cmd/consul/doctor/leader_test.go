@@ -47,6 +47,10 @@ func TestClusterStates(t *testing.T) {
 			leaderless(w, `[]`, server("n1", "", 1))
 			w.agent["/v1/agent/self"] = alone
 		}, `fault leader: none; .*1 of 3 servers .*cluster.md.*\nfault joining: .*no address of retry_join can be reached.*\n`},
+		"the gossip port is blocked": {func(w *ward) {
+			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "a", 4) + "," + server("n3", "a", 4) + "]"
+			w.agent["/v1/health/state/passing"] = `[{"Node":"n1","CheckID":"serfHealth"},{"Node":"n2","CheckID":"serfHealth"}]`
+		}, `fault gossip: does not reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
 		"an election": {func(w *ward) { later(w, "/v1/status/leader", `""`) }, ``},
 		"two clusters": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "b", 1) + "," + server("n3", "a", 1) + "]"

@@ -1,0 +1,54 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/catalog"
+)
+
+// maxBlocked is how many members a finding about blocked gossip names.
+const maxBlocked = 10
+
+// blockedGossip reports and returns the members that have failed for this agent's gossip, although the
+// leader finds them alive.
+func (p *examination) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
+	failed := slices.DeleteFunc(slices.Clone(p.members), func(m *api.AgentMember) bool {
+		return m.Status != memberFailed || m.Tags["restart"] != "" // the leader waits for a member that restarts
+	})
+	if !p.hasLeader || len(failed) == 0 {
+		return nil
+	}
+	q := &api.QueryOptions{Filter: fmt.Sprintf("CheckID == %q", catalog.SerfHealth)}
+	checks, _, err := p.client.Health().State(api.HealthPassing, q.WithContext(ctx))
+	if err != nil {
+		return nil // the members are reported as failed
+	}
+	alive := map[string]bool{}
+	for _, c := range checks {
+		alive[c.Node] = true
+	}
+	blocked := map[*api.AgentMember]bool{}
+	var names []string
+	for _, m := range failed {
+		if !alive[m.Name] {
+			continue
+		}
+		blocked[m] = true
+		if len(names) < maxBlocked {
+			names = append(names, fmt.Sprintf("%s (%s port %d)", m.Name, m.Addr, m.Port))
+		}
+	}
+	if more := len(blocked) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	if len(blocked) > 0 {
+		cure := fmt.Sprintf(`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`, p.Ports.SerfLAN)
+		p.fault("gossip", cure, "does not reach members that the leader finds alive: %s", strings.Join(names, ", "))
+	}
+	return blocked
+}
