@@ -151,6 +151,8 @@ func (s *script) say(line string) []string {
 //	age NAME 200h                   say in its data directory that it last ran so long ago
 //	recover NAME                    make a server that is down the only voter, by peers.json
 //	cut A B | cutoneway A B | isolate A | heal | loss 30% | delay 100ms
+//	block PORT NAME...              drop what arrives at this port of the machines, until heal
+//	freeze|thaw NAME                SIGSTOP and SIGCONT
 //	advance 10s
 //	await 15s COMMAND == ANSWER     poll until COMMAND says ANSWER ("|" between lines)
 //	hold 60s COMMAND == ANSWER      the same, but COMMAND must always say ANSWER
@@ -180,6 +182,14 @@ func (s *script) run(f []string) ([]string, error) {
 		return s.each(f)
 	case "cut", "cutoneway", "heal", "loss", "delay":
 		return nil, s.disturb(f)
+	case "block":
+		return nil, s.block(f)
+	case "freeze":
+		c.net.Host(c.nodes[f[1]].ip).Freeze()
+		return nil, nil
+	case "thaw":
+		c.net.Host(c.nodes[f[1]].ip).Thaw()
+		return nil, nil
 	case "advance":
 		d, err := time.ParseDuration(f[1])
 		time.Sleep(d)
@@ -386,6 +396,18 @@ func (s *script) disturb(f []string) error {
 		c.net.SetDefault(c.rule)
 	}
 	return nil
+}
+
+func (s *script) block(f []string) error {
+	port, err := strconv.ParseUint(f[1], 10, 16)
+	for _, key := range f[2:] {
+		for _, from := range s.c.nodes {
+			if from.key != key {
+				s.c.net.CutPort(from.ip, s.c.nodes[key].ip, uint16(port))
+			}
+		}
+	}
+	return err
 }
 
 // until polls a command for await and hold, and compares its output.

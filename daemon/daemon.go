@@ -21,6 +21,7 @@ import (
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
 	"consul.internal/rpc"
+	"consul.internal/rpc/push"
 	"consul.internal/rpc/wire"
 	"consul.internal/server"
 	"consul.internal/server/leader"
@@ -74,6 +75,10 @@ type Daemon struct {
 	transfers *transfer.Server
 	http      *httpapi.Server // nil if the HTTP API is disabled
 	watch     watches
+
+	pushServer atomic.Pointer[push.Server] // nil on a client, and until the server port is served
+	present    atomic.Bool                 // the agent has loaded its checks and is not leaving
+	unheard    bool                        // no server knows of the leave; valid once left is closed
 
 	builtinProxy
 	shutdown
@@ -185,6 +190,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		return err
 	}
 	d.onClose("agent", d.local.Close)
+	d.present.Store(true)
 	if !d.settings.Gossip.NoCoordinates {
 		d.wg.Go(func() { coordinates{d}.send(life) })
 	}
@@ -246,7 +252,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	d.views.savedRights = d.loadRights(primary)
 	d.srv = server.New(cfg, server.Deps{
-		Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers,
+		Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers, Ping: d.ping,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
@@ -270,7 +276,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		r := &leader.Reconciler{
 			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(), ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
 			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive, PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
-			KeepSessions: cfg.SessionGrace > 0,
+			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, GossipPort: s.Ports.SerfLAN,
 		}
 		r.Run(ctx)
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/catalog"
+	"consul.internal/internal/gossip"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -50,16 +51,18 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		defer close(d.left)
 		defer d.wg.Go(func() { d.drainProxy(context.Background()) }) // after the services have left the catalog
 		d.log.Info("leaving the cluster: finishing the requests in progress, then closing")
-		if alone {
-			return
-		}
-		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-		defer cancel()
 		note := func(what string, err error) {
 			if err != nil {
 				d.log.Warn("could not leave the cluster completely: "+what, zap.Error(err))
 			}
 		}
+		note("this agent may return to its servers when it is started again", d.pools.forgetServers())
+		if alone {
+			d.noteUnheard()
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
 		if d.store != nil {
 			note("this server stays in the raft configuration until the others remove it", d.store.Members().Leave(ctx, func(ctx context.Context) error {
 				_, err := rpc.Call(ctx, d.router, rpc.RaftLeave, &rpc.RaftPeerRequest{ID: d.nodeID})
@@ -67,10 +70,14 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 			}))
 		}
 		d.local.StopSync()
+		d.present.Store(false)
 		_, err := rpc.Call(ctx, d.caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{
 			Target: rpc.Target{Token: d.tokens.Agent()}, Deregistration: catalog.Deregistration{Node: d.settings.Node.Name},
 		})
 		note("this node stays in the catalog until the leader removes it", err)
+		if err != nil {
+			d.noteUnheard()
+		}
 		if w := d.pools.WAN(); w != nil {
 			note("the other datacenters may report this server as failed", w.Leave(ctx))
 		}
@@ -80,6 +87,23 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	})
 	<-d.left
 	return alone
+}
+
+// noteUnheard is called when the node could not be deregistered. It sets d.unheard unless gossip takes
+// the leave to a server, or this is the only server.
+func (d *Daemon) noteUnheard() {
+	needsServer := d.store == nil
+	if pool := d.pools.LAN(); pool != nil {
+		for _, sv := range pool.Servers() {
+			if sv.ID != d.nodeID && sv.Status == gossip.StatusAlive {
+				return
+			}
+			needsServer = needsServer || sv.ID != d.nodeID && sv.Status == gossip.StatusFailed
+		}
+	}
+	if d.unheard = needsServer; d.unheard {
+		d.log.Warn("no server heard the leave; this node stays in the catalog, and turns critical when a leader finds it silent")
+	}
 }
 
 // linger waits for the given duration while the listeners stay open. It returns early if ctx is

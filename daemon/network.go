@@ -102,6 +102,9 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		},
 		ClusterSize: d.pools.Size, Followed: d.views.bridges.caller,
 	}
+	if local == nil {
+		deps.Pong = d.pong
+	}
 	s := d.settings
 	var err error
 	d.router, err = federation.New(federation.Config{
@@ -118,10 +121,10 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	return nil
 }
 
-// permitCall restricts the operations that remove or demote a server to the servers of this
+// permitCall restricts the operations that remove or demote a server, or ping agents, to the servers of this
 // datacenter. They carry no token, so the certificate decides, as it does for raft.
 func (d *Daemon) permitCall(c net.Conn, operation string) error {
-	if operation != rpc.RaftLeave.Name && operation != rpc.RaftDemote.Name {
+	if operation != rpc.RaftLeave.Name && operation != rpc.RaftDemote.Name && operation != rpc.PoolPing.Name {
 		return nil
 	}
 	if err := d.mux.RequireServer(c); err != nil {
@@ -140,13 +143,16 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 		return err
 	}
 	d.onClose("calls of others", srv.Close)
-	names, err := push.NewServer(push.Deps{Subscribe: d.views.subscribe, LeaderAge: d.store.LastContact, Lost: d.pools.connectionLost, Logger: d.log.Named("rpc")})
+	names, err := push.NewServer(push.Deps{
+		Subscribe: d.views.subscribe, LeaderAge: d.store.LastContact, Lost: d.pools.connectionLost, MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
+	})
 	if err != nil {
 		return err
 	}
 	if err := names.Open(ctx, d.mux.Names()); err != nil {
 		return err
 	}
+	d.pushServer.Store(names)
 	d.onClose("subscriptions of others", names.Close)
 	return nil
 }

@@ -37,7 +37,9 @@ type poolDeps struct {
 	Mirrored func() []string
 	// Followed appends the followed Consul datacenters to a list. It may be nil.
 	Followed func([]string) []string
-	Tell     poolHooks
+	// Answers reports whether a server answers at its server port; see contact. If it is nil, gossip alone decides.
+	Answers func(ctx context.Context, sv lan.Server, routed bool) bool
+	Tell    poolHooks
 }
 
 // poolHooks are callbacks for membership changes. They may run concurrently once Open is called.
@@ -65,15 +67,20 @@ type pools struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	refreshing sync.Mutex      // serializes refresh, and guards the fields below
-	chooser    *clusterChooser // nil on servers
-	foreign    map[string]bool // IDs of servers that belong to other raft clusters
+	refreshing sync.Mutex          // serializes refresh, and guards the fields below
+	chooser    *clusterChooser     // nil on servers
+	foreign    map[string]bool     // IDs of servers that belong to other raft clusters
+	contacts   map[string]*contact // by node ID
+	newContact chan struct{}       // signals an addition to contacts
+	warned     time.Time           // about a contact
+	file       serversFile
 }
 
 // newPools creates an agent's gossip pools. Call Open to start them.
 func newPools(s *configs.Settings, nodeID string, deps poolDeps) *pools {
 	p := &pools{cfg: s, nodeID: nodeID, deps: deps, log: deps.Logger, changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {}}
 	p.events = events.NewRing(s.Node.Name, deps.Services)
+	p.contacts, p.newContact = map[string]*contact{}, make(chan struct{}, 1)
 	p.known.init()
 	p.servers.Store(&map[string]lan.Server{})
 	return p
@@ -102,6 +109,7 @@ func (p *pools) Open(ctx context.Context) (err error) {
 	if err := pool.Open(ctx); err != nil {
 		return err
 	}
+	p.loadContacts()
 	p.opened = time.Now()
 	p.lan.Store(pool)
 	close(p.ready)
@@ -110,6 +118,9 @@ func (p *pools) Open(ctx context.Context) (err error) {
 	}
 	p.refresh()
 	p.wg.Go(func() { p.run(ctx, pool) })
+	if p.deps.Answers != nil {
+		p.wg.Go(func() { p.keepContacts(ctx) })
+	}
 	if p.cfg.Server.Enabled {
 		p.wg.Go(func() { p.announceCluster(ctx, pool) })
 	} else {
@@ -191,6 +202,10 @@ func (p *pools) refresh() {
 	p.refreshing.Lock()
 	defer p.refreshing.Unlock()
 	servers := p.lan.Load().Servers()
+	if p.deps.Answers != nil {
+		servers = p.withContacts(servers)
+		p.saveServers(servers)
+	}
 	now := map[string]lan.Server{}
 	for _, sv := range servers {
 		now[sv.ID] = sv
@@ -278,7 +293,7 @@ func (p *pools) Others() int {
 
 // Alone reports whether no other agent is known to be alive, in any datacenter.
 func (p *pools) Alone() bool {
-	return p.Others() == 0 && !slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
+	return p.Others() == 0 && !p.hasOtherServer() && !slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
 }
 
 // newPools creates d's gossip pools. Their callbacks refer to components that are created later.
@@ -289,6 +304,7 @@ func (d *Daemon) newPools() *pools {
 		ClusterID: func() string { return d.store.ClusterID() },
 		Mirrored:  func() []string { return d.views.all.Mirrored() },
 		Followed:  d.views.bridges.addNames,
+		Answers:   d.serverAnswers,
 		Tell: poolHooks{
 			Servers:     d.setServers,
 			NewServer:   func() { d.local.SyncNow() },

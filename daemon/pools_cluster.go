@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"syscall"
@@ -64,7 +65,8 @@ func (c clusterView) Members() []leader.Member {
 	members := c.p.members()
 	out := make([]leader.Member, 0, len(members))
 	for _, m := range members {
-		lm := leader.Member{ID: m.ID, Name: m.Name, Address: m.Addr.String(), Restart: m.Tags[lan.TagRestart]}
+		lm := leader.Member{ID: m.ID, Name: m.Name, Address: m.Addr.String(), Port: int(m.Port), Restart: m.Tags[lan.TagRestart]}
+		lm.Pings = m.Tags[lan.TagPings] != ""
 		switch m.Status {
 		case gossip.StatusAlive:
 			lm.Status = leader.Alive
@@ -102,15 +104,13 @@ func (c clusterView) Reachable(ctx context.Context, m leader.Member) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	at := ""
-	for _, known := range pool.Members() {
-		if known.Name == m.Name {
-			at = known.AddrPort().String()
-		}
+	known, ok := pool.Member(m.Name)
+	if !ok {
+		return absentReachable(ctx, pool, m)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		conn, err := c.p.dial(ctx, at)
+		conn, err := c.p.dial(ctx, known.AddrPort().String())
 		switch {
 		case err == nil:
 			_ = conn.Close() // the connection was only a probe
@@ -118,9 +118,26 @@ func (c clusterView) Reachable(ctx context.Context, m leader.Member) bool {
 			cancel()
 		}
 	})
-	_, err := pool.Ping(ctx, m.Name)
+	_, err := pool.PingAt(ctx, m.Name, known.AddrPort())
 	cancel()
 	wg.Wait()
+	return err == nil
+}
+
+// absentReachable pings a node that the pool lacks. The catalog has no gossip ports, so it tries this
+// server's, and those that the pool knew at the node's address before the restart.
+func absentReachable(ctx context.Context, pool *lan.Pool, m leader.Member) bool {
+	ip, err := netip.ParseAddr(m.Address)
+	if err != nil {
+		return false
+	}
+	addrs := []netip.AddrPort{netip.AddrPortFrom(ip, pool.Advertised().Port())}
+	for _, at := range pool.Previous() {
+		if at.Addr() == ip && at != addrs[0] {
+			addrs = append(addrs, at)
+		}
+	}
+	_, err = pool.PingAt(ctx, m.Name, addrs...)
 	return err == nil
 }
 

@@ -16,7 +16,10 @@ type process struct{ d *Daemon }
 
 var _ httpapi.Process = process{}
 
-func (p process) Leave(ctx context.Context) error { return p.d.leaveFor(ctx) }
+func (p process) Leave(ctx context.Context) (httpapi.LeaveResult, error) {
+	err := p.d.leaveFor(ctx)
+	return httpapi.LeaveResult{Unheard: p.d.unheard}, err
+}
 
 // Self returns the agent's description for /v1/agent/self, with secrets redacted.
 func (p process) Self() httpapi.Self {

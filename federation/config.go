@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/rpc"
+	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 	"go.uber.org/zap"
 )
@@ -49,6 +50,8 @@ type Deps struct {
 	// DialNames opens a dedicated connection for view subscriptions. If nil, subscriptions share the
 	// connection made by Dial.
 	DialNames func(context.Context, Server) (net.Conn, error)
+	// Pong answers the pings of servers; see push.Client. Optional.
+	Pong func() push.Pong
 	// Contract says which operations may be retried. Optional; the default is rpc.All().
 	Contract rpc.Contract
 	// Followed returns a Caller backed by this server's local copy of the given datacenter, or nil

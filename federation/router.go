@@ -59,6 +59,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
+	names.Pong = deps.Pong
 	r := &Router{
 		cfg: cfg, deps: deps, push: names,
 		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}},

@@ -18,7 +18,7 @@ type Process interface {
 	// Reload reads the configuration again and applies it.
 	Reload(ctx context.Context) (Reloaded, error)
 	// Leave makes the agent leave the cluster and shut down.
-	Leave(ctx context.Context) error
+	Leave(ctx context.Context) (LeaveResult, error)
 }
 
 // Reloaded is the response body of /v1/agent/reload.
@@ -64,9 +64,19 @@ func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return result, nil
 }
 
+// LeaveResult is the outcome of a leave.
+type LeaveResult struct {
+	Unheard bool // no server knows of it, so the node stays in the catalog
+}
+
+// leave makes the agent leave. The response is empty, as in Consul, unless the client asks for JSON.
 func (s agentAPI) leave(_ http.ResponseWriter, r *http.Request) (any, error) {
-	if err := s.deps.Process.Leave(r.Context()); err != nil {
+	result, err := s.deps.Process.Leave(r.Context())
+	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	return nil, nil
+	if !strings.Contains(r.Header.Get("Accept"), "application/json") {
+		return nil, nil
+	}
+	return result, nil
 }

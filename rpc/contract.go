@@ -55,6 +55,7 @@ func All() Contract {
 		StatusPeers.Operation(),
 		PoolKeyring.Operation(),
 		PoolForceLeave.Operation(),
+		PoolPing.Operation(),
 		ForgetDatacenter.Operation(),
 		AcceptDatacenter.Operation(),
 		FederationStatus.Operation(),

@@ -82,7 +82,10 @@ type PledgeReply struct {
 }
 
 // RaftStatsRequest asks for a server's raft log position.
-type RaftStatsRequest struct{ Target }
+type RaftStatsRequest struct {
+	Target
+	ID string `cbor:",omitempty"` // the node ID that the caller expects at this address; optional
+}
 
 // RaftStatsReply reports a server's raft log position and last leader contact.
 type RaftStatsReply struct {
@@ -90,6 +93,7 @@ type RaftStatsReply struct {
 	LastTerm    uint64
 	LastIndex   uint64
 	ClusterID   string
+	HasID       bool `cbor:",omitempty"` // the server has the node ID of the request
 }
 
 // RaftDemoteRequest asks the leader to permit the repair of a damaged server.

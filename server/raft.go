@@ -14,8 +14,13 @@ func (s raftOps) pledge(ctx context.Context, in *rpc.PledgeRequest) (*rpc.Pledge
 	return s.store.Bootstrapper().Answer(ctx, in)
 }
 
-func (s raftOps) stats(context.Context, *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
-	return s.store.Members().Stats()
+func (s raftOps) stats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
+	out, err := s.store.Members().Stats()
+	if err != nil {
+		return nil, err
+	}
+	out.HasID = s.store.HasID(in.ID)
+	return out, nil
 }
 
 // demote turns a server with corrupt data into a non-voter, so that it can repair itself.

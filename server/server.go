@@ -12,6 +12,7 @@ import (
 	"consul.internal/kv"
 	"consul.internal/mesh/ca/authority"
 	"consul.internal/rpc"
+	"consul.internal/rpc/push"
 	"consul.internal/server/authz"
 	"consul.internal/store"
 	"consul.internal/view"
@@ -62,6 +63,8 @@ type Deps struct {
 	// Names is the in-memory view of remote datacenters' services. If it is nil, prepared query
 	// failover never answers from memory.
 	Names Names
+	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping. Optional.
+	Ping func(node, nodeID string) (push.Heard, bool)
 	// Leases tracks session TTLs while this server is the leader. If it is nil, every renewal is
 	// accepted.
 	Leases Leases
@@ -126,6 +129,7 @@ func (s *Server) registerHandlers() {
 	pool, raft, autopilot, snapshot := poolOps{s}, raftOps{s}, autopilotOps{s}, snapshotOps{s}
 	handle(s, rpc.PoolKeyring, pool.keyring)
 	handle(s, rpc.PoolForceLeave, pool.forceLeave)
+	handle(s, rpc.PoolPing, pool.ping)
 	handle(s, rpc.ForgetDatacenter, pool.forget)
 	handle(s, rpc.AcceptDatacenter, s.acceptDatacenter)
 	handle(s, rpc.FederationStatus, pool.federationStatus)

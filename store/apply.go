@@ -86,6 +86,9 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	return r.Value, f.Index(), r.Err
 }
 
+// HasID reports whether id is this server's node ID.
+func (s *Store) HasID(id string) bool { return id == s.cfg.NodeID }
+
 // CommandLevel is the highest log command level that this release supports. Servers advertise it in
 // the gossip pool.
 const CommandLevel = fsm.Level

@@ -41,9 +41,16 @@ func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
 		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as left rather than failed, and its process exits.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) int {
-		if err := client.Agent().Leave(); err != nil {
+		var result struct{ Unheard bool }
+		client.AddHeader("Accept", "application/json")
+		if _, err := client.Raw().Write("/v1/agent/leave", nil, &result, nil); err != nil && err != io.EOF { // see reloadCommand
 			c.Fail("Error leaving the cluster: %s", err)
 			return 1
+		}
+		if result.Unheard {
+			c.Say("The agent has stopped, but no server heard that it left. Its services leave DNS when a\n" +
+				"leader finds it silent. Its node stays in the catalog as critical for reconnect_timeout.")
+			return 0
 		}
 		c.Say("Graceful leave complete")
 		return 0

@@ -103,6 +103,15 @@ func (p *Pool) ConnectionLost(name string) {
 // Ping probes the named member until it answers or ctx is done, and returns the round-trip time.
 // It works even for members that are marked as failed.
 func (p *Pool) Ping(ctx context.Context, name string) (time.Duration, error) {
+	m, ok := p.Member(name)
+	if !ok && p.usable() == nil {
+		return 0, fault.Newf(fault.NotFound, "agent: No node found with name '%s'", name)
+	}
+	return p.PingAt(ctx, name, m.AddrPort())
+}
+
+// PingAt is like Ping for a node that need not be a member, and may be at any of the addresses.
+func (p *Pool) PingAt(ctx context.Context, name string, addrs ...netip.AddrPort) (time.Duration, error) {
 	if err := p.usable(); err != nil {
 		return 0, err
 	}
@@ -110,16 +119,14 @@ func (p *Pool) Ping(ctx context.Context, name string) (time.Duration, error) {
 	tick := time.NewTicker(probePause)
 	defer tick.Stop()
 	for {
-		m, ok := p.Member(name)
-		if !ok {
-			return 0, fault.Newf(fault.NotFound, "agent: No node found with name '%s'", name)
+		for _, at := range addrs {
+			p.prober.startPing(name, at, answered)
 		}
-		p.prober.startPing(name, m.AddrPort(), answered)
 		select {
 		case rtt := <-answered:
 			return rtt, nil
 		case <-ctx.Done():
-			return 0, fault.Newf(fault.Unavailable, "member %s does not answer a probe at %s: %w", name, m.AddrPort(), context.Cause(ctx))
+			return 0, fault.Newf(fault.Unavailable, "member %s does not answer a probe at %s: %w", name, addrs[0], context.Cause(ctx))
 		case <-p.ctx.Done():
 			return 0, errClosed
 		case <-tick.C:

@@ -25,6 +25,7 @@ type Session struct {
 	conn  net.Conn
 	in    *bufio.Reader
 	codec *codec.Codec
+	pong  func() Pong // nil unless the session answers pings
 	stop  func() bool // cancels the context.AfterFunc that closes conn
 	once  sync.Once
 	wg    sync.WaitGroup // tracks the flush goroutine
@@ -36,7 +37,12 @@ type Session struct {
 }
 
 // Client opens catalog update sessions with servers.
-type Client struct{ codec *codec.Codec }
+type Client struct {
+	// Pong returns the answer to a server's ping. It is optional, and must be set before Open.
+	Pong func() Pong
+
+	codec *codec.Codec
+}
 
 // NewClient returns a Client whose sessions share one codec.
 func NewClient() (*Client, error) {
@@ -44,7 +50,7 @@ func NewClient() (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not create the codec for catalog updates: %w", err)
 	}
-	return &Client{c}, nil
+	return &Client{codec: c}, nil
 }
 
 // Open starts a session on c and takes ownership of c, closing it on error, when the session is
@@ -54,7 +60,10 @@ func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 	const buffer = 4 << 10 // a heartbeat is 60 bytes, and most events are a few hundred
 	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
 	s.stop = context.AfterFunc(ctx, func() { _ = c.Close() }) // unblocks reads and writes
-	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node}); err != nil {
+	if r.Datacenter == "" {                                   // one session of an agent is enough
+		s.pong = cl.Pong
+	}
+	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil}); err != nil {
 		_ = s.Close() // the handshake error is the one to report
 		if ctx.Err() != nil {
 			err = fault.With(fault.Unavailable, context.Cause(ctx))
@@ -136,7 +145,7 @@ func (s *Session) Recv(into any) error {
 	if !ok {
 		return fault.Newf(fault.Invalid, "bug: a session receives events, not %T", into)
 	}
-	data, err := readFrame(s.in, codec.MaxMessage)
+	data, err := s.readAnsweringPings()
 	if errors.Is(err, io.EOF) {
 		return fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
 	}

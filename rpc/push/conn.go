@@ -24,6 +24,7 @@ type conn struct {
 	retry      *time.Timer   // wakes the connection at the time requested by subscriber.Next
 	turn       turn          // guarded by writers.mu
 	queuedAt   time.Time     // guarded by writers.mu
+	pings      pings
 }
 
 // run serves the agent until either side ends the session.
@@ -43,6 +44,9 @@ func (c *conn) run() error {
 		c.retry.Stop()
 		_ = c.subscriber.Close() // never fails
 	}()
+	if c.pings.offered {
+		defer c.server.list(c)()
+	}
 	c.beat.Store(true)
 	c.server.writers.done(c, true)
 	for {
@@ -52,6 +56,12 @@ func (c *conn) run() error {
 		}
 		if len(data) == 0 {
 			c.wakeBeat()
+			continue
+		}
+		if data[0] == pongMark {
+			if err := c.receivePong(ctx, data[1:]); err != nil {
+				return err
+			}
 			continue
 		}
 		var a view.Ask
@@ -84,6 +94,9 @@ func untilBeat(now time.Time, interval time.Duration) time.Duration {
 func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 	const full = 32 << 10 // batch several events per system call
 	buf = buf[:0]
+	if c.pings.due.Swap(false) {
+		buf = append(buf, make([]byte, lengthSize)...)
+	}
 	for {
 		e, ok, again, err := c.subscriber.Next(c.beat.Swap(false))
 		if err != nil {

@@ -6,4 +6,7 @@
 // and the server sends Events. Each message is a frame: a 4-byte length followed by the payload.
 // An empty frame requests a heartbeat. An Event starts with the per-subscriber fields (see head);
 // the rest is encoded once and shared by all subscribers that receive the same update.
+//
+// An empty frame from the server is a ping, which the agent answers with a Pong. Servers ping only
+// agents that offer it in their hello.
 package push

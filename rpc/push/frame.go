@@ -28,6 +28,7 @@ type hello struct {
 	Hop        int           // number of servers on the session's path, including the receiver
 	Heartbeat  time.Duration // requested heartbeat interval
 	Node       string        `cbor:",omitempty"` // the agent's name
+	Pings      bool          `cbor:",omitempty"` // the agent answers pings
 }
 
 // answer is the server's first frame.

@@ -66,7 +66,8 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 	d.feed = view.NewFeed(cfg, view.FeedDeps{Origin: func() (string, uint64) { return "c1", 1 }, LeaderAge: age}, dir)
 	dir.SetReady()
 	var err error
-	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, Logger: zaptest.NewLogger(t), Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
+	mayWrite := func(_ context.Context, token, node string) bool { return token == "token of "+node }
+	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, MayWrite: mayWrite, Logger: zaptest.NewLogger(t), Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 		if r.Datacenter != "" {
 			return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
 		}

@@ -52,8 +52,10 @@ type Deps struct {
 	LeaderAge func() time.Duration
 	// Lost, if set, is called with an agent's name when its connection ends, which may mean that
 	// the agent has died. It must not block.
-	Lost   func(node string)
-	Logger *zap.Logger
+	Lost func(node string)
+	// MayWrite reports whether a token has node:write for a node. If it is nil, no Pong counts.
+	MayWrite func(ctx context.Context, token, node string) bool
+	Logger   *zap.Logger
 }
 
 // Server serves the subscriptions of other agents.
@@ -66,8 +68,9 @@ type Server struct {
 	mu          sync.Mutex
 	l           net.Listener
 	conns       map[*conn]struct{}
-	hadLeader   bool        // result of the last checkLeader
-	leaderTimer *time.Timer // schedules checkLeader; nil while there are no connections
+	pingable    map[string][]*conn // connections that answer pings, by folded node name
+	hadLeader   bool               // result of the last checkLeader
+	leaderTimer *time.Timer        // schedules checkLeader; nil while there are no connections
 	closed      bool
 }
 
@@ -77,7 +80,7 @@ func NewServer(deps Deps) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not create the codec for catalog updates: %w", err)
 	}
-	out := &Server{deps: deps, codec: c, conns: map[*conn]struct{}{}}
+	out := &Server{deps: deps, codec: c, conns: map[*conn]struct{}{}, pingable: map[string][]*conn{}}
 	// Use only half the CPUs, leaving the rest for DNS while a change fans out to all agents.
 	out.writers.open(max(1, runtime.GOMAXPROCS(0)/2))
 	return out, nil
@@ -207,7 +210,7 @@ func (c *conn) handshake(ctx context.Context) error {
 	c.subscriber, err = c.server.admit(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)
 	a := answer{}
 	if err == nil {
-		c.node = h.Node
+		c.node, c.pings.offered = h.Node, h.Pings
 	} else {
 		a.Kind, a.Error = string(fault.Of(err)), err.Error()
 	}

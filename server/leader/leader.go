@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -62,6 +64,11 @@ type Reconciler struct {
 	// Unresponsive probes a suspected member for a while and reports whether every probe went
 	// unanswered. If it is nil, Suspects is ignored.
 	Unresponsive func(ctx context.Context, name string) bool
+	// Servers returns the servers that the leader can reach, itself included, by node ID. They ping the
+	// members that gossip does not reach. If it is nil, gossip alone decides.
+	Servers func() map[string]rpc.Caller
+	// GossipPort is this server's. The log names it for members whose own is unknown.
+	GossipPort int
 	// Cluster is optional. If it is nil, raft membership is not managed.
 	Cluster Cluster
 	// ClusterID returns this server's raft cluster ID. If it is nil, members' cluster IDs are not
@@ -82,6 +89,13 @@ type Reconciler struct {
 	seen    map[string]bool // names of all members ever seen in the pool
 
 	restarts map[string]restartSeen // keyed by member name
+
+	pings     pings
+	began     time.Time       // when the first reconciliation ran
+	inherited map[string]bool // members that were failed or absent then
+	unproven  []string        // live members that keep has not passed to spread since the last reconciliation
+	spread    chan string     // members to probe as if they were suspects; nil until Run
+	warned    time.Time       // about a kept member
 }
 
 // Run reconciles immediately, after each membership change and once a minute, until ctx is done.
@@ -90,7 +104,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 	defer full.Stop()
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	r.pings.added, r.pings.news, r.spread = make(chan struct{}, 1), make(chan struct{}, 1), make(chan string, maxProbes)
 	wg.Go(func() { r.watchSuspects(ctx) })
+	if r.Servers != nil {
+		wg.Go(func() { r.watchPings(ctx) })
+	}
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		r.recheck = nil
@@ -105,6 +123,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		}
 		select {
 		case <-r.Changed:
+		case <-r.pings.news:
 		case <-full.C:
 		case <-soon.C:
 		case <-ctx.Done():
@@ -128,77 +147,133 @@ func (r *Reconciler) needsRecheck() bool {
 	return len(r.recheck) > 0
 }
 
-// Reconcile updates the catalog for each member, and then for the nodes that left the pool. An
+// Reconcile updates the catalog for the nodes that left the pool, and for each member. An
 // error with one member does not delay the others; the first error is returned.
 func (r *Reconciler) Reconcile(ctx context.Context) error {
 	members := r.Members()
 	r.noteRestarts(members)
-	known := make(map[string]bool, len(members))
-	var first error
+	absent, first := r.reap(ctx, members)
 	note := func(err error) {
 		if first == nil {
 			first = err
 		}
 	}
-	var silent []Member // members that must be probed
+	members = slices.Concat(members, absent)
+	r.noteLost(members)
+	var probes []func() error
+	keptProbes := 0
 	for _, m := range members {
-		known[catalog.Fold(m.Name)] = true
-		if m.Status == Leaving {
-			r.recheckSoon(m.Name)
-		}
-		switch m.Status {
-		case Leaving:
-			continue
-		case Failed:
-			silent = append(silent, m)
-			continue
-		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		w := r.pings.of(m)
+		switch {
+		case m.Status == Leaving:
+			r.recheckSoon(m.Name)
+			if w.kept {
+				r.pings.watch(m, true)
+			}
+			continue
+		case m.Status == Failed, m.Status == Absent, m.Status == Left && w.kept: // a kept member cannot refute a force-leave
+			r.pings.watch(m, true)
+			probes = append(probes, func() error { return r.failed(ctx, m) })
+			continue
+		}
 		err := r.member(ctx, m)
+		if !errors.Is(err, errProbeFirst) {
+			note(err)
+			if !w.kept {
+				continue
+			}
+		}
+		r.pings.watch(m, true)
 		switch {
 		case !errors.Is(err, errProbeFirst):
-			note(err)
-		case r.isProbing(m.Name):
+			if keptProbes < maxProbes && time.Since(w.probed) >= keptProbe {
+				keptProbes++
+				probes = append(probes, func() error { return r.probeKept(ctx, m) })
+			}
+		case r.isProbing(m.Name) && !w.answers():
 			// Check again later, because checkSuspect does nothing if the member responds.
 			r.recheckSoon(m.Name)
 		default:
-			silent = append(silent, m)
+			probes = append(probes, func() error { return r.probeCritical(ctx, m) })
 		}
 	}
-	// Probing an unreachable member is slow, so run the probes concurrently.
-	var wg sync.WaitGroup
-	results := make(chan error, len(silent))
-	slots := make(chan struct{}, maxProbes)
-	for _, m := range silent {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if m.Status == Failed {
-				results <- r.failed(ctx, m)
-			} else if r.Reachable(ctx, m) {
-				results <- r.alive(ctx, m, true)
-			} else {
-				r.recheckSoon(m.Name)
-				results <- nil
-			}
-		})
-	}
-	wg.Wait()
-	close(results)
-	for err := range results {
-		note(err)
-	}
-	note(r.reap(ctx, known))
+	note(runProbes(probes))
+	r.mu.Lock()
+	probing := maps.Clone(r.probing)
+	r.mu.Unlock()
+	r.pings.endPass(probing)
 	return first
 }
 
-// reap handles registered members that are missing from the pool. A member that was seen earlier
-// is deregistered. A member that was never seen, because it left while all servers were down, is
-// marked critical and deregistered after ForgetAfter. Nodes without a serfHealth check were never
-// members and are left alone.
-func (r *Reconciler) reap(ctx context.Context, known map[string]bool) error {
+// runProbes runs probes concurrently, because one of an unreachable member is slow. It returns the
+// first error.
+func runProbes(probes []func() error) error {
+	var wg sync.WaitGroup
+	errs := make([]error, len(probes))
+	slots := make(chan struct{}, maxProbes)
+	for i, probe := range probes {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			errs[i] = probe()
+		})
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+// probeCritical probes a member that is alive in the pool and critical in the catalog.
+func (r *Reconciler) probeCritical(ctx context.Context, m Member) error {
+	back, err := r.revive(ctx, m, r.Reachable(ctx, m))
+	if !back || r.Servers != nil { // the next reconciliation ends the pings
+		r.recheckSoon(m.Name)
+	}
+	return err
+}
+
+// probeKept probes a member that is kept and alive in the pool.
+func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
+	if r.Reachable != nil && r.Reachable(ctx, m) {
+		r.release(m)
+	} else {
+		r.pings.update(m, func(w *watched) { w.probed = time.Now() })
+	}
+	return nil
+}
+
+// noteLost records what mayBeMoving and keep need to know about the members.
+func (r *Reconciler) noteLost(members []Member) {
+	var unproven []string
+	lost := map[string]bool{}
+	for _, m := range members {
+		switch {
+		case m.Status == Absent, m.Status == Failed && m.Pings && m.Server == nil:
+			lost[m.Name] = true
+		case m.Status == Alive && m.ID != r.Self && !r.pings.of(m).kept:
+			unproven = append(unproven, m.Name)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unproven = unproven
+	if r.began.IsZero() {
+		r.began, r.inherited = time.Now(), lost
+	}
+}
+
+// reap handles registered members that are missing from the pool, and returns those that must be
+// probed. A member that was seen earlier is deregistered, unless it is kept. A member that was never
+// seen may have died or left while all servers were down. It is marked critical when it does not
+// respond, or does not join within unseenGrace, and is deregistered after ForgetAfter. Nodes without a
+// serfHealth check were never members and are left alone.
+func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Member, err error) {
+	known := make(map[string]bool, len(members))
+	for _, m := range members {
+		known[catalog.Fold(m.Name)] = true
+	}
 	r.mu.Lock()
 	if r.seen == nil {
 		r.seen = map[string]bool{}
@@ -208,27 +283,43 @@ func (r *Reconciler) reap(ctx context.Context, known map[string]bool) error {
 	r.mu.Unlock()
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: local(), State: catalog.Any})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	open := time.Since(r.PoolStarted)
 	for _, c := range out.Checks {
 		name := catalog.Fold(c.Node)
 		if c.CheckID != catalog.SerfHealth || known[name] {
 			continue
 		}
-		switch {
-		case met[name] || r.ForgetAfter > 0 && open > r.ForgetAfter:
-			r.Log.Info("deregistering member", zap.String("member", c.Node), zap.String("reason", "reaped"))
-			_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: c.Node}})
-		case open > unseenGrace && c.Status != catalog.Critical:
-			r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
-			err = r.critical(ctx, &catalog.Node{Name: c.Node})
+		m, failed := r.reapOne(ctx, c, met[name])
+		if m.ID != "" {
+			absent = append(absent, m)
 		}
-		if err != nil {
-			return err
-		}
+		err = cmp.Or(err, failed)
 	}
-	return nil
+	return absent, err
+}
+
+// reapOne handles the node of the serfHealth check c. It returns a Member with an ID if that must be probed.
+func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (Member, error) {
+	node, _, err := r.lookup(ctx, c.Node)
+	if err != nil || node == nil {
+		return Member{}, err
+	}
+	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent}
+	w, open := r.pings.of(m), time.Since(r.PoolStarted)
+	// A new leader has not yet heard the nodes that the former one kept.
+	unheard := r.Servers != nil && m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
+	switch {
+	case w.kept, w.answers(), unheard:
+	case met || r.ForgetAfter > 0 && open > r.ForgetAfter:
+		r.Log.Info("deregistering member", zap.String("member", c.Node), zap.String("reason", "reaped"))
+		_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: c.Node}})
+		return Member{}, err
+	case open > unseenGrace && c.Status != catalog.Critical:
+		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
+		err = r.critical(ctx, &catalog.Node{Name: c.Node})
+	}
+	return m, err
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

@@ -26,6 +26,7 @@ type fakeCluster struct {
 	nodes  map[string]*catalog.Node
 	checks map[string]*catalog.Check // serfHealth checks by node
 	consul map[string]*catalog.Service
+	others []*catalog.Check // of the services of every node
 	trace  []string
 	broken error
 
@@ -46,7 +47,7 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 				reply.Services = []*catalog.Service{svc}
 			}
 		} else if reply, ok := out.(*rpc.ChecksReply); ok && w.checks[in.Node] != nil {
-			reply.Checks = []*catalog.Check{w.checks[in.Node]}
+			reply.Checks = append([]*catalog.Check{w.checks[in.Node]}, w.others...)
 		}
 	case *rpc.StateRequest:
 		for _, c := range w.checks {
@@ -205,7 +206,7 @@ func TestMembersInTheCatalog(t *testing.T) {
 		step("raft + id-r 10.0.0.1:8300 false", me, server, replica)
 		server.Status = leader.Left
 		step("raft - id-s|s gone|raft + id-r 10.0.0.1:8300 false", me, server, replica)
-		step("c passing|r gone", me, client("c", leader.Alive)) // r was forgotten by the pool
+		step("r gone|c passing", me, client("c", leader.Alive)) // r was forgotten by the pool
 
 		// Another node has the name now, so events about the old one must not affect it.
 		stranger := client("c", leader.Failed)

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
@@ -21,6 +22,8 @@ const (
 	Left
 	// Leaving members are about to be Left or Failed. They are left alone until then.
 	Leaving
+	// Absent members are in the catalog and not in this server's pool.
+	Absent
 )
 
 // Member is a member of the gossip pool.
@@ -28,9 +31,11 @@ type Member struct {
 	ID      string
 	Name    string
 	Address string
+	Port    int // for gossip; 0 if unknown
 	Status  Status
 	Server  *ServerInfo // nil for a client agent
 	Restart string      // ID of the restart that the member has announced, if any
+	Pings   bool        // its release answers the pings of servers
 }
 
 // ServerInfo holds the details that a server advertises in the gossip pool.
@@ -145,24 +150,44 @@ func health(node string, status catalog.Status, output string) *catalog.Check {
 	return &catalog.Check{Node: node, CheckID: catalog.SerfHealth, Name: healthName, Status: status, Output: output}
 }
 
-// failed marks a member critical only if a direct probe also fails, because the pool's verdict may
-// be caused by faulty peers. A member that responds is checked again soon.
+// failed marks a watched member critical only if it answers neither a direct probe nor a ping at any
+// server, because the pool's verdict may be caused by faulty peers or a firewall. A member that
+// responds to the probe is checked again soon.
 func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
-	if err != nil || node == nil || node.ID != m.ID || check != nil && check.Status == catalog.Critical {
-		return err // not registered, another node by that name, or already critical
+	if err != nil || node == nil || node.ID != m.ID {
+		return err // not registered, or another node by that name
 	}
-	if r.restarting(m) {
+	w := r.pings.of(m)
+	switch {
+	case check != nil && check.Status == catalog.Critical, check == nil && w.answers():
+		_, err := r.revive(ctx, m, false)
+		return err
+	case w.kept:
+		return nil // watchPings has it
+	case r.restarting(m), r.mayBeMoving(m) && !w.answers():
 		r.recheckSoon(m.Name)
 		return nil
-	}
-	if r.Reachable != nil && r.Reachable(ctx, m) {
-		r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing", zap.String("member", m.Name))
+	case r.Reachable != nil && r.Reachable(ctx, m):
+		if m.Status == Failed {
+			r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing", zap.String("member", m.Name))
+		}
 		r.recheckSoon(m.Name)
+		return nil
+	case r.keepIfHeard(ctx, m), ctx.Err() != nil:
 		return nil
 	}
 	r.Log.Info("member failed, marking health critical", zap.String("member", m.Name))
 	return r.critical(ctx, m.node())
+}
+
+// mayBeMoving reports whether a member was already lost when this server began to lead, a moment ago.
+// The former leader may have kept it, and its agent may be on its way to another server.
+func (r *Reconciler) mayBeMoving(m Member) bool {
+	r.mu.Lock()
+	inherited, began := r.inherited[m.Name], r.began
+	r.mu.Unlock()
+	return inherited && r.pings.withinMove(began)
 }
 
 // critical marks a registered node critical.
@@ -172,6 +197,9 @@ func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
 		reg.Grace = []string{catalog.SerfHealth}
 	}
 	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+	if err == nil {
+		r.pings.update(Member{Name: n.Name}, func(w *watched) { *w = watched{Member: w.Member, since: time.Now(), pass: w.pass} })
+	}
 	return err
 }
 

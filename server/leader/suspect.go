@@ -16,18 +16,21 @@ func (r *Reconciler) watchSuspects(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
+		var name string
 		select {
-		case name := <-r.Suspects:
-			if r.Unresponsive == nil || !r.startProbing(name) {
-				continue // a member that stays unresponsive is suspected again
-			}
-			wg.Go(func() {
-				defer r.stopProbing(name)
-				r.checkSuspect(ctx, name)
-			})
+		case name = <-r.Suspects:
+		case name = <-r.spread:
 		case <-ctx.Done():
 			return
 		}
+		if r.Unresponsive == nil || r.pings.of(Member{Name: name}).kept || !r.startProbing(name) {
+			continue // a member that stays unresponsive is suspected again
+		}
+		wg.Go(func() {
+			defer r.stopProbing(name)
+			defer r.pings.endSuspicion(name)
+			r.checkSuspect(ctx, name)
+		})
 	}
 }
 
@@ -61,7 +64,14 @@ func (r *Reconciler) isProbing(name string) bool {
 // checkSuspect marks an unresponsive member critical. If the member recovers before the pool
 // notices the failure, no gossip event follows, so checkSuspect also marks it passing again.
 func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
+	if node, _, err := r.lookup(ctx, name); err == nil && node != nil {
+		r.pings.watch(Member{ID: node.ID, Name: name}, false) // at the same time, so that a dead node leaves DNS no later
+	}
+	began := time.Now()
 	if !r.Unresponsive(ctx, name) || ctx.Err() != nil {
+		if r.Servers != nil && time.Since(began) >= pingTick && ctx.Err() == nil {
+			r.keepIfHalfReached(ctx, name)
+		}
 		return
 	}
 	m, ok := r.aliveMember(name)
@@ -73,6 +83,9 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		return // not registered as a member yet, or another node has the name
 	}
 	if err == nil && check.Status != catalog.Critical {
+		if r.keepIfHeard(ctx, m) {
+			return
+		}
 		r.Log.Info("member does not respond, marking health critical", zap.String("member", name))
 		err = r.critical(ctx, &catalog.Node{ID: m.ID, Name: m.Name, Address: m.Address})
 	}
@@ -87,9 +100,9 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		if m, ok = r.aliveMember(name); !ok {
 			return // the pool has noticed, so Reconcile takes over
 		}
-		if r.Reachable != nil && r.Reachable(ctx, m) {
+		var back bool
+		if back, err = r.revive(ctx, m, r.Reachable != nil && r.Reachable(ctx, m)); back {
 			r.Log.Info("member responds again", zap.String("member", name))
-			err = r.alive(ctx, m, true)
 			break
 		}
 	}

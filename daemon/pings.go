@@ -1,0 +1,48 @@
+package daemon
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/gossip"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+)
+
+// pong answers a server's ping.
+func (d *Daemon) pong() push.Pong {
+	if !d.present.Load() {
+		return push.Pong{}
+	}
+	return push.Pong{NodeID: d.nodeID, Token: d.tokens.Agent(), Synced: d.local.Synced()}
+}
+
+// ping pings an agent that is connected to this server, or answers for the server itself.
+func (d *Daemon) ping(node, nodeID string) (push.Heard, bool) {
+	if strings.EqualFold(nodeID, d.nodeID) && strings.EqualFold(node, d.settings.Node.Name) {
+		pong := d.pong()
+		return push.Heard{At: time.Now(), Synced: pong.Synced}, pong.NodeID != ""
+	}
+	if names := d.pushServer.Load(); names != nil {
+		return names.Ping(node, nodeID)
+	}
+	return push.Heard{}, false
+}
+
+// mayWriteNode reports whether an agent with this token may speak for a node.
+func (d *Daemon) mayWriteNode(ctx context.Context, token, node string) bool {
+	return d.srv.Authorize(ctx, rpc.Target{Token: token}, acl.Node, node, acl.Write) == nil
+}
+
+// liveServers returns a Caller for each live server of the datacenter, this one included, by node ID.
+func (d *Daemon) liveServers() map[string]rpc.Caller {
+	out := map[string]rpc.Caller{}
+	for id, sv := range *d.pools.servers.Load() {
+		if sv.Status == gossip.StatusAlive {
+			out[id] = d.router.To(id)
+		}
+	}
+	return out
+}

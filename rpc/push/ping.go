@@ -1,0 +1,135 @@
+package push
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc/codec"
+)
+
+const (
+	// pongMark is the first byte of a Pong's frame. No CBOR value begins with it, and so no Ask.
+	pongMark = 0xff
+	// pingPause is the least time between an answer and the next ping on a connection.
+	pingPause = 150 * time.Millisecond
+)
+
+// Pong is an agent's answer to a ping.
+type Pong struct {
+	NodeID string // empty while the agent starts or leaves; the answer does not count then
+	Token  string `cbor:",omitempty"` // must have node:write for the agent's node
+	Synced bool   `cbor:",omitempty"` // the catalog has the current status of the agent's checks
+}
+
+// Heard describes the last Pong of an agent.
+type Heard struct {
+	At     time.Time
+	Synced bool
+}
+
+// pings is the state of the pings on one connection.
+type pings struct {
+	offered bool        // in the hello
+	due     atomic.Bool // the next flush sends a ping
+	shown   bool        // the agent has shown node:write; used only by the reader
+
+	mu       sync.Mutex
+	waiting  bool      // for a Pong
+	answered time.Time // by any Pong, also one that does not count
+	nodeID   string
+	heard    Heard
+}
+
+// Ping pings the agent of a node, and returns its last answer to an earlier ping. It does not wait,
+// so callers poll. It returns false if the agent has not answered on any open connection.
+func (s *Server) Ping(node, nodeID string) (last Heard, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.pingable[catalog.Fold(node)] {
+		heard, id := c.ping()
+		if id != "" && strings.EqualFold(id, nodeID) && heard.At.After(last.At) {
+			last, ok = heard, true
+		}
+	}
+	return last, ok
+}
+
+// list lets Ping find c, until the returned function is called.
+func (s *Server) list(c *conn) (remove func()) {
+	name := catalog.Fold(c.node)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pingable[name] = append(s.pingable[name], c)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.pingable[name] = slices.DeleteFunc(s.pingable[name], func(other *conn) bool { return other == c })
+		if len(s.pingable[name]) == 0 {
+			delete(s.pingable, name)
+		}
+	}
+}
+
+// ping queues a ping, unless one is under way or has just been answered.
+func (c *conn) ping() (last Heard, nodeID string) {
+	p := &c.pings
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.waiting && time.Since(p.answered) >= pingPause {
+		p.waiting = true
+		p.due.Store(true)
+		c.wake()
+	}
+	return p.heard, p.nodeID
+}
+
+// receivePong records an answer. The token is checked here rather than at the hello, so that agents
+// which are never pinged cost nothing, and a token that is set later counts.
+func (c *conn) receivePong(ctx context.Context, data []byte) error {
+	var pong Pong
+	if err := c.server.codec.Decode(data, &pong); err != nil {
+		return fault.Newf(fault.Invalid, "could not decode an agent's answer to a ping: %w", err)
+	}
+	p := &c.pings
+	p.mu.Lock()
+	asked := p.waiting
+	p.mu.Unlock()
+	if !asked {
+		return fault.Newf(fault.Invalid, "an agent answered a ping that was not sent")
+	}
+	mayWrite := c.server.deps.MayWrite
+	p.shown = p.shown || mayWrite != nil && mayWrite(ctx, pong.Token, c.node)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting, p.answered = false, time.Now()
+	if p.shown {
+		p.nodeID, p.heard = pong.NodeID, Heard{p.answered, pong.Synced}
+	}
+	return nil
+}
+
+// readAnsweringPings returns the next frame that is not a ping.
+func (s *Session) readAnsweringPings() ([]byte, error) {
+	for {
+		data, err := readFrame(s.in, codec.MaxMessage)
+		if err != nil || len(data) > 0 || s.pong == nil {
+			return data, err
+		}
+		frame, err := appendFrame(nil, func(b []byte) ([]byte, error) {
+			body, err := s.codec.Encode(s.pong())
+			return append(append(b, pongMark), body...), err
+		})
+		if err == nil {
+			err = s.write(frame)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package leader
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+)
+
+const (
+	// returnWait is how long a critical node that responds again may take to report its checks.
+	returnWait = 3 * time.Second
+	// keptProbe is the least time between gossip probes of a kept node that the pool considers alive.
+	keptProbe = 30 * time.Second
+	// keptWarning is the least time between warnings about kept nodes, since a firewall causes thousands.
+	keptWarning = 10 * time.Second
+	// keptSpread is how many other members are probed when one is kept. If gossip is blocked at the
+	// leader, this finds them all in seconds. The pool would take minutes, and miss their death meanwhile.
+	keptSpread = 3
+)
+
+// watchPings asks the servers about the watched nodes until ctx is done.
+func (r *Reconciler) watchPings(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	var askedAll time.Time
+	for ctx.Err() == nil {
+		all := time.Since(askedAll) >= slowPing
+		if all {
+			askedAll = time.Now()
+		}
+		ask, late, next := r.pings.due(all)
+		for id, caller := range r.Servers() {
+			if len(ask) > 0 && r.pings.begin(id) {
+				wg.Go(func() { r.pings.ask(ctx, id, caller, ask) })
+			}
+		}
+		for _, m := range late {
+			if r.startProbing(m.Name) {
+				wg.Go(func() {
+					defer r.stopProbing(m.Name)
+					r.checkKept(ctx, m)
+				})
+			}
+		}
+		if next != pingTick {
+			r.awaitWatch(ctx, next)
+		}
+		sleep.For(ctx, pingTick) // most suspicions end meanwhile
+	}
+}
+
+// awaitWatch waits until another node is watched, but no longer than limit unless that is 0.
+func (r *Reconciler) awaitWatch(ctx context.Context, limit time.Duration) {
+	var over <-chan time.Time
+	if limit > 0 {
+		over = time.After(limit - pingTick)
+	}
+	select {
+	case <-r.pings.added:
+	case <-over:
+	case <-ctx.Done():
+	}
+}
+
+// keepIfHeard is the last step before a watched member is marked critical. It reports whether the
+// member answers at a server, and so stays passing.
+func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
+	for r.Servers != nil {
+		w := r.pings.of(m)
+		if w.answers() {
+			r.keep(m)
+			return true
+		}
+		if time.Since(w.since) >= pingWait+pingTick || !sleep.For(ctx, pingTick/4) {
+			break
+		}
+	}
+	return false
+}
+
+// keepIfHalfReached keeps a suspect that responded late, if it answers no packet of the leader. Gossip
+// then reaches it by TCP or through others only, and would be slow to notice its death.
+func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
+	w := r.pings.of(Member{Name: name})
+	if w.ID == "" || r.Reachable == nil || r.Reachable(ctx, w.Member) {
+		return
+	}
+	m, alive := r.aliveMember(name)
+	_, check, err := r.lookup(ctx, name)
+	if alive && err == nil && check != nil && check.Status == catalog.Passing {
+		r.keepIfHeard(ctx, m)
+	}
+}
+
+// keep records that a member is passing only because it answers pings.
+func (r *Reconciler) keep(m Member) {
+	r.pings.watch(m, true)
+	r.pings.update(m, func(w *watched) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.warned) >= keptWarning {
+		r.warned = time.Now()
+		r.Log.Warn("gossip does not reach a member that is connected to a server; its health stays passing. "+
+			"Allow TCP and UDP between all agents on the gossip port; \"consul doctor\" lists the members",
+			zap.String("member", m.Name), zap.String("address", m.Address), zap.Int("gossip_port", r.gossipPort(m)))
+	}
+	for i := 0; i < keptSpread && len(r.unproven) > 0; i++ {
+		last, pick := len(r.unproven)-1, rand.IntN(len(r.unproven))
+		select {
+		case r.spread <- r.unproven[pick]:
+			r.unproven[pick] = r.unproven[last]
+			r.unproven = r.unproven[:last]
+		default:
+		}
+	}
+}
+
+func (r *Reconciler) gossipPort(m Member) int {
+	if m.Port == 0 {
+		return r.GossipPort
+	}
+	return m.Port
+}
+
+// release ends keep, because gossip reaches the member again.
+func (r *Reconciler) release(m Member) {
+	r.pings.update(m, func(w *watched) { w.kept = false })
+	r.recheckSoon(m.Name)
+	signal(r.pings.news)
+}
+
+// checkKept marks a kept member critical if it stays silent for pingSilence, at the servers and to gossip.
+func (r *Reconciler) checkKept(ctx context.Context, m Member) {
+	over := time.Now().Add(pingWait)
+	if r.Reachable != nil && r.Reachable(ctx, m) {
+		r.release(m)
+		return
+	}
+	if !sleep.For(ctx, time.Until(over)) {
+		return
+	}
+	if !r.pings.overdue(m) || r.restarting(m) {
+		return
+	}
+	node, check, err := r.lookup(ctx, m.Name)
+	if err == nil && node != nil && node.ID == m.ID && (check == nil || check.Status != catalog.Critical) {
+		r.Log.Info("member no longer answers at any server, marking health critical", zap.String("member", m.Name))
+		err = r.critical(ctx, m.node())
+	}
+	if err != nil && ctx.Err() == nil {
+		r.Log.Error("failed to update the health of a silent member; retrying", zap.String("member", m.Name), zap.Error(err))
+	}
+	r.release(m)
+}
+
+// revive marks a watched, critical member passing if it responds, to gossip (reachable) or at a server,
+// and reports whether it did.
+func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool, error) {
+	w := r.pings.update(m, func(w *watched) {
+		if !reachable && !w.answers() {
+			w.returning = time.Time{}
+		} else if w.returning.IsZero() {
+			w.returning = time.Now()
+			signal(r.pings.added)
+		}
+	})
+	if !reachable && !w.answers() {
+		return false, nil
+	}
+	if r.Servers != nil && (m.Pings || w.answers()) && !(w.answers() && w.synced) && time.Since(w.returning) < returnWait {
+		if old, err := r.hasOldResults(ctx, m); old || err != nil {
+			r.recheckSoon(m.Name)
+			return false, err
+		}
+	}
+	if err := r.alive(ctx, m, true); err != nil {
+		return false, err
+	}
+	r.pings.update(m, func(w *watched) { w.returning = time.Time{} })
+	if !reachable {
+		r.keep(m)
+	}
+	return true, nil
+}
+
+// hasOldResults reports whether a node has checks that would bring instances back into the answers.
+// Their status is from before the outage until the node's agent says that it is synced.
+func (r *Reconciler) hasOldResults(ctx context.Context, m Member) (bool, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(out.Checks, func(c *catalog.Check) bool { return c.Status != catalog.Critical }), nil
+}

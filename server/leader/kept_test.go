@@ -1,0 +1,168 @@
+package leader_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+	"consul.internal/server/leader"
+)
+
+// pinged is a running Reconciler, with one server at which agents answer pings. mu guards its fields.
+type pinged struct {
+	*fakeCluster
+	t       *testing.T
+	changed chan struct{}
+
+	members           []leader.Member
+	gossip            bool // reaches the members
+	silent            map[string]bool
+	unsynced          bool
+	calls, nodesAsked int
+}
+
+type pingServer struct{ *pinged }
+
+func (p pingServer) Call(_ context.Context, _ string, in, out any) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.calls++
+	reply := out.(*rpc.PingReply)
+	for i, n := range in.(*rpc.PingRequest).Nodes {
+		p.nodesAsked++
+		if !p.silent[n.Name] {
+			reply.Answers = append(reply.Answers, rpc.PingAnswer{Node: i, Synced: !p.unsynced})
+		}
+	}
+	return nil
+}
+
+// newPinged registers the members c0, c1 and so on as passing.
+func newPinged(t *testing.T, members int, pings bool) *pinged {
+	p := &pinged{fakeCluster: newWorld(), t: t, changed: make(chan struct{}, 1), gossip: true, silent: map[string]bool{}}
+	for i := range members {
+		m := client(fmt.Sprint("c", i), leader.Alive)
+		m.Pings, p.silent[m.Name] = pings, !pings
+		p.members = append(p.members, m)
+	}
+	r := &leader.Reconciler{
+		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
+		Servers: func() map[string]rpc.Caller { return map[string]rpc.Caller{"s": pingServer{p}} },
+		Members: func() []leader.Member { p.mu.Lock(); defer p.mu.Unlock(); return slices.Clone(p.members) },
+		Reachable: func(ctx context.Context, _ leader.Member) bool {
+			p.mu.Lock()
+			reached := p.gossip
+			p.mu.Unlock()
+			return reached || !sleep.For(ctx, 500*time.Millisecond)
+		},
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() { defer close(done); r.Run(ctx) }()
+	t.Cleanup(func() { cancel(); <-done })
+	time.Sleep(time.Second)
+	p.takeTrace()
+	return p
+}
+
+func (p *pinged) set(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change()
+}
+
+// pool gives all members a status, and lets gossip reach them if that is Alive.
+func (p *pinged) pool(status leader.Status) {
+	p.set(func() {
+		p.gossip = status == leader.Alive
+		for i := range p.members {
+			p.members[i].Status = status
+		}
+	})
+	p.changed <- struct{}{}
+}
+
+func (p *pinged) after(d time.Duration, want string) {
+	p.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	if got := p.takeTrace(); got != want {
+		p.t.Errorf("did %.200q, want %q", got, want)
+	}
+}
+
+// TestManyKept checks the verdicts and the cost when gossip has lost every member.
+func TestManyKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const members = 10_000
+		p := newPinged(t, members, true)
+		if p.calls != 0 {
+			t.Errorf("%d calls in a healthy cluster", p.calls)
+		}
+		p.pool(leader.Failed)
+		p.after(45*time.Second, "")
+		p.set(func() { p.calls, p.nodesAsked, p.silent["c7"] = 0, 0, true })
+		p.after(2*time.Second, "c7 critical")
+		p.set(func() {
+			if p.calls > 21 || p.nodesAsked > 5*members {
+				t.Errorf("%d calls about %d nodes in two seconds", p.calls, p.nodesAsked)
+			}
+			p.silent["c7"] = false
+		})
+		p.after(time.Second, "c7 passing")
+	})
+}
+
+// TestPingsEnd checks that nothing is pinged once gossip works again.
+func TestPingsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPinged(t, 300, true)
+		p.pool(leader.Failed)
+		p.after(5*time.Second, "")
+		p.pool(leader.Alive)
+		p.after(70*time.Second, "")
+		p.set(func() { p.calls = 0 })
+		p.after(time.Minute, "")
+		if p.calls != 0 {
+			t.Errorf("%d calls in a healthy cluster", p.calls)
+		}
+	})
+}
+
+// TestReturnWaitsForChecks checks that old results of checks do not return to the answers with their node.
+func TestReturnWaitsForChecks(t *testing.T) {
+	for name, do := range map[string]func(*pinged){
+		"the agent reports them": func(p *pinged) {
+			p.after(2*time.Second, "")
+			p.set(func() { p.unsynced = false })
+			p.after(300*time.Millisecond, "c0 passing")
+		},
+		"the agent never says so": func(p *pinged) {
+			p.after(2900*time.Millisecond, "")
+			p.after(1200*time.Millisecond, "c0 passing")
+		},
+		"an earlier release": func(p *pinged) { p.after(0, "c0 passing") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pings := name != "an earlier release"
+				p := newPinged(t, 1, pings)
+				p.set(func() { p.others, p.silent["c0"] = []*catalog.Check{{CheckID: "port", Status: catalog.Passing}}, true })
+				p.pool(leader.Failed)
+				p.after(time.Second, "c0 critical")
+				p.after(time.Minute, "")
+				p.set(func() { p.unsynced, p.silent["c0"] = true, !pings })
+				p.pool(leader.Alive)
+				do(p)
+			})
+		})
+	}
+}

@@ -1,0 +1,216 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+const (
+	// pingTick is how often the servers are asked about the nodes whose answer is due.
+	pingTick = 100 * time.Millisecond
+	// pingEvery is how long after an answer a node is pinged again.
+	pingEvery = 500 * time.Millisecond
+	// pingWait is how long an agent has for its first answer. Two calls to its server fit in it.
+	pingWait = 500 * time.Millisecond
+	// pingSilence is how long a kept node may be silent. It then still leaves DNS within two seconds.
+	pingSilence = 1500 * time.Millisecond
+	// pingTimeout bounds a call to a server.
+	pingTimeout = time.Second
+	// A node that has been silent for longSilence is asked about once in slowPing only.
+	longSilence, slowPing = 10 * time.Second, time.Second
+	// An agent whose server is lost has moveWait, and movePerNode for each watched node, to connect
+	// to another one. Returning agents spread over that much time for each member.
+	moveWait, movePerNode = 2 * time.Second, 2 * time.Millisecond
+)
+
+// watched is a node that gossip does not reach, or that is about to return to the answers.
+type watched struct {
+	Member
+	since     time.Time // earlier answers do not count
+	heard     time.Time // of the last answer; zero if there is none
+	by        string    // ID of the server that got it
+	synced    bool      // see rpc.PingAnswer
+	kept      bool      // the node is passing only because it answers pings
+	probed    time.Time // when gossip last failed to reach the kept node
+	returning time.Time // when the critical node began to respond; zero if it does not
+	pass      int       // the last reconciliation that needed the entry; 0 if only a suspicion does
+}
+
+func (w *watched) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
+
+// pings tracks which watched nodes answer at any server. In a healthy cluster it is empty and idle.
+// The zero value is ready for use.
+type pings struct {
+	mu      sync.Mutex
+	nodes   map[string]*watched  // by folded name
+	replied map[string]time.Time // when each server last replied, by node ID
+	asking  map[string]bool      // servers with a call in progress
+	pass    int                  // counts reconciliations
+	added   chan struct{}        // signals a new entry; nil until Run
+	news    chan struct{}        // signals an answer that a reconciliation must act on; nil until Run
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// watch starts to ping a member. If reconciling is set, the entry lasts until a reconciliation ends
+// without having watched it; otherwise until endSuspicion.
+func (p *pings) watch(m Member, reconciling bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.nodes == nil {
+		p.nodes = map[string]*watched{}
+	}
+	w := p.nodes[catalog.Fold(m.Name)]
+	if w == nil || w.ID != m.ID {
+		w = &watched{Member: m, since: time.Now()}
+		p.nodes[catalog.Fold(m.Name)] = w
+		signal(p.added)
+	}
+	if reconciling {
+		w.Member, w.pass = m, p.pass+1
+	}
+}
+
+// update changes the entry of a member, if there is one, and returns a copy of it.
+func (p *pings) update(m Member, change func(*watched)) watched {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w := p.nodes[catalog.Fold(m.Name)]
+	if w == nil || m.ID != "" && w.ID != m.ID {
+		return watched{}
+	}
+	change(w)
+	return *w
+}
+
+// of returns a copy of a member's entry, which is zero if it is not watched.
+func (p *pings) of(m Member) watched { return p.update(m, func(*watched) {}) }
+
+// endSuspicion forgets a node that only a suspicion has watched.
+func (p *pings) endSuspicion(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if w := p.nodes[catalog.Fold(name)]; w != nil && w.pass == 0 {
+		delete(p.nodes, catalog.Fold(name))
+	}
+}
+
+// endPass forgets the nodes that the reconciliation has not watched, except those being probed.
+func (p *pings) endPass(probing map[string]bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pass++
+	for name, w := range p.nodes {
+		switch {
+		case w.pass >= p.pass:
+		case probing[w.Name]:
+			w.pass = 0
+		default:
+			delete(p.nodes, name)
+		}
+	}
+}
+
+// moveTime returns how long agents may take to reach another server. mu must be held.
+func (p *pings) moveTime() time.Duration { return moveWait + time.Duration(len(p.nodes))*movePerNode }
+
+// withinMove reports whether agents that lost their server at the given time may still be on their way.
+func (p *pings) withinMove(lost time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(lost) < p.moveTime()
+}
+
+// timeLeft returns how much longer a kept node may be silent. mu must be held.
+func (p *pings) timeLeft(w *watched) time.Duration {
+	left := pingSilence - time.Since(w.heard)
+	if w.by != w.ID && time.Since(p.replied[w.by]) > pingEvery {
+		left += p.moveTime() // its server is silent too
+	}
+	return left
+}
+
+// overdue reports whether a member is kept and has been silent for too long.
+func (p *pings) overdue(m Member) (over bool) {
+	p.update(m, func(w *watched) { over = w.kept && p.timeLeft(w) <= 0 })
+	return over
+}
+
+// due returns the nodes to ask about, those that are long silent only if all is set. It also returns
+// the kept nodes that are about to be silent for too long, and the time until the next call.
+func (p *pings) due(all bool) (ask []rpc.PingNode, late []Member, next time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, w := range p.nodes {
+		silence := min(time.Since(w.heard), time.Since(w.since))
+		if w.kept && p.timeLeft(w) <= pingWait { // the rest is for a last probe by gossip
+			late = append(late, w.Member)
+		}
+		often := w.kept || silence < longSilence || !w.returning.IsZero()
+		if often {
+			next = pingTick
+		} else if next == 0 {
+			next = slowPing
+		}
+		fresh := time.Since(w.heard) < pingEvery && (w.synced || w.returning.IsZero())
+		if (often || all) && !fresh && len(ask) < rpc.MaxPings {
+			ask = append(ask, rpc.PingNode{Name: w.Name, ID: w.ID})
+		}
+	}
+	return ask, late, next
+}
+
+// begin claims the one call that a server may have in progress, so that a hung server delays no other.
+func (p *pings) begin(server string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.asking[server] {
+		return false
+	}
+	if p.asking == nil {
+		p.asking, p.replied = map[string]bool{}, map[string]time.Time{}
+	}
+	p.asking[server] = true
+	return true
+}
+
+// ask makes one call that begin has claimed, and records the answers.
+func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes []rpc.PingNode) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	began := time.Now()
+	out, err := rpc.Call(ctx, caller, rpc.PoolPing, &rpc.PingRequest{Nodes: nodes})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.asking, server)
+	if err == nil || errors.Is(err, fault.NotFound) { // an earlier release pings nobody
+		p.replied[server] = time.Now()
+	}
+	if err != nil {
+		return
+	}
+	for _, a := range out.Answers {
+		if a.Node < 0 || a.Node >= len(nodes) {
+			continue
+		}
+		w, at := p.nodes[catalog.Fold(nodes[a.Node].Name)], began.Add(-max(a.Age, 0))
+		if w == nil || w.ID != nodes[a.Node].ID || at.Before(w.since) || !at.After(w.heard) {
+			continue
+		}
+		if w.pass > 0 && !w.kept && (!w.answers() || a.Synced && !w.synced) {
+			signal(p.news)
+		}
+		w.heard, w.by, w.synced = at, server, a.Synced
+	}
+}

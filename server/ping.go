@@ -1,0 +1,29 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// ping tells the leader which agents answer at this server.
+func (s poolOps) ping(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, error) {
+	if err := s.checkDatacenter(in.Target); err != nil {
+		return nil, err
+	}
+	if len(in.Nodes) > rpc.MaxPings {
+		return nil, fault.Newf(fault.Invalid, "the request pings %d nodes; the maximum is %d", len(in.Nodes), rpc.MaxPings)
+	}
+	out := new(rpc.PingReply)
+	if s.deps.Ping == nil {
+		return out, nil
+	}
+	for i, n := range in.Nodes {
+		if heard, ok := s.deps.Ping(n.Name, n.ID); ok {
+			out.Answers = append(out.Answers, rpc.PingAnswer{Node: i, Age: time.Since(heard.At), Synced: heard.Synced})
+		}
+	}
+	return out, nil
+}
