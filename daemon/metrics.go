@@ -61,8 +61,15 @@ func (d *Daemon) publish() {
 	r.OnCollect(func() { d.publishMembers(r) })
 	r.OnCollect(func() { d.publishCatalog(r) })
 	r.OnCollect(d.keyCount(r))
+	r.OnCollect(func() {
+		stopped := 0.0
+		if d.srv.ReplicationStopped() {
+			stopped = 1
+		}
+		r.Gauge(metrics.ReplicationStopped).Set(stopped)
+	})
 	if p := d.settings.Node.PrimaryDatacenter; p != "" && p != d.settings.Node.Datacenter {
-		r.OnCollect(func() { collectCopies(r, d.srv.Replications(), d.srv.ReplicationStopped()) })
+		r.OnCollect(func() { collectCopies(r, d.srv.Replications()) })
 	}
 }
 
@@ -152,11 +159,7 @@ func (d *Daemon) keyCount(r *metrics.Registry) func() {
 }
 
 // collectCopies publishes the state of the replication from the primary datacenter.
-func collectCopies(r *metrics.Registry, copies []server.ReplicationStatus, stopped bool) {
-	r.Gauge(metrics.ReplicationStopped).Set(0)
-	if stopped {
-		r.Gauge(metrics.ReplicationStopped).Set(1)
-	}
+func collectCopies(r *metrics.Registry, copies []server.ReplicationStatus) {
 	for _, what := range metrics.Replicated() {
 		var c server.ReplicationStatus
 		lag := time.Duration(0)
