@@ -59,6 +59,7 @@ type pools struct {
 	lan     atomic.Pointer[lan.Pool]              // nil until it is open
 	servers atomic.Pointer[map[string]lan.Server] // by node ID
 	wan     atomic.Pointer[wan.Pool]              // nil before Open, on client agents, or if disabled
+	saved   []string                              // remote datacenters on disk, which are known before the WAN pool is open
 	known   knownDatacenters
 	changed chan struct{} // signals membership changes to the leader's reconciler
 	opened  time.Time
@@ -81,6 +82,7 @@ func newPools(s *configs.Settings, nodeID string, deps poolDeps) *pools {
 	p := &pools{cfg: s, nodeID: nodeID, deps: deps, log: deps.Logger, changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {}}
 	p.events = events.NewRing(s.Node.Name, deps.Services)
 	p.contacts, p.newContact = map[string]*contact{}, make(chan struct{}, 1)
+	p.saved = savedDatacenters(s, nodeID)
 	p.known.init()
 	p.servers.Store(&map[string]lan.Server{})
 	return p

@@ -89,6 +89,7 @@ func wanConfig(s *configs.Settings, nodeID string) wan.Config {
 		g.SnapshotPath = filepath.Join(dir, "serf", "remote.snapshot")
 		g.Encryption.KeyringFile = filepath.Join(dir, "serf", "remote.keyring")
 		cfg.RemovedPath = filepath.Join(dir, "serf", "forgotten.json")
+		cfg.KnownPath = filepath.Join(dir, "serf", "remote-servers.json")
 	}
 	applyTiming(&g.Timers, s.Gossip.WAN)
 	return cfg

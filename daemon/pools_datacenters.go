@@ -194,7 +194,7 @@ func (p *pools) serverDatacenters() []string {
 func (p *pools) wanDatacenters() []string {
 	pool := p.wan.Load()
 	if pool == nil {
-		return []string{p.cfg.Node.Datacenter}
+		return append([]string{p.cfg.Node.Datacenter}, p.saved...)
 	}
 	var names []string
 	for _, dc := range pool.Datacenters() {

@@ -16,9 +16,20 @@ import (
 // slowly and only affect the order in which servers are tried.
 const distanceTick = 15 * time.Second
 
+// inWAN reports whether the agent is a member of the WAN pool.
+func inWAN(s *configs.Settings) bool { return s.Server.Enabled && s.Addresses.SerfWAN.Port() != 0 }
+
+// savedDatacenters returns the remote datacenters that the WAN pool will start with.
+func savedDatacenters(s *configs.Settings, nodeID string) []string {
+	if !inWAN(s) {
+		return nil
+	}
+	return wan.SavedDatacenters(wanConfig(s, nodeID))
+}
+
 // openWAN joins the WAN pool in the background.
 func (p *pools) openWAN(ctx context.Context) error {
-	if !p.cfg.Server.Enabled || p.cfg.Addresses.SerfWAN.Port() == 0 {
+	if !inWAN(p.cfg) {
 		return nil
 	}
 	pool, err := wan.New(wanConfig(p.cfg, p.nodeID), wan.Deps{

@@ -24,6 +24,9 @@ type Config struct {
 	// RemovedPath is the file that persists the list of removed datacenters. If empty, the list is
 	// kept only in memory.
 	RemovedPath string
+	// KnownPath is the file that persists the servers of other datacenters. If empty, a restart
+	// forgets those that cannot be reached.
+	KnownPath string
 }
 
 const (

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -22,6 +23,13 @@ type Pool struct {
 	removed *removedDatacenters
 	events  chan gossip.Event
 	nudge   chan struct{}
+
+	known  *knownServers
+	resync chan struct{} // signals a change of the missing servers
+	joined chan bool     // a server has joined or restarted; true if it is of the own datacenter
+
+	remembering sync.Mutex // serializes remember, and guards saveFailed
+	saveFailed  bool
 }
 
 // New returns a Pool that does nothing until Open is called.
@@ -36,6 +44,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		deps.OwnServers = func() []gossip.ServerMember { return nil }
 	}
 	p := &Pool{cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath), events: make(chan gossip.Event), nudge: make(chan struct{}, 1)}
+	p.known, p.resync, p.joined = newKnownServers(cfg), make(chan struct{}, 1), make(chan bool, maxKnown)
 	var err error
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(),
 		gossip.Deps{Logger: deps.Logger, Check: p.check, Network: deps.Network},
@@ -55,9 +64,17 @@ func (p *Pool) Open(ctx context.Context) error {
 	if err := p.removed.load(); err != nil {
 		return err
 	}
+	if err := p.known.load(); err != nil {
+		p.deps.Logger.Warn("the saved servers of the other datacenters are ignored; use \"consul join -wan\" if a datacenter is not found again",
+			zap.Error(err))
+	}
 	if err := p.AgentPool.Open(ctx); err != nil {
 		return err
 	}
+	p.remember(seenInterval)
+	p.Go(p.keepKnown)
+	p.GoUntilLeave(p.joinKnown)
+	p.GoUntilLeave(p.reportAfterJoins)
 	p.Go(p.forwardEvents)
 	p.GoUntilLeave(p.joinOwnServers)
 	return nil
@@ -96,23 +113,30 @@ const notice = "consul:datacenters"
 func (p *Pool) forwardEvents(ctx context.Context) {
 	var told time.Time
 	for {
+		var e gossip.Event
 		select {
-		case e := <-p.AgentPool.Events():
-			if e.Kind == gossip.User {
-				if e.User.Name == notice {
-					p.receive(e.User.Payload)
-				}
-				continue
+		case e = <-p.AgentPool.Events():
+		case <-p.resync:
+			e.Kind = gossip.Resync
+		case <-ctx.Done():
+			return
+		}
+		if e.Kind == gossip.User {
+			switch e.User.Name {
+			case notice:
+				p.receive(e.User.Payload)
+			case serverNotice:
+				p.receiveReport(e.User.Payload)
 			}
-			if e.Kind == gossip.Joined && time.Since(told) > resendInterval && p.removed.any() {
-				told = time.Now()
-				p.broadcast()
-			}
-			select {
-			case p.events <- e:
-			case <-ctx.Done():
-				return
-			}
+			continue
+		}
+		p.noteEvent(e)
+		if e.Kind == gossip.Joined && time.Since(told) > resendInterval && p.removed.any() {
+			told = time.Now()
+			p.broadcast()
+		}
+		select {
+		case p.events <- e:
 		case <-ctx.Done():
 			return
 		}
@@ -177,7 +201,8 @@ func (p *Pool) isAlive(dc string) bool {
 
 // expel removes all servers of a datacenter from the pool.
 func (p *Pool) expel(dc string) {
-	for _, m := range p.Members() {
+	defer p.missingChanged()
+	for _, m := range p.AgentPool.Members() {
 		if m.Tags["dc"] != dc {
 			continue
 		}
@@ -277,15 +302,6 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 		p.broadcast()
 	}
 	return n, err
-}
-
-// ForceLeave marks a failed member as left or, if prune is set, removes it entirely. The
-// datacenter suffix may be omitted from a local server's name.
-func (p *Pool) ForceLeave(name string, prune bool) error {
-	if _, ok := p.Member(name); !ok {
-		name += "." + p.cfg.Identity.Datacenter
-	}
-	return p.AgentPool.ForceLeave(name, prune)
 }
 
 // Events returns the channel on which pool events are delivered. A slow reader may miss

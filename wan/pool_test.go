@@ -50,6 +50,7 @@ func (l *lab) config(dc, i int, join ...string) Config {
 	c.Gossip.Bind = netip.MustParseAddrPort(ip(dc, i) + ":8302")
 	c.RetryJoin = join
 	c.RemovedPath = filepath.Join(l.dir, fmt.Sprintf("forgotten-%d-%d.json", dc, i))
+	c.KnownPath = filepath.Join(l.dir, fmt.Sprintf("known-%d-%d.json", dc, i))
 	return c
 }
 

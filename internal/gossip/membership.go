@@ -24,7 +24,10 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	if len(addrs) == 0 {
 		return 0, fault.Newf(fault.Invalid, "no address to join: give the address of a running agent")
 	}
-	there, errs := p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout)
+	there, errs := addrs, []error(nil)
+	if len(addrs) > 1 {
+		there, errs = p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout)
+	}
 	if len(there) == 0 {
 		return 0, fault.With(fault.Unavailable, errors.Join(errs...))
 	}
@@ -65,6 +68,12 @@ func (p *Pool) serfJoin(addrs []string, ignoreOld bool) (int, error) {
 	return p.serf.Join(addrs, ignoreOld)
 }
 
+// Reachable returns the addresses that accept a connection. Unlike Join, it does not delay other joins.
+func (p *Pool) Reachable(ctx context.Context, addrs []string) []string {
+	there, _ := p.prober.reachable(ctx, addrs, p.cfg.Timers.DialTimeout) // the errors only explain the others
+	return there
+}
+
 // othersWait is how long reachable waits for the remaining addresses once one has answered. It
 // allows for one lost packet, which the kernel retransmits after a second.
 const othersWait = 1500 * time.Millisecond
@@ -73,9 +82,6 @@ const othersWait = 1500 * time.Millisecond
 // It dials them concurrently, whereas memberlist would dial them in turn, so the stale addresses
 // of servers that have moved do not each delay the join by a full timeout.
 func (p *prober) reachable(ctx context.Context, addrs []string, within time.Duration) (there []string, errs []error) {
-	if len(addrs) == 1 {
-		return addrs, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	results := make([]error, len(addrs))

@@ -1,0 +1,238 @@
+package wan
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"consul.internal/internal/durable"
+	"consul.internal/internal/gossip"
+)
+
+const (
+	// maxKnown is the maximum number of remote servers that are remembered.
+	maxKnown = 4096
+	// seenInterval is how often the time at which live servers were seen is written to disk.
+	seenInterval = time.Hour
+)
+
+// remoteServer is what is remembered of a server in another datacenter. It fits into a gossip event.
+type remoteServer struct {
+	Name, ID, Datacenter, Build string
+	Addr                        netip.AddrPort // for gossip
+	Port                        uint16         // for calls
+	Seen                        time.Time      // when it was last alive, or when it left
+	Left                        bool           `json:",omitempty"`
+
+	pooled gossip.Status // its last status in the pool; StatusNone if the pool has not had it since the start
+}
+
+func toRemote(m gossip.AgentMember, seen time.Time) remoteServer {
+	return remoteServer{
+		Name: m.Name, ID: m.ID, Datacenter: m.Server.Datacenter, Build: m.Server.Build, Addr: m.AddrPort(), Port: m.Server.Addr.Port(),
+		Seen: seen, Left: m.Status == gossip.StatusLeft, pooled: m.Status,
+	}
+}
+
+// missing reports whether the server belongs to the federation, but is unknown to the pool.
+func (r remoteServer) missing() bool { return r.pooled == gossip.StatusNone && !r.Left }
+
+// member returns the server as a failed member.
+func (r remoteServer) member() gossip.AgentMember {
+	id := gossip.Identity{ID: r.ID, Datacenter: r.Datacenter, Build: r.Build, Server: true, ServerPort: int(r.Port)}
+	return gossip.ReadAgent(gossip.Member{
+		Name: r.Name, ID: r.ID, Addr: r.Addr.Addr(), Port: r.Addr.Port(), Tags: id.Tags(), Status: gossip.StatusFailed,
+	})
+}
+
+// knownServers remembers the servers of other datacenters on disk. The gossip library keeps failed
+// members in memory only, so a restart would forget a datacenter that is cut off.
+//
+// A server is remembered until it has not been seen for reconnect_timeout_wan. One that left is
+// remembered equally long, so that the record of a server that missed the leave can be corrected.
+type knownServers struct {
+	path    string // "" keeps nothing on disk
+	own     string // the local datacenter
+	timeout time.Duration
+
+	mu      sync.Mutex
+	servers map[string]remoteServer // by name
+	dirty   bool                    // servers differs from the file
+	erased  bool                    // this server has left the pool
+}
+
+func newKnownServers(cfg Config) *knownServers {
+	return &knownServers{
+		path: cfg.KnownPath, own: cfg.Identity.Datacenter, timeout: cfg.Gossip.ReconnectTimeout, servers: map[string]remoteServer{},
+	}
+}
+
+// SavedDatacenters returns the sorted names of the remote datacenters that a Pool with this
+// configuration will start with. Open reports the files that cannot be read.
+func SavedDatacenters(cfg Config) []string {
+	known, removed := newKnownServers(cfg), newRemovedDatacenters(cfg.RemovedPath)
+	if known.load() != nil || removed.load() != nil {
+		return nil
+	}
+	var names []string
+	for _, r := range known.list(remoteServer.missing) {
+		if !removed.has(r.Datacenter) {
+			names = append(names, r.Datacenter)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (k *knownServers) load() error {
+	if k.path == "" {
+		return nil
+	}
+	data, err := os.ReadFile(k.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var saved []remoteServer
+	if err == nil {
+		err = json.Unmarshal(data, &saved)
+	}
+	if err != nil {
+		return fmt.Errorf("could not read %s: %w", k.path, err)
+	}
+	for _, r := range saved {
+		k.adopt(r)
+	}
+	return nil
+}
+
+// save writes the file if it is outdated.
+func (k *knownServers) save() error {
+	k.mu.Lock()
+	if !k.dirty || k.path == "" {
+		k.mu.Unlock()
+		return nil
+	}
+	var servers []remoteServer
+	if !k.erased {
+		servers = slices.Collect(maps.Values(k.servers))
+	}
+	k.dirty = false
+	k.mu.Unlock()
+	data, err := json.Marshal(servers)
+	if err == nil {
+		err = durable.MkdirAll(filepath.Dir(k.path))
+	}
+	if err == nil {
+		err = durable.WriteFile(k.path, data)
+	}
+	if err != nil {
+		k.mu.Lock()
+		k.dirty = true
+		k.mu.Unlock()
+	}
+	return err
+}
+
+// erase makes the file empty from the next save on.
+func (k *knownServers) erase() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.erased, k.dirty = true, true
+}
+
+// list returns the servers that match, sorted by name.
+func (k *knownServers) list(match func(remoteServer) bool) (out []remoteServer) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, r := range k.servers {
+		if match(r) {
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(a, b remoteServer) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func (k *knownServers) get(name string) (remoteServer, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r, ok := k.servers[name]
+	return r, ok
+}
+
+// put stores r if there is room. The caller holds k.mu.
+func (k *knownServers) put(r remoteServer) {
+	if _, ok := k.servers[r.Name]; ok || len(k.servers) < maxKnown {
+		k.servers[r.Name], k.dirty = r, true
+	}
+}
+
+// adopt stores a record from the disk or from another server, unless it is invalid or expired, or
+// this server knows better.
+func (k *knownServers) adopt(r remoteServer) {
+	valid := r.member().Server != nil && gossip.ValidName(r.Name) == nil && strings.HasSuffix(r.Name, "."+r.Datacenter)
+	if !valid || r.Datacenter == k.own || time.Since(r.Seen) > k.timeout {
+		return
+	}
+	if now := time.Now(); r.Seen.After(now) { // a clock that was ahead must not keep the server for longer
+		r.Seen = now
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old, ok := k.servers[r.Name]
+	if !ok || old.pooled == gossip.StatusNone && r.Seen.After(old.Seen) {
+		k.put(r)
+	}
+}
+
+// markLeft records that a server which the pool lacks will not return.
+func (k *knownServers) markLeft(name string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if r, ok := k.servers[name]; ok && r.missing() {
+		r.Left, r.Seen = true, time.Now()
+		k.put(r)
+	}
+}
+
+// update brings the records up to date with the members of the pool and the removed datacenters.
+// It renews the time of live servers that is older than renewAfter.
+func (k *knownServers) update(members []gossip.AgentMember, removed func(dc string) bool, renewAfter time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	names, ids := map[string]bool{}, map[string]bool{}
+	for _, m := range members {
+		names[m.Name], ids[m.ID] = true, true
+		if m.Server == nil || m.Server.Datacenter == k.own {
+			continue
+		}
+		old := k.servers[m.Name]
+		if toRemote(m, old.Seen) != old || m.Status == gossip.StatusAlive && now.Sub(old.Seen) >= renewAfter {
+			k.put(toRemote(m, now))
+		}
+	}
+	for name, r := range k.servers {
+		switch {
+		case names[name]:
+		case now.Sub(r.Seen) > k.timeout:
+			delete(k.servers, name)
+			k.dirty = true
+		case r.pooled != gossip.StatusNone, r.missing() && (ids[r.ID] || removed(r.Datacenter)): // pruned, renamed or forgotten
+			if !r.Left {
+				r.Left, r.Seen = true, now
+			}
+			r.pooled = gossip.StatusNone
+			k.put(r)
+		}
+	}
+}

@@ -1,0 +1,235 @@
+package wan
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/internal/gossip"
+	"go.uber.org/zap"
+)
+
+// A missing server is one that knownServers remembers and the pool lacks, because this server has
+// restarted since the two last met. This file lists missing servers as failed, joins them again, and
+// compares them with what the other servers know.
+
+const (
+	// serverNotice is the name of the gossip event that carries a serverReport.
+	serverNotice = "consul:remote-server"
+	// reportRounds is how often reports are sent after a join, since a joining server may miss events.
+	reportRounds = 3
+	// reportDelay is the time between those rounds. Most servers are found again before the first.
+	reportDelay = 2 * time.Second
+	// expiryInterval is how often missing servers are checked for expiry.
+	expiryInterval = time.Minute
+)
+
+// serverReport says that a remote server has failed or left.
+type serverReport struct {
+	Server remoteServer
+	From   string // the sender's datacenter
+	Prune  bool   `json:",omitempty"` // an operator has removed the server from the list of members
+}
+
+// Members returns all members regardless of status, sorted by name. Missing servers are failed.
+func (p *Pool) Members() []gossip.AgentMember {
+	missing := p.known.list(remoteServer.missing) // first, so that a server which joins meanwhile is in one of the lists
+	members := p.AgentPool.Members()
+	for _, r := range missing {
+		pooled := slices.ContainsFunc(members, func(m gossip.AgentMember) bool { return m.Name == r.Name || m.ID == r.ID })
+		if !pooled && !p.removed.has(r.Datacenter) {
+			members = append(members, r.member())
+		}
+	}
+	slices.SortFunc(members, func(a, b gossip.AgentMember) int { return strings.Compare(a.Name, b.Name) })
+	return members
+}
+
+// Leave announces that this server is leaving. It then starts without the other datacenters,
+// unless rejoin_after_leave is set.
+func (p *Pool) Leave(ctx context.Context) error {
+	if !p.cfg.Gossip.RejoinAfterLeave {
+		p.known.erase()
+		p.remember(seenInterval)
+	}
+	return p.AgentPool.Leave(ctx)
+}
+
+// remember updates the known servers from the pool, and saves them.
+func (p *Pool) remember(renewAfter time.Duration) {
+	p.remembering.Lock()
+	defer p.remembering.Unlock()
+	p.known.update(p.AgentPool.Members(), p.removed.has, renewAfter)
+	err := p.known.save()
+	if err != nil && !p.saveFailed {
+		p.deps.Logger.Error("could not save the servers of the other datacenters; a restart may forget those that cannot be reached: "+
+			"check the file's disk and permissions", zap.String("file", p.known.path), zap.Error(err))
+	}
+	p.saveFailed = err != nil
+}
+
+// missingChanged saves the known servers and makes the reader of Events look at the members again.
+func (p *Pool) missingChanged() {
+	p.remember(seenInterval)
+	select {
+	case p.resync <- struct{}{}:
+	default:
+	}
+}
+
+// keepKnown expires missing servers, and saves when the live ones were seen.
+func (p *Pool) keepKnown(ctx context.Context) {
+	tick := time.NewTicker(expiryInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			before := len(p.known.list(remoteServer.missing))
+			p.remember(seenInterval)
+			if len(p.known.list(remoteServer.missing)) != before {
+				p.missingChanged()
+			}
+		case <-ctx.Done():
+			p.remember(0)
+			return
+		}
+	}
+}
+
+// joinKnown tries the addresses of missing servers, as the gossip library does for failed members.
+func (p *Pool) joinKnown(ctx context.Context) {
+	tick := time.NewTicker(p.cfg.Gossip.Timers.ReconnectInterval)
+	defer tick.Stop()
+	for {
+		for _, addr := range p.Reachable(ctx, p.missingAddresses()) {
+			if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has brought it along
+				continue
+			}
+			if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
+				p.deps.Logger.Debug("could not join a saved server of another datacenter", zap.String("address", addr), zap.Error(err))
+			}
+			p.remember(seenInterval)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// missingAddresses returns the gossip addresses of missing servers, without those that a live member has taken over.
+func (p *Pool) missingAddresses() (addrs []string) {
+	missing := p.known.list(remoteServer.missing)
+	if len(missing) == 0 {
+		return nil
+	}
+	members := p.AgentPool.Members()
+	for _, r := range missing {
+		taken := func(m gossip.AgentMember) bool { return m.Status == gossip.StatusAlive && m.AddrPort() == r.Addr }
+		if !slices.ContainsFunc(members, taken) {
+			addrs = append(addrs, r.Addr.String())
+		}
+	}
+	return addrs
+}
+
+// reportAfterJoins sends reports after a server has joined or restarted. It reports the missing
+// servers, so that whoever has seen them leave can say so. For a server of the own datacenter, which
+// may have an empty disk, it reports the failed ones too.
+func (p *Pool) reportAfterJoins(ctx context.Context) {
+	var rounds, localRounds int
+	var next <-chan time.Time
+	for {
+		select {
+		case local := <-p.joined:
+			rounds = reportRounds
+			if local {
+				localRounds = reportRounds
+			}
+		case <-next:
+			due := func(r remoteServer) bool { return r.missing() || localRounds > 0 && r.pooled == gossip.StatusFailed }
+			for _, r := range p.known.list(due) {
+				p.report(r, false)
+			}
+			next, rounds, localRounds = nil, rounds-1, max(localRounds-1, 0)
+		case <-ctx.Done():
+			return
+		}
+		if next == nil && rounds > 0 {
+			next = time.After(reportDelay)
+		}
+	}
+}
+
+// noteEvent updates the known servers after a change of the members.
+func (p *Pool) noteEvent(e gossip.Event) {
+	p.remember(seenInterval)
+	if e.Kind != gossip.Joined && e.Kind != gossip.Updated || e.Member.Name == p.cfg.name() {
+		return
+	}
+	select {
+	case p.joined <- e.Member.Tags["dc"] == p.cfg.Identity.Datacenter:
+	default: // the server is leaving
+	}
+}
+
+func (p *Pool) report(r remoteServer, prune bool) {
+	payload, err := json.Marshal(serverReport{r, p.cfg.Identity.Datacenter, prune})
+	if err == nil {
+		err = p.UserEvent(serverNotice, payload, false)
+	}
+	if err != nil {
+		p.deps.Logger.Debug("could not tell the other servers about a remote server", zap.String("server", r.Name), zap.Error(err))
+	}
+}
+
+// receiveReport adopts a report, or answers it if this server knows that it is outdated.
+func (p *Pool) receiveReport(payload []byte) {
+	var in serverReport
+	if json.Unmarshal(payload, &in) != nil {
+		return // probably sent by an incompatible version
+	}
+	said := in.Server
+	have, known := p.known.get(said.Name)
+	switch {
+	case !said.Left && p.removed.has(said.Datacenter):
+		p.broadcast()
+	case !said.Left && have.Left && have.Seen.After(said.Seen):
+		p.report(have, false)
+	case said.Left && have.pooled == gossip.StatusFailed && said.Seen.After(have.Seen):
+		if err := p.AgentPool.ForceLeave(said.Name, in.Prune); err != nil {
+			p.deps.Logger.Debug("could not mark a failed server as left", zap.String("server", said.Name), zap.Error(err))
+		}
+	case said.Left && known, !said.Left && in.From == p.cfg.Identity.Datacenter:
+		p.known.adopt(said)
+		if now, _ := p.known.get(said.Name); now != have {
+			p.missingChanged()
+		}
+	}
+}
+
+// ForceLeave marks a failed member as left or, if prune is set, removes it entirely. The
+// datacenter suffix may be omitted from a local server's name.
+func (p *Pool) ForceLeave(name string, prune bool) error {
+	_, pooled := p.Member(name)
+	r, known := p.known.get(name)
+	switch {
+	case !pooled && known && r.missing():
+		p.known.markLeft(name)
+		p.missingChanged()
+	case !pooled:
+		return p.AgentPool.ForceLeave(name+"."+p.cfg.Identity.Datacenter, prune)
+	default:
+		if err := p.AgentPool.ForceLeave(name, prune); err != nil {
+			return err
+		}
+	}
+	if known && r.pooled != gossip.StatusAlive { // other servers may know it from their disks only
+		r.Left, r.Seen = true, time.Now()
+		p.report(r, prune)
+	}
+	return nil
+}
