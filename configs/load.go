@@ -86,17 +86,22 @@ type loader struct {
 	errs     []error
 	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
+	comparing                  bool // set by Merge: positions are dropped, and values that cannot be decoded are skipped
 }
 
 // implied enables the features that legacy keys imply, unless the current keys are set explicitly.
-func (l *loader) implied() {
+// It returns the keys that it has set.
+func (l *loader) implied() (keys []string) {
 	on := true
 	if _, said := l.where["acl.enabled"]; l.olderACL && !said {
 		l.merged.ACL.Enabled = &on
+		keys = append(keys, "acl.enabled")
 	}
 	if _, said := l.where["acl.enable_token_replication"]; l.olderReplication && !said {
 		l.merged.ACL.EnableTokenReplication = &on
+		keys = append(keys, "acl.enable_token_replication")
 	}
+	return keys
 }
 
 func (l *loader) fail(format string, args ...any) {
@@ -205,9 +210,12 @@ func (l *loader) take(root *hclconf.Node, flags bool) error {
 	l.olderACL = l.olderACL || root.Get("acl_datacenter") != nil
 	l.olderReplication = l.olderReplication || root.Get("acl_replication_token") != nil
 	l.warnings = append(l.warnings, Renew(root)...)
+	if l.comparing {
+		clearPositions(root)
+	}
 	var f file
 	found, err := hclconf.Decode(root, &f, l.opts)
-	if err != nil {
+	if err != nil && !l.comparing {
 		if flags {
 			l.errs = append(l.errs, err)
 		}

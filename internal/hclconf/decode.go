@@ -57,7 +57,7 @@ type Found map[string]hcl.Range
 //   - A field named _ accepts any value for its key and ignores it.
 //
 // A non-nil error has type Errors. Errors about command-line flags name the flag instead of
-// a line.
+// a line. The keys without an error are decoded all the same.
 func Decode(n *Node, into any, opts Options) (Found, error) {
 	root := reflect.ValueOf(into).Elem()
 	d := &decoder{opts: opts, errs: &collector{warn: opts.Warn}, found: Found{}, root: root.Type(), types: opts.types}
@@ -65,10 +65,7 @@ func Decode(n *Node, into any, opts Options) (Found, error) {
 		d.types = map[reflect.Type][]field{}
 	}
 	d.structure("", n, root)
-	if err := d.errs.err(); err != nil {
-		return nil, err
-	}
-	return d.found, nil
+	return d.found, d.errs.err()
 }
 
 type decoder struct {

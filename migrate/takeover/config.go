@@ -23,6 +23,7 @@ type configFile struct {
 	text      []byte
 	origin    string // path of the original file
 	rewritten bool   // regenerated, so line numbers do not match origin
+	with      bool   // a file of -with
 }
 
 func isConfig(path string) bool {
@@ -89,23 +90,21 @@ func (c *conversion) readConfig() (err error) {
 		if f.rewritten = c.removeKeys("", root); f.rewritten {
 			c.Differences = append(c.Differences, warnings...) // validate would not see these warnings after the rewrite
 			f.name = strings.TrimSuffix(f.name, ext) + ".json"
-			if f.text, err = indented(root.Any()); err != nil {
+			if f.text, err = indented(jsonValue(root)); err != nil {
 				return fmt.Errorf("%s: %w", f.origin, err)
 			}
 		}
 	}
+	var origins []string
+	for _, f := range c.files {
+		origins = append(origins, f.origin)
+	}
+	if c.old, err = configs.Merge(origins); err != nil {
+		return err
+	}
 	c.DataDir = cmp.Or(given, c.DataDir)
 	c.readEnvironment()
 	return nil
-}
-
-func indented(v any) ([]byte, error) {
-	var text bytes.Buffer
-	enc := json.NewEncoder(&text)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	err := enc.Encode(v)
-	return text.Bytes(), err
 }
 
 // removeKeys removes the keys that tie an agent to its cluster, and reports whether there were any.
@@ -116,6 +115,9 @@ func (c *conversion) removeKeys(path string, n *hclconf.Node) (removed bool) {
 	n.Fields = slices.DeleteFunc(n.Fields, func(f hclconf.Field) bool {
 		key := path + strings.ToLower(f.Key)
 		gone := c.belongsToOld(key, f.Value)
+		if gone {
+			c.announce(key)
+		}
 		removed = gone || c.removeKeys(key+".", f.Value) || removed
 		return gone
 	})
@@ -168,9 +170,20 @@ func (c *conversion) addNewConfig() error {
 	if err != nil {
 		return err
 	}
+	c.announced = append(c.announced, "data_dir", "retry_join")
+	acl := map[string]any{}
 	if len(tokens) > 0 {
-		own["acl"] = map[string]any{"tokens": tokens}
+		acl["tokens"] = tokens
+		for name := range tokens {
+			c.announce("acl.tokens." + name)
+		}
 		c.differs("the tokens that were set over the API are in the configuration now")
+	}
+	for _, key := range c.old.Implied() { // the older keys that imply them may have been renamed or left out
+		acl[strings.TrimPrefix(key, "acl.")] = true
+	}
+	if len(acl) > 0 {
+		own["acl"] = acl
 	}
 	text, err := indented(own)
 	if err != nil {
@@ -185,7 +198,7 @@ func (c *conversion) addNewConfig() error {
 		if slices.ContainsFunc(c.files, func(old configFile) bool { return sameFile(old.origin, f.origin) }) {
 			return fmt.Errorf("%s of -with is also a file of the old agent, which would join the new cluster at its next start: move it to another directory", f.origin)
 		}
-		f.name = "zz-with-" + f.name
+		f.name, f.with = "zz-with-"+f.name, true
 		c.files = append(c.files, f)
 	}
 	ascending := true

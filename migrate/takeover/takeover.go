@@ -50,6 +50,9 @@ type conversion struct {
 	oldJoin []string // the old agent's retry_join
 	persist bool     // the old agent has enable_token_persistence
 	owner   *syscall.Stat_t
+
+	old       configs.Merged // the old agent's settings
+	announced []string       // keys that the conversion changes on purpose
 }
 
 func (c *conversion) differs(format string, args ...any) {
@@ -144,6 +147,9 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	}
 	if s.TLS.InternalRPC.VerifyOutgoing {
 		c.differs("TLS: the new servers must have certificates of the authority in %s; certificates and keys are not copied", cmp.Or(s.TLS.InternalRPC.CAFile, s.TLS.InternalRPC.CAPath))
+	}
+	if err := c.compareSettings(dir); err != nil {
+		return nil, err
 	}
 	c.checkUnit(s)
 	for _, w := range warnings {

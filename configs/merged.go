@@ -1,0 +1,61 @@
+package configs
+
+import (
+	"reflect"
+	"slices"
+
+	"consul.internal/internal/hclconf"
+)
+
+// Merged is what a list of files says after they are merged with the defaults, as an agent would
+// merge them. It is not validated, so it can describe files that would not start here.
+type Merged struct {
+	file    file
+	implied []string
+}
+
+// Merge reads files and directories. It leaves out the values that cannot be decoded, and returns
+// an error only for a file that cannot be read or parsed.
+func Merge(paths []string) (Merged, error) {
+	l := &loader{in: &Input{}, where: hclconf.Found{}, merged: defaultFile(), comparing: true}
+	l.opts = hclconf.Options{Loose: true, Warn: l.warn}.Many()
+	for _, path := range paths {
+		l.path(path)
+	}
+	if len(l.errs) > 0 {
+		return Merged{}, l.errs[0]
+	}
+	implied := l.implied()
+	return Merged{l.merged, implied}, nil
+}
+
+// Implied returns the keys that are true only because an older key implies them.
+func (m Merged) Implied() []string { return m.implied }
+
+// Changed returns the sorted keys whose values differ between m and other.
+func (m Merged) Changed(other Merged) (keys []string) {
+	a, b := m.file, other.file
+	add := func(key string) { keys = append(keys, key) }
+	compare("", reflect.ValueOf(a), reflect.ValueOf(b), add)
+	for key, pair := range map[string][2]any{
+		"services": {a.Services, b.Services}, "checks": {a.Checks, b.Checks}, "watches": {a.Watches, b.Watches},
+	} {
+		if !reflect.DeepEqual(pair[0], pair[1]) {
+			add(key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// clearPositions removes the positions from a tree, so that equal values of two files are equal.
+func clearPositions(n *hclconf.Node) {
+	n.Range = hclconf.Range{}
+	for _, item := range n.Items {
+		clearPositions(item)
+	}
+	for i := range n.Fields {
+		n.Fields[i].KeyRange = hclconf.Range{}
+		clearPositions(n.Fields[i].Value)
+	}
+}
