@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"consul.internal/internal/consulhttp"
@@ -14,9 +15,37 @@ import (
 // keys returns the Kind for KV entries. All writes use check-and-set, because a session may lock a
 // key after the comparison.
 func keys() Kind {
-	return Kind{Name: "keys", list: listKeys, put: putKey, putMany: putKeys, remove: func(ctx context.Context, to *Cluster, e *entry) error {
-		return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete-cas", "Key": e.key, "Index": e.index}}})
-	}}
+	return Kind{Name: "keys", list: listKeys, examine: markSessionKeys, put: putKey, putMany: putKeys, remove: removeKey}
+}
+
+func removeKey(ctx context.Context, to *Cluster, e *entry) error {
+	return to.write(ctx, http.MethodPut, "/v1/txn", []object{{"KV": object{"Verb": "delete-cas", "Key": e.key, "Index": e.index}}})
+}
+
+// markSessionKeys marks the keys that the source deletes when their session ends. A copy would
+// stay for good: Patroni would take its old leader key for a current one.
+func markSessionKeys(ctx context.Context, from *Cluster, l *listing) error {
+	if !slices.ContainsFunc(l.entries, func(e *entry) bool { return e.session != "" }) {
+		return nil
+	}
+	var sessions []struct{ ID, Behavior string }
+	if err := new(listing).get(ctx, from, "/v1/session/list", &sessions); err != nil {
+		return err
+	}
+	behavior := make(map[string]string, len(sessions))
+	for _, s := range sessions {
+		behavior[s.ID] = s.Behavior
+	}
+	for _, e := range l.entries {
+		switch b, known := behavior[e.session]; {
+		case e.session == "" || e.err != nil:
+		case !known:
+			e.err = errors.New("its session has just ended, or the source's token lacks session:read for it: repeat the command with a management token")
+		case b == "delete":
+			e.skip, e.noCopy = "it is deleted when its session ends", true
+		}
+	}
+	return nil
 }
 
 func keyPath(key string) string { return "/v1/kv/" + url.PathEscape(key) }
@@ -34,7 +63,7 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		return nil, err
 	}
 	for _, k := range all {
-		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags, index: k.ModifyIndex}
+		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags, index: k.ModifyIndex, session: k.Session}
 		if k.Session != "" {
 			e.locked = "a session holds its lock"
 		}

@@ -19,6 +19,8 @@ type Kind struct {
 	Name string
 	// list reads all entries, in the order in which they can be written.
 	list func(context.Context, *Cluster) (*listing, error)
+	// examine marks the entries of the source that must not be copied. It may be nil.
+	examine func(context.Context, *Cluster, *listing) error
 	// put writes an entry. old is nil if the destination lacks it.
 	put    func(ctx context.Context, to *Cluster, e, old *entry) error
 	remove func(ctx context.Context, to *Cluster, e *entry) error
@@ -36,16 +38,18 @@ func Kinds() []Kind {
 
 // entry is one item read from a cluster, such as a policy, a service or a key.
 type entry struct {
-	key   string // matches the entry across clusters; may be a secret
-	name  string // display name
-	id    string // cluster-specific ID used in API requests
-	node  string // case-folded node name; catalog entries only
-	body  object
-	value []byte // KV entries only, instead of body
-	flags uint64
-	index uint64 // a KV entry's ModifyIndex
+	key     string // matches the entry across clusters; may be a secret
+	name    string // display name
+	id      string // cluster-specific ID used in API requests
+	node    string // case-folded node name; catalog entries only
+	body    object
+	value   []byte // KV entries only, instead of body
+	flags   uint64
+	index   uint64 // a KV entry's ModifyIndex
+	session string // the session that holds a KV entry
 
 	skip   string // why the entry is not meant to be copied
+	noCopy bool   // with skip: a copy in the destination is removed
 	err    error  // why it could not be read
 	locked string // why it must not be replaced or deleted
 }
@@ -86,6 +90,7 @@ const (
 	Create  Action = "create"
 	Update  Action = "update"
 	Extra   Action = "only here" // only in the destination; deleted when pruning
+	Remove  Action = "remove"    // a copy of an entry that must have none; always deleted
 	Skip    Action = "skip"      // deliberately not copied, such as a login token
 	Blocked Action = "blocked"   // should be copied, but cannot be
 )
@@ -124,6 +129,11 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	if err != nil || source.off {
 		return &Plan{Kind: k}, err
 	}
+	if k.examine != nil {
+		if err := k.examine(ctx, from, source); err != nil {
+			return nil, err
+		}
+	}
 	dest, err := k.list(ctx, to)
 	switch {
 	case err != nil:
@@ -144,6 +154,9 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 		}
 		if action, detail := decide(e, rest[e.key]); action != "" {
 			p.Changes = append(p.Changes, &Change{Action: action, Name: e.name, Detail: detail, from: e, to: rest[e.key]})
+		}
+		if old := rest[e.key]; e.noCopy && old != nil && old.locked == "" && old.err == nil {
+			p.Changes = append(p.Changes, &Change{Action: Remove, Name: e.name, Detail: "a copy would outlive the key's session", to: old})
 		}
 		delete(rest, e.key)
 	}
@@ -187,12 +200,12 @@ func decide(e, old *entry) (Action, string) {
 	return Update, strings.Join(fields, ", ")
 }
 
-// Apply creates and updates entries in the destination and, if prune is true, deletes extra ones.
+// Apply creates, updates and removes entries in the destination and, if prune is true, deletes extra ones.
 // Per-entry failures are recorded in Change.Err. progress is called, never concurrently, with the
 // number of changes completed so far.
 func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func(done int)) error {
 	todo := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool {
-		return c.Action != Create && c.Action != Update && (c.Action != Extra || !prune)
+		return c.Action != Create && c.Action != Update && c.Action != Remove && (c.Action != Extra || !prune)
 	})
 	limit := workers
 	if p.Kind.ordered {
@@ -249,7 +262,7 @@ func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (do
 		}
 	}
 	for _, c := range batch {
-		if c.Action == Extra {
+		if c.Action == Extra || c.Action == Remove {
 			c.Err = p.Kind.remove(ctx, to, c.to)
 		} else {
 			c.Err = withoutSecrets(p.Kind.put(ctx, to, c.from, c.to), c.from.body)

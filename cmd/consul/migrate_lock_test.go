@@ -44,3 +44,33 @@ func TestMigrateKeepsNewLocks(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+// TestMigrateSkipsSessionKeys checks that a key which ends with its session gets no lasting copy.
+func TestMigrateSkipsSessionKeys(t *testing.T) {
+	from, to := startSide(t, migratedSecret(1e9)), startSide(t, migratedSecret(2e9))
+	hold := func(s *side, behavior string, keys ...string) {
+		var session struct{ ID string }
+		s.call(http.MethodPut, "/v1/session/create", map[string]string{"Behavior": behavior}, &session)
+		for _, key := range keys {
+			s.put("/v1/kv/"+key+"?acquire="+session.ID, "holder")
+		}
+	}
+	hold(from, "delete", "new", "copied", "moved")
+	hold(from, "release", "released")
+	hold(to, "delete", "moved")
+	to.put("/v1/kv/copied", "earlier")
+	t.Setenv("CONSUL_SOURCE_TOKEN", from.token)
+	for _, run := range []struct{ flag, said, keys string }{
+		{"-dry-run", `remove: keys "copied"`, "copied moved "},
+		{"-dry-run=false", `removed: keys "copied"`, "moved released "},
+	} {
+		code, out, errs := execute(t, "migrate", "-http-addr="+to.addr, "-token="+to.token, "-only=keys", run.flag, from.addr)
+		keys := ""
+		for _, k := range to.keys() {
+			keys += k.Key + " "
+		}
+		if code != 0 || keys != run.keys || !strings.Contains(out, run.said) || !strings.Contains(out, `skip: keys "new": it is deleted when`) {
+			t.Errorf("%s: exit %d with the keys %s: %s%s", run.flag, code, keys, out, errs)
+		}
+	}
+}

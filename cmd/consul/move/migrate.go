@@ -162,7 +162,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 		m.Say("Dry run: nothing was written.")
 		return blocked == 0, nil
 	}
-	work := []migrate.Action{migrate.Create, migrate.Update}
+	work := []migrate.Action{migrate.Create, migrate.Update, migrate.Remove}
 	if m.prune {
 		work = append(work, migrate.Extra)
 	}
@@ -181,6 +181,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 				refused[[2]string{p.Kind.Name, c.Name}] = c.Err
 			}
 		}
+		m.printRemoved(p)
 	}
 	if written {
 		if plans, failures, err = m.compare(ctx); err != nil {
@@ -189,7 +190,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	}
 	for _, p := range plans {
 		for _, c := range p.Changes {
-			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil {
+			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil && c.Action != migrate.Skip {
 				c.Action, c.Detail = migrate.Blocked, err.Error()
 			}
 		}

@@ -43,7 +43,7 @@ func (m *migration) printChanges(plans []*migrate.Plan, failures []string, count
 	total := len(failures)
 	for _, p := range plans {
 		total += p.Count(counted...)
-		for _, action := range []migrate.Action{migrate.Create, migrate.Update, migrate.Extra, migrate.Skip, migrate.Blocked} {
+		for _, action := range []migrate.Action{migrate.Create, migrate.Update, migrate.Remove, migrate.Extra, migrate.Skip, migrate.Blocked} {
 			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *migrate.Change) bool { return c.Action != action })
 			for i, c := range changes {
 				if i == shown && !m.verbose {
@@ -58,6 +58,15 @@ func (m *migration) printChanges(plans []*migrate.Plan, failures []string, count
 		m.Say("%s: %s", migrate.Blocked, text)
 	}
 	return total
+}
+
+// printRemoved names the copies that Apply has removed. It names them all, since nobody has asked for it with -prune.
+func (m *migration) printRemoved(p *migrate.Plan) {
+	for _, c := range p.Changes {
+		if c.Action == migrate.Remove && c.Err == nil {
+			m.Say("removed: %s %q: %s", p.Kind.Name, c.Name, c.Detail)
+		}
+	}
 }
 
 // word returns the label to print for action: the planned step in a dry run ("create"), or the
