@@ -472,6 +472,7 @@ func operatorCalls() map[string]call {
 		"Operator.AutopilotState":  plain(rpc.AutopilotState, pilot),
 		"Raft.Pledge":              plain(rpc.RaftPledge, func(_ *matrix, s string) *rpc.PledgeRequest { return &rpc.PledgeRequest{Target: by(s)} }),
 		"Raft.Stats":               plain(rpc.RaftStats, func(_ *matrix, s string) *rpc.RaftStatsRequest { return &rpc.RaftStatsRequest{Target: by(s)} }),
+		"Pool.Ping":                plain(rpc.PoolPing, func(_ *matrix, s string) *rpc.PingRequest { return &rpc.PingRequest{Target: by(s)} }),
 		"Raft.Demote": plain(rpc.RaftDemote, func(_ *matrix, s string) *rpc.RaftDemoteRequest {
 			return &rpc.RaftDemoteRequest{Target: by(s), ID: "nobody"}
 		}),
