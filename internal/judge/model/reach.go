@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // reach says whether an agent can get the current names of a datacenter.
 type reach int
@@ -29,6 +32,7 @@ const (
 // circumstances are the consequences of the scenes for one agent.
 type circumstances struct {
 	reach      [Datacenters]series[reach]
+	setbacks   [Datacenters]series[int] // counts the moments at which a source of the names may have failed
 	forgotten  [Datacenters]series[bool]
 	hasServers series[bool] // the agent is a running server, or connects to one of its datacenter
 	accepted   series[bool] // the token is valid everywhere
@@ -45,10 +49,11 @@ func survey(r *Record) []circumstances {
 		c.hasServers, c.accepted = newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence = newSeries[int](), newSeries[int](), newSeries[presence]()
 		for dc := range Datacenters {
-			c.reach[dc], c.forgotten[dc] = newSeries[reach](), newSeries[bool]()
+			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 		}
 	}
-	for _, scene := range r.Scenes {
+	links := make([][Datacenters][]link, len(r.Agents))
+	for i, scene := range r.Scenes {
 		n := network{r, scene, all}
 		for a, m := range scene.Machines {
 			all[a].starts.put(scene.At, m.Starts, equal)
@@ -61,6 +66,11 @@ func survey(r *Record) []circumstances {
 			c.presence.put(scene.At, n.presence(a), equal)
 			for dc := range Datacenters {
 				c.reach[dc].put(scene.At, n.reach(a, dc), equal)
+				former := links[a][dc]
+				links[a][dc] = n.links(a, dc)
+				if slices.ContainsFunc(former, func(l link) bool { return !slices.Contains(links[a][dc], l) }) {
+					c.setbacks[dc].put(scene.At, i, equal)
+				}
 				c.forgotten[dc].put(scene.At, scene.Forgotten[dc] && dc != r.Agents[a].DC, equal)
 			}
 		}
@@ -153,6 +163,33 @@ func (n network) reach(agent int, dc Datacenter) reach {
 	return unreachable
 }
 
+// link is a connection from an agent to a server, or with equal ends a server that is current.
+type link struct{ from, to int }
+
+// links returns what the agent's names of a datacenter may depend on. The agent may be using any of
+// them, so the loss of one lets the names be stale for a while.
+func (n network) links(agent int, dc Datacenter) (found []link) {
+	own := n.Agents[agent].DC
+	if dc == own && n.Agents[agent].Server {
+		return nil // a server is its own source
+	}
+	for s, server := range n.Agents {
+		if !server.Server || server.DC != own && server.DC != dc {
+			continue
+		}
+		if n.current(s) && n.checks(s, agent) && server.DC == dc {
+			found = append(found, link{s, s})
+		}
+		for from, other := range n.Agents {
+			relays := dc != own && other.Server && (other.DC == own || other.DC == server.DC) && n.checks(from, from)
+			if from != s && (from == agent && server.DC == own || relays) && n.Machines[from].Calls.Has(s) {
+				found = append(found, link{from, s})
+			}
+		}
+	}
+	return found
+}
+
 // chain returns the agent and the servers that it reaches over any number of others. A client connects to
 // the servers of its own datacenter only.
 func (n network) chain(agent int) Set {
@@ -191,16 +228,22 @@ func (n network) presence(agent int) presence {
 	return undecided
 }
 
-// settled reports whether the agent's names of a datacenter must be current at a time (R3).
+// settled reports whether the agent's names of a datacenter must be current from from to to (R3). After
+// a setback they become stale within fresh, and may stay so for staleLimit.
 func (c *circumstances) settled(dc Datacenter, from, to time.Duration) bool {
-	return holds(c.reach[dc], reachable, from-catchUp, to)
+	return holds(c.reach[dc], reachable, from-catchUp, to) && c.setbacks[dc].at(to).from < from-fresh-staleLimit
 }
 
 // lastSettled returns the latest time up to at when the datacenter was settled.
 func (c *circumstances) lastSettled(dc Datacenter, at time.Duration) time.Duration {
-	for sp := range c.reach[dc].before(at) {
-		if sp.value == reachable && sp.to-sp.from >= catchUp {
-			return sp.to
+	for calm := range c.setbacks[dc].before(at) {
+		for sp := range c.reach[dc].before(calm.to) {
+			if end := sp.to - 1; end > calm.from && c.settled(dc, end, end) {
+				return end
+			}
+			if sp.from <= calm.from {
+				break
+			}
 		}
 	}
 	return always
