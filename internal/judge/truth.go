@@ -2,6 +2,7 @@ package judge
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -64,6 +65,9 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	_, entries := s.ConfigEntries().List(nil, "service-resolver")
 	next.resolvers = len(entries)
 	w.truth[dc] = next
+	if !maps.Equal(next.tokens, former.tokens) {
+		w.recordScene()
+	}
 	if !reflect.DeepEqual(next.catalog, former.catalog) {
 		c := next.catalog
 		c.At, c.Restored = w.now(), former.index == 0 || next.restored > former.index
@@ -110,8 +114,14 @@ func (w *world) watchScenes() {
 	var ctx context.Context
 	ctx, w.unwatch = context.WithCancel(context.Background())
 	w.watchers.Go(func() {
+		var indexes [model.Datacenters]uint64
 		for sleep.For(ctx, sceneInterval) {
-			w.change(func() {})
+			w.change(func() {
+				w.due = indexes
+				for dc, truth := range w.truth {
+					indexes[dc] = truth.index
+				}
+			})
 		}
 	})
 }
@@ -121,6 +131,11 @@ func (w *world) change(alter func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	alter()
+	w.recordScene()
+}
+
+// recordScene appends the present scene, unless it equals the last one. The caller holds w.mu.
+func (w *world) recordScene() {
 	scene := model.Scene{At: w.now(), Forgotten: w.forgotten}
 	for _, m := range w.machines {
 		scene.Machines = append(scene.Machines, w.observe(m))
@@ -144,7 +159,7 @@ func (w *world) observe(m *machine) model.Machine {
 	}
 	if s := m.agent.Store; s != nil {
 		seen.Leads, seen.HasLeader = s.IsLeader(), s.LeaderID() != ""
-		seen.InContact = seen.HasLeader && s.CaughtUp() && s.LastContact() < contactLimit
+		seen.InContact = seen.HasLeader && s.CaughtUp() && s.LastContact() < contactLimit && s.Index() >= w.due[m.DC]
 	}
 	for _, to := range w.machines {
 		if to.agent == nil || to.frozen || w.cuts[cut{m, to, allPorts}] > 0 {

@@ -55,6 +55,7 @@ type world struct {
 	cuts      map[cut]int
 	forgotten [model.Datacenters]bool
 	truth     [model.Datacenters]committed
+	due       [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
 	record    model.Record
 	events    []model.Event
 }
@@ -120,7 +121,7 @@ func (w *world) add(a model.Agent) {
 
 // connect sets the delays. Those between the datacenters differ enough for "nearest" to have one meaning.
 func (w *world) connect() {
-	delays := []time.Duration{10 * time.Millisecond, 30 * time.Millisecond, 38 * time.Millisecond}
+	delays := []time.Duration{18 * time.Millisecond, 32 * time.Millisecond, 48 * time.Millisecond}
 	w.random.Shuffle(len(delays), func(i, j int) { delays[i], delays[j] = delays[j], delays[i] })
 	w.net.SetDefault(memnet.Rule{Delay: lanDelay})
 	for _, a := range w.machines {

@@ -9,9 +9,14 @@ func (t *trial) duration() *Violation {
 	}
 	t.apply(G1)
 	took := t.Done - t.Asked
-	local := len(t.targets) == 1 && t.targets[0].DC == t.own
-	lost := slices.ContainsFunc(t.targets, func(x *target) bool { return x.mustBeLost })
-	open := slices.ContainsFunc(t.targets, func(x *target) bool { return !x.mustBeLost && !x.settled })
+	// An agent without the result of a prepared query cannot know that it has no failover.
+	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !(t.Name.Query && t.Failed)
+	// A lost datacenter that has answered lately is worth the wait.
+	silent := func(x *target) bool {
+		return x.mustBeLost && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)
+	}
+	lost := slices.ContainsFunc(t.targets, silent)
+	open := slices.ContainsFunc(t.targets, func(x *target) bool { return !silent(x) && !x.settled })
 	switch {
 	case took > remoteLimit:
 		return t.wrong(G1, "an answer took more than 500 ms", "")
