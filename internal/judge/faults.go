@@ -49,7 +49,7 @@ func (w *world) killed(kind string, ms ...*machine) undo {
 	return w.take(kind+" killed", ms, func(m *machine) { w.kill(m, false) }, w.start)
 }
 
-// restarted kills agents and starts them again within a second.
+// restarted kills agents and starts them again at once. Closing an agent without servers takes some seconds.
 func (w *world) restarted(kind string, ms ...*machine) undo {
 	end := w.take(kind+" restarted", ms, func(m *machine) { w.kill(m, false) }, w.start)
 	if end == nil {
