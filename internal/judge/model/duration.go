@@ -9,8 +9,9 @@ func (t *trial) duration() *Violation {
 	}
 	t.apply(G1)
 	took := t.Done - t.Asked
-	// An agent without the result of a prepared query cannot know that it has no failover.
-	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !(t.Name.Query && t.Failed)
+	// A client without instances for a prepared query cannot know that it has no failover.
+	unsure := t.Name.Query && !t.Agents[t.Agent].Server && empty(t.Addrs)
+	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !unsure
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {
 		return x.mustBeLost && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)

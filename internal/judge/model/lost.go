@@ -21,7 +21,7 @@ func (c *circumstances) mustBeLost(own, dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = sp.from - 1 // the agent keeps its last verdict
 	}
-	started := c.starts.at(at).from
+	started := max(c.starts.at(at).from, c.forgotten[dc].at(at).from) // a datacenter that is joined again is new
 	// The search goes back over the outages for as long as the names cannot have been current for
 	// backAfter between two of them. An outage of less than fresh may have gone unnoticed.
 	staleAt := at

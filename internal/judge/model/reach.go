@@ -174,14 +174,14 @@ func (n network) links(agent int, dc Datacenter) (found []link) {
 		return nil // a server is its own source
 	}
 	for s, server := range n.Agents {
-		if !server.Server || server.DC != own && server.DC != dc {
+		if !server.Server || dc == own && server.DC != own {
 			continue
 		}
 		if n.current(s) && n.checks(s, agent) && server.DC == dc {
 			found = append(found, link{s, s})
 		}
 		for from, other := range n.Agents {
-			relays := dc != own && other.Server && (other.DC == own || other.DC == server.DC) && n.checks(from, from)
+			relays := dc != own && other.Server && n.checks(from, from) // also those of a third datacenter
 			if from != s && (from == agent && server.DC == own || relays) && n.Machines[from].Calls.Has(s) {
 				found = append(found, link{from, s})
 			}
