@@ -64,8 +64,6 @@ const (
 	stateFlushTime = time.Second
 	// maxStateAge caps a TTL so that adding it to a time cannot overflow.
 	maxStateAge = 100 * 365 * 24 * time.Hour
-	// versionMetaKey is the key of the agent's version in the node metadata.
-	versionMetaKey = "consul-version"
 	// segmentMetaKey is the key of the network segment in the node metadata.
 	segmentMetaKey = "consul-network-segment"
 )
@@ -173,7 +171,7 @@ func (c *Config) node(meta map[string]string) *catalog.Node {
 	}
 	all[segmentMetaKey] = "" // there is only the default segment
 	if c.Version != "" {
-		all[versionMetaKey] = c.Version
+		all[catalog.VersionMetaKey] = c.Version
 	}
 	return &catalog.Node{
 		ID: c.NodeID, Name: c.NodeName, Address: c.Address, Datacenter: c.Datacenter,

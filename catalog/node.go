@@ -1,5 +1,8 @@
 package catalog
 
+// VersionMetaKey is the key under which an agent puts its version into the metadata of its node.
+const VersionMetaKey = "consul-version"
+
 // Node is a machine, or an external host that was registered like one.
 type Node struct {
 	ID              string            `json:"ID"`

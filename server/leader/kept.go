@@ -200,3 +200,33 @@ func (r *Reconciler) hasOldResults(ctx context.Context, m Member) (bool, error) 
 	}
 	return slices.ContainsFunc(out.Checks, func(c *catalog.Check) bool { return c.Status != catalog.Critical }), nil
 }
+
+// unjudged returns the nodes that an agent has registered although the pool lacks them or has them as
+// left. Gossip does not reach such an agent. Its node needs a serfHealth check once it answers a ping,
+// or its services would outlive it.
+func (r *Reconciler) unjudged(ctx context.Context, members []Member) (out []Member, err error) {
+	if r.Servers == nil {
+		return nil, nil
+	}
+	nodes, err := rpc.Call(ctx, r.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: local()})
+	if err != nil {
+		return nil, err
+	}
+	inPool := make(map[string]bool, len(members))
+	for _, m := range members {
+		inPool[catalog.Fold(m.Name)] = m.Status != Left
+	}
+	for _, n := range nodes.Nodes {
+		if inPool[catalog.Fold(n.Name)] || n.ID == "" || n.Meta[catalog.VersionMetaKey] == "" {
+			continue
+		}
+		_, check, err := r.lookup(ctx, n.Name)
+		if err != nil {
+			return out, err
+		}
+		if check == nil {
+			out = append(out, Member{ID: n.ID, Name: n.Name, Address: n.Address, Status: Absent})
+		}
+	}
+	return out, nil
+}

@@ -166,3 +166,23 @@ func TestReturnWaitsForChecks(t *testing.T) {
 		})
 	}
 }
+
+// TestAgentOutsideThePool checks that a node which was removed, and whose agent registers it again
+// without gossip, is judged by pings. Nodes that no agent has registered are left alone.
+func TestAgentOutsideThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPinged(t, 1, true)
+		p.pool(leader.Left)
+		p.after(time.Second, "c0 gone")
+		p.set(func() {
+			p.gossip, p.silent["copy"] = false, true
+			meta := map[string]string{catalog.VersionMetaKey: "1.21.0"}
+			p.nodes["c0"] = &catalog.Node{ID: "id-c0", Name: "c0", Meta: meta}
+			p.nodes["copy"] = &catalog.Node{ID: "id-copy", Name: "copy", Meta: meta}
+			p.nodes["external"] = &catalog.Node{ID: "id-external", Name: "external"}
+		})
+		p.after(3*time.Minute, "c0 passing")
+		p.set(func() { p.silent["c0"] = true })
+		p.after(2*time.Second, "c0 critical|c0 gone")
+	})
+}

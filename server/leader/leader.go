@@ -158,7 +158,9 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 			first = err
 		}
 	}
-	members = slices.Concat(members, absent)
+	unjudged, err := r.unjudged(ctx, members)
+	note(err)
+	members = slices.Concat(members, absent, unjudged)
 	r.noteLost(members)
 	var probes []func() error
 	keptProbes := 0

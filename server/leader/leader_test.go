@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -49,6 +50,8 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		} else if reply, ok := out.(*rpc.ChecksReply); ok && w.checks[in.Node] != nil {
 			reply.Checks = append([]*catalog.Check{w.checks[in.Node]}, w.others...)
 		}
+	case *rpc.NodesRequest:
+		out.(*rpc.NodesReply).Nodes = slices.Collect(maps.Values(w.nodes))
 	case *rpc.StateRequest:
 		for _, c := range w.checks {
 			out.(*rpc.ChecksReply).Checks = append(out.(*rpc.ChecksReply).Checks, c)

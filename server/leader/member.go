@@ -160,7 +160,7 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 	}
 	w := r.pings.of(m)
 	switch {
-	case check != nil && check.Status == catalog.Critical, check == nil && w.answers():
+	case check != nil && check.Status == catalog.Critical, check == nil && (w.answers() || m.Status == Absent):
 		_, err := r.revive(ctx, m, false)
 		return err
 	case w.kept:

@@ -22,12 +22,16 @@ type fixture struct {
 	leases *leader.Leases
 }
 
-func newKeeper(t *testing.T) *fixture {
+func newKeeper(t *testing.T, change ...func(*store.Deps)) *fixture {
 	addr, tr := raft.NewInmemTransport("127.0.0.1:8300")
 	tr.Connect(addr, tr)
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
-	s, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: tr})
+	deps := store.Deps{Logger: zap.NewNop(), Transport: tr}
+	for _, c := range change {
+		c(&deps)
+	}
+	s, err := store.New(cfg, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
