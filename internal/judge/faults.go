@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/internal/judge/model"
@@ -115,6 +116,9 @@ func (w *world) restored(dc model.Datacenter) undo {
 	return end
 }
 
+// restoreGrace is how long agents keep the names that a restored cluster lacks (docs/cluster.md).
+const restoreGrace = 10 * time.Second
+
 // rebuilt destroys all servers of a datacenter. The undo forms a new cluster from the last backup.
 func (w *world) rebuilt(dc model.Datacenter) undo {
 	servers := w.servers(dc)
@@ -127,8 +131,14 @@ func (w *world) rebuilt(dc model.Datacenter) undo {
 	w.change(func() {
 		w.truth[dc].cluster++
 		w.truth[dc].index = 0
+		w.rebuilding[dc] = true
 	})
-	return end
+	return func() {
+		end()
+		w.must(servers[0], http.MethodGet, "/v1/catalog/nodes?consistent", nil)
+		time.Sleep(restoreGrace)
+		w.change(func() { w.rebuilding[dc] = false })
+	}
 }
 
 // forgot kills the servers of a secondary datacenter and removes it. The undo starts and joins them.
@@ -153,7 +163,11 @@ func (w *world) forgot(dc model.Datacenter) undo {
 // revoked deletes the DNS token of the agent that has its own. The agent gets a new one after the episode.
 func (w *world) revoked() undo {
 	m := w.where(func(m *machine) bool { return m.OwnToken })[0]
+	if !w.isToken(m.token) {
+		return nil
+	}
 	w.try(w.t.Context(), pick(w.random, w.servers(model.Primary)), http.MethodDelete, "/v1/acl/token/"+accessor(m.token), nil)
+	synctest.Wait() // for watchCatalog
 	if w.isToken(m.token) {
 		return nil // another fault has kept the request from the leader
 	}

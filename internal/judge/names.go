@@ -117,7 +117,7 @@ func (n namer) regular() []*model.Name {
 		n.in(n.own, "service of every agent", model.PresenceService+".service", model.Target{Service: model.PresenceService}),
 		n.in(n.own, "missing service", "none.service", model.Target{Service: "none"}),
 		{Text: "web.service.dc9.consul.", Form: "missing datacenter"},
-		{Text: "old.service.consul.", Form: "resolver with redirect", Targets: []model.Target{{DC: dc2, Service: "web"}}},
+		{Text: "old.service.consul.", Form: "resolver with redirect", Redirect: true, Targets: []model.Target{{DC: dc2, Service: "web"}}},
 		n.across(failoverList(), model.InOrder, "resolver with failover", "pay.service", model.Target{Service: "pay"}),
 		n.across(subsetList(), model.InOrder, "resolver with subset", "api.service", model.Target{Service: "api", Version: "v2"}),
 		n.across(failoverList(), model.Nearest, "any", "db.service.any", db),

@@ -136,13 +136,13 @@ func (w *world) change(alter func()) {
 
 // recordScene appends the present scene, unless it equals the last one. The caller holds w.mu.
 func (w *world) recordScene() {
-	scene := model.Scene{At: w.now(), Forgotten: w.forgotten}
+	scene := model.Scene{At: w.now(), Forgotten: w.forgotten, Rebuilding: w.rebuilding}
 	for _, m := range w.machines {
 		scene.Machines = append(scene.Machines, w.observe(m))
 	}
 	if n := len(w.record.Scenes); n > 0 {
 		last := w.record.Scenes[n-1]
-		if last.Forgotten == scene.Forgotten && slices.Equal(last.Machines, scene.Machines) {
+		if last.Forgotten == scene.Forgotten && last.Rebuilding == scene.Rebuilding && slices.Equal(last.Machines, scene.Machines) {
 			return
 		}
 	}

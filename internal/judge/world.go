@@ -51,13 +51,14 @@ type world struct {
 	watchers sync.WaitGroup
 	unwatch  context.CancelFunc
 
-	mu        sync.Mutex // guards the fields below and the state of the machines
-	cuts      map[cut]int
-	forgotten [model.Datacenters]bool
-	truth     [model.Datacenters]committed
-	due       [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
-	record    model.Record
-	events    []model.Event
+	mu         sync.Mutex // guards the fields below and the state of the machines
+	cuts       map[cut]int
+	forgotten  [model.Datacenters]bool
+	rebuilding [model.Datacenters]bool
+	truth      [model.Datacenters]committed
+	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
+	record     model.Record
+	events     []model.Event
 }
 
 // machine is a host with an agent.

@@ -178,8 +178,8 @@ func (t *trial) currency() *Violation {
 	if !t.Stale && !t.Failed {
 		return nil
 	}
-	// A name with several targets is defined in the own datacenter, which also knows the other ones.
-	if (len(t.targets) != 1 || t.Name.Query) && !t.self.settled(t.own, t.Asked, t.Done) {
+	// These names depend on definitions in the own datacenter, or on its list of the other ones.
+	if (len(t.targets) != 1 || t.Name.Query || t.Name.Redirect) && !t.self.settled(t.own, t.Asked, t.Done) {
 		return nil
 	}
 	if len(t.targets) == 0 && t.Stale {

@@ -49,6 +49,7 @@ func Judge(r *Record) *Verdict {
 	j := &judge{
 		Record: r, agents: survey(r), changes: changes(r),
 		values: map[Target]series[addrs]{}, memories: map[asked]*memory{}, agreed: map[peers]*Answer{},
+		wanted: map[interest]time.Duration{},
 	}
 	v := &Verdict{Judged: map[Rule]int{}, judge: j}
 	for i := range r.Answers {
@@ -78,6 +79,7 @@ type judge struct {
 	values   map[Target]series[addrs]
 	memories map[asked]*memory
 	agreed   map[peers]*Answer
+	wanted   map[interest]time.Duration // time of the first query
 }
 
 // history returns the true addresses of a target over time.

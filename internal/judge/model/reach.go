@@ -141,6 +141,9 @@ func (n network) checks(server, agent int) bool {
 func (n network) reach(agent int, dc Datacenter) reach {
 	m, own := n.Machines[agent], n.Agents[agent].DC
 	serves := func(s int) bool { // s is a server of the agent's datacenter
+		if n.Rebuilding[own] || n.Rebuilding[dc] {
+			return false
+		}
 		if dc == own {
 			return n.current(s) && n.checks(s, agent)
 		}

@@ -68,6 +68,8 @@ type Scene struct {
 	Machines []Machine // as Record.Agents
 	// Forgotten reports that an operator has removed the datacenter and that it has not returned.
 	Forgotten [Datacenters]bool
+	// Rebuilding reports that a new cluster awaits its restore, which R3 makes an exception for.
+	Rebuilding [Datacenters]bool
 }
 
 // Machine is the state of an agent in a Scene.
@@ -113,6 +115,8 @@ type Name struct {
 	Targets []Target
 	// Query reports that the name is a prepared query, which a server may execute for the agent.
 	Query bool
+	// Redirect reports that a resolver of the own datacenter names the target.
+	Redirect bool
 	// HTTP reports that the answer cannot be marked as stale, and that it needs a leader.
 	HTTP bool
 }

@@ -23,6 +23,12 @@ type asked struct {
 	name          string
 }
 
+// interest is a service or node that the agents of a datacenter are asked for, by any name.
+type interest struct {
+	dc            Datacenter
+	service, node string
+}
+
 // memory is what earlier answers show an agent to know about a name.
 type memory struct {
 	// answered is when the agent last gave an answer other than an error.
@@ -80,9 +86,19 @@ func (t *trial) deciders(dc Datacenter) []*circumstances {
 func (t *trial) examine(of Target) *target {
 	dc := of.DC
 	x := &target{Target: of, history: t.history(of), settled: true, mustBeLost: dc != t.own, heard: t.Asked}
+	// The agent has heard of the target when it was last asked for the name. Without such a query, its
+	// knowledge may date from the first one that any agent of the datacenter got, for which a server subscribed.
+	key := interest{t.own, of.Service, of.Node}
+	if _, ok := t.wanted[key]; !ok {
+		t.wanted[key] = t.Asked
+	}
+	asked, ok := t.memory.askedSettled[dc]
+	if !ok {
+		asked = t.wanted[key]
+	}
 	for _, c := range t.deciders(dc) {
 		x.settled = x.settled && c.settled(dc, t.Asked, t.Done)
-		x.heard = min(x.heard, c.lastSettled(dc, t.Asked))
+		x.heard = min(x.heard, c.lastSettled(dc, asked))
 		if dc != t.own {
 			x.mayBeLost = x.mayBeLost || c.mayBeLost(dc, t.Asked) || c.mayBeLost(dc, t.Done)
 			x.mustBeLost = x.mustBeLost && c.mustBeLost(t.own, dc, t.Asked) && c.mustBeLost(t.own, dc, t.Done)
@@ -92,8 +108,8 @@ func (t *trial) examine(of Target) *target {
 		x.settled, x.mustBeLost = false, false // the agent may have no more than the last result
 		x.heard = min(x.heard, t.self.lastSettled(t.own, t.Asked))
 	}
-	if at, ok := t.memory.askedSettled[dc]; ok {
-		x.heard = min(x.heard, at)
+	if x.settled {
+		x.heard = t.Asked
 	}
 	forgotten := t.self.forgotten[dc]
 	x.forgotten = !x.settled && !holds(forgotten, false, x.heard, t.Done)
