@@ -26,6 +26,14 @@ const (
 )
 
 func (s aclOps) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rpc.ACLTokenReply, error) {
+	if s.primary() != s.cfg.Datacenter && s.deps.Remote != nil && s.source.expected() != "" {
+		// This datacenter's tokens are the valid ones while its primary is empty.
+		if err := s.source.verify(ctx); errors.Is(err, fault.Conflict) {
+			return nil, fault.Newf(fault.Denied, "Permission denied: ACL bootstrap no longer allowed in this datacenter: %v", err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
 	if out, done, err := forwardToPrimary(ctx, s, &in.ACLWrite, rpc.ACLBootstrap, in); done {
 		return out, err
 	}

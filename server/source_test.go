@@ -265,6 +265,18 @@ func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
 	})
 }
 
+// TestNoBootstrapThroughSecondary checks that only the empty primary itself hands out a management token.
+func TestNoBootstrapThroughSecondary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "reset index")
+		empty := openPrimary(t, "")
+		f.link.connect(empty, false)
+		denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "no longer allowed in this datacenter")
+		do(t, empty, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{})
+	})
+}
+
 func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
