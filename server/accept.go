@@ -39,7 +39,8 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 		}
 	}
 	if out.Replicates {
-		s.deps.Log.Warn("an operator accepted the data of the primary datacenter; they replace this datacenter's copies", zap.String("primary", name))
+		s.deps.Log.Warn("an operator accepted the data of the primary datacenter; they replace this datacenter's copies",
+			zap.String("primary", name))
 	}
 	return out, nil
 }
@@ -51,7 +52,8 @@ func (s *Server) authorizeAccept(ctx context.Context, t rpc.Target, isSource boo
 	if err == nil || !isSource || s.cfg.ACL.TokenReplication || !s.source.isStopped() || t.Token == "" {
 		return err
 	}
-	there := &rpc.ACLPermittedRequest{Target: rpc.Target{Datacenter: s.primary(), Token: t.Token}, Resource: acl.Operator, Access: acl.Write}
+	t.Datacenter = s.primary()
+	there := &rpc.ACLPermittedRequest{Target: t, Resource: acl.Operator, Access: acl.Write}
 	_, err = rpc.Call(ctx, s.deps.Remote, rpc.ACLPermitted, there)
 	return err
 }

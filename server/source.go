@@ -137,7 +137,8 @@ func (p *source) accept(ctx context.Context) (bool, error) {
 	case err != nil && !p.isStopped():
 		return false, nil
 	case err != nil: // drop the kind, which would make the caller try again at other servers
-		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v", p.s.primary(), err)
+		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v",
+			p.s.primary(), err)
 	}
 	p.deciding.Lock()
 	defer p.deciding.Unlock()

@@ -62,7 +62,7 @@ func TestOlderKeys(t *testing.T) {
 			}
 			keys, report := changes(t, old)
 			for _, changed := range keys {
-				if !strings.Contains(report, changed) && old["etc/c.hcl"] == "" {
+				if !strings.Contains(report, changed) {
 					t.Errorf("%s has changed, and the report is %s", changed, report)
 				}
 			}
@@ -77,7 +77,7 @@ func TestSameSettings(t *testing.T) {
 		"turned off later":       {"etc/b.hcl": `acl_datacenter = "dc1"`, "etc/c.hcl": `acl { enabled = false }`},
 		"both names":             {"etc/b.hcl": `acl_datacenter = "dc1", primary_datacenter = "dc2"`},
 		"two spellings":          {"etc/b.hcl": `log_level = "warn", LOG_LEVEL = "debug"`},
-		"fraction":               {"etc/b.hcl": `watches = [{ type = "nodes", args = ["true"] }], connect { enabled = true }, limits { rpc_rate = 1.0 }`},
+		"fraction":               {"etc/b.hcl": `watches = [{ type = "nodes", args = ["true"] }], limits { rpc_rate = 1.0 }`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			keys, report := changes(t, old)

@@ -17,10 +17,12 @@ func (p *examination) replication(ctx context.Context) {
 	_, err := p.client.Raw().Query("/v1/operator/federation/primary", &primary, new(api.QueryOptions).WithContext(ctx))
 	switch {
 	case err != nil && p.Node.PrimaryDatacenter != p.Node.Datacenter:
-		p.advise("replication", "set a token that has operator:read", "could not ask the leader about replication from the primary datacenter: %v", err)
+		p.advise("replication", "set a token that has operator:read",
+			"could not ask the leader about replication from the primary datacenter: %v", err)
 	case primary.ReplicationStopped:
+		dc := primary.Datacenter
 		p.fault("replication",
-			"restore a snapshot in "+primary.Datacenter+"; or, to replace the copies with its present data, run: consul federation accept "+primary.Datacenter,
-			"replication is stopped: the primary datacenter %s does not hold the data that this datacenter has copied from it", primary.Datacenter)
+			"restore a snapshot in "+dc+"; or, to replace the copies with its present data, run: consul federation accept "+dc,
+			"replication is stopped: the primary datacenter %s does not hold the data that this datacenter has copied from it", dc)
 	}
 }
