@@ -71,6 +71,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	if !reflect.DeepEqual(next.catalog, former.catalog) {
 		c := next.catalog
 		c.At, c.Restored = w.now(), former.index == 0 || next.restored > former.index
+		c.Batch = index > former.index+1
 		w.record.Catalogs[dc] = append(w.record.Catalogs[dc], c)
 	}
 }

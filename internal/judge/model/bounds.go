@@ -45,8 +45,7 @@ const (
 
 // The windows that follow from the figures and tolerances.
 const (
-	fresh    = freshLimit + transit
-	catchUp  = staleLimit + transit
-	surely   = fresh + lostAfter + verdictSlack // silence after which a datacenter must be lost
-	recovery = catchUp + backAfter + verdictSlack
+	fresh   = freshLimit + transit
+	catchUp = staleLimit + transit
+	surely  = fresh + lostAfter + verdictSlack // silence after which a datacenter must be lost
 )

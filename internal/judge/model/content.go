@@ -182,6 +182,9 @@ func (t *trial) currency() *Violation {
 	if (len(t.targets) != 1 || t.Name.Query || t.Name.Redirect) && !t.self.settled(t.own, t.Asked, t.Done) {
 		return nil
 	}
+	if t.Name.HTTP && !holds(t.self.hasLeader, true, t.Asked-catchUp, t.Done) {
+		return nil
+	}
 	if len(t.targets) == 0 && t.Stale {
 		return nil
 	}

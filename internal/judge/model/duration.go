@@ -9,8 +9,8 @@ func (t *trial) duration() *Violation {
 	}
 	t.apply(G1)
 	took := t.Done - t.Asked
-	// A client without instances for a prepared query cannot know that it has no failover.
-	unsure := t.Name.Query && !t.Agents[t.Agent].Server && empty(t.Addrs)
+	// A client without an earlier result of a prepared query cannot know that it has no failover.
+	unsure := t.Name.Query && !t.Agents[t.Agent].Server && t.memory.answered == always
 	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !unsure
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {

@@ -88,11 +88,33 @@ func (j *judge) history(t Target) series[addrs] {
 	if !ok {
 		s = newSeries[addrs]()
 		for _, c := range j.Catalogs[t.DC] {
-			s.put(c.At, c.selected(t), slices.Equal)
+			next := c.selected(t)
+			if c.Batch {
+				for _, partial := range mixtures(s[len(s)-1].value, next) {
+					s.put(c.At, partial, slices.Equal)
+				}
+			}
+			s.put(c.At, next, slices.Equal)
 		}
 		j.values[t] = s
 	}
 	return s
+}
+
+// mixtures returns the lists that have what a and b share, and any part of the rest.
+func mixtures(a, b addrs) []addrs {
+	all := []addrs{nil}
+	for _, addr := range slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(a, b)), netip.Addr.Compare)) {
+		var with []addrs
+		for _, list := range all {
+			with = append(with, append(slices.Clone(list), addr))
+		}
+		if slices.Contains(a, addr) && slices.Contains(b, addr) {
+			all = nil
+		}
+		all = append(all, with...)
+	}
+	return all
 }
 
 func (c *Catalog) selected(t Target) (found addrs) {

@@ -172,6 +172,11 @@ func TestJudge(t *testing.T) {
 			s.cut(30, s2)
 			s.says(40, remote, ip(dc2, byte(x))).Stale = true
 		}},
+		{"a state within a batch", R3, 1, 0, func(s *story, x float64) {
+			s.has(30, dc2, "web", 2)
+			s.Catalogs[dc2][1].Batch = x > 0
+			s.says(30, remote, in2, ip(dc2, 2))
+		}},
 		{"an instance that never existed", R3, 1, 9, func(s *story, x float64) { s.says(30, remote, ip(dc2, byte(x))) }},
 		{"agents disagree", R4, 19, 21, func(s *story, x float64) {
 			s.says(x, nearest, in2).Agent = s1

@@ -50,6 +50,9 @@ func (t *trial) returnedUnchecked(x *target, addr netip.Addr, reports []time.Dur
 	expired := reports[n-1] + CheckTTL + syncLimit
 	var absent bool
 	for _, sp := range x.history.between(expired, t.Done) {
+		if sp.from == sp.to {
+			continue // a state that may have existed within a batch
+		}
 		present := slices.Contains(sp.value, addr)
 		if present && absent {
 			return !t.restored(x.DC, expired)

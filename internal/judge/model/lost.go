@@ -9,11 +9,23 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = min(at, sp.from+fresh+verdictSlack) // the agent keeps its last verdict
 	}
+	// The datacenter counts if it was current for long enough, and has not been out of reach for lostAfter since.
+	run := c.reach[dc].at(at - lostAfter + transit)
 	started := c.starts.at(at).from
-	if at-started > catchUp && holds(c.reach[dc], reachable, started, at) {
-		return false
+	if run.value != reachable || run.from < started {
+		return true
 	}
-	return !holds(c.reach[dc], reachable, at-recovery, at-lostAfter+transit)
+	needed := backAfter + verdictSlack
+	if run.from-started < lostAfter {
+		needed = 0 // after a start, a datacenter counts as soon as it is current
+	}
+	end := min(at, run.to)
+	for _, calm := range c.setbacks[dc].between(run.from, end) {
+		if min(calm.to, end)-max(run.from+catchUp, calm.from+fresh+staleLimit) > needed {
+			return false
+		}
+	}
+	return true
 }
 
 // mustBeLost reports whether the agent must pass over a datacenter at a time.

@@ -35,6 +35,7 @@ type circumstances struct {
 	setbacks   [Datacenters]series[int] // counts the moments at which a source of the names may have failed
 	forgotten  [Datacenters]series[bool]
 	hasServers series[bool] // the agent is a running server, or connects to one of its datacenter
+	hasLeader  series[bool] // the agent connects to the leader of its datacenter
 	accepted   series[bool] // the token is valid everywhere
 	starts     series[int]
 	resets     series[int]
@@ -46,7 +47,7 @@ func survey(r *Record) []circumstances {
 	all := make([]circumstances, len(r.Agents))
 	for a := range all {
 		c := &all[a]
-		c.hasServers, c.accepted = newSeries[bool](), newSeries[bool]()
+		c.hasServers, c.hasLeader, c.accepted = newSeries[bool](), newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence = newSeries[int](), newSeries[int](), newSeries[presence]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
@@ -61,6 +62,7 @@ func survey(r *Record) []circumstances {
 		for a, m := range scene.Machines {
 			c := &all[a]
 			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
+			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, func(l int) bool { return m.Calls.Has(l) && n.leads(l) }), equal)
 			c.accepted.put(scene.At, m.Accepted == [Datacenters]bool{true, true, true}, equal)
 			c.resets.put(scene.At, m.Resets, equal)
 			c.presence.put(scene.At, n.presence(a), equal)

@@ -53,6 +53,8 @@ type Catalog struct {
 	Queries map[string]bool
 	// Restored reports that the state comes from a backup.
 	Restored bool
+	// Batch reports that several log entries made the change at once. A read may have seen some of them.
+	Batch bool
 }
 
 // Instance is an instance of a service. No two instances have the same address.

@@ -31,7 +31,7 @@ type interest struct {
 
 // memory is what earlier answers show an agent to know about a name.
 type memory struct {
-	// answered is when the agent last gave an answer other than an error.
+	// answered is the time of the last answer other than an error, if that had addresses.
 	answered time.Duration
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
