@@ -35,3 +35,7 @@ type Batch struct {
 	Reset   bool // discard the previous state; Changes describes the complete new state
 	Changes []Change
 }
+
+// EpochAccepted is the epoch of a cluster whose operator has said that it will not get the data of a former one. A new
+// cluster has epoch 0, and each restore adds 1, so restores never reach this number from below.
+const EpochAccepted = 1 << 32

@@ -3,6 +3,7 @@ package daemon_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -133,6 +134,29 @@ func TestRemovalIsPushed(t *testing.T) {
 		insist(s, "2s1", rpc.CatalogNodes, &rpc.NodesRequest{})
 		time.Sleep(5 * time.Second)
 		s.expect("dc2 has joined again", "1s1 1c1 1c2", "db.service.all", "NOERROR 10.2.0.1 10.3.0.1")
+	})
+}
+
+// TestRebuiltDatacenter replaces dc2 by an empty cluster, and then says that no restore will come.
+func TestRebuiltDatacenter(t *testing.T) {
+	withFailover(t, func(s *sites) {
+		s.down("2s1")
+		s.nodes["2s1"].end.Wait()
+		if err := os.RemoveAll(s.nodes["2s1"].dir); err != nil {
+			s.t.Fatal(err)
+		}
+		s.up("2s1")
+		s.place("2s1", "fresh", "10.2.0.9")
+		time.Sleep(time.Minute)
+		s.expect("awaiting a restore", "1s1 1c1", "db.service.dc2", "NOERROR stale 10.2.0.1")
+		s.expect("awaiting a restore", "1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9")
+		s.expect("awaiting a restore", "1s1 1c1", failingOver, "NOERROR 10.3.0.1")
+		if out := insist(s, "1c1", rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Name: "dc2"}); out.NamesKept != "" {
+			s.t.Fatal(out.NamesKept)
+		}
+		time.Sleep(2 * time.Second)
+		s.expect("accepted", "1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN")
+		s.expect("accepted", "1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9")
 	})
 }
 

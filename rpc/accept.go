@@ -14,4 +14,6 @@ type AcceptDatacenterRequest struct {
 type AcceptDatacenterReply struct {
 	// Replicates is set if the datacenter is the primary, and its data now replace the copies of other data.
 	Replicates bool
+	// NamesKept says why the datacenter could not be told, so that agents still answer its former names.
+	NamesKept string `cbor:",omitempty" json:",omitempty"`
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -38,11 +39,37 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 			return nil, err
 		}
 	}
+	if err := s.ruleOutRestore(ctx, name, in.Token, isSource); err != nil {
+		out.NamesKept = err.Error()
+	}
 	if out.Replicates {
 		s.deps.Log.Warn("an operator accepted the data of the primary datacenter; they replace this datacenter's copies",
 			zap.String("primary", name))
 	}
 	return out, nil
+}
+
+// ruleOutRestore has the datacenter itself record that no restore will come. All agents that follow its names, in any
+// datacenter, learn it from there. A rebuilt primary may not know the caller's token, but must know the replication token.
+func (s *Server) ruleOutRestore(ctx context.Context, datacenter, token string, isSource bool) error {
+	if datacenter == s.cfg.Datacenter {
+		return s.write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.store.RuleOutRestore(ctx) })
+	}
+	if s.deps.Remote == nil {
+		return fault.Newf(fault.NoRoute, "No path to datacenter")
+	}
+	ctx, cancel := context.WithTimeout(ctx, primaryTimeout)
+	defer cancel()
+	in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Datacenter: datacenter, Token: token}, Name: datacenter}
+	out, err := rpc.Call(ctx, s.deps.Remote, rpc.AcceptDatacenter, in)
+	if isSource && errors.Is(err, fault.Denied) && s.cfg.ACL.ReplicationToken != nil {
+		in.Token = s.cfg.ACL.ReplicationToken()
+		out, err = rpc.Call(ctx, s.deps.Remote, rpc.AcceptDatacenter, in)
+	}
+	if err == nil && out.NamesKept != "" {
+		return errors.New(out.NamesKept)
+	}
+	return err
 }
 
 // authorizeAccept checks for operator:write. Without token replication a datacenter may know no

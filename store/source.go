@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"consul.internal/internal/fault"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -15,6 +16,18 @@ func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Source: id})
 	return err == nil, err
+}
+
+// RuleOutRestore records that this cluster will not get the data of a former one.
+func (s *Store) RuleOutRestore(ctx context.Context) error {
+	switch {
+	case s.State().Cluster().Epoch > 0:
+		return nil
+	case s.sharedLevel() < fsm.OutageLevel:
+		return fault.Newf(fault.Conflict, "some servers of the datacenter run an earlier release; upgrade them first")
+	}
+	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{NoRestore: true})
+	return err
 }
 
 // restoredInto returns the record of the cluster now after it has restored an archive with the

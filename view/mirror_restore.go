@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 )
 
@@ -34,7 +35,10 @@ func (m *Mirror) noteHistory(t Token) {
 	}
 	replaced := h.token != Token{}
 	h.token, h.until = t, time.Now().Add(restoreWait)
-	if t.Epoch > 0 {
+	switch {
+	case t.Epoch == catalog.EpochAccepted:
+		h.until = time.Now()
+	case t.Epoch > 0:
 		h.until = time.Now().Add(resyncWait)
 	}
 	if !replaced {
@@ -84,7 +88,7 @@ func (m *Mirror) keep(e *entry) {
 	if !m.history.kept {
 		m.history.kept = true
 		m.sweepSoon()
-		m.deps.Logger.Warn("the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. Restore a snapshot: see docs/backup.md",
+		m.deps.Logger.Warn("the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. Restore a snapshot (docs/backup.md), or run \"consul federation accept\" if none will come",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer

@@ -84,6 +84,8 @@ type InitCluster struct {
 	// Source replaces state.Cluster.Source. It is a field rather than a command, because release
 	// 37203c2 skips a field that it does not know: a secondary datacenter can still go back to it.
 	Source string `cbor:",omitempty" level:"4"`
+	// NoRestore says that the cluster will not get the data of a former one.
+	NoRestore bool `cbor:",omitempty" level:"4"`
 }
 
 // SetAutopilot is the body of a TypeAutopilot command.
@@ -137,6 +139,9 @@ func newCommands(c codec) map[Type]command {
 		TypeCluster: newCommand(FirstLevel, c, func(tx *state.Txn, in *InitCluster) (any, error) {
 			if in.Source != "" {
 				tx.SetSource(in.Source)
+			}
+			if in.NoRestore {
+				tx.RuleOutRestore()
 			}
 			return tx.InitCluster(in.ID, in.Expect), nil
 		}),

@@ -72,6 +72,15 @@ func (t *Txn) SetSource(id string) {
 	t.putCluster(c)
 }
 
+// RuleOutRestore gives a cluster that was never restored the epoch catalog.EpochAccepted. The feed
+// hears of it, so that it reaches every subscriber.
+func (t *Txn) RuleOutRestore() {
+	if c := t.cluster(); c.Epoch == 0 {
+		c.Epoch, t.newEpoch = catalog.EpochAccepted, true
+		t.putCluster(c)
+	}
+}
+
 // ReplaceCluster overwrites the entire cluster record, including its ID.
 func (t *Txn) ReplaceCluster(c Cluster) { t.putCluster(c) }
 

@@ -13,6 +13,8 @@ import (
 // Txn is a write transaction for one log entry, or for several consecutive entries (see Next). Commit
 // applies all of its changes, and Abort discards them.
 type Txn struct {
+	newEpoch bool // the feed gets a batch even if no name changes
+
 	s *State
 	indexWriter
 
@@ -108,7 +110,7 @@ func (t *Txn) Commit() {
 	t.recordHistory()
 	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
-	if len(changes) > 0 {
+	if len(changes) > 0 || t.newEpoch && !t.s.feedHeld {
 		t.s.feed(catalog.Batch{Index: t.index, Changes: changes})
 	}
 }
