@@ -122,6 +122,12 @@ func (r *Resolver) Close() error {
 	return nil
 }
 
+type hurryKey struct{}
+
+// Hurry marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
+// DownAsync during one more TTL.
+func Hurry(ctx context.Context) context.Context { return context.WithValue(ctx, hurryKey{}, true) }
+
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
 // unknown, the error is ErrNoToken.
 func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, error) {
@@ -149,7 +155,8 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return current(r.fallback(old), now)
 	}
 	f := r.ask(secret)
-	if old != nil && r.cfg.DownPolicy == DownAsync {
+	hurried := ctx.Value(hurryKey{}) != nil && r.usesExpired() && now.Sub(at0) < 2*r.cfg.TTL
+	if old != nil && (r.cfg.DownPolicy == DownAsync || hurried) {
 		return current(old.principal, now)
 	}
 	select {

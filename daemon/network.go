@@ -144,7 +144,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	}
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
-		Subscribe: d.views.subscribe, LeaderAge: d.store.LastContact, Lost: d.pools.connectionLost, MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
+		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.connectionLost, MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -86,9 +86,7 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 		err = fault.Newf(fault.Unavailable, "prepared query %q: %w: %s", ask.Name, prepared.ErrRefused, err)
 	}
 	if err != nil {
-		// "Query not found" is stale if it comes from a datacenter that has lost its leader.
-		st, unknown := q.d.views.source.State(ctx, ask.Datacenter)
-		return prepared.Answer{Result: zone.Result{Stale: unknown == nil && st.Stale}}, err
+		return prepared.Answer{}, err
 	}
 	// Locally computed results are not worth caching.
 	elsewhere := q.d.srv == nil || ask.Datacenter != ""

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/rpc"
@@ -61,6 +62,7 @@ func heartbeat(server bool) time.Duration {
 // subscribe handles another agent's subscription to names in the local datacenter, or in a remote
 // one that this server relays.
 func (v *views) subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
+	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
 	if r.Datacenter == "" || r.Datacenter == v.datacenter {
 		return v.feed.Subscribe(ctx, wake)
 	}
@@ -79,7 +81,7 @@ func (v *views) openServer(d *Daemon) {
 			c := d.store.State().Cluster()
 			return c.ID, c.Epoch
 		},
-		LeaderAge: d.store.LastContact,
+		LeaderAge: d.store.Age,
 		Applied:   d.store.Index,
 		FilterFor: d.viewFilter(),
 	}, v.dir)
@@ -89,7 +91,7 @@ func (v *views) openServer(d *Daemon) {
 // openRemoteOnServer creates a server's views of remote datacenters, which its agents subscribe to.
 func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).
-		Aging(d.store.LastContact, view.DefaultMirrorConfig("").StaleAfter)
+		Aging(d.store.Age, view.DefaultMirrorConfig("").StaleAfter)
 	if d.settings.ACL.Enabled {
 		v.filtered = own.Filtered()
 	}

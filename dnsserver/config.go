@@ -36,7 +36,7 @@ type Config struct {
 	EnableTruncate     bool          `hcl:"enable_truncate" doc:"set the TC flag on truncated UDP answers"`
 	UDPAnswerLimit     int           `hcl:"udp_answer_limit" doc:"maximum number of records in a UDP answer without EDNS"`
 	DisableCompression bool          `hcl:"disable_compression" doc:"do not compress names in answers"`
-	MaxStale           time.Duration `hcl:"max_stale" doc:"maximum age of stale answers while servers can be reached"`
+	MaxStale           time.Duration `hcl:"max_stale" doc:"maximum age of stale answers for names of other datacenters; local names have no limit"`
 
 	Recursion recurse.Config `hcl:",inline"` // for names outside the zone; disabled without upstreams
 	Guard     Guard          `hcl:",inline"`

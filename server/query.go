@@ -180,6 +180,9 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 		// NXDOMAIN.
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
+	if in.Brief {
+		ctx = acl.Hurry(ctx)
+	}
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query
 	as := in.Target

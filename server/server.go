@@ -269,7 +269,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	anyServer := opts.Cached || s.followed != nil || opts.Consistency == rpc.Stale &&
-		(opts.MaxStale == 0 || s.store.LastContact() <= opts.MaxStale)
+		(opts.MaxStale == 0 || s.store.Age() <= opts.MaxStale)
 	confirmed := anyServer
 	if !anyServer && (opts.Consistency == rpc.Consistent || !s.store.HasLease()) {
 		if err := s.verifyLeader(ctx); err != nil {
@@ -321,7 +321,7 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	}
 	meta.Consistency, meta.DataChecked = opts.Consistency, opts.DataID != ""
 	meta.KnownLeader = s.store.LeaderAddr() != ""
-	meta.LastContact = s.store.LastContact()
+	meta.LastContact = s.store.Age()
 	if s.followed != nil {
 		meta.Consistency, meta.LastContact = rpc.Stale, s.followed.Silence()
 		meta.KnownLeader = meta.LastContact == 0

@@ -99,6 +99,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 		cancel(errLeadershipLost)
 		l.set(0)
 		if !leads {
+			l.s.noteLeading()
 			l.s.logger.Info("cluster leadership lost")
 			return
 		}

@@ -78,6 +78,7 @@ type Store struct {
 	leadership   leadership
 	lease        *lease
 	rejoin       rejoin
+	progress     progress
 	level        atomic.Pointer[cachedLevel]
 	rounds       rounds
 	bootstrapper *Bootstrapper
@@ -200,7 +201,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address, Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
-		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote,
+		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted,
 	})
 }
 

@@ -26,7 +26,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 			return old.result(!source.Current), nil
 		case time.Since(old.failed) < c.cfg.RetryAfter:
 			return old.result(true), nil
-		case old.overdue > 0:
+		case old.overdue > 0 && !old.outdated(source):
 			return old.result(!old.keepsUp()), nil
 		}
 		r.version = source.Version
@@ -53,11 +53,14 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 
 // patience returns how long a query waits for the servers although there is a cached result.
 func (c *Cache) patience(source Source, old *entry) time.Duration {
-	if source.Current && (source.Far || old.answer.FailedOver) {
+	if source.Current && (source.Far || old.answer.FailedOver || old.outdated(source)) {
 		return c.cfg.FarTimeout
 	}
 	return c.cfg.FetchTimeout
 }
+
+// outdated reports whether the views have seen a change that the answer may lack. The query may fail over now.
+func (e *entry) outdated(source Source) bool { return source.Current && source.Version != e.version }
 
 // recent reports whether the answer was confirmed so lately that it is not stale.
 func (e *entry) recent() bool { return time.Since(e.asOf) <= steer.StaleAfter }
@@ -130,7 +133,7 @@ func (c *Cache) abandon(r *run) bool {
 func (c *Cache) perform(ctx context.Context, r *run) {
 	a, err := c.fetch(ctx, r.ask, 0)
 	kept := gone(a, err) && c.keeps(r.key)
-	if r.version == 0 && err == nil && a.Lasts {
+	if r.version == 0 && err == nil {
 		r.version = c.cfg.source(r.datacenter, a.Service).Version
 	}
 	c.mu.Lock()

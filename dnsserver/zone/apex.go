@@ -21,7 +21,9 @@ func (q *query) soa(zone string) (dns.RR, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.note(st)
+	if !q.z.Remote(q.name) { // only the serial number is this datacenter's
+		q.note(st)
+	}
 	s := &q.z.opt.SOA
 	domain := zone
 	if q.name.Arpa {

@@ -46,7 +46,7 @@ func (q *query) prepared() Reply {
 	res, err := q.z.opt.Execute(q.ctx, PreparedQuery{Datacenter: q.name.Datacenter, Name: q.name.Label, Client: q.client})
 	if errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || err == nil {
 		q.note(view.State{Stale: res.Stale})
-		if st, err := q.z.src.State(q.ctx, ""); err == nil {
+		if st, err := q.z.src.State(q.ctx, q.name.Datacenter); err == nil {
 			q.note(st) // if the view is stale, so is the result
 		}
 	}

@@ -166,6 +166,9 @@ func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 		c.end()
 		return nil, err
 	}
+	// Context turns off gRPC's transparent retry, which would hold the stream's lock while it dials. The caller
+	// chooses another server instead.
+	s.Context()
 	return &clientStream{conn: c, stream: s, ctx: ctx, cancel: cancel, end: sync.OnceFunc(c.end)}, nil
 }
 

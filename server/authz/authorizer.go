@@ -130,7 +130,7 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		}
 		switch {
 		case token == nil && r.primary != nil:
-			return r.authenticateAtPrimary(secret)
+			return r.authenticateAtPrimary(ctx, secret)
 		case token == nil && secret == acl.AnonymousSecret:
 			token = acl.Anonymous()
 		case token == nil && now.Bootstrapped() == 0: // clients match this text
@@ -168,8 +168,8 @@ func (r *Authorizer) awaitBootstrap(ctx context.Context) {
 }
 
 // authenticateAtPrimary asks the primary datacenter to resolve a secret that is not stored locally.
-func (r *Authorizer) authenticateAtPrimary(secret string) (*Identity, error) {
-	b, err := r.primary.Principal(context.Background(), secret) // Principal has its own timeout
+func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (*Identity, error) {
+	b, err := r.primary.Principal(context.WithoutCancel(ctx), secret) // Principal has its own timeout
 	if err != nil {
 		return nil, err
 	}

@@ -115,6 +115,8 @@ type Config struct {
 	// CheckVote returns an error if no vote or pre-vote may be requested or granted for a candidate
 	// whose log ends in lastTerm. It may be nil.
 	CheckVote func(lastTerm uint64) error
+	// Committed is called with the term and the commit index of each leader's message that has one. It may be nil.
+	Committed func(term, index uint64)
 }
 
 // Elections observes the messages that a leader's lease depends on.
@@ -209,8 +211,12 @@ func (d *Guard) checkVote(message any) error {
 }
 
 func (d *Guard) received(call raft.RPC) {
-	if in, ok := call.Command.(*raft.AppendEntriesRequest); ok && d.cfg.Elections != nil {
+	in, ok := call.Command.(*raft.AppendEntriesRequest)
+	if ok && d.cfg.Elections != nil {
 		d.cfg.Elections.Received(in.Term)
+	}
+	if ok && in.LeaderCommitIndex > 0 && d.cfg.Committed != nil {
+		d.cfg.Committed(in.Term, in.LeaderCommitIndex)
 	}
 }
 

@@ -1,0 +1,61 @@
+package store
+
+import (
+	"sync"
+	"time"
+)
+
+// progress tracks when a follower last had all that its leader had committed. Contact alone does not show
+// that: after a partition the heartbeats arrive long before the missing entries. The leader's other messages
+// have its commit index, and come every few milliseconds even if nothing is written.
+type progress struct {
+	mu      sync.Mutex
+	current time.Time // the state had all that was committed at this time
+	index   uint64    // a commit index that has not been applied yet, or 0
+	heard   time.Time // when the leader announced index
+}
+
+// advance moves current forward if the awaited index has been applied. The caller holds p.mu.
+func (p *progress) advance(applied uint64) {
+	if p.index != 0 && applied >= p.index {
+		p.current, p.index = p.heard, 0
+	}
+}
+
+// noteCommitted records the commit index in a leader's message.
+func (s *Store) noteCommitted(term, index uint64) {
+	n := s.node.Load()
+	if n == nil || term < n.CurrentTerm() {
+		return
+	}
+	p := &s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.advance(n.AppliedIndex()); p.index == 0 {
+		p.index, p.heard = index, time.Now()
+	}
+}
+
+// noteLeading records that this server is the leader, or was until now.
+func (s *Store) noteLeading() {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	s.progress.current, s.progress.index = time.Now(), 0
+}
+
+// Age returns the time since this server's state was last known to have all committed writes, or 0 on the leader.
+func (s *Store) Age() time.Duration {
+	n := s.node.Load()
+	if n == nil {
+		return 0
+	}
+	if s.IsLeader() {
+		s.noteLeading()
+		return 0
+	}
+	p := &s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.advance(n.AppliedIndex())
+	return max(time.Since(p.current), time.Since(n.LastContact()), 0)
+}
