@@ -135,7 +135,7 @@ func (s *sites) ask(key, name string) (string, time.Duration) {
 			addrs = append(addrs, i.Node.Address)
 		}
 	} else {
-		opt := zone.Options{Execute: d.Execute, Datacenters: d.Datacenters, Far: d.Far, LocalTimeout: 100 * time.Millisecond}
+		opt := zone.Options{Execute: d.Execute, Datacenters: d.Datacenters, Far: d.Far, Joining: d.Joining, LocalTimeout: 100 * time.Millisecond}
 		opt.Domain, opt.Datacenter = "consul.", "dc"+key[:1]
 		z := zone.New(opt, d.Names(), func(int, func(i, j int)) {})
 		ctx, cancel := context.WithTimeout(s.t.Context(), 500*time.Millisecond)

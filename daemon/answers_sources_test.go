@@ -160,6 +160,30 @@ func TestRebuiltDatacenter(t *testing.T) {
 	})
 }
 
+// TestNewServerHasNotJoined checks that an empty server does not deny datacenters before retry_join_wan has reached one.
+func TestNewServerHasNotJoined(t *testing.T) {
+	withSites(t, "1s1 2s1 2c1", nil, func(s *sites) {
+		const names = "db.service.dc1 db.service.any db.query execute/db"
+		s.place("1s1", "db", "10.1.0.1")
+		s.down("2s1", "2c1")
+		for _, key := range []string{"2s1", "2c1"} {
+			s.nodes[key].end.Wait()
+			if err := os.RemoveAll(s.nodes[key].dir); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		s.between("1", "2", s.net.Cut)
+		s.up("2s1", "2c1")
+		s.prepare("2s1", "db", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
+		time.Sleep(10 * time.Second)
+		s.expect("cut off", "2s1 2c1", names, "SERVFAIL")
+		s.net.HealAll()
+		time.Sleep(30 * time.Second)
+		s.expect("joined", "2s1 2c1", names, "NOERROR 10.1.0.1")
+		s.expect("joined", "2s1 2c1", "db.service.dc9", "NXDOMAIN")
+	})
+}
+
 // TestFarClient checks that an agent far from its servers answers the first query for a name, and that a near one keeps its limit.
 func TestFarClient(t *testing.T) {
 	withSites(t, "1s1 1c1 1c2", nil, func(s *sites) {

@@ -252,7 +252,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	d.views.savedRights = d.loadRights(primary)
 	d.srv = server.New(cfg, server.Deps{
-		Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers, Ping: d.ping,
+		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers, Ping: d.ping,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
@@ -396,7 +396,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	d.wg.Go(func() { near.learn(ctx) })
 	var err error
 	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
-		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Logger: d.log.Named("dns"),
+		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.currentDatacenters, Near: near.byNode,
 		Services: newServiceNames(d.caller, d.tokens.DNS).list, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),

@@ -35,6 +35,9 @@ func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resu
 // Datacenters lists the datacenters as the DNS server gets them.
 func (d *Daemon) Datacenters() []string { return d.currentDatacenters() }
 
+// Joining reports what zone.Options.Joining does.
+func (d *Daemon) Joining() bool { return d.pools.Joining() }
+
 // Far reports what zone.Options.Far does.
 func (d *Daemon) Far() bool { return d.views.far() }
 

@@ -9,17 +9,19 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/view"
 )
 
 // knownDatacenters caches the datacenter list on a client agent. Clients are not in the WAN pool,
 // so they fetch the list from their servers.
 type knownDatacenters struct {
-	mu    sync.Mutex
-	names []string             // nearest first, from the last reply
-	seen  map[string]time.Time // when each datacenter was last reported
-	asked time.Time            // time of the last reply
-	tried time.Time            // time of the last refresh for a DNS query
-	busy  chan struct{}        // semaphore that allows one fetch at a time
+	mu      sync.Mutex
+	names   []string             // nearest first, from the last reply
+	seen    map[string]time.Time // when each datacenter was last reported
+	asked   time.Time            // time of the last reply
+	tried   time.Time            // time of the last refresh for a DNS query
+	joining bool                 // as in the last reply
+	busy    chan struct{}        // semaphore that allows one fetch at a time
 }
 
 const (
@@ -82,7 +84,7 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 			a.seen[dc] = now
 		}
 	}
-	a.names, a.asked = out.Datacenters, now
+	a.names, a.asked, a.joining = out.Datacenters, now, out.Joining
 	for _, dc := range out.Datacenters {
 		a.seen[dc] = now
 	}
@@ -158,7 +160,7 @@ func (a *knownDatacenters) list() []string {
 // Known reports whether a datacenter exists. On a cache miss, a client agent asks its servers.
 func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 	if p.cfg.Server.Enabled {
-		return slices.Contains(p.serverDatacenters(), dc), nil
+		return p.certain(slices.Contains(p.serverDatacenters(), dc))
 	}
 	if p.known.has(dc) {
 		return true, nil
@@ -168,7 +170,28 @@ func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 	if err := p.known.ask(ctx, p); err != nil {
 		return false, err
 	}
-	return p.known.has(dc), nil
+	return p.certain(p.known.has(dc))
+}
+
+// certain returns an error in place of "not known" while the list of datacenters may be incomplete.
+func (p *pools) certain(known bool) (bool, error) {
+	if !known && p.Joining() {
+		return false, view.ErrJoining
+	}
+	return known, nil
+}
+
+// Joining reports whether the servers are told to join other datacenters, but have never heard of one.
+func (p *pools) Joining() bool {
+	if !p.cfg.Server.Enabled {
+		p.known.mu.Lock()
+		defer p.known.mu.Unlock()
+		return p.known.joining
+	}
+	if pool := p.wan.Load(); pool != nil {
+		return pool.Joining()
+	}
+	return len(p.cfg.Joining.WAN) > 0 && len(p.saved) == 0 && p.cfg.Addresses.SerfWAN.Port() != 0
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.

@@ -201,7 +201,7 @@ func TestKnownDatacenters(t *testing.T) {
 		if servers.asked != 1 {
 			t.Errorf("%d calls at once, want 1", servers.asked)
 		}
-		if got := strings.Join(p.Datacenters(), " "); got != "dc1 dc2" || strings.Join(views, " ") != "dc1 dc2" {
+		if got := strings.Join(p.Datacenters(), " "); got != "dc1 dc2 dc8 dc9" || strings.Join(views, " ") != got {
 			t.Errorf("datacenters are %s, the hook got %v", got, views)
 		}
 		servers.names = []string{"dc1"} // as a server returns it that has just started
@@ -212,6 +212,9 @@ func TestKnownDatacenters(t *testing.T) {
 		time.Sleep(datacentersExpiry + time.Second)
 		if known("dc3"); known("dc2") {
 			t.Error("dc2 is still known after datacentersExpiry")
+		}
+		if got := strings.Join(views, " "); got != "dc1" {
+			t.Errorf("datacenters that only the saved names have did not expire: %s", got)
 		}
 		servers.err = fault.Newf(fault.NoLeader, "No cluster leader")
 		time.Sleep(datacentersFresh)

@@ -44,7 +44,7 @@ func (q queries) source(datacenter, service string) prepared.Source {
 	views := &q.d.views
 	st, err := views.source.State(ctx, datacenter)
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.d.settings.Node.Datacenter)
-	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Version: st.Session}
+	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Local: !remote && q.d.srv != nil, Version: st.Session}
 	if service == "" {
 		return s
 	}
@@ -66,7 +66,7 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 		},
 		Query:  ask.Name,
 		Origin: rpc.QueryOrigin{Node: q.d.settings.Node.Name},
-		Brief:  true,
+		Brief:  true, NoFailover: ask.NoFailover,
 	}
 	if q.source(ask.Datacenter, "").Current {
 		in.MaxStale = steer.StaleAfter
@@ -94,7 +94,7 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 	a := prepared.Answer{
 		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
 		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
-		FailedOver: out.Failovers > 0, Unknown: out.Unknown,
+		NeedsFailover: out.NeedsFailover, Unknown: out.Unknown,
 	}
 	if names := q.d.views.names; names != nil {
 		a.Cluster = names.Cluster()

@@ -37,6 +37,7 @@ type Deps struct {
 	Execute zone.Execute                                   // optional; nil disables prepared queries
 	Hides   func(ctx context.Context, service string) bool // see zone.Options
 	Far     func() bool                                    // see zone.Options
+	Joining func() bool                                    // see zone.Options
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
@@ -140,7 +141,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
-	opt.Hides, opt.Far = s.deps.Hides, s.deps.Far
+	opt.Hides, opt.Far, opt.Joining = s.deps.Hides, s.deps.Far, s.deps.Joining
 	if cfg.Sort == sortNear {
 		opt.Near = s.deps.Near
 	}

@@ -35,7 +35,11 @@ type DeregisterRequest struct {
 type DatacentersRequest struct{ ReadOptions }
 
 // DatacentersReply lists datacenters.
-type DatacentersReply struct{ Datacenters []string }
+type DatacentersReply struct {
+	Datacenters []string
+	// Joining says that the server has not reached the other datacenters yet, so that the list may lack some.
+	Joining bool `cbor:",omitempty"`
+}
 
 // OverviewRequest asks for the number of nodes, services and checks by status.
 type OverviewRequest struct{ ReadOptions }

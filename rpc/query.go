@@ -63,6 +63,8 @@ type QueryExecuteRequest struct {
 	// Brief allows check output to be omitted, which lets the server answer for remote datacenters
 	// from memory.
 	Brief bool
+	// NoFailover asks for the local result only, which comes quickly. The reply says whether a failover is due.
+	NoFailover bool `cbor:",omitempty"`
 }
 
 // QueryOrigin describes the client on whose behalf a prepared query is executed.
@@ -92,6 +94,8 @@ type QueryExecuteReply struct {
 	Varies bool
 	// Stale reports that the instances are the last known answer from an unreachable datacenter.
 	Stale bool
+	// NeedsFailover reports that the result is empty only because of NoFailover.
+	NeedsFailover bool `cbor:",omitempty"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance. Only a Brief request
 	// gets it; others get an error.
 	Unknown []string `cbor:",omitempty"`

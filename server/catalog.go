@@ -109,7 +109,7 @@ func (s catalogOps) deregisterServices(ctx context.Context, node string) error {
 }
 
 func (s catalogOps) datacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
-	return &rpc.DatacentersReply{Datacenters: s.deps.Datacenters.Datacenters()}, nil
+	return &rpc.DatacentersReply{Datacenters: s.deps.Datacenters.Datacenters(), Joining: s.joining()}, nil
 }
 
 func (s catalogOps) nodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.NodesReply, error) {

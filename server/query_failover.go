@@ -40,6 +40,9 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	if len(out.Instances) > 0 || !q.Service.Failover.Enabled() {
 		return nil
 	}
+	if out.NeedsFailover = in.NoFailover; in.NoFailover {
+		return nil
+	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters())
 	lookups := make([]steer.Lookup, len(plan))
 	for i, dc := range plan {
@@ -48,6 +51,9 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 			t.Datacenter, t.Service = dc, q.Service.Service
 			return t
 		}
+	}
+	if s.joining() {
+		lookups = append(lookups, view.Unlisted)
 	}
 	limit := failoverTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -71,6 +77,8 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	}
 	return nil
 }
+
+func (s *Server) joining() bool { return s.deps.Joining != nil && s.deps.Joining() }
 
 // describeFailover writes a choice into the reply. Without an instance, the reply names the last
 // datacenter that has answered.
@@ -115,11 +123,12 @@ func (s queryOps) targetAt(ctx context.Context, dc string, q *query.Query, in *r
 	defer cancel()
 	wg.Go(func() { remembered = s.targetInView(viewing, dc, q, in, whole) })
 	t := s.targetByCall(ctx, dc, q, in, st)
-	if t.State != steer.Unknown {
+	silent := t.State == steer.Unknown && !errors.Is(t.Err, fault.Denied) // a denied query is not answered from memory either
+	if !silent {
 		cancel()
 	}
 	wg.Wait()
-	if t.State == steer.Unknown && remembered.State != steer.Unknown {
+	if silent && remembered.State != steer.Unknown {
 		return remembered
 	}
 	return t
@@ -173,7 +182,7 @@ func (s queryOps) targetByCall(ctx context.Context, dc string, q *query.Query, i
 	out, err := rpc.Call(ctx, s.deps.Remote, rpc.QueryExecuteRemote,
 		&rpc.QueryRemoteRequest{ReadOptions: opts, Query: q, Limit: in.Limit, Connect: in.Connect})
 	if errors.Is(err, fault.Denied) {
-		st.Stale = false // a denied query is not answered from memory either
+		return steer.Target{State: steer.Unknown, Err: err, Lost: st.Lost} // it may have instances for another token
 	}
 	if err != nil {
 		return st.Target(err)

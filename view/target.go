@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"context"
 	"errors"
 
 	"consul.internal/catalog"
@@ -24,6 +25,14 @@ func (st State) Target(err error) steer.Target {
 		t.State = steer.Stale
 	}
 	return t
+}
+
+// ErrJoining is the error for a datacenter that may exist, while the servers have not joined the WAN pool yet.
+var ErrJoining = fault.Newf(fault.Unavailable, "the servers have not reached an address of retry_join_wan yet, and do not know the other datacenters")
+
+// Unlisted is a steer.Lookup that stands for the datacenters which are not known because of ErrJoining.
+func Unlisted(context.Context) steer.Target {
+	return steer.Target{Datacenter: "(others)", State: steer.Unknown, Err: ErrJoining}
 }
 
 // FailoverOf returns the failover targets of home, which is the service that has these rules, with every field filled in.

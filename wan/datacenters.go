@@ -91,3 +91,14 @@ func (p *Pool) RTT(name string) time.Duration {
 	}
 	return here.DistanceTo(there)
 }
+
+// Joining reports whether this server is told to join other datacenters, but has never heard of one.
+func (p *Pool) Joining() bool {
+	if !p.Searching() {
+		return false
+	}
+	p.removed.mu.Lock()
+	marks := len(p.removed.marks)
+	p.removed.mu.Unlock()
+	return marks == 0 && len(p.Datacenters()) == 1
+}

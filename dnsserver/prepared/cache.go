@@ -22,8 +22,8 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
-	// FailedOver is true if the servers had to look at other datacenters.
-	FailedOver bool `cbor:"-"`
+	// NeedsFailover is true if the result is empty only because of zone.PreparedQuery.NoFailover.
+	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance.
 	Unknown []string `cbor:"-"`
 }

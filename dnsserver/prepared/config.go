@@ -8,8 +8,8 @@ type Config struct {
 	Instances    int           // maximum number of instances in all results
 	Watched      int           // maximum number of watched results
 	Idle         time.Duration // how long an unused result stays watched
-	FetchTimeout time.Duration // how long a DNS query waits for the servers if there is a cached result
-	FarTimeout   time.Duration // the same if they are reachable, but the answer comes from far away
+	FetchTimeout time.Duration // how long a DNS query waits for servers that are near
+	FarTimeout   time.Duration // the same if the answer comes from far away
 	RunTimeout   time.Duration // how long an execution may go on in the background
 	Running      int           // maximum number of executions in the background
 	RetryAfter   time.Duration // how long to serve the cached result after a failure before retrying
@@ -26,6 +26,7 @@ type Config struct {
 type Source struct {
 	Current bool   // the datacenter is reachable and has a leader
 	Far     bool   // a call there takes longer than FetchTimeout allows for
+	Local   bool   // the query is executed in this process
 	Version uint64 // changes with the service and with the view's server; a watch that has not followed is in doubt
 }
 

@@ -17,33 +17,31 @@ import (
 func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
 	k := key{ask.Datacenter, ask.Name}
 	old, generation := c.get(k)
-	r := &run{ask: ask, key: k, generation: generation, began: time.Now(), done: make(chan struct{})}
-	var late <-chan time.Time
-	if old != nil {
-		source := c.cfg.source(k.datacenter, old.answer.Service)
+	r := &run{ask: ask, key: k, generation: generation, began: time.Now(), done: make(chan struct{}), failsOver: make(chan struct{})}
+	var source Source
+	if old == nil {
+		source = c.cfg.source(k.datacenter, "")
+	} else {
+		source = c.cfg.source(k.datacenter, old.answer.Service)
 		switch {
 		case old.watch != nil && (source.Version == old.version || old.recent()):
 			return old.result(!source.Current), nil
 		case time.Since(old.failed) < c.cfg.RetryAfter:
 			return old.result(true), nil
-		case old.overdue > 0 && !old.outdated(source):
+		case old.overdue > 0 && (source.Version == old.version || !source.Current):
 			return old.result(!old.keepsUp()), nil
 		}
 		r.version = source.Version
-		late = time.After(c.patience(source, old))
 	}
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	select {
-	case <-r.done:
-	case <-late:
-	case <-ctx.Done():
-	}
+	c.await(ctx, r, source.Local || source.Far && (source.Current || old == nil))
+	abandoned, outdated := c.abandon(r)
 	switch {
-	case c.abandon(r) && old != nil:
+	case abandoned && old != nil && !outdated:
 		return old.result(!old.keepsUp()), nil
-	case r.abandoned:
+	case abandoned:
 		return zone.Result{}, fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
 	case r.useOld && old != nil:
 		return old.result(true), nil
@@ -51,16 +49,23 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	return r.result, r.err
 }
 
-// patience returns how long a query waits for the servers although there is a cached result.
-func (c *Cache) patience(source Source, old *entry) time.Duration {
-	if source.Current && (source.Far || old.answer.FailedOver || old.outdated(source)) {
-		return c.cfg.FarTimeout
+// await waits for r as long as a DNS query may: briefly for near servers, unless they have said that the query fails over.
+func (c *Cache) await(ctx context.Context, r *run, far bool) {
+	limit := c.cfg.FetchTimeout
+	if far {
+		limit = c.cfg.FarTimeout
 	}
-	return c.cfg.FetchTimeout
+	for failsOver := r.failsOver; ; failsOver, limit = nil, c.cfg.FarTimeout {
+		select {
+		case <-failsOver:
+			continue
+		case <-r.done:
+		case <-time.After(limit - time.Since(r.began)):
+		case <-ctx.Done():
+		}
+		return
+	}
 }
-
-// outdated reports whether the views have seen a change that the answer may lack. The query may fail over now.
-func (e *entry) outdated(source Source) bool { return source.Current && source.Version != e.version }
 
 // recent reports whether the answer was confirmed so lately that it is not stale.
 func (e *entry) recent() bool { return time.Since(e.asOf) <= steer.StaleAfter }
@@ -86,8 +91,10 @@ type run struct {
 	generation uint64
 	version    uint64 // Source.Version before the run
 	began      time.Time
+	failsOver  chan struct{} // closed when the servers have said that they must ask other datacenters
 	done       chan struct{}
 
+	outdates  bool // the cached result has turned out to be wrong
 	finished  bool
 	abandoned bool   // the DNS query has been answered without it
 	delays    *entry // the entry whose overdue count includes this run, or nil
@@ -115,23 +122,44 @@ func (c *Cache) start(r *run) bool {
 	return true
 }
 
-// abandon reports whether r is unfinished. Further queries for its name then do not wait until it ends.
-func (c *Cache) abandon(r *run) bool {
+// abandon reports whether r is unfinished. Further queries for its name then do not wait until it ends. It
+// also reports whether r has shown the cached result to be wrong.
+func (c *Cache) abandon(r *run) (abandoned, outdated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.finished {
-		return false
+		return false, false
 	}
 	r.abandoned = true
 	if r.delays = c.entry(r.key); r.delays != nil {
 		r.delays.overdue++
 	}
-	return true
+	return true, r.outdates
+}
+
+// fetchInSteps asks near servers for their own result first, so that the DNS query learns whether it is worth waiting for a
+// failover. A cached result from the query's own datacenter is then known to be wrong.
+func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
+	first := r.ask
+	first.NoFailover = r.datacenter == ""
+	a, err := c.fetch(ctx, first, 0)
+	if err != nil || !a.NeedsFailover {
+		return a, err
+	}
+	kept := c.keeps(r.key)
+	c.mu.Lock()
+	if e := c.entry(r.key); e != nil && !kept && e.answer.Datacenter == a.Datacenter {
+		c.drop(c.entries[r.key])
+		r.outdates = true
+	}
+	c.mu.Unlock()
+	close(r.failsOver)
+	return c.fetch(ctx, r.ask, 0)
 }
 
 // perform executes a query and stores the outcome in the cache and in r.
 func (c *Cache) perform(ctx context.Context, r *run) {
-	a, err := c.fetch(ctx, r.ask, 0)
+	a, err := c.fetchInSteps(ctx, r)
 	kept := gone(a, err) && c.keeps(r.key)
 	if r.version == 0 && err == nil {
 		r.version = c.cfg.source(r.datacenter, a.Service).Version

@@ -30,6 +30,8 @@ type Options struct {
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
+	// Joining reports whether Datacenters may lack some, because the servers have not joined the WAN pool yet. Optional.
+	Joining func() bool
 	// Services lists the local datacenter's services and reports whether the list may be outdated.
 	// If nil, DNS-SD browsing is disabled.
 	Services func(context.Context) (names []string, stale bool, err error)

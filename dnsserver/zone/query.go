@@ -20,6 +20,7 @@ type PreparedQuery struct {
 	Datacenter string     // case-folded datacenter that defines the query; empty means local
 	Name       string     // case-folded query name or ID
 	Client     netip.Addr // client address; zero if unknown
+	NoFailover bool       // see rpc.QueryExecuteRequest; the zone never sets it
 }
 
 // Result holds the instances selected by a prepared query.

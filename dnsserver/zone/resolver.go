@@ -74,7 +74,11 @@ func (q *query) choose() steer.Choice {
 		for i, dc := range others {
 			targets[i] = catalog.Target{Service: q.name.Label, Datacenter: dc}
 		}
-		return steer.Collect(q.remoteCtx, steer.Policy{All: q.name.Datacenter == labelAll}, home, q.lookups(targets, nil))
+		further := q.lookups(targets, nil)
+		if q.z.opt.Joining != nil && q.z.opt.Joining() {
+			further = append(further, view.Unlisted)
+		}
+		return steer.Collect(q.remoteCtx, steer.Policy{All: q.name.Datacenter == labelAll}, home, further)
 	}
 	home, rules := q.lookup(q.ctx, catalog.Target{Service: q.name.Label, Datacenter: q.name.Datacenter}, nil)
 	home.Lost = false // a name that spells out its datacenter keeps its last known answer

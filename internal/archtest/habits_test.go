@@ -15,7 +15,10 @@ var launches = map[string]string{
 
 // bubbles are test files without a synctest import whose functions other tests call in
 // fake time.
-var bubbles = map[string]bool{"daemon/cluster_facts_test.go": true, "daemon/cluster_lab_test.go": true}
+var bubbles = map[string]bool{
+	"daemon/cluster_facts_test.go": true, "daemon/cluster_lab_test.go": true,
+	"daemon/answers_failover_test.go": true, "daemon/answers_sources_test.go": true,
+}
 
 // TestHabits checks that no file has a construct that the project forbids, such as a
 // bare go statement, an init function or a sleep in real time.

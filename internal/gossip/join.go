@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/cloudjoin"
@@ -54,6 +55,8 @@ type Joiner struct {
 	found   bool
 	missing bool // some of Names could not be joined
 	warned  time.Time
+
+	answered atomic.Bool // see Searching
 }
 
 // NewJoiner returns a Joiner that does nothing until Run or Join is called.
@@ -73,6 +76,9 @@ func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
 
 // GaveUp returns a channel that receives an error once the join attempts are exhausted.
 func (j *Joiner) GaveUp() <-chan error { return j.gaveUp }
+
+// Searching reports whether the Joiner has neither found what it looks for, nor heard from all of Names.
+func (j *Joiner) Searching() bool { return len(j.Names) > 0 && !j.answered.Load() }
 
 // Join exchanges state with the agents named by items, which use the syntax of Search.Names. It
 // returns how many answered, and an error only if none did.
@@ -180,6 +186,9 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	}
 	j.missing = unresolved || n < len(targets)
 	alone = j.pool.alone() || j.incomplete()
+	if !alone || !j.missing {
+		j.answered.Store(true)
+	}
 	switch {
 	case !alone:
 		if n > 0 && !j.found {
