@@ -9,9 +9,11 @@ func (t *trial) duration() *Violation {
 	}
 	t.apply(G1)
 	took := t.Done - t.Asked
-	// A client without an earlier result of a prepared query cannot know that it has no failover.
-	unsure := t.Name.Query && !t.Agents[t.Agent].Server && t.memory.answered == always
-	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !unsure
+	// A client whose last result of a prepared query is missing or empty cannot know that it has no failover.
+	unsure := func(x *target) bool {
+		return t.Name.Query && !t.Agents[t.Agent].Server && x.history.some(t.memory.answered, t.Done, empty)
+	}
+	local := len(t.targets) == 1 && t.targets[0].DC == t.own && !unsure(t.targets[0])
 	// A lost datacenter that has answered lately is worth the wait.
 	silent := func(x *target) bool {
 		return x.mustBeLost && holds(t.self.reach[x.DC], unreachable, t.Asked-surely, t.Done)

@@ -35,7 +35,7 @@ type memory struct {
 	answered time.Duration
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
-	// askedSettled has for each datacenter the time of the last query while it was settled.
+	// askedSettled has for each datacenter the time of the last query that needed it while it was settled.
 	askedSettled map[Datacenter]time.Duration
 }
 
@@ -126,8 +126,10 @@ func (t *trial) remember(right bool) {
 	if notEmpty(t.Addrs) {
 		t.memory.answered = t.Asked
 	}
-	for _, x := range t.targets {
-		if x.settled {
+	for i, x := range t.targets {
+		// An agent need not look at the targets after the one that has instances.
+		needed := t.source == nil || x == t.source || i == 0 || t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source)
+		if x.settled && needed {
 			t.memory.askedSettled[x.DC] = t.Asked
 		}
 	}
