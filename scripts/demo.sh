@@ -129,6 +129,10 @@ Your user is the service "shell" of dc1. Reach web of dc2 over mutual TLS, by po
   sudo $dir/mesh-redirect start      # afterwards: stop
   curl --resolve web.virtual.dc2.consul:80:\$(dig @127.0.1.100 -p 8600 +short web.virtual.dc2.consul) web.virtual.dc2.consul
   $binary intention create -http-addr=127.0.1.1:8500 -deny shell web
+Let web fail over from dc1 to dc2:
+  echo 'Kind = "service-resolver", Name = "web", Failover = { "*" = { Datacenters = ["dc2"] } }' | $binary config write -http-addr=127.0.1.1:8500 -
+  curl -X PUT http://127.0.1.100:8500/v1/agent/check/fail/service:web
+  dig @127.0.1.100 -p 8600 +short web.service.consul
 Make the service of dc2 fail, ask for it at dc1 again, then heal it:
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/fail/service:web
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/pass/service:web
