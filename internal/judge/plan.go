@@ -18,13 +18,12 @@ const (
 func (w *world) torture() {
 	time.Sleep(warmUp)
 	w.backUp()
-	openings := w.openings()
-	for i := 0; i < len(openings) || total(w.faults) < w.opts.Faults; i++ {
-		episode := w.randomEpisode()
-		if i < len(openings) {
-			episode = openings[i]
-		}
+	for _, episode := range w.openings() {
 		episode()
+		w.rest()
+	}
+	for total(w.faults) < w.opts.Faults {
+		w.randomEpisode()()
 		w.rest()
 	}
 	w.standStill()
@@ -32,14 +31,14 @@ func (w *world) torture() {
 
 // openings returns the episodes that every seed has: situations that chance would reach too seldom.
 func (w *world) openings() []func() {
-	return []func(){w.loseFailoverTarget, w.isolateServer, w.restartWithoutPrimary}
+	return []func(){w.loseFailoverTarget, w.isolateServer, w.restartWithoutPrimary, w.disaster}
 }
 
 func (w *world) randomEpisode() func() {
 	if w.random.IntN(3) > 0 {
 		return w.mixFaults
 	}
-	return pick(w.random, append(w.openings(), w.flap, w.loseBothTargets, w.blockGossip, w.holdStill, w.disaster, w.disaster))
+	return pick(w.random, append(w.openings(), w.flap, w.loseBothTargets, w.blockGossip, w.holdStill))
 }
 
 // rest lets some time pass, and gives agents new tokens where a fault has removed theirs.
