@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"consul.internal/configs"
@@ -26,6 +27,10 @@ func savedDatacenters(s *configs.Settings, nodeID string) []string {
 	}
 	return wan.SavedDatacenters(wanConfig(s, nodeID))
 }
+
+// leavingTick is how often the pool is read while a server is leaving. One that was removed and joins again is leaving
+// until it has refuted that, and no event says when it has.
+const leavingTick = 250 * time.Millisecond
 
 // openWAN joins the WAN pool in the background.
 func (p *pools) openWAN(ctx context.Context) error {
@@ -52,7 +57,13 @@ func (p *pools) runWAN(ctx context.Context, pool *wan.Pool) {
 	defer tick.Stop()
 	for {
 		p.reportDatacenters(pool)
+		var again <-chan time.Time
+		if slices.ContainsFunc(pool.Members(), func(m gossip.AgentMember) bool { return m.Status == gossip.StatusLeaving }) {
+			again = time.After(leavingTick)
+		}
 		select {
+		case <-again:
+			p.refresh()
 		case e := <-pool.Events():
 			if s, err := gossip.ParseServer(e.Member); err == nil && s.Datacenter != p.cfg.Node.Datacenter {
 				p.log.Info(wanEventText(e.Kind), zap.String("server", e.Member.Name), zap.String("dc", s.Datacenter))

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/federation"
 	"consul.internal/rpc"
@@ -53,6 +54,14 @@ func (s viewSession) Others() (others []view.Opener) {
 		others = append(others, func(ctx context.Context) (view.Session, error) { return sessionOver(open(ctx)) })
 	}
 	return others
+}
+
+// Handshake returns how long the server took to accept the session.
+func (s viewSession) Handshake() time.Duration {
+	if h, ok := s.c.(interface{ Handshake() time.Duration }); ok {
+		return h.Handshake()
+	}
+	return 0
 }
 
 // Ping requests a heartbeat from the server, if the server's version supports that.

@@ -81,6 +81,7 @@ func (w route) onward(ctx context.Context) context.Context {
 // openStream opens a stream to one server. It gives up after firstTry.
 func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stream, error) {
 	life, cancel := context.WithCancelCause(ctx)
+	began := time.Now()
 	late := time.AfterFunc(firstTry, func() { cancel(errTooLate) })
 	stream, err := r.streamAt(life, w.server, name)
 	if !late.Stop() && err == nil {
@@ -97,7 +98,7 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 		}
 		return nil, err
 	}
-	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name}, nil
+	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name, took: time.Since(began)}, nil
 }
 
 // streamAt opens a stream to sv. View subscriptions use a dedicated connection unless the server
@@ -135,7 +136,11 @@ type trackedStream struct {
 	route  route
 	dc     string
 	name   string
+	took   time.Duration
 }
+
+// Handshake returns how long the server took to accept the stream.
+func (w *trackedStream) Handshake() time.Duration { return w.took }
 
 // StreamOpener opens a stream at one particular server.
 type StreamOpener func(context.Context) (rpc.Stream, error)

@@ -13,7 +13,17 @@ type progress struct {
 	current time.Time // the state had all that was committed at this time
 	index   uint64    // a commit index that has not been applied yet, or 0
 	heard   time.Time // when the leader announced index
+
+	last   time.Time // when the latest message arrived
+	series int       // number of messages since the last pause
 }
+
+// After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause of
+// seriesGap, messages therefore count only when more have come than can have been in flight.
+const (
+	seriesGap = time.Second
+	inFlight  = 8 // a pipeline and the idle connections of the transport
+)
 
 // advance moves current forward if the awaited index has been applied. The caller holds p.mu.
 func (p *progress) advance(applied uint64) {
@@ -31,8 +41,13 @@ func (s *Store) noteCommitted(term, index uint64) {
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.advance(n.AppliedIndex()); p.index == 0 {
-		p.index, p.heard = index, time.Now()
+	now := time.Now()
+	if now.Sub(p.last) > seriesGap {
+		p.series = 0
+	}
+	p.last, p.series = now, p.series+1
+	if p.advance(n.AppliedIndex()); p.index == 0 && p.series > inFlight {
+		p.index, p.heard = index, now
 	}
 }
 

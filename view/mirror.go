@@ -163,6 +163,28 @@ type value struct {
 	changed uint64         // index of the last change known to this mirror
 	asOf    time.Time      // when the value was last known to be current
 	session *serverSession // session that keeps the value current, or nil
+	earlier time.Time      // asOf of the session's last heartbeat before the value
+}
+
+// newValue returns a value without content that has just arrived in session, which may be nil.
+func newValue(t Token, session *serverSession, asOf time.Time) *value {
+	v := &value{token: t, changed: t.Index, asOf: asOf, session: session}
+	if b := v.beat(); b != nil {
+		v.earlier = b.asOf
+	}
+	return v
+}
+
+// beat returns the latest heartbeat that confirms v, or nil. One from before v does not: a relay that has lost its
+// source sends last known answers, which may be older than its last heartbeat.
+func (v *value) beat() *heartbeat {
+	if v.session == nil {
+		return nil
+	}
+	if b := v.session.beat.Load(); b != nil && b.asOf.After(v.earlier) {
+		return b
+	}
+	return nil
 }
 
 // absent reports whether the name does not exist.
@@ -403,7 +425,7 @@ func (v *value) state(now time.Time, limit time.Duration) State {
 	from := ""
 	if v.session != nil {
 		session, from = v.session.id, v.session.peer
-		if b := v.session.beat.Load(); b != nil {
+		if b := v.beat(); b != nil {
 			if b.asOf.After(asOf) {
 				asOf = b.asOf
 			}
@@ -422,10 +444,8 @@ func (v *value) resume() Token {
 		return Token{}
 	}
 	t := v.token
-	if v.session != nil {
-		if b := v.session.beat.Load(); b != nil && b.token.sameLife(t) {
-			t.Index = max(t.Index, b.token.Index)
-		}
+	if b := v.beat(); b != nil && b.token.sameLife(t) {
+		t.Index = max(t.Index, b.token.Index)
 	}
 	return t
 }

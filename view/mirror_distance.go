@@ -11,21 +11,32 @@ const (
 )
 
 // distance holds the last two measurements of the round trip to the server. The mirror's mu guards it.
-type distance [2]time.Duration
-
-func (d *distance) add(sample time.Duration) { *d = distance{sample, d[0]} }
+type distance struct {
+	samples [2]time.Duration
+	at      time.Time // when the last one was taken
+}
 
 // allowance returns how long the server may take for a reply. It uses the lesser measurement, because one slow
 // reply does not make a server far away.
-func (d *distance) allowance() time.Duration { return min(2*min(d[0], d[1])+waitSlack, maxWait) }
+func (d *distance) allowance() time.Duration {
+	return min(2*min(d.samples[0], d.samples[1])+waitSlack, maxWait)
+}
 
 // Far reports whether the server is so far away that lookups wait longer than MirrorConfig.Wait.
 func (m *Mirror) Far() bool { return m.far.Load() }
 
-// measure records a round trip. The caller holds m.mu.
-func (m *Mirror) measure(sample time.Duration) {
-	m.distance.add(sample)
-	m.far.Store(m.distance.allowance() > m.cfg.Wait)
+// measure records the round trip of an Ask that was sent at the given time. Asks that overlap count once, because one
+// stall delays them all. A reply that no lookup could wait for does not count. The caller holds m.mu.
+func (m *Mirror) measure(asked time.Time, sample time.Duration) {
+	d := &m.distance
+	if asked.Before(d.at) || sample > maxWait {
+		return
+	}
+	if d.at.IsZero() {
+		d.samples[0] = sample
+	}
+	d.samples, d.at = [2]time.Duration{sample, d.samples[0]}, time.Now()
+	m.far.Store(d.allowance() > m.cfg.Wait)
 }
 
 // waitUntil returns when a lookup that began at the given time gives up on e. While the datacenter is lost, only a

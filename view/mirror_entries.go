@@ -24,6 +24,8 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	defer m.mu.Unlock()
 	if ctx.Err() != nil { // the caller will not wait, so use any cached value
 		if e := m.entries[s]; e != nil && e.value.Load() != nil {
+			e.touch(time.Now())
+			m.subscribe(e) // for the next lookup
 			return e.value.Load(), nil
 		}
 	}
@@ -382,7 +384,7 @@ func (m *Mirror) unsubscribe(e *entry) {
 	if v := e.value.Load(); v != nil && v.session != nil {
 		still := *v
 		still.token, still.session = v.resume(), nil
-		if b := v.session.beat.Load(); b != nil && b.asOf.After(still.asOf) {
+		if b := v.beat(); b != nil && b.asOf.After(still.asOf) {
 			still.asOf = b.asOf
 		}
 		e.value.Store(&still)

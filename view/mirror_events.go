@@ -103,7 +103,11 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 // noteReply records that a server has answered the Ask of e, which shows that it can check the token.
 func (m *Mirror) noteReply(session *serverSession, e *entry) {
 	if !e.asked.IsZero() {
-		m.measure(time.Since(e.asked))
+		sample := time.Since(e.asked)
+		if e == m.index.entry { // a server that is starting holds the reply back, but no round trip is longer than the handshake
+			sample = min(sample, session.handshake)
+		}
+		m.measure(e.asked, sample)
 		e.asked = time.Time{}
 	}
 	if session.serves {
@@ -263,7 +267,7 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 		m.relayNames(true, nil, nil)
 		return nil
 	}
-	x.absent = &value{token: e.Token, changed: e.Token.Index, asOf: asOf, session: session}
+	x.absent = newValue(e.Token, session, asOf)
 	m.last = x.absent
 	m.publishAbsence()
 	m.floor.raise(e.Token)
@@ -314,7 +318,7 @@ func (m *Mirror) uncharge(e *entry) {
 // next returns the result of applying e to v. Unchanged content keeps its pointer, so that
 // readers can detect changes by comparing pointers.
 func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
-	now := &value{token: e.Token, changed: e.Token.Index, asOf: asOf, session: session}
+	now := newValue(e.Token, session, asOf)
 	if v == nil {
 		v = &value{changed: e.Token.Index}
 	}

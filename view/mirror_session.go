@@ -16,13 +16,14 @@ import (
 // serverSession is the state of a session with a server. Values keep referring to it after it
 // ends, because its last heartbeat determines their age.
 type serverSession struct {
-	beat   atomic.Pointer[heartbeat] // latest heartbeat, or nil if none has arrived
-	direct bool                      // connected to a server in the mirrored datacenter rather than to a relay
-	id     uint64                    // random, never 0
-	peer   string                    // human-readable description of the server
-	opened time.Time
-	doubt  chan struct{} // signals a heartbeat that leaves the names stale; capacity 1
-	serves bool          // the server has answered an Ask; guarded by the mirror's mu
+	beat      atomic.Pointer[heartbeat] // latest heartbeat, or nil if none has arrived
+	direct    bool                      // connected to a server in the mirrored datacenter rather than to a relay
+	id        uint64                    // random, never 0
+	peer      string                    // human-readable description of the server
+	opened    time.Time
+	handshake time.Duration // how long this server took to accept the session; 0 if unknown
+	doubt     chan struct{} // signals a heartbeat that leaves the names stale; capacity 1
+	serves    bool          // the server has answered an Ask; guarded by the mirror's mu
 }
 
 type heartbeat struct {
@@ -180,7 +181,6 @@ func (c *connector) runSession() error {
 	ctx, cancel := context.WithCancelCause(c.m.life)
 	defer cancel(nil)
 	limit := time.AfterFunc(c.m.cfg.Connect, func() { cancel(errConnect) })
-	began := time.Now()
 	s, err := c.open(ctx)
 	if !limit.Stop() && err == nil {
 		err = errors.Join(errConnect, s.Close())
@@ -188,7 +188,7 @@ func (c *connector) runSession() error {
 	if err != nil {
 		return err
 	}
-	session := c.attach(s, time.Since(began))
+	session := c.attach(s)
 	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
 	var wg sync.WaitGroup
 	wg.Go(func() { cancel(c.read(session, s, &heard)) })
@@ -294,16 +294,14 @@ func (c *connector) write(ctx context.Context, s Session) error {
 }
 
 // attach makes s the active session. It resubscribes to the name index first, then to names with
-// waiting lookups, then to the remaining names. The time that the session took to open is the first
-// estimate of the distance.
-func (c *connector) attach(s Session, took time.Duration) *serverSession {
+// waiting lookups, then to the remaining names.
+func (c *connector) attach(s Session) *serverSession {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	session := &serverSession{direct: true, opened: time.Now(), doubt: make(chan struct{}, 1)}
-	if c.m.stats.Sessions == 0 {
-		c.m.measure(took)
+	if h, ok := s.(interface{ Handshake() time.Duration }); ok {
+		session.handshake = h.Handshake()
 	}
-	c.m.measure(min(took, c.m.distance[0]))
 	if r, ok := s.(interface{ Relayed() bool }); ok {
 		session.direct = !r.Relayed()
 	}

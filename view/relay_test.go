@@ -140,6 +140,29 @@ func TestRelayCutOff(t *testing.T) {
 	})
 }
 
+// TestRelayLastKnown checks that a last known answer does not borrow the freshness of an earlier heartbeat.
+func TestRelayLastKnown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		far := newNetwork(s)
+		upstream := newMirror(t, far, remote)
+		want(t, "at first", ask(t, upstream, "web"), "web: a/w")
+		time.Sleep(20 * time.Minute) // the subscription ends, and the answer stays
+		s.apply(6, set("b", "w", "web", ""))
+		m := newMirror(t, &relays{list: []*view.Relay{view.NewRelay(upstream, view.DefaultFeedConfig())}}, remote)
+		time.Sleep(time.Second)
+		far.isolate(true)
+		synctest.Wait()
+		if got := ask(t, m, "web"); got != "web: a/w stale" && got != "not ready" {
+			t.Errorf("just cut: %s", got)
+		}
+		far.isolate(false)
+		time.Sleep(3 * time.Second)
+		want(t, "back", ask(t, m, "web"), "web: a/w b/w")
+	})
+}
+
 // TestRelayDirect checks that a relay which gets its names from another relay does not
 // serve servers, because these could relay to it.
 func TestRelayDirect(t *testing.T) {
