@@ -155,7 +155,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return current(r.fallback(old), now)
 	}
 	f := r.ask(secret)
-	hurried := ctx.Value(hurryKey{}) != nil && r.usesExpired() && now.Sub(at0) < 2*r.cfg.TTL
+	hurried := ctx.Value(hurryKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 2*r.cfg.TTL
 	if old != nil && (r.cfg.DownPolicy == DownAsync || hurried) {
 		return current(old.principal, now)
 	}
@@ -239,7 +239,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 		f.err = ErrNoToken()
 	default:
 		old := r.tokens[secret]
-		if old != nil && r.usesExpired() { // later requests must not wait for servers that have just failed
+		if old != nil && r.UsesExpired() { // later requests must not wait for servers that have just failed
 			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
 		}
 		r.failedAt = now
@@ -257,14 +257,15 @@ func (r *Resolver) newPrincipal(said *Resolved) (*Principal, error) {
 	return &Principal{Authorizer: a, Accessor: said.Accessor, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter), resolved: said}, nil
 }
 
-func (r *Resolver) usesExpired() bool {
+// UsesExpired reports whether the down policy lets a token keep its last known rights.
+func (r *Resolver) UsesExpired() bool {
 	return r.cfg.DownPolicy == DownExtend || r.cfg.DownPolicy == DownAsync
 }
 
 // fallback returns the principal that the down policy prescribes, given the token's expired cache
 // entry or nil. The caller must hold r.mu.
 func (r *Resolver) fallback(old *cachedToken) *Principal {
-	extend := r.usesExpired()
+	extend := r.UsesExpired()
 	switch {
 	case extend && old != nil:
 		return old.principal

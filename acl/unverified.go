@@ -13,19 +13,6 @@ const byDenial = "nothing"
 // Assumed reports whether a fingerprint is that of rights which the down policy has put in place of the token's own.
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
 
-// Remember caches an earlier reply for a secret as expired, so that only the down policy uses it.
-func (r *Resolver) Remember(secret string, said *Resolved) error {
-	p, err := r.newPrincipal(said)
-	if err != nil {
-		return err
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p.Authorizer = p.WithDefault(r.allow)
-	r.tokens[cmp.Or(secret, AnonymousSecret)] = &cachedToken{principal: p}
-	return nil
-}
-
 // Cached returns the servers' last reply for a secret, or nil. It asks nobody.
 func (r *Resolver) Cached(secret string) *Resolved {
 	r.mu.Lock()

@@ -91,34 +91,27 @@ func TestServerWithoutDNSToken(t *testing.T) {
 
 // TestTokenCannotBeChecked restarts a secondary's server while the primary, which alone knows the tokens, is down.
 func TestTokenCannotBeChecked(t *testing.T) {
-	for name, tt := range map[string]struct{ serverToken, client, unknown, server string }{
-		"the server has saved the rights": {rootToken, "NOERROR 10.2.0.1", "NOERROR 10.2.0.2", "NOERROR 10.2.0.1"},
-		"the server has another token":    {"", "NOERROR stale 10.2.0.1", "SERVFAIL", "NXDOMAIN"},
-	} {
-		hcl := func(key string) string {
-			if key == "2s1" {
-				return denying(tt.serverToken, false)
-			}
-			return denying(rootToken, false)
+	withSites(t, "1s1 2s1 2c1", func(string) string { return denying(rootToken, false) }, func(s *sites) {
+		for i, service := range []string{"web", "unasked"} {
+			s.place("2s1", service, fmt.Sprint("10.2.0.", i+1))
+			s.prepare("2s1", service, query.Service{Service: service})
 		}
-		withSites(t, "1s1 2s1 2c1", hcl, func(s *sites) {
-			for i, service := range []string{"web", "unasked"} {
-				s.place("2s1", service, fmt.Sprint("10.2.0.", i+1))
-				s.prepare("2s1", service, query.Service{Service: service})
-			}
-			time.Sleep(time.Second)
-			s.expect("at first", "2c1", "web.service web.query", "NOERROR 10.2.0.1")
-			s.down("1s1", "2s1")
-			s.up("2s1")
-			time.Sleep(15 * time.Second)
-			for range 10 {
-				s.expect(name, "2c1", "web.service web.query", tt.client)
-				s.expect(name, "2c1", "unasked.service unasked.query", tt.unknown)
-				s.expect(name, "2s1", "web.service", tt.server)
-				time.Sleep(5 * time.Second)
-			}
-		})
-	}
+		time.Sleep(time.Second)
+		s.expect("at first", "2s1 2c1", "web.service web.query", "NOERROR 10.2.0.1")
+		time.Sleep(time.Second) // the answers are saved
+		s.down("1s1", "2s1")
+		s.up("2s1")
+		time.Sleep(15 * time.Second)
+		for range 10 {
+			s.expect("known", "2s1 2c1", "web.service web.query", "NOERROR stale 10.2.0.1")
+			s.expect("unknown", "2c1", "unasked.service unasked.query", "SERVFAIL")
+			s.expect("with the saved rights", "2s1", "unasked.service", "NOERROR stale 10.2.0.2")
+			time.Sleep(5 * time.Second)
+		}
+		s.up("1s1")
+		time.Sleep(15 * time.Second)
+		s.expect("the primary is back", "2s1 2c1", "unasked.service unasked.query", "NOERROR 10.2.0.2")
+	})
 }
 
 // TestRemovalIsPushed checks that client agents drop a datacenter as soon as their server does.

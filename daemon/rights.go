@@ -43,9 +43,8 @@ func (d *Daemon) applyDNSRights(ctx context.Context) {
 	d.views.rights.Lock()
 	defer d.views.rights.Unlock()
 	if secret == d.tokens.DNS() { // otherwise the token has changed, and a later call applies it
-		d.views.filtered.SetFilter(filter, err)
+		d.views.filtered.SetFilter(d.withSavedRights(secret, filter, err))
 		d.transfers.SetRights(filter, err)
-		d.saveRights(secret)
 	}
 }
 

@@ -90,8 +90,8 @@ func (v *views) openServer(d *Daemon) {
 
 // openRemoteOnServer creates a server's views of remote datacenters, which its agents subscribe to.
 func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
-	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).
-		Aging(d.store.Age, view.DefaultMirrorConfig("").StaleAfter)
+	age := func() time.Duration { return max(d.store.Age(), v.savedRights.age()) }
+	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).Aging(age, view.DefaultMirrorConfig("").StaleAfter)
 	if d.settings.ACL.Enabled {
 		v.filtered = own.Filtered()
 	}

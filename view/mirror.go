@@ -196,6 +196,7 @@ type entry struct {
 	subject    Subject
 	value      atomic.Pointer[value] // nil before the first answer
 	subscribed atomic.Bool           // subscribed now, or will be once a session is open
+	renewed    atomic.Int64          // when the subscription began, in Unix nanoseconds
 	used       atomic.Int64          // last lookup, in Unix seconds
 
 	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
@@ -397,15 +398,17 @@ func (m *Mirror) own(datacenter string) error {
 	return fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 }
 
-// answer returns e's value and marks e as used. It returns nil if e is nil or not subscribed.
+// answer returns e's value and marks e as used. It returns nil if e is nil or not subscribed, and
+// for a last known answer that a new subscription is about to replace.
 func (e *entry) answer(now time.Time) *value {
 	if e == nil || !e.subscribed.Load() {
 		return nil
 	}
 	v := e.value.Load()
-	if v != nil {
-		e.touch(now)
+	if v == nil || v.session == nil && now.UnixNano()-e.renewed.Load() < int64(maxWait) {
+		return nil
 	}
+	e.touch(now)
 	return v
 }
 

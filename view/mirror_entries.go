@@ -344,6 +344,7 @@ func (m *Mirror) subscribe(e *entry) {
 	if !e.reserved {
 		m.warnLimit()
 	}
+	e.renewed.Store(time.Now().UnixNano())
 	e.subscribed.Store(true)
 	m.conn.enqueue(e)
 }

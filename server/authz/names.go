@@ -2,6 +2,7 @@ package authz
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
@@ -42,6 +43,16 @@ func Unchecked(a *acl.Authorizer, rules string) error {
 		return errUnchecked
 	}
 	return nil
+}
+
+// FilterOf returns the filter for a token as the primary datacenter has once resolved it.
+func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
+	grants := acl.Grants{Policies: said.Policies}
+	a, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
+	if err != nil || said.Ends != nil && !time.Now().Before(*said.Ends) {
+		return view.Filter{}, view.ErrNoToken
+	}
+	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter)), nil
 }
 
 // MayShare reports whether names fetched from a remote datacenter with this server's token (own)
