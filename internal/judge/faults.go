@@ -160,9 +160,9 @@ func (w *world) forgot(dc model.Datacenter) undo {
 	})
 }
 
-// revoked deletes the DNS token of the agent that has its own. The agent gets a new one after the episode.
+// revoked deletes the DNS token of an agent that has its own. The agent gets a new one after the episode.
 func (w *world) revoked() undo {
-	m := w.where(func(m *machine) bool { return m.OwnToken })[0]
+	m := pick(w.random, w.where(func(m *machine) bool { return m.OwnToken }))
 	if !w.isToken(m.token) {
 		return nil
 	}

@@ -118,12 +118,12 @@ func (w *world) isolateServer() {
 	}
 }
 
-// restartWithoutPrimary restarts the servers of a secondary datacenter while they cannot check tokens at
+// restartWithoutPrimary restarts the servers of the secondary datacenters while they cannot check tokens at
 // the primary one.
 func (w *world) restartWithoutPrimary() {
 	end := w.outage(model.Primary)
 	w.sleep(1, 4)
-	w.restarted("datacenter's servers", w.servers(w.anySecondary())...)
+	w.restarted("datacenter's servers", slices.Concat(w.servers(dc2), w.servers(dc3))...)
 	w.sleep(8, 12)
 	end()
 }

@@ -95,7 +95,9 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 			w.add(model.Agent{Name: fmt.Sprintf("%s-s%d", dc, i+1), DC: dc, Server: true})
 		}
 		for i := range clients {
-			w.add(model.Agent{Name: fmt.Sprintf("%s-c%d", dc, i+1), DC: dc, OwnToken: i == 1})
+			// Servers know the shared token as their own. A client of dc3 always has one that they must ask about.
+			own := i == clients-1 && (dc == w.large || dc == dc3)
+			w.add(model.Agent{Name: fmt.Sprintf("%s-c%d", dc, i+1), DC: dc, OwnToken: own})
 		}
 	}
 	w.connect()
