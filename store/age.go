@@ -25,6 +25,10 @@ const (
 	inFlight  = 8 // a pipeline and the idle connections of the transport
 )
 
+// unknownAge is the age of a state that no leader has confirmed since the start. It is below the ten years that
+// dns_config.max_stale allows by default.
+const unknownAge = 365 * 24 * time.Hour
+
 // advance moves current forward if the awaited index has been applied. The caller holds p.mu.
 func (p *progress) advance(applied uint64) {
 	if p.index != 0 && applied >= p.index {
@@ -72,5 +76,5 @@ func (s *Store) Age() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance(n.AppliedIndex())
-	return max(time.Since(p.current), time.Since(n.LastContact()), 0)
+	return min(max(time.Since(p.current), time.Since(n.LastContact()), 0), unknownAge)
 }

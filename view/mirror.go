@@ -423,22 +423,30 @@ func (e *entry) touch(now time.Time) {
 // state reports how fresh v is. The last heartbeat of v's session counts as a confirmation, even
 // after that session has ended.
 func (v *value) state(now time.Time, limit time.Duration) State {
-	asOf, index := v.asOf, v.token.Index
-	var session uint64
-	from := ""
+	age := max(0, now.Sub(v.confirmed()))
+	st := State{Index: v.token.Index, Age: age, Stale: age > limit}
 	if v.session != nil {
-		session, from = v.session.id, v.session.peer
-		if b := v.beat(); b != nil {
-			if b.asOf.After(asOf) {
-				asOf = b.asOf
-			}
-			if v.token == (Token{}) || b.token.sameLife(v.token) {
-				index = max(index, b.token.Index)
-			}
-		}
+		st.Session, st.From = v.session.id, v.session.peer
 	}
-	age := max(0, now.Sub(asOf))
-	return State{Index: index, Age: age, Stale: age > limit, Session: session, From: from}
+	if b := v.beat(); b != nil && (v.token == (Token{}) || b.token.sameLife(v.token)) {
+		st.Index = max(st.Index, b.token.Index)
+	}
+	return st
+}
+
+// confirmed returns when v was last known to be current.
+func (v *value) confirmed() time.Time {
+	if b := v.beat(); b != nil {
+		return later(v.asOf, b.asOf)
+	}
+	return v.asOf
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // resume returns the position from which a subscription can continue.

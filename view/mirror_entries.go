@@ -384,10 +384,7 @@ func (m *Mirror) unsubscribe(e *entry) {
 	}
 	if v := e.value.Load(); v != nil && v.session != nil {
 		still := *v
-		still.token, still.session = v.resume(), nil
-		if b := v.beat(); b != nil && b.asOf.After(still.asOf) {
-			still.asOf = b.asOf
-		}
+		still.token, still.asOf, still.session = v.resume(), v.confirmed(), nil
 		e.value.Store(&still)
 		m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
 	}

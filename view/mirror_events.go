@@ -92,6 +92,9 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		m.index.refused = false
 		m.conn.resubscribe(m.index.entry)
 	}
+	if old != nil && old.token.sameLife(whole.Token) { // the server's state is no older than this one, whatever it knows of its age
+		asOf = later(asOf, old.confirmed())
+	}
 	now := old.next(whole, session, asOf)
 	if now.absent() && m.mustKeep(en) {
 		m.keep(en)

@@ -36,7 +36,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	c.await(ctx, r, source.Local || source.Far && (source.Current || old == nil))
+	c.await(ctx, r, source.Far && source.Current || old == nil && (source.Far || source.Local))
 	abandoned, outdated := c.abandon(r)
 	switch {
 	case abandoned && old != nil && !outdated:
