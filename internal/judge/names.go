@@ -59,7 +59,10 @@ func queries() []object {
 		{"Name": "near-q", "Service": object{"Service": "web", "Near": "_agent"}},
 		{"Name": "db-q", "Service": object{"Service": "db", "Failover": failover}},
 		{"Name": "nearest-q", "Service": object{"Service": "db", "Failover": object{"NearestN": 2}}},
-		{"Name": "geo-", "Template": object{"Type": "name_prefix_match"}, "Service": object{"Service": "${name.suffix}", "Failover": failover}},
+		{
+			"Name": "geo-", "Template": object{"Type": "name_prefix_match"},
+			"Service": object{"Service": "${name.suffix}", "Failover": failover},
+		},
 		passingQueryDefinition(),
 	}
 }

@@ -49,7 +49,8 @@ func total[K comparable](counts map[K]int) (n int) {
 }
 
 func (c Counts) String() string {
-	return fmt.Sprintf("%d seeds, %v of fake time\n%d faults:\n%s%d answers:\n%sanswers that each rule applied to:\n%s%d wrong answers\n%s",
+	return fmt.Sprintf("%d seeds, %v of fake time\n%d faults:\n%s%d answers:\n%s"+
+		"answers that each rule applied to:\n%s%d wrong answers\n%s",
 		c.Seeds, c.Time.Round(time.Second), total(c.Faults), table(c.Faults), total(c.Forms), table(c.Forms),
 		table(c.Rules), total(c.Wrong), table(c.Wrong))
 }
@@ -148,5 +149,6 @@ func (w *world) repeat() string {
 
 // abort ends a run that cannot go on. The answers so far are not judged.
 func (w *world) abort(format string, args ...any) {
-	w.t.Fatalf("seed %d stops at %s: %s\n%s%s", w.opts.Seed, model.Clock(w.now()), fmt.Sprintf(format, args...), w.timeline(nil, w.now()), w.repeat())
+	cause := fmt.Sprintf(format, args...)
+	w.t.Fatalf("seed %d stops at %s: %s\n%s%s", w.opts.Seed, model.Clock(w.now()), cause, w.timeline(nil, w.now()), w.repeat())
 }
