@@ -80,12 +80,28 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 
 // readsAllIn reports whether a secret may read all services and nodes of a remote datacenter.
 func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, defaultAllow bool) (bool, error) {
+	there, err := r.rightsIn(ctx, datacenter, secret)
+	return there != nil && readsAll(there.WithDefault(defaultAllow)), err
+}
+
+// ReadableIn returns the instances of a remote datacenter that a secret may read there, assuming the same default policy.
+func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, all []*catalog.Instance) ([]*catalog.Instance, error) {
+	there, err := r.rightsIn(ctx, datacenter, secret)
+	if there == nil {
+		return nil, err
+	}
+	v := &Filter{Principal: &acl.Principal{Authorizer: there.WithDefault(r.policy.Load().allow)}}
+	return Readable(v, all, v.Instance), nil
+}
+
+// rightsIn returns the rules of a secret in a remote datacenter. It returns nil for a local token, which is not valid there.
+func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*acl.Authorizer, error) {
 	b, err := r.Authenticate(ctx, secret)
 	if err != nil || b.Token.Local {
-		return false, err
+		return nil, err
 	}
 	if acl.Assumed(b.Rules) {
-		return false, errUnchecked
+		return nil, errUnchecked
 	}
 	grants := acl.Grants{Policies: b.policies}
 	rules := grants.Fingerprint(datacenter)
@@ -93,10 +109,10 @@ func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, 
 	if there == nil {
 		auth, err := grants.Authorizer(datacenter, acl.Options{})
 		if err != nil {
-			return false, fault.With(fault.Denied, err)
+			return nil, fault.With(fault.Denied, err)
 		}
 		there = &Identity{Auth: auth}
 		r.remote.put(version{}, rules, there)
 	}
-	return readsAll(there.Auth.WithDefault(defaultAllow)), nil
+	return there.Auth, nil
 }
