@@ -125,7 +125,7 @@ func (r *Resolver) Close() error {
 type hurryKey struct{}
 
 // Hurry marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
-// DownAsync during one more TTL.
+// DownAsync during one more TTL, and a token that is not cached fails at once if the servers have just failed.
 func Hurry(ctx context.Context) context.Context { return context.WithValue(ctx, hurryKey{}, true) }
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
@@ -143,6 +143,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	}
 	at, none := r.unknown[secret]
 	silent := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause)
+	down := now.Sub(r.failedAt) < 2*downPause
 	r.mu.Unlock()
 	switch {
 	case none && now.Sub(at) < min(r.cfg.TTL, unknownTTL):
@@ -158,6 +159,9 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	hurried := ctx.Value(hurryKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 2*r.cfg.TTL
 	if old != nil && (r.cfg.DownPolicy == DownAsync || hurried) {
 		return current(old.principal, now)
+	}
+	if old == nil && down && ctx.Value(hurryKey{}) != nil {
+		return nil, fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
 	}
 	select {
 	case <-f.done:

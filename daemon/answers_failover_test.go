@@ -60,6 +60,8 @@ func TestFailoverLeavesLostDatacenter(t *testing.T) {
 				if took := s.expect("not in memory", "1s1 1c1 1c2", "unasked.service unasked.service.any unasked.query", "NOERROR 10.3.0.1"); took > 50*time.Millisecond {
 					t.Errorf("an answer waited %v for the lost datacenter", took)
 				}
+				s.prepare("1s1", "nearest", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
+				s.expect("the nearest one is lost", "1s1 1c1", "nearest.query", "NOERROR 10.3.0.1")
 				s.expect("unknown there", "1s1 1c1", "nothing.service.any", "SERVFAIL")
 
 				end()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/query"
 	"consul.internal/rpc"
 )
@@ -150,6 +151,53 @@ func TestRebuiltDatacenter(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		s.expect("accepted", "1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN")
 		s.expect("accepted", "1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9")
+	})
+}
+
+// TestRebuiltWithResolver checks that a resolver, which a rebuilt datacenter copies from the primary, does not replace
+// the former instances, and that the first new instance does.
+func TestRebuiltWithResolver(t *testing.T) {
+	withSites(t, "1s1 1c1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
+		s.place("2s1", "db", "10.2.0.1")
+		s.resolver("db", `"Failover": {"*": {"Service": "other"}}`)
+		time.Sleep(time.Second)
+		s.expect("at first", "1s1 1c1", "db.service.dc2", "NOERROR 10.2.0.1")
+		s.down("2s1")
+		s.nodes["2s1"].end.Wait()
+		if err := os.RemoveAll(s.nodes["2s1"].dir); err != nil {
+			s.t.Fatal(err)
+		}
+		s.up("2s1")
+		time.Sleep(time.Minute)
+		s.expect("awaiting a restore", "1s1 1c1", "db.service.dc2", "NOERROR stale 10.2.0.1")
+		s.place("2s1", "db", "10.2.0.2", "new")
+		time.Sleep(2 * time.Second)
+		s.expect("a new instance", "1s1 1c1", "db.service.dc2", "NOERROR 10.2.0.2")
+	})
+}
+
+// TestMemoryKeepsRemoteRights checks that a server's memory of a dead datacenter gives no more than that datacenter would.
+func TestMemoryKeepsRemoteRights(t *testing.T) {
+	withSites(t, "1s1 2s1", func(string) string { return denying(rootToken, true) }, func(s *sites) {
+		s.place("2s1", "db", "10.2.0.1")
+		s.prepare("1s1", "db", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
+		s.expect("at first", "1s1", "db.query", "NOERROR 10.2.0.1")
+		secrets := map[string]string{}
+		for name, token := range map[string]*acl.Token{
+			"everywhere": {ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "db"}}},
+			"in dc1":     {ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "db", Datacenters: []string{"dc1"}}}},
+			"local":      {ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "db"}}, Local: true},
+		} {
+			in := &rpc.ACLTokenSetRequest{Set: *token}
+			in.Token = s.token
+			secrets[name] = insist(s, "1s1", rpc.ACLTokenSet, in).Token.SecretID
+		}
+		s.down("2s1")
+		time.Sleep(10 * time.Second)
+		for name, want := range map[string]string{"everywhere": "NOERROR stale 10.2.0.1", "in dc1": "SERVFAIL", "local": "SERVFAIL"} {
+			s.token = secrets[name]
+			s.expect(name, "1s1", "execute/db", want)
+		}
 	})
 }
 

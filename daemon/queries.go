@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -94,7 +95,7 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 	a := prepared.Answer{
 		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
 		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
-		NeedsFailover: out.NeedsFailover, Unknown: out.Unknown,
+		NeedsFailover: out.NeedsFailover, Confirmed: time.Now().Add(-cmp.Or(out.DataAge, out.LastContact)), Unknown: out.Unknown,
 	}
 	if names := q.d.views.names; names != nil {
 		a.Cluster = names.Cluster()

@@ -153,7 +153,7 @@ func TestPlan(t *testing.T) {
 		"targets":                 {query.Failover{Targets: []query.Target{{Datacenter: "mid"}, {Peer: "p"}, {Datacenter: "near"}}}, "mid near"},
 		"a target without a name": {query.Failover{Targets: []query.Target{{}}}, ""},
 	} {
-		if got := strings.Join(tt.failover.Plan("dc1", known), " "); got != tt.want {
+		if got := strings.Join(tt.failover.Plan("dc1", known, func(string) bool { return false }), " "); got != tt.want {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 		if got := tt.failover.Enabled(); got != (name != "none") {

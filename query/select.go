@@ -62,8 +62,9 @@ func (f *Failover) Enabled() bool {
 }
 
 // Plan returns the datacenters to fail over to, in order and without duplicates. The known slice
-// lists all datacenters, nearest first; targets that are not in it are skipped.
-func (f *Failover) Plan(local string, known []string) []string {
+// lists all datacenters, nearest first; targets that are not in it are skipped. A lost datacenter
+// does not use up one of the NearestN.
+func (f *Failover) Plan(local string, known []string, lost func(datacenter string) bool) []string {
 	var plan []string
 	add := func(dc string) bool {
 		at := slices.IndexFunc(known, func(k string) bool { return catalog.EqualFold(k, dc) })
@@ -83,7 +84,7 @@ func (f *Failover) Plan(local string, known []string) []string {
 	}
 	nearest := 0
 	for _, dc := range known {
-		if nearest < f.NearestN && add(dc) {
+		if nearest < f.NearestN && add(dc) && !lost(dc) {
 			nearest++
 		}
 	}

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"time"
+
 	"consul.internal/catalog"
 	"consul.internal/query"
 	"consul.internal/steer"
@@ -94,6 +96,8 @@ type QueryExecuteReply struct {
 	Varies bool
 	// Stale reports that the instances are the last known answer from an unreachable datacenter.
 	Stale bool
+	// DataAge is the time since the instances of another datacenter were confirmed.
+	DataAge time.Duration `cbor:",omitempty"`
 	// NeedsFailover reports that the result is empty only because of NoFailover.
 	NeedsFailover bool `cbor:",omitempty"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance. Only a Brief request

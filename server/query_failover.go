@@ -12,7 +12,6 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/query"
 	"consul.internal/rpc"
-	"consul.internal/server/authz"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -43,7 +42,13 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	if out.NeedsFailover = in.NoFailover; in.NoFailover {
 		return nil
 	}
-	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters())
+	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters(), func(dc string) bool {
+		if s.deps.Names == nil {
+			return false
+		}
+		st, _ := s.deps.Names.State(ctx, dc) // the verdict is valid in spite of an error
+		return st.Lost
+	})
 	lookups := make([]steer.Lookup, len(plan))
 	for i, dc := range plan {
 		lookups[i] = func(ctx context.Context) steer.Target {
@@ -86,7 +91,7 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	out.Stale, out.Reasons, out.Failovers = c.Stale, c.Reasons(), len(c.Targets)-1
 	if len(c.Used) > 0 {
 		used := c.Used[0]
-		out.Datacenter, out.Instances = used.Datacenter, used.Instances
+		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
 		out.Failovers = slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter })
 		if c.Stale {
 			out.Consistency = rpc.Stale
@@ -145,7 +150,7 @@ func (s queryOps) viewSuffices(ctx context.Context, dc, token string) bool {
 }
 
 // targetInView answers from this server's view of the other datacenter. Unless the view is whole for
-// the request's token, the token's local rights filter it, and finding nothing proves nothing.
+// the request's token, the token's rights there filter it, and finding nothing proves nothing.
 func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, whole bool) steer.Target {
 	name := catalog.Fold(q.Service.Service)
 	if q.Service.Connect || in.Connect {
@@ -157,11 +162,7 @@ func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, i
 		instances = selectShuffled(q, svc.Instances)
 	}
 	if !whole {
-		v, denied := s.Filter(ctx, in.Target)
-		if denied != nil {
-			return st.Target(denied)
-		}
-		if instances = authz.Readable(v, instances, v.Instance); len(instances) == 0 {
+		if instances, _ = s.ReadableIn(ctx, dc, in.Token, instances); len(instances) == 0 { // an error leaves none
 			err = fault.Newf(fault.Unavailable, "datacenter %s does not answer, and this server remembers no instance for this token", dc)
 		}
 	}
@@ -187,6 +188,7 @@ func (s queryOps) targetByCall(ctx context.Context, dc string, q *query.Query, i
 	if err != nil {
 		return st.Target(err)
 	}
+	st.Age = out.LastContact
 	st.Stale = out.Stale || out.LastContact > steer.StaleAfter
 	t := st.Target(nil)
 	t.Instances = out.Instances

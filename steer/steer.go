@@ -22,7 +22,8 @@ type Target struct {
 
 	Instances []*catalog.Instance // the healthy instances that match the name
 	State     State
-	Err       error // why the State is Unknown
+	Age       time.Duration // time since the instances were confirmed
+	Err       error         // why the State is Unknown
 	// Lost is the Verdict on the datacenter. It is independent of State: a datacenter that has just
 	// returned is Current, but still lost.
 	Lost bool

@@ -211,6 +211,7 @@ type entry struct {
 	asked    time.Time     // when the Ask was sent, if its reply measures the round trip
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
 	failed   error         // error returned to waiting lookups once the entry is removed
+	actual   *value        // what the server has sent, while value is kept from a former cluster; its next changes refer to this
 	parts    *Event        // received parts of a large event
 	weight   int           // estimated size of parts in bytes
 

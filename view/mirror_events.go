@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"time"
@@ -95,11 +96,13 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	if old != nil && old.token.sameLife(whole.Token) { // the server's state is no older than this one, whatever it knows of its age
 		asOf = later(asOf, old.confirmed())
 	}
-	now := old.next(whole, session, asOf)
-	if now.absent() && m.mustKeep(en) {
+	now := cmp.Or(en.actual, old).next(whole, session, asOf)
+	if now.lacks(old) && m.mustKeep(en) {
+		en.actual = now
 		m.keep(en)
 		return nil, nil
 	}
+	en.actual = nil
 	return m.setValue(en, old, now), nil
 }
 

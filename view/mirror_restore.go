@@ -60,6 +60,15 @@ func (m *Mirror) inherited(e *entry) bool {
 	return v != nil && !v.absent() && m.history.token.Cluster != "" && v.token.Cluster != m.history.token.Cluster
 }
 
+// lacks reports whether v has nothing of what old has. The resolver alone does not count, because a new cluster copies it
+// from the primary datacenter.
+func (v *value) lacks(old *value) bool {
+	if v.service == nil || old == nil || old.service == nil {
+		return v.absent()
+	}
+	return len(v.service.Instances) == 0 && len(old.service.Instances) > 0
+}
+
 // mustKeep reports whether to keep serving e even if the servers do not know its name, because
 // they replaced a lost cluster and may not have its data yet. The caller holds m.mu.
 func (m *Mirror) mustKeep(e *entry) bool {

@@ -333,7 +333,7 @@ func (c *connector) attach(s Session) *serverSession {
 }
 
 func (c *connector) resubscribe(e *entry) {
-	e.seq, e.stop, e.queued, e.parts = 0, false, false, nil
+	e.seq, e.stop, e.queued, e.parts, e.actual = 0, false, false, nil, nil
 	if e.subscribed.Load() {
 		c.enqueue(e)
 	}

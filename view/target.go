@@ -16,7 +16,7 @@ const maxFailovers = 32
 // Target returns what the outcome of a lookup means for steering; the caller adds the names and the instances. A
 // datacenter that does not exist and a name that the token may not read are known to have no instances.
 func (st State) Target(err error) steer.Target {
-	t := steer.Target{Lost: st.Lost, LastCurrent: st.LastCurrent}
+	t := steer.Target{Age: st.Age, Lost: st.Lost, LastCurrent: st.LastCurrent}
 	switch {
 	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
 	case err != nil:

@@ -22,6 +22,8 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
+	// Confirmed is when the instances were last known to be current.
+	Confirmed time.Time `cbor:"-"`
 	// NeedsFailover is true if the result is empty only because of zone.PreparedQuery.NoFailover.
 	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance.
@@ -137,6 +139,12 @@ func (c *Cache) drop(el *list.Element) {
 	c.unwatch(e)
 	c.instances -= len(e.answer.Instances)
 	c.markDirty()
+}
+
+// behind reports whether a is a last known answer that is older than the cached one from the same datacenter.
+func (a *Answer) behind(cached *Answer) bool {
+	const slack = time.Second // the same data seem to differ in age by the time that replies take
+	return a.Stale && a.Datacenter == cached.Datacenter && a.Confirmed.Add(slack).Before(cached.Confirmed)
 }
 
 // invalidates reports whether an error means that cached results must not be used.

@@ -36,7 +36,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	c.await(ctx, r, source.Far && source.Current || old == nil && (source.Far || source.Local))
+	c.await(ctx, r, source.Far && source.Current || old == nil && (source.Far || source.Local && source.Current))
 	abandoned, outdated := c.abandon(r)
 	switch {
 	case abandoned && old != nil && !outdated:
@@ -180,6 +180,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		r.useOld = err != nil && !invalidates(err)
 	case e != nil && (kept || !gone(a, err) && err != nil || slices.Contains(a.Unknown, e.answer.Datacenter)):
 		e.failed, r.useOld = time.Now(), true
+	case e != nil && err == nil && a.behind(&e.answer):
+		r.useOld = true
 	case e != nil && gone(a, err):
 		c.drop(c.entries[r.key])
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache

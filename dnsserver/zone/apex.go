@@ -18,10 +18,10 @@ const maxNS = 3
 // every change and is the same on all servers.
 func (q *query) soa(zone string) (dns.RR, error) {
 	st, err := q.z.src.State(q.ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	if !q.z.Remote(q.name) { // only the serial number is this datacenter's
+	if !q.z.Remote(q.name) { // otherwise only the serial number is this datacenter's
+		if err != nil {
+			return nil, err
+		}
 		q.note(st)
 	}
 	s := &q.z.opt.SOA
