@@ -87,6 +87,12 @@ HCL
 	agent "dc$n" client "127.0.$n.100" "${join[@]}"
 done
 
+cat >"$dir/failover.hcl" <<'HCL'
+Kind     = "service-resolver"
+Name     = "web"
+Failover = { "*" = { Datacenters = ["dc2"] } }
+HCL
+
 # across FROM TO: asks the client of one datacenter for the service of the other.
 across() { dig +short +time=2 +tries=1 "@127.0.$1.100" -p 8600 "web.service.dc$2.consul" SRV 2>/dev/null | grep -v '^;' || true; }
 ready=
@@ -130,7 +136,7 @@ Your user is the service "shell" of dc1. Reach web of dc2 over mutual TLS, by po
   curl --resolve web.virtual.dc2.consul:80:\$(dig @127.0.1.100 -p 8600 +short web.virtual.dc2.consul) web.virtual.dc2.consul
   $binary intention create -http-addr=127.0.1.1:8500 -deny shell web
 Let web fail over from dc1 to dc2:
-  echo 'Kind = "service-resolver", Name = "web", Failover = { "*" = { Datacenters = ["dc2"] } }' | $binary config write -http-addr=127.0.1.1:8500 -
+  $binary config write -http-addr=127.0.1.100:8500 $dir/failover.hcl
   curl -X PUT http://127.0.1.100:8500/v1/agent/check/fail/service:web
   dig @127.0.1.100 -p 8600 +short web.service.consul
 Make the service of dc2 fail, ask for it at dc1 again, then heal it:
