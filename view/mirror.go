@@ -163,12 +163,13 @@ type value struct {
 	changed uint64         // index of the last change known to this mirror
 	asOf    time.Time      // when the value was last known to be current
 	session *serverSession // session that keeps the value current, or nil
+	steady  uint64         // the content has been the same from this index on; between two sessions it may have changed and changed back
 	earlier time.Time      // asOf of the session's last heartbeat before the value
 }
 
 // newValue returns a value without content that has just arrived in session, which may be nil.
 func newValue(t Token, session *serverSession, asOf time.Time) *value {
-	v := &value{token: t, changed: t.Index, asOf: asOf, session: session}
+	v := &value{token: t, changed: t.Index, steady: t.Index, asOf: asOf, session: session}
 	if b := v.beat(); b != nil {
 		v.earlier = b.asOf
 	}

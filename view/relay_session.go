@@ -177,7 +177,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	}
 	same := last != nil && last.service == v.service && last.node == v.node && last.address == v.address
 	switch {
-	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.token) && v.changed <= sub.from.Index:
+	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.token) && v.steady <= sub.from.Index:
 	case !first && same && last.token.sameLife(v.token):
 		return nil // unchanged; heartbeats keep the subscriber's copy fresh
 	case !first && last.service != nil && v.service != nil && last.token.sameLife(v.token):

@@ -163,6 +163,34 @@ func TestRelayLastKnown(t *testing.T) {
 	})
 }
 
+// TestRelayMissedChange moves an agent to a relay that has missed a change and its reversal.
+func TestRelayMissedChange(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		links := []*network{newNetwork(s), newNetwork(s)}
+		first, second := newMirror(t, links[0], remote), newMirror(t, links[1], remote)
+		want(t, "at the second relay", ask(t, second, "web"), "web: a/w")
+		links[1].isolate(true)
+		s.apply(6, set("b", "w", "web", ""))
+		rs := &relays{list: []*view.Relay{view.NewRelay(first, view.DefaultFeedConfig())}}
+		m := newMirror(t, rs, remote)
+		want(t, "through the first", ask(t, m, "web"), "web: a/w b/w")
+		links[0].isolate(true)
+		s.apply(7, gone("b", "w"))
+		links[1].isolate(false)
+		time.Sleep(3 * time.Second)
+		rs.mu.Lock()
+		rs.list[0] = view.NewRelay(second, view.DefaultFeedConfig())
+		rs.mu.Unlock()
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		want(t, "through the second", ask(t, m, "web"), "web: a/w")
+	})
+}
+
 // TestRelayDirect checks that a relay which gets its names from another relay does not
 // serve servers, because these could relay to it.
 func TestRelayDirect(t *testing.T) {
