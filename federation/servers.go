@@ -14,8 +14,13 @@ type serverSet struct {
 
 	mu     sync.Mutex
 	order  []Server
+	began  time.Time            // when the first server became known
 	failed map[string]time.Time // time of the last failure, by node ID
 }
+
+// settled is the time after which a new server no longer displaces the first one. It has probably just started, and
+// would keep calls waiting.
+const settled = 5 * time.Second
 
 func newServerSet(away bool) *serverSet {
 	return &serverSet{remote: away, failed: map[string]time.Time{}}
@@ -46,10 +51,17 @@ func (s *serverSet) set(servers []Server) (fresh []Server) {
 			delete(s.failed, old.ID)
 		}
 	}
+	if len(order) == 0 {
+		s.began = time.Now()
+	}
 	for _, sv := range servers {
 		if _, unknown := byID[sv.ID]; unknown {
 			delete(byID, sv.ID)
-			order = slices.Insert(order, rand.IntN(len(order)+1), sv)
+			first := 0
+			if len(order) > 0 && time.Since(s.began) > settled {
+				first = 1
+			}
+			order = slices.Insert(order, first+rand.IntN(len(order)+1-first), sv)
 			fresh = append(fresh, sv)
 			if sv.Failed {
 				s.failed[sv.ID] = time.Now()

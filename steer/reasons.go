@@ -7,6 +7,7 @@ type Reason struct {
 	Datacenter, Service, Subset string
 
 	State   string // "current", "stale", "lost" or "unknown"
+	Current bool   // the instances are confirmed, which they can be in a lost datacenter too
 	Healthy int    // number of matching instances, as far as they are known
 	Used    bool
 	Why     string
@@ -17,7 +18,7 @@ func (c *Choice) Reasons() []Reason {
 	out := make([]Reason, len(c.Targets))
 	for i, t := range c.Targets {
 		used := slices.Contains(c.used, i)
-		out[i] = Reason{t.Datacenter, t.Service, t.Subset, t.stateName(), len(t.Instances), used, c.why(t, used)}
+		out[i] = Reason{t.Datacenter, t.Service, t.Subset, t.stateName(), t.State == Current, len(t.Instances), used, c.why(t, used)}
 	}
 	return out
 }

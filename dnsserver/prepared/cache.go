@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/steer"
 )
 
 // Answer is the result of a prepared query.
@@ -141,10 +142,24 @@ func (c *Cache) drop(el *list.Element) {
 	c.markDirty()
 }
 
-// behind reports whether a is a last known answer that is older than the cached one from the same datacenter.
+// behind reports whether a is a last known answer that is older than the cached one. A cached answer from another
+// datacenter counts only while that one is not known to have changed.
 func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // the same data seem to differ in age by the time that replies take
-	return a.Stale && a.Datacenter == cached.Datacenter && a.Confirmed.Add(slack).Before(cached.Confirmed)
+	if !a.Stale || len(a.Instances) == 0 || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
+		return false
+	}
+	return slices.ContainsFunc(a.Reasons, func(r steer.Reason) bool { return r.Datacenter == cached.Datacenter && !r.Current }) ||
+		a.Datacenter == cached.Datacenter
+}
+
+// witnessed returns the Source.Version that a is known to reflect: the given one, or none if a's server is lagging.
+func (a *Answer) witnessed(version uint64) uint64 {
+	const lagging = 100 * time.Millisecond // a follower hears of each commit within a few milliseconds
+	if !a.Confirmed.IsZero() && time.Since(a.Confirmed) > lagging {
+		return 0
+	}
+	return version
 }
 
 // invalidates reports whether an error means that cached results must not be used.

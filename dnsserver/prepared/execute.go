@@ -68,7 +68,9 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 }
 
 // recent reports whether the answer was confirmed so lately that it is not stale.
-func (e *entry) recent() bool { return time.Since(e.asOf) <= steer.StaleAfter }
+func (e *entry) recent() bool {
+	return time.Since(e.asOf) <= steer.StaleAfter && (e.answer.Confirmed.IsZero() || time.Since(e.answer.Confirmed) <= steer.StaleAfter)
+}
 
 // keepsUp reports whether the servers are merely slow: the answer is recent, and it came late too.
 func (e *entry) keepsUp() bool { return e.late && e.recent() }
@@ -186,7 +188,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		c.drop(c.entries[r.key])
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)
-		e.used, e.asOf, e.version, e.late = time.Now(), r.began, r.version, r.abandoned
+		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(r.version), r.abandoned
 		c.rewatch(e, r.ask)
 	}
 }

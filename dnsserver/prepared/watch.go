@@ -58,7 +58,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, version uint64) 
 		c.drop(c.entries[e.key])
 	case err == nil:
 		c.set(e.key, a)
-		e.asOf, e.version = time.Now(), version
+		e.asOf, e.version = time.Now(), a.witnessed(version)
 		if a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
 			return true
 		}
