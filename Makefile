@@ -136,9 +136,9 @@ test-hostile: ## besiege a real agent with slow and idle clients, floods, large 
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full
 
 # The former release is built out of the history.
-test-upgrade: ## upgrade a cluster of the release FROM (default 65ef9c3) server by server, under writes
+test-upgrade: ## upgrade a cluster of the release FROM (default 37203c2) server by server, under writes
 	@mkdir -p $(BUILD)/upgrade && rm -rf $(BUILD)/upgrade/*
-	git archive $(or $(FROM),65ef9c3) | tar -x -C $(BUILD)/upgrade
+	git archive $(or $(FROM),37203c2) | tar -x -C $(BUILD)/upgrade
 	cd $(BUILD)/upgrade && $(GO) build -trimpath -o ../consul-former ./cmd/consul
 	$(GO) test -count=1 -v -timeout 15m -run '^TestRollingUpgrade$$' ./daemon -args -upgrade.from=$(CURDIR)/$(BUILD)/consul-former
 

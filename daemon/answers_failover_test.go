@@ -57,7 +57,8 @@ func TestFailoverLeavesLostDatacenter(t *testing.T) {
 				s.expect("lost", "1s1 1c1 1c2", "db.service.all", "NOERROR stale 10.3.0.1")
 				s.expect("spelled out", "1s1 1c1 1c2", "db.service.dc2", "NOERROR stale 10.2.0.1")
 				s.expect("never asked", "1s1", "unasked.service", "NOERROR 10.3.0.1")
-				if took := s.expect("not in memory", "1s1 1c1 1c2", "unasked.service unasked.service.any unasked.query", "NOERROR 10.3.0.1"); took > 50*time.Millisecond {
+				if took := s.expect("not in memory", "1s1 1c1 1c2", "unasked.service unasked.service.any unasked.query",
+					"NOERROR 10.3.0.1"); took > 50*time.Millisecond {
 					t.Errorf("an answer waited %v for the lost datacenter", took)
 				}
 				s.prepare("1s1", "nearest", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})

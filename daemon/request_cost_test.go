@@ -191,7 +191,8 @@ func TestCostWithinTheLimits(t *testing.T) {
 func TestCostOfTexts(t *testing.T) {
 	a := newCostAgent(t, withinLimits)
 	for i := range 100 {
-		a.send(costToken, "PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"n","Address":"a","Service":{"Service":"s%d","Tags":[%s]}}`, i, numbered(`"t#"`, 9)))
+		a.send(costToken, "PUT", "/v1/catalog/register",
+			fmt.Sprintf(`{"Node":"n","Address":"a","Service":{"Service":"s%d","Tags":[%s]}}`, i, numbered(`"t#"`, 9)))
 		a.send(costToken, "PUT", fmt.Sprintf("/v1/kv/folder-%d/key", i), "")
 	}
 	r, pattern := strings.Repeat, strings.Repeat("a{1000}", 3000)
@@ -210,7 +211,8 @@ func TestCostOfTexts(t *testing.T) {
 		{"GET", "/v1/event/list?node=" + pattern, ""},
 		{"PUT", "/v1/event/fire/a?node=" + r(`\pL`, 10_000), ""},
 		{"POST", "/v1/query", `{"Name":"a","Service":{"Service":"a"},"Template":{"Type":"name_prefix_match","Regexp":"` + pattern + `"}}`},
-		{"POST", "/v1/query", `{"Name":"` + r("a", 10_000) + `","Service":{"Service":"` + r("${name.full}", 10_000) + `"},"Template":{"Type":"name_prefix_match"}}`},
+		{"POST", "/v1/query", `{"Name":"` + r("a", 10_000) + `","Service":{"Service":"` + r("${name.full}", 10_000) +
+			`"},"Template":{"Type":"name_prefix_match"}}`},
 		{"PUT", "/v1/agent/service/register", `{"Name":"b","Tags":["` + r("t", 100_000) + `"],"Checks":[` + numbered(`{"TTL":"1h"}`, 1000) + `]}`},
 		{"PUT", "/v1/catalog/register", `{"Node":"m","Address":"a","Service":{"Service":"c","Tags":[` + numbered(`"t#"`, 20_000) + `]}}`},
 		{"PUT", "/v1/acl/create", `{"Name":"a","Rules":"` + r(",", 500_000) + `"}`},
@@ -252,7 +254,8 @@ func TestCostOfTexts(t *testing.T) {
 func TestLargeRealRequests(t *testing.T) {
 	a := newCostAgent(t, withinLimits)
 	intentions := `{"Kind":"service-intentions","Name":"%s","Sources":[` + numbered(`{"Name":"service-#","Action":"allow"}`, 5000) + `]}`
-	service := `{"Service":{"Verb":"set","Node":"n","Service":{"Service":"s#","Tags":[` + numbered(`"tag-#"`, 50) + `],"Meta":{` + numbered(`"key-#":"value"`, 64) + `}}}}`
+	service := `{"Service":{"Verb":"set","Node":"n","Service":{"Service":"s#","Tags":[` + numbered(`"tag-#"`, 50) + `],"Meta":{` +
+		numbered(`"key-#":"value"`, 64) + `}}}}`
 	for _, tt := range [][3]string{
 		{"PUT", "/v1/agent/service/register", `{"Name":"a","Tags":[` + numbered(`"tag-#"`, 10_000) + `]}`},
 		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"a","Checks":[` + numbered(`{"CheckID":"c#","Name":"check #","Status":"passing"}`, 2000) + `]}`},

@@ -21,7 +21,9 @@ type caOps struct{ *Server }
 func handleCA(s *Server) {
 	cfg := s.cfg.CA
 	cfg.Disabled, cfg.Datacenter, cfg.Primary = s.cfg.MeshOff, s.cfg.Datacenter, s.primary()
-	s.authority = authority.New(cfg, authority.Deps{Store: s.store, Remote: &s.source, Peers: s.deps.Peers, ReplicationToken: s.cfg.ACL.ReplicationToken, Log: s.deps.Log})
+	s.authority = authority.New(cfg,
+		authority.Deps{Store: s.store, Remote: &s.source, Peers: s.deps.Peers, ReplicationToken: s.cfg.ACL.ReplicationToken,
+			Log: s.deps.Log})
 	c := caOps{s}
 	handle(s, rpc.CARoots, c.roots)
 	handle(s, rpc.CASign, c.sign)

@@ -25,7 +25,8 @@ var (
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
 		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
-		{[]string{""}, []string{"internal/aclmatrix", "internal/conformance", "internal/judge", "internal/lab", "internal/memnet", "internal/released", "internal/rig", "cmd/consul/commandtest"}, "they serve tests"},
+		{[]string{""}, []string{"internal/aclmatrix", "internal/conformance", "internal/judge", "internal/lab", "internal/memnet",
+			"internal/released", "internal/rig", "cmd/consul/commandtest"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{

@@ -67,16 +67,17 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 	dir.SetReady()
 	var err error
 	mayWrite := func(_ context.Context, token, node string) bool { return token == "token of "+node }
-	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, MayWrite: mayWrite, Logger: zaptest.NewLogger(t), Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
-		if r.Datacenter != "" {
-			return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
-		}
-		s, err := d.feed.Subscribe(ctx, wake)
-		if d.slow != nil {
-			s = slowSubscriber{s, d.slow}
-		}
-		return s, err
-	}})
+	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, MayWrite: mayWrite, Logger: zaptest.NewLogger(t),
+		Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
+			if r.Datacenter != "" {
+				return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
+			}
+			s, err := d.feed.Subscribe(ctx, wake)
+			if d.slow != nil {
+				s = slowSubscriber{s, d.slow}
+			}
+			return s, err
+		}})
 	if err != nil {
 		t.Fatal(err)
 	}

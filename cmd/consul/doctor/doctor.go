@@ -141,7 +141,8 @@ func examine(ctx context.Context, c *command.Command, m machine, in *configs.Inp
 		return nil, false
 	}
 	for _, look := range []func(context.Context){
-		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.certificates, p.localResolver, p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
+		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.certificates, p.localResolver,
+		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 	} {
 		look(ctx)
 	}
