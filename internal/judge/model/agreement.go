@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 )
 
 // peers identifies the answers that must be equal by R4.
@@ -13,6 +14,24 @@ type peers struct {
 	name    string
 	servers Set // reachable servers of the own datacenter
 	reach   [Datacenters]reach
+}
+
+// reorderLimit is how long the agents may take to follow a new order of the datacenters: the time between two
+// updates of a server's coordinate.
+const reorderLimit = 5 * time.Second
+
+// reordered reports whether a differing answer is due to a new order of the datacenters. Distances are estimates that
+// settle slowly after an outage, so the order may change once in a quiet period. Then all agents must follow.
+func (t *trial) reordered(key peers) bool {
+	moved, ok := t.reorders[key]
+	if !ok {
+		moved, t.reorders[key] = t.Answer, t.Answer
+	}
+	if t.Asked-moved.Asked <= reorderLimit {
+		return true
+	}
+	t.agreed[key] = moved
+	return slices.Equal(moved.Addrs, t.Addrs)
 }
 
 // agreement compares an answer with the first one of the same quiet period, by R4. The DNS tokens of all
@@ -41,6 +60,9 @@ func (t *trial) agreement() *Violation {
 		return nil
 	}
 	t.apply(R4)
+	if t.Name.Mode == Nearest && !slices.Equal(first.Addrs, t.Addrs) && t.reordered(key) {
+		return nil
+	}
 	if !slices.Equal(first.Addrs, t.Addrs) {
 		other := fmt.Sprintf("%s answered %v at %s", t.Agents[first.Agent].Name, first, Clock(first.Asked))
 		return t.wrong(R4, "two answers differ after 20 s without a change", other)

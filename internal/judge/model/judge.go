@@ -49,7 +49,8 @@ func Judge(r *Record) *Verdict {
 	j := &judge{
 		Record: r, agents: survey(r), changes: changes(r),
 		values: map[Target]series[addrs]{}, memories: map[asked]*memory{}, agreed: map[peers]*Answer{},
-		wanted: map[interest]time.Duration{},
+		reorders: map[peers]*Answer{},
+		wanted:   map[interest]time.Duration{},
 	}
 	v := &Verdict{Judged: map[Rule]int{}, judge: j}
 	for i := range r.Answers {
@@ -79,6 +80,7 @@ type judge struct {
 	values   map[Target]series[addrs]
 	memories map[asked]*memory
 	agreed   map[peers]*Answer
+	reorders map[peers]*Answer          // the first answer after a new order of the datacenters
 	wanted   map[interest]time.Duration // time of the first query
 }
 
