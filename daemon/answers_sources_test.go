@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +40,28 @@ func TestSubscriberLeavesStaleSource(t *testing.T) {
 			s.expect(source+" is cut off", "1c1 2s1 2c1", names, "NOERROR 10.1.0.2")
 		})
 	}
+}
+
+// TestServerAliveAtPeer checks that a server which only a follower reaches stays in the answers, until it dies.
+func TestServerAliveAtPeer(t *testing.T) {
+	withSites(t, "1s1 1s2 1s3", nil, func(s *sites) {
+		for _, n := range s.nodes {
+			for _, other := range s.nodes {
+				s.net.CutPort(n.ip, other.ip, 8301)
+			}
+		}
+		time.Sleep(20 * time.Second)
+		leader := s.leader()
+		followers := slices.DeleteFunc(s.running(true), func(n *labNode) bool { return n == leader })
+		s.net.Cut(leader.ip, followers[0].ip)
+		time.Sleep(20 * time.Second)
+		s.expect("cut off from the leader", followers[1].key, "consul.service", "NOERROR 10.0.0.1 10.0.0.2 10.0.0.3")
+		s.down(followers[0].key)
+		time.Sleep(5 * time.Second)
+		if got, _ := s.ask(followers[1].key, "consul.service"); strings.Contains(got, followers[0].ip) {
+			s.t.Errorf("a dead server is answered: %s", got)
+		}
+	})
 }
 
 // TestSubscribersStayWithoutLeader checks that agents do not circle between servers that are all stale.

@@ -19,16 +19,34 @@ func (d *Daemon) pong() push.Pong {
 	return push.Pong{NodeID: d.nodeID, Token: d.tokens.Agent(), Synced: d.local.Synced()}
 }
 
-// ping pings an agent that is connected to this server, or answers for the server itself.
+// peerPingTimeout is how long a server waits for another one, which delays its answers about all other nodes.
+const peerPingTimeout = 100 * time.Millisecond
+
+// ping pings an agent that is connected to this server or another server, or answers for the server itself.
 func (d *Daemon) ping(node, nodeID string) (push.Heard, bool) {
-	if strings.EqualFold(nodeID, d.nodeID) && strings.EqualFold(node, d.settings.Node.Name) {
+	if strings.EqualFold(nodeID, d.nodeID) {
 		pong := d.pong()
-		return push.Heard{At: time.Now(), Synced: pong.Synced}, pong.NodeID != ""
+		return push.Heard{At: time.Now(), Synced: pong.Synced}, pong.NodeID != "" && strings.EqualFold(node, d.settings.Node.Name)
+	}
+	if _, isServer := (*d.pools.servers.Load())[nodeID]; isServer {
+		return d.pingServer(rpc.PingNode{Name: node, ID: nodeID})
 	}
 	if names := d.pushServer.Load(); names != nil {
 		return names.Ping(node, nodeID)
 	}
 	return push.Heard{}, false
+}
+
+// pingServer asks another server about itself. Servers have no subscription, and the leader may not reach this one.
+func (d *Daemon) pingServer(n rpc.PingNode) (push.Heard, bool) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), peerPingTimeout)
+	defer cancel()
+	out, err := rpc.Call(ctx, d.router.To(n.ID), rpc.PoolPing, &rpc.PingRequest{Nodes: []rpc.PingNode{n}})
+	if err != nil || len(out.Answers) == 0 {
+		return push.Heard{}, false
+	}
+	return push.Heard{At: began, Synced: out.Answers[0].Synced}, true
 }
 
 // mayWriteNode reports whether an agent with this token may speak for a node.

@@ -45,7 +45,7 @@ func (q queries) source(datacenter, service string) prepared.Source {
 	views := &q.d.views
 	st, err := views.source.State(ctx, datacenter)
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.d.settings.Node.Datacenter)
-	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Local: !remote && q.d.srv != nil, Version: st.Session}
+	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Local: !remote && q.d.srv != nil && !q.asksPrimary(), Version: st.Session}
 	if service == "" {
 		return s
 	}
@@ -53,6 +53,12 @@ func (q queries) source(datacenter, service string) prepared.Source {
 		s.Version += svc.Index
 	}
 	return s
+}
+
+// asksPrimary reports whether this datacenter may have to ask the primary for a token.
+func (q queries) asksPrimary() bool {
+	s := q.d.settings
+	return s.ACL.Enabled && s.Node.PrimaryDatacenter != s.Node.Datacenter
 }
 
 // fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the

@@ -26,7 +26,7 @@ type Config struct {
 type Source struct {
 	Current bool   // the datacenter is reachable and has a leader
 	Far     bool   // a call there takes longer than FetchTimeout allows for
-	Local   bool   // the query is executed in this process
+	Local   bool   // the query is executed in this process, without waiting for another machine
 	Version uint64 // changes with the service and with the view's server; a watch that has not followed is in doubt
 }
 
