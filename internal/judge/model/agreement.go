@@ -20,18 +20,23 @@ type peers struct {
 // updates of a server's coordinate.
 const reorderLimit = 5 * time.Second
 
-// reordered reports whether a differing answer is due to a new order of the datacenters. Distances are estimates that
-// settle slowly after an outage, so the order may change once in a quiet period. Then all agents must follow.
-func (t *trial) reordered(key peers) bool {
-	moved, ok := t.reorders[key]
-	if !ok {
-		moved, t.reorders[key] = t.Answer, t.Answer
+// reference returns the answer that this one must equal, or nil if there is none for now. Distances are estimates that
+// settle slowly after an outage, so the order of the datacenters may change once in a quiet period. Then all agents must follow.
+func (t *trial) reference(key peers, first *Answer) *Answer {
+	if t.Name.Mode != Nearest {
+		return first
 	}
-	if t.Asked-moved.Asked <= reorderLimit {
-		return true
+	moved := t.reorders[key]
+	switch {
+	case moved == nil && slices.Equal(first.Addrs, t.Addrs):
+		return first
+	case moved == nil:
+		t.reorders[key] = t.Answer
+		return nil
+	case t.Asked-moved.Asked <= reorderLimit:
+		return nil
 	}
-	t.agreed[key] = moved
-	return slices.Equal(moved.Addrs, t.Addrs)
+	return moved
 }
 
 // agreement compares an answer with the first one of the same quiet period, by R4. The DNS tokens of all
@@ -60,7 +65,7 @@ func (t *trial) agreement() *Violation {
 		return nil
 	}
 	t.apply(R4)
-	if t.Name.Mode == Nearest && !slices.Equal(first.Addrs, t.Addrs) && t.reordered(key) {
+	if first = t.reference(key, first); first == nil {
 		return nil
 	}
 	if !slices.Equal(first.Addrs, t.Addrs) {
