@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"go.uber.org/zap"
@@ -374,7 +375,7 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	if err == nil {
 		err = w.checkAge(st)
 	}
-	if err == nil && v == nil && !r.mirror.Stats().Connected {
+	if err == nil && v == nil && !connected(ctx, r.mirror, st) {
 		// A known name can be served stale, but a missing name may have been registered since the
 		// connection was lost.
 		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: check \"consul members -wan\"", dc)
@@ -383,6 +384,18 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		return nil, st, err
 	}
 	return v, st, nil
+}
+
+// connected reports whether a mirror has a session. If its names are still current, it may be moving to another
+// server, and gets the time for that.
+func connected(ctx context.Context, m *view.Mirror, st view.State) bool {
+	const step, moveTime = 20 * time.Millisecond, 300 * time.Millisecond
+	for waited := time.Duration(0); !m.Stats().Connected; waited += step {
+		if st.Stale || st.Lost || waited >= moveTime || !sleep.For(ctx, step) {
+			return false
+		}
+	}
+	return true
 }
 
 // State returns how up to date a datacenter's answers are.
