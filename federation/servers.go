@@ -15,6 +15,7 @@ type serverSet struct {
 	mu     sync.Mutex
 	order  []Server
 	began  time.Time            // when the first server became known
+	feeds  map[string]int       // number of open subscriptions, by node ID
 	failed map[string]time.Time // time of the last failure, by node ID
 }
 
@@ -23,7 +24,7 @@ type serverSet struct {
 const settled = 5 * time.Second
 
 func newServerSet(away bool) *serverSet {
-	return &serverSet{remote: away, failed: map[string]time.Time{}}
+	return &serverSet{remote: away, failed: map[string]time.Time{}, feeds: map[string]int{}}
 }
 
 // set replaces the server list. Existing servers keep their position, and new servers are
@@ -105,7 +106,8 @@ func (s *serverSet) cooling(id string, now time.Time) bool {
 	return failed && (s.remote || now.Sub(at) < coolDown)
 }
 
-// split partitions the servers into responsive and recently unresponsive, preserving their order.
+// split partitions the servers into responsive and recently unresponsive, preserving their order. A
+// server with an open subscription comes first, because its heartbeats show that it is alive now.
 func (s *serverSet) split() (alive, silent []Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,7 +119,22 @@ func (s *serverSet) split() (alive, silent []Server) {
 			alive = append(alive, sv)
 		}
 	}
+	slices.SortStableFunc(alive, func(a, b Server) int { return cmp.Compare(min(s.feeds[b.ID], 1), min(s.feeds[a.ID], 1)) })
 	return alive, silent
+}
+
+// subscribed counts a subscription at a server, until the returned function is called.
+func (s *serverSet) subscribed(id string) (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.feeds[id]++
+	return sync.OnceFunc(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.feeds[id]--; s.feeds[id] == 0 {
+			delete(s.feeds, id)
+		}
+	})
 }
 
 // find returns the server with the given node ID.

@@ -98,7 +98,11 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 		}
 		return nil, err
 	}
-	return &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name, took: time.Since(began)}, nil
+	tracked := &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name, took: time.Since(began)}
+	if name == rpc.ViewFollow.Name {
+		tracked.ended = w.set.subscribed(w.server.ID)
+	}
+	return tracked, nil
 }
 
 // streamAt opens a stream to sv. View subscriptions use a dedicated connection unless the server
@@ -137,6 +141,7 @@ type trackedStream struct {
 	dc     string
 	name   string
 	took   time.Duration
+	ended  func() // optional
 }
 
 // Handshake returns how long the server took to accept the stream.
@@ -213,6 +218,9 @@ func (w *trackedStream) Recv(into any) error {
 func (w *trackedStream) Close() error {
 	if errors.Is(context.Cause(w.ctx), fault.Unavailable) { // the receiver gave up on this server
 		w.route.set.demote(w.route.server.ID, true)
+	}
+	if w.ended != nil {
+		w.ended()
 	}
 	err := w.Stream.Close()
 	w.cancel(context.Canceled)
