@@ -29,6 +29,7 @@ type committed struct {
 	index     uint64
 	restored  uint64 // index of the last restore
 	catalog   model.Catalog
+	backup    model.Catalog   // as in the last backup
 	tokens    map[string]bool // by secret
 	resolvers int
 }
@@ -58,6 +59,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 		return
 	}
 	next := committed{cluster: cluster, index: index, restored: s.Restored(), catalog: readCatalog(s), tokens: map[string]bool{}}
+	next.backup = former.backup
 	_, tokens := s.ACLs(nil).Tokens()
 	for _, token := range tokens {
 		next.tokens[token.SecretID] = true
@@ -68,7 +70,13 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	if !maps.Equal(next.tokens, former.tokens) {
 		w.recordScene()
 	}
-	if !reflect.DeepEqual(next.catalog, former.catalog) {
+	restored := next.restored > former.index || former.index == 0 && cluster > 0
+	if restored { // the agents repair the backup's state so quickly that it may not be read here
+		c := former.backup
+		c.At, c.Restored, c.Batch = w.now(), true, true
+		w.record.Catalogs[dc] = append(w.record.Catalogs[dc], c)
+	}
+	if restored || !reflect.DeepEqual(next.catalog, former.catalog) {
 		c := next.catalog
 		c.At, c.Restored = w.now(), former.index == 0 || next.restored > former.index
 		c.Batch = index > former.index+1
