@@ -125,7 +125,7 @@ func (r *Resolver) Close() error {
 type hurryKey struct{}
 
 // Hurry marks a request that cannot wait for the servers, such as a DNS query. For it, DownExtend acts as
-// DownAsync during one more TTL, and a token that is not cached fails at once if the servers have just failed.
+// DownAsync during two more TTLs, and a token that is not cached fails at once if the servers have just failed.
 func Hurry(ctx context.Context) context.Context { return context.WithValue(ctx, hurryKey{}, true) }
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
@@ -156,7 +156,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return current(r.fallback(old), now)
 	}
 	f := r.ask(secret)
-	hurried := ctx.Value(hurryKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 2*r.cfg.TTL
+	hurried := ctx.Value(hurryKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 3*r.cfg.TTL
 	if old != nil && (r.cfg.DownPolicy == DownAsync || hurried) {
 		return current(old.principal, now)
 	}
