@@ -18,10 +18,17 @@ const maxNS = 3
 // every change and is the same on all servers.
 func (q *query) soa(zone string) (dns.RR, error) {
 	st, err := q.z.src.State(q.ctx, "")
-	if !q.z.Remote(q.name) { // otherwise only the serial number is this datacenter's
+	remote := q.z.Remote(q.name) // then only the serial number is this datacenter's
+	if err != nil && remote {
+		_, err = q.z.src.State(q.ctx, q.name.Datacenter)
 		if err != nil {
-			return nil, err
+			err = view.ErrNotReady // an agent that is starting does not know its datacenters either
 		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !remote {
 		q.note(st)
 	}
 	s := &q.z.opt.SOA
