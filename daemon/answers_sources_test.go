@@ -102,6 +102,9 @@ func TestServerWithoutDNSToken(t *testing.T) {
 	withSites(t, "1s1 1s2 1s3 1c1 1c2 1c3 1c4 2s1", hcl, func(s *sites) {
 		const clients = "1c1 1c2 1c3 1c4"
 		s.place("2s1", "web", "10.2.0.1")
+		for key := range strings.FieldsSeq(clients) { // rule R3 allows five seconds to find that server
+			s.await(5*time.Second, func() bool { got, _ := s.ask(key, "web.service.dc2"); return got == "NOERROR 10.2.0.1" })
+		}
 		s.expect("one server has the token", clients, "web.service.dc2", "NOERROR 10.2.0.1")
 		s.down("1s1")
 		time.Sleep(time.Minute)

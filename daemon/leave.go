@@ -58,7 +58,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		}
 		note("this agent may return to its servers when it is started again", d.pools.forgetServers())
 		if alone {
-			d.noteUnheard()
+			d.noteUnheard(ctx)
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
@@ -76,7 +76,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		})
 		note("this node stays in the catalog until the leader removes it", err)
 		if err != nil {
-			d.noteUnheard()
+			d.noteUnheard(ctx)
 		}
 		if w := d.pools.WAN(); w != nil {
 			note("the other datacenters may report this server as failed", w.Leave(ctx))
@@ -91,11 +91,14 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 
 // noteUnheard is called when the node could not be deregistered. It sets d.unheard unless gossip takes
 // the leave to a server, or this is the only server.
-func (d *Daemon) noteUnheard() {
+func (d *Daemon) noteUnheard(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 250*time.Millisecond)
+	defer cancel()
+	reachable := d.router.Reachable(ctx) // gossip lists a dead server as alive for a few seconds
 	needsServer := d.store == nil
 	if pool := d.pools.LAN(); pool != nil {
 		for _, sv := range pool.Servers() {
-			if sv.ID != d.nodeID && sv.Status == gossip.StatusAlive {
+			if sv.ID != d.nodeID && sv.Status == gossip.StatusAlive && reachable {
 				return
 			}
 			needsServer = needsServer || sv.ID != d.nodeID && sv.Status == gossip.StatusFailed
