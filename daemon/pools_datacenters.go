@@ -181,7 +181,7 @@ func (p *pools) certain(known bool) (bool, error) {
 	return known, nil
 }
 
-// Joining reports whether the servers are told to join other datacenters, but have never heard of one.
+// Joining reports whether the servers have retry_join_wan, but know no remote datacenter yet.
 func (p *pools) Joining() bool {
 	if !p.cfg.Server.Enabled {
 		p.known.mu.Lock()

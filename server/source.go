@@ -90,7 +90,7 @@ func (p *source) Call(ctx context.Context, method string, in, out any) error {
 
 // ask returns the ID of the primary's data. It needs no token, because an empty primary knows none.
 //
-// Release 37203c2 names no ID. Once an ID is known, the cluster ID of such a primary stands in for
+// Release 37203c2 names no ID. Once an ID is known, the cluster ID of such a primary replaces
 // it: the two are equal until the data are restored into another cluster.
 func (p *source) ask(ctx context.Context) (string, error) {
 	to := rpc.Target{Datacenter: p.s.primary()}
@@ -227,7 +227,7 @@ func (s *Server) ReplicationStopped() bool { return s.source.isStopped() }
 
 // TokenSource returns the caller with which a secondary datacenter looks up tokens in its primary.
 // The lookups fail while the primary holds other data, so that the down policy applies. An empty
-// primary would deny every cached token, and grant everything to whoever bootstraps it.
+// primary would deny every cached token, and grant everything to the caller that bootstraps it.
 func TokenSource(server func() *Server) rpc.Caller { return tokenSource(server) }
 
 type tokenSource func() *Server

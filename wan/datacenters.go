@@ -92,7 +92,7 @@ func (p *Pool) RTT(name string) time.Duration {
 	return here.DistanceTo(there)
 }
 
-// Joining reports whether this server is told to join other datacenters, but has never heard of one.
+// Joining reports whether this server has retry_join_wan, but knows no remote datacenter yet.
 func (p *Pool) Joining() bool {
 	if !p.Searching() {
 		return false

@@ -137,7 +137,7 @@ func (p *Pool) missingAddresses() (addrs []string) {
 }
 
 // reportAfterJoins sends reports after a server has joined or restarted. It reports the missing
-// servers, so that whoever has seen them leave can say so. For a server of the own datacenter, which
+// servers, so that a server that saw them leave can report it. For a server of the own datacenter, which
 // may have an empty disk, it reports the failed ones too.
 func (p *Pool) reportAfterJoins(ctx context.Context) {
 	var rounds, localRounds int

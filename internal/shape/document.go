@@ -13,7 +13,7 @@ const (
 	// A document may have freeItems items, and one more for every bytesPerItem bytes, up to maxItems.
 	freeItems, bytesPerItem, maxItems = 24576, 16, 65536
 	// containerItems is the weight of an object or list, which is decoded into a struct or map. A
-	// null in a list has it too, because it stands for an empty object.
+	// null in a list has it too, because it decodes to an empty object.
 	containerItems = 3
 	// maxTokens limits the words and punctuation marks of an HCL document.
 	maxTokens = 32 << 10
