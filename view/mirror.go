@@ -136,10 +136,9 @@ type Mirror struct {
 // counters.
 type MirrorStats struct {
 	Connected bool
-	Lost      bool // the verdict on a remote datacenter
-	Names     int  // names that have an answer
-	Pending   int  // names awaiting their first answer
-	Index     int  // names in the name index
+	Names     int // names that have an answer
+	Pending   int // names awaiting their first answer
+	Index     int // names in the name index
 	Sessions  uint64
 	Events    uint64
 	Refused   uint64 // lookups rejected because too many names were pending
@@ -468,7 +467,7 @@ func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.stats
-	st.Connected, st.Lost = m.conn.session.Load() != nil, m.verdict(time.Now()).Lost
+	st.Connected = m.conn.session.Load() != nil
 	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
 	return st
 }

@@ -29,10 +29,9 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return e.value.Load(), nil
 		}
 	}
-	if m.index.lacks(hash, m.entries[s], m.cfg.StaleAfter) && !m.mustKeep(m.entries[s]) {
+	if e := m.entries[s]; m.index.lacks(hash, e, m.cfg.StaleAfter) && !m.mustKeep(e) && m.dropAbsent(e) {
 		now := time.Now()
 		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) {
-			m.dropAbsent(s)
 			return m.index.absent, nil
 		}
 		m.confirm.note(hash, now)
@@ -262,12 +261,20 @@ func (m *Mirror) dropPending() bool {
 	return false
 }
 
-// dropAbsent removes the entry of a name that the name index lacks, unless a lookup
-// waits for it.
-func (m *Mirror) dropAbsent(s Subject) {
-	if e := m.entries[s]; e != nil && e.waiters == 0 && e.pins == 0 && !e.subscribed.Load() {
-		m.remove(e, nil)
+// dropAbsent removes the last known answer of a name that the name index lacks. It returns false if the
+// entry is in use and keeps that answer. The index must not answer then: a later lookup would go back.
+func (m *Mirror) dropAbsent(e *entry) bool {
+	if e == nil {
+		return true
 	}
+	if v := e.value.Load(); v == nil || v.absent() {
+		return true
+	}
+	if e.waiters > 0 || e.pins > 0 {
+		return false
+	}
+	m.remove(e, nil)
+	return true
 }
 
 // remove deletes an entry from memory and disk. If the given error is non-nil, waiting lookups

@@ -103,3 +103,27 @@ func TestMirrorEvictsAwaitedName(t *testing.T) {
 		want(t, "evicted meanwhile", say(m, t, "web"), "web: a/w b/w")
 	})
 }
+
+// TestMirrorKeepsRemovedNameRemoved checks that a last known answer does not return after the name
+// index has denied the name.
+func TestMirrorKeepsRemovedNameRemoved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		net := newNetwork(s)
+		m := newMirror(t, net)
+		want(t, "at first", say(m, t, "web"), "web: a/w")
+		time.Sleep(15 * time.Minute) // the idle subscription ends
+		s.apply(6, gone("a", "w"))
+		time.Sleep(time.Second)
+		net.isolate(true)
+		unpin, err := m.Pin("web") // subscribes again, and gets no reply
+		if err != nil {
+			t.Fatal(err)
+		}
+		unpin()
+		want(t, "by the index", say(m, t, "web"), "absent")
+		time.Sleep(time.Second)
+		want(t, "later", say(m, t, "web"), "absent")
+	})
+}

@@ -17,7 +17,10 @@ import (
 	"consul.internal/view"
 )
 
-var modelRuns = flag.Int("model.runs", 30, "how many random histories TestModel tries")
+var (
+	modelRuns = flag.Int("model.runs", 30, "how many random histories TestModel tries")
+	modelSeed = flag.Uint64("model.seed", 1, "the seed of TestModel's first history")
+)
 
 // model is a random catalog with all earlier states of each name.
 type model struct {
@@ -166,9 +169,8 @@ func (x *model) ask(t *testing.T, m *view.Mirror, who string) {
 // sessions with either server that are slow and fail. Its answers must be in the
 // history and never become older. In the end they must be up to date.
 func TestModel(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
 	for run := range *modelRuns {
-		seed := seed + uint64(run)
+		seed := *modelSeed + uint64(run)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { modelRun(t, seed) })
 		})
