@@ -130,7 +130,7 @@ func (w *world) rebuilt(dc model.Datacenter) undo {
 	servers[0].restore = archive
 	w.change(func() {
 		w.truth[dc].cluster++
-		w.truth[dc].index = 0
+		w.truth[dc].index, w.truth[dc].epoch = 0, 0
 		w.rebuilding[dc] = true
 	})
 	return func() {

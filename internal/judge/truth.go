@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/sleep"
 	"consul.internal/store"
 	"consul.internal/store/state"
+	"github.com/hashicorp/go-memdb"
 )
 
 const (
@@ -27,7 +28,7 @@ type committed struct {
 	// cluster grows when the servers lose their disks, because the index may then go back.
 	cluster   int
 	index     uint64
-	restored  uint64 // index of the last restore
+	epoch     uint64 // grows with each restore
 	catalog   model.Catalog
 	backup    model.Catalog   // as in the last backup
 	tokens    map[string]bool // by secret
@@ -40,13 +41,23 @@ func (w *world) watchCatalog(m *machine, s *store.Store) {
 	w.mu.Lock()
 	cluster := w.truth[m.DC].cluster
 	w.mu.Unlock()
+	open, closed := context.WithCancel(context.Background())
 	w.watchers.Go(func() {
+		defer closed()
 		for {
 			index := s.Index()
 			w.commit(m.DC, cluster, index, s.State())
-			if s.WaitIndex(context.Background(), index+1) != nil {
+			if s.WaitIndex(open, index+1) != nil {
 				return
 			}
+		}
+	})
+	w.watchers.Go(func() { // a restore replaces the state and may leave the index as it is
+		for open.Err() == nil {
+			replaced := memdb.NewWatchSet()
+			s.State().Counts(replaced)
+			w.commit(m.DC, cluster, s.Index(), s.State())
+			_ = replaced.WatchCtx(open) // fails only if the store is closed
 		}
 	})
 }
@@ -54,11 +65,11 @@ func (w *world) watchCatalog(m *machine, s *store.Store) {
 func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	former := w.truth[dc]
-	if cluster != former.cluster || index <= former.index {
+	former, epoch := w.truth[dc], s.Cluster().Epoch
+	if cluster != former.cluster || index == 0 || epoch < former.epoch || epoch == former.epoch && index <= former.index {
 		return
 	}
-	next := committed{cluster: cluster, index: index, restored: s.Restored(), catalog: readCatalog(s), tokens: map[string]bool{}}
+	next := committed{cluster: cluster, index: index, epoch: epoch, catalog: readCatalog(s), tokens: map[string]bool{}}
 	next.backup = former.backup
 	_, tokens := s.ACLs(nil).Tokens()
 	for _, token := range tokens {
@@ -70,7 +81,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	if !maps.Equal(next.tokens, former.tokens) {
 		w.recordScene()
 	}
-	restored := next.restored > former.index || former.index == 0 && cluster > 0
+	restored := epoch > former.epoch && former.index > 0 || former.index == 0 && cluster > 0
 	if restored { // the agents repair the backup's state so quickly that it may not be read here
 		c := former.backup
 		c.At, c.Restored, c.Batch = w.now(), true, true
@@ -78,7 +89,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	}
 	if restored || !reflect.DeepEqual(next.catalog, former.catalog) {
 		c := next.catalog
-		c.At, c.Restored = w.now(), former.index == 0 || next.restored > former.index
+		c.At, c.Restored = w.now(), former.index == 0 || restored
 		c.Batch = index > former.index+1
 		w.record.Catalogs[dc] = append(w.record.Catalogs[dc], c)
 	}
