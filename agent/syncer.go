@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/bits"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -31,6 +32,8 @@ type Syncer struct {
 	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
 	blocked map[string]bool
 	watch   defaultsWatch
+	// resendAt is when all checks must be sent again, or nil; see Local.ReportUnsynced.
+	resendAt atomic.Pointer[time.Time]
 }
 
 func newSyncer(cfg Config, deps Deps) *Syncer {
@@ -73,6 +76,7 @@ func (s *Syncer) run(ctx context.Context) {
 			default:
 			}
 		}
+		compare = s.resendChecks() || compare
 		p := s.passes.begin()
 		progress, err := s.sync(ctx, compare, p)
 		if ctx.Err() != nil {
@@ -106,6 +110,9 @@ func (s *Syncer) run(ctx context.Context) {
 		case compare:
 			denials = 0
 			full.Reset(s.interval())
+		}
+		if due := s.resendAt.Load(); due != nil {
+			full.Reset(time.Until(*due))
 		}
 		select {
 		case <-ctx.Done():

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"strings"
+	"time"
 
 	"consul.internal/catalog"
 	"consul.internal/checks"
@@ -55,4 +56,33 @@ func (l *Local) Synced() bool {
 		}
 	}
 	return s.nodeSynced
+}
+
+// resendDelay is the time after ReportUnsynced in which the leader marks this node's checks critical.
+const resendDelay = 2 * time.Second
+
+// ReportUnsynced answers the leader, which has waited for Synced in vain. If it returns true, the leader
+// marks all checks critical, and so the agent sends them again after resendDelay.
+func (l *Local) ReportUnsynced() bool {
+	if l.Synced() {
+		return false
+	}
+	due := time.Now().Add(resendDelay)
+	l.syncer.resendAt.Store(&due)
+	l.syncer.changed()
+	return true
+}
+
+// resendChecks marks all checks as out of sync if ReportUnsynced has made that due. It reports whether it did.
+func (s *Syncer) resendChecks() bool {
+	due := s.resendAt.Load()
+	if due == nil || time.Now().Before(*due) || !s.resendAt.CompareAndSwap(due, nil) {
+		return false
+	}
+	s.state.mu.Lock()
+	defer s.state.mu.Unlock()
+	for _, e := range s.state.checks {
+		e.synced = false
+	}
+	return true
 }

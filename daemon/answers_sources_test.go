@@ -10,6 +10,10 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/agent"
+	"consul.internal/catalog"
+	"consul.internal/checks"
+	"consul.internal/definition"
 	"consul.internal/query"
 	"consul.internal/rpc"
 )
@@ -270,5 +274,34 @@ func TestFarClient(t *testing.T) {
 		if _, _, err := s.nodes["1c1"].d.Names().Service(s.t.Context(), "", "c"); err == nil || !strings.Contains(err.Error(), "service c of datacenter dc1") {
 			t.Errorf("the error does not say what is missing: %v", err)
 		}
+	})
+}
+
+// TestReturnWithoutReport restarts an agent that gossips but cannot reach a server. Only its instance without a check returns.
+func TestReturnWithoutReport(t *testing.T) {
+	withSites(t, "1s1 1c1", nil, func(s *sites) {
+		server, client := s.nodes["1s1"], s.nodes["1c1"]
+		for name, ttl := range map[string]time.Duration{"dead": 5 * time.Second, "live": time.Hour, "plain": 0} {
+			service := &definition.Service{Name: name}
+			if ttl > 0 {
+				service.Checks = []checks.Definition{{TTL: ttl, Status: catalog.Passing}}
+			}
+			s.check(client.d.Local().RegisterService(s.t.Context(), service, agent.RegisterOptions{}))
+		}
+		answered := "NOERROR " + client.ip
+		s.expect("at first", "1s1", "dead.service live.service plain.service", answered)
+		s.down("1c1")
+		time.Sleep(10 * time.Second)
+		s.net.CutPort(client.ip, server.ip, 8300)
+		s.up("1c1")
+		for range 100 {
+			time.Sleep(100 * time.Millisecond)
+			s.expect("cut off", "1s1", "dead.service live.service", "NXDOMAIN")
+		}
+		s.expect("cut off", "1s1", "plain.service", answered)
+		s.net.HealPort(client.ip, server.ip, 8300)
+		time.Sleep(20 * time.Second) // the longest backoff of the synchronisation
+		s.expect("connected", "1s1", "live.service plain.service", answered)
+		s.expect("connected", "1s1", "dead.service", "NXDOMAIN")
 	})
 }

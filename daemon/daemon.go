@@ -276,7 +276,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		r := &leader.Reconciler{
 			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(), ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
 			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive, PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
-			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, GossipPort: s.Ports.SerfLAN,
+			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 		}
 		r.Run(ctx)
 	})

@@ -39,7 +39,9 @@ type poolDeps struct {
 	Followed func([]string) []string
 	// Answers reports whether a server answers at its server port; see contact. If it is nil, gossip alone decides.
 	Answers func(ctx context.Context, sv lan.Server, routed bool) bool
-	Tell    poolHooks
+	// Unsynced is lan.Deps.Unsynced.
+	Unsynced func() bool
+	Tell     poolHooks
 }
 
 // poolHooks are callbacks for membership changes. They may run concurrently once Open is called.
@@ -103,7 +105,8 @@ func (p *pools) Open(ctx context.Context) (err error) {
 		p.chooser = newClusterChooser(p.cfg.Paths.DataDir, p.log)
 	}
 	pool, err := lan.New(cfg, lan.Deps{
-		Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: configs.SystemHost().Expand,
+		Unsynced: p.deps.Unsynced,
+		Logger:   p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: configs.SystemHost().Expand,
 	})
 	if err != nil {
 		return err
@@ -307,6 +310,7 @@ func (d *Daemon) newPools() *pools {
 		Mirrored:  func() []string { return d.views.all.Mirrored() },
 		Followed:  d.views.bridges.addNames,
 		Answers:   d.serverAnswers,
+		Unsynced:  func() bool { return d.present.Load() && d.local.ReportUnsynced() },
 		Tell: poolHooks{
 			Servers:     d.setServers,
 			NewServer:   func() { d.local.SyncNow() },

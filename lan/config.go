@@ -66,4 +66,6 @@ type Deps struct {
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
 	Expand func(text string) (string, error)
+	// Unsynced reports whether the catalog lacks results of this agent's checks; see gossip.Deps. Optional.
+	Unsynced func() bool
 }

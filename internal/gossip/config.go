@@ -188,4 +188,6 @@ type Deps struct {
 	// ReceivesReports selects, by their tags, the members to notify of unanswered probes
 	// (see Pool.Suspects). Optional.
 	ReceivesReports func(tags map[string]string) bool
+	// Unsynced answers another member's Pool.Unsynced. It must not block. Optional.
+	Unsynced func() bool
 }

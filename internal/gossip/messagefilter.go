@@ -50,7 +50,7 @@ type messageFilter struct {
 func (f *messageFilter) NotifyMsg(buf []byte) {
 	switch {
 	case len(buf) == 0:
-	case buf[0] >= msgReport && buf[0] <= msgResult:
+	case buf[0] >= msgReport && buf[0] <= msgAsk:
 		f.members.pace.messagePending() // a member may be suspected
 		f.prober.receive(buf)
 	case f.valid(buf):

@@ -16,6 +16,7 @@ const (
 	msgReport = 0xE0 // Node has not answered a probe
 	msgProbe  = 0xE1 // request to probe Node and to send the result to From
 	msgResult = 0xE2 // Node has answered the probe Seq
+	msgAsk    = 0xE3 // request to send the result Seq to From if Deps.Unsynced is true
 )
 
 const (
@@ -60,6 +61,7 @@ type prober struct {
 	network         Network
 	log             *zap.Logger
 	receivesReports bool // whether this member receives reports
+	unsynced        func() bool
 	run             func(func()) bool
 	ping            func(name string, at netip.AddrPort) (time.Duration, error)
 	send            func(to peer, msg []byte) error
@@ -73,7 +75,7 @@ type prober struct {
 
 func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
 	return &prober{
-		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger,
+		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced,
 		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(){},
 	}
 }
@@ -90,6 +92,27 @@ func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 		return false
 	}
 	return p.prober.unresponsive(ctx, name)
+}
+
+// Unsynced asks the named member, until ctx is done, whether its Deps.Unsynced is true. Only such a member replies.
+func (p *Pool) Unsynced(ctx context.Context, name string) bool {
+	at, known := p.filter.where(name)
+	if p.usable() != nil || !known {
+		return false
+	}
+	answered := make(chan time.Duration, 1)
+	seq, forget := p.prober.await(answered)
+	defer forget()
+	for ctx.Err() == nil {
+		p.prober.sendMessage(peer{name, at}, msgAsk, probeMessage{From: p.cfg.Name, Seq: seq})
+		select {
+		case <-answered:
+			return true
+		case <-ctx.Done():
+		case <-time.After(probePause):
+		}
+	}
+	return false
 }
 
 // ConnectionLost reports the named member as a suspect so that it is probed immediately. Call it
@@ -290,6 +313,10 @@ func (p *prober) receive(buf []byte) {
 		back, member := p.filter.where(m.From) // results go to members only
 		if known && member {
 			p.help(m, at, peer{m.From, back})
+		}
+	case msgAsk:
+		if back, member := p.filter.where(m.From); member && p.unsynced != nil && p.unsynced() {
+			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{Seq: m.Seq})
 		}
 	case msgResult:
 		p.mu.Lock()

@@ -17,6 +17,8 @@ import (
 const (
 	// returnWait is how long a critical node that responds again may take to report its checks.
 	returnWait = 3 * time.Second
+	// unreportedOutput is the output of the checks that it has not reported by then.
+	unreportedOutput = "The agent has not reported this check since its outage"
 	// keptProbe is the least time between gossip probes of a kept node that the pool considers alive.
 	keptProbe = 30 * time.Second
 	// keptWarning is the least time between warnings about kept nodes, since a firewall causes thousands.
@@ -175,9 +177,13 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	if !reachable && !w.answers() {
 		return false, nil
 	}
-	if r.Servers != nil && (m.Pings || w.answers()) && !(w.answers() && w.synced) && time.Since(w.returning) < returnWait {
-		if old, err := r.hasOldResults(ctx, m); old || err != nil {
+	if r.Servers != nil && (m.Pings || w.answers()) && !(w.answers() && w.synced) {
+		old, err := r.oldResults(ctx, m)
+		if err != nil || len(old) > 0 && time.Since(w.returning) < returnWait {
 			r.recheckSoon(m.Name)
+			return false, err
+		}
+		if err := r.withdraw(ctx, m, old); err != nil {
 			return false, err
 		}
 	}
@@ -191,14 +197,38 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	return true, nil
 }
 
-// hasOldResults reports whether a node has checks that would bring instances back into the answers.
+// oldResults returns the checks of a critical node that would bring instances back into the answers.
 // Their status is from before the outage until the node's agent says that it is synced.
-func (r *Reconciler) hasOldResults(ctx context.Context, m Member) (bool, error) {
+func (r *Reconciler) oldResults(ctx context.Context, m Member) ([]*catalog.Check, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	return slices.ContainsFunc(out.Checks, func(c *catalog.Check) bool { return c.Status != catalog.Critical }), nil
+	return slices.DeleteFunc(slices.Clone(out.Checks), func(c *catalog.Check) bool { return c.Status == catalog.Critical }), nil
+}
+
+// withdraw marks old results critical if the member confirms that it has not delivered the current ones.
+// Only an agent that has said so sends all its results again, so the others keep theirs.
+func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Check) error {
+	asking, cancel := context.WithTimeout(ctx, pingWait)
+	defer cancel()
+	if len(old) == 0 || r.Unsynced == nil || !r.Unsynced(asking, m.Name) {
+		return nil
+	}
+	r.Log.Warn("a member has returned but cannot report its checks; they are critical until it does. "+
+		"Allow TCP from it to the servers' port, and check its log for denied tokens",
+		zap.String("member", m.Name), zap.String("address", m.Address), zap.Int("checks", len(old)))
+	reg := catalog.Registration{Node: m.node(), SkipNodeUpdate: true}
+	for _, c := range old {
+		next := *c
+		next.Status, next.Output = catalog.Critical, unreportedOutput
+		reg.Checks = append(reg.Checks, &next)
+		if r.KeepSessions {
+			reg.Grace = append(reg.Grace, c.CheckID)
+		}
+	}
+	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+	return err
 }
 
 // unjudged returns the nodes that an agent has registered although the pool lacks them or has them as

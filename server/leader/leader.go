@@ -67,6 +67,9 @@ type Reconciler struct {
 	// Servers returns the servers that the leader can reach, itself included, by node ID. They ping the
 	// members that gossip does not reach. If it is nil, gossip alone decides.
 	Servers func() map[string]rpc.Caller
+	// Unsynced asks a member by gossip whether the catalog lacks results of its checks. It returns false
+	// when ctx is done without such a reply. Optional.
+	Unsynced func(ctx context.Context, name string) bool
 	// GossipPort is this server's. The log names it for members whose own is unknown.
 	GossipPort int
 	// Cluster is optional. If it is nil, raft membership is not managed.
