@@ -59,7 +59,7 @@ var libraries = map[string][]string{
 	"github.com/hashicorp/hcl/v2":      {"internal/hclconf"},
 	"github.com/hashicorp/raft":        {"store"},
 	"github.com/hashicorp/raft-wal":    {"store"},
-	"github.com/hashicorp/go-memdb":    {"store", "server"},
+	"github.com/hashicorp/go-memdb":    {"store", "server", "internal/judge"},
 	"github.com/hashicorp/go-bexpr":    {"internal/filter"},
 	"github.com/hashicorp/cli":         {"cmd/consul"},
 	"github.com/hashicorp/consul/api":  {"cmd/consul", "daemon", "httpapi", "internal/conformance", "internal/watch", "internal/remoteexec", "agent"},
