@@ -3,11 +3,16 @@ package store
 import (
 	"sync"
 	"time"
+
+	"consul.internal/store/transport"
 )
 
 // progress tracks when a follower last had all that its leader had committed. Contact alone does not show
 // that: after a partition the heartbeats arrive long before the missing entries. The leader's other messages
-// have its commit index, and come every few milliseconds even if nothing is written.
+// have its commit index, and come ten times a second even if nothing is written.
+//
+// After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause,
+// messages therefore count only when more have come than can have been in flight.
 type progress struct {
 	mu      sync.Mutex
 	current time.Time // the state had all that was committed at this time
@@ -17,13 +22,6 @@ type progress struct {
 	last   time.Time // when the latest message arrived
 	series int       // number of messages since the last pause
 }
-
-// After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause of
-// seriesGap, messages therefore count only when more have come than can have been in flight.
-const (
-	seriesGap = time.Second
-	inFlight  = 8 // a pipeline and the idle connections of the transport
-)
 
 // unknownAge is the age of a state that no leader has confirmed since the start. It is below the ten years that
 // dns_config.max_stale allows by default.
@@ -46,11 +44,11 @@ func (s *Store) noteCommitted(term, index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if now.Sub(p.last) > seriesGap {
+	if now.Sub(p.last) > transport.SeriesGap {
 		p.series = 0
 	}
 	p.last, p.series = now, p.series+1
-	if p.advance(n.AppliedIndex()); p.index == 0 && p.series > inFlight {
+	if p.advance(n.AppliedIndex()); p.index == 0 && p.series > transport.Series {
 		p.index, p.heard = index, now
 	}
 }

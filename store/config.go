@@ -58,8 +58,7 @@ const (
 	leaseTimeout = 700 * time.Millisecond
 	// commitTimeout is how soon followers learn that an entry is committed if no other entry
 	// follows; raft takes up to twice this long. It delays the followers' views, and so their DNS
-	// answers. Sending each follower an empty message at this rate costs the leader a few percent
-	// of a core.
+	// answers. The transport holds these messages back while they have no news.
 	commitTimeout = 6 * time.Millisecond
 	// foreignTimeout bounds the request for a new server's cluster ID. It allows for a WAN round
 	// trip and a busy machine.

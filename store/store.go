@@ -241,7 +241,7 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 		id = s.bootstrapper.ClusterID() // bootstrapped, but stopped before the ID was in the log
 	}
 	s.leadership.setClusterID(id)
-	cached, err := raft.NewLogCache(cachedEntries, f.logs)
+	cached, err := raft.NewLogCache(cachedEntries, d.Watch(f.logs))
 	if err != nil {
 		return err
 	}

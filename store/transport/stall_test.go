@@ -13,8 +13,8 @@ import (
 
 func TestStalledPipelineIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pipeline{&fullPipeline{closed: make(chan struct{})}, NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
-		if _, err := p.AppendEntries(nil, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
+		p := pipeline{AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: NewGuard(Config{Gate: disklog.NewGate(zap.NewNop())})}
+		if _, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Error(err)
 		}
 	})

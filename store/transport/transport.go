@@ -141,6 +141,7 @@ type Guard struct {
 	in     chan raft.RPC // incoming RPCs, consumed by raft
 	closed chan struct{}
 	keep   atomic.Bool
+	logEnd logEnd
 
 	mu              sync.Mutex
 	pipelinesClosed bool
@@ -299,7 +300,7 @@ func (d *Guard) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{inner, d}
+	p := &pipeline{AppendPipeline: inner, guard: d}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.pipelinesClosed {
@@ -407,9 +408,11 @@ func (d *Guard) Close() error {
 type pipeline struct {
 	raft.AppendPipeline
 	guard *Guard
+	pace  pace
 }
 
 func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.pace.hold(in, &p.guard.logEnd, p.guard.closed)
 	if p.guard.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
 	}
