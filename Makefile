@@ -128,8 +128,8 @@ torture: ## work on keys, locks and the catalog under random faults for DURATION
 	@GO=$(GO) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
-torture-names: ## judge the answers of three datacenters under 40 random FAULTS for each of 50 SEEDS (ten minutes; SEED=n LOG=file for one with the agents' logs)
-	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 40m -run '^TestTortureNames$$' ./daemon -args \
+torture-names: ## judge the answers of three datacenters under 40 random FAULTS for each of 50 SEEDS (25 minutes of CPU; SEED=n LOG=file for one with the agents' logs)
+	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 90m -run '^TestTortureNames$$' ./daemon -args \
 		-names.seed=$(or $(SEED),1) -names.seeds=$(or $(SEEDS),$(if $(SEED),1,50)) -names.faults=$(or $(FAULTS),40) $(if $(LOG),-names.log=$(abspath $(LOG)))
 
 test-hostile: ## besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
