@@ -73,12 +73,12 @@ test: ## run all tests; the documents' commands and the recorded cases print the
 	@$(MAKE) --no-print-directory conformance
 
 test-docs: ## run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
-	$(GO) test -count=1 -v -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./internal/doctest
+	$(GO) test -count=1 -v -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./test/docs
 
 interop: interop-api interop-mesh interop-prometheus interop-metrics interop-keys interop-dns interop-ui ## run all of other people's programs against the agent (root; minutes)
 
 interop-prometheus: ## run the service discovery of the real Prometheus against the agent (a module of its own)
-	cd internal/interop/prometheus && $(GO) test -count=1 ./...
+	cd test/interop/prometheus && $(GO) test -count=1 ./...
 
 interop-metrics: ## have Debian's promtool judge alerts and metrics, and its Prometheus scrape and discover (root; installs it on Debian; RUN=regexp)
 	@GO=$(GO) scripts/interop-metrics.sh '$(RUN)'
@@ -118,7 +118,7 @@ test-identity: ## renew certificates for a year of fake time, under outages and 
 	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
 
 conformance: ## run the recorded cases against real agents (ARGS=-all for those of later parts too)
-	$(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./internal/conformance $(if $(ARGS),-args $(ARGS))
+	$(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
 test-cluster: ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp)
 	@GO=$(GO) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
@@ -161,7 +161,7 @@ test-large: ## put MEMBERS (default 1000) agents into one pool that loses packet
 
 race: ## run all tests with the race detector, in the agents too (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race -timeout 90m -skip '^Test(RecordedBehaviour|Pages)$$' ./...
-	CGO_ENABLED=1 $(GO) test -race -count=1 -v -run '^TestRecordedBehaviour$$' ./internal/conformance -args -raced
+	CGO_ENABLED=1 $(GO) test -race -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance -args -raced
 
 cover: ## write build/cover.html and print the coverage of each package
 	@mkdir -p $(BUILD)
@@ -202,7 +202,7 @@ fix: ## format and modernise the code
 	gofmt -w $$(git ls-files -co --exclude-standard '*.go' 2>/dev/null || find . -name '*.go')
 
 check: lint build ## lint, import rules, modules, the binary's promises
-	$(GO) test -count=1 ./internal/archtest
+	$(GO) test -count=1 ./test/arch
 	$(GO) mod verify
 	GO=$(GO) scripts/check-modules.sh
 	scripts/check-binary.sh $(BINARY) $(MAXSIZE)

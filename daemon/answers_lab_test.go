@@ -14,9 +14,9 @@ import (
 	"consul.internal/catalog"
 	"consul.internal/configentry"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/internal/memnet"
 	"consul.internal/query"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 )
 
 // sites is a federation in fake time. The key of an agent says what it is: "2s1" is the first server of dc2, and "1c1" the

@@ -15,7 +15,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"

@@ -16,10 +16,10 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/gossip"
-	"consul.internal/internal/memnet"
 	"consul.internal/lan"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
+	"consul.internal/test/memnet"
 	"go.uber.org/zap"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"consul.internal/catalog"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 	"github.com/miekg/dns"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memnet"
 	"consul.internal/kv"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 	"github.com/miekg/dns"
 )
 

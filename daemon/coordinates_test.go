@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"consul.internal/catalog"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 )
 
 // TestCoordinates checks that servers and clients have coordinates unless

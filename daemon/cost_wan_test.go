@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"consul.internal/catalog"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 )
 
 var wanAgents = flag.Int("wan.agents", 12, "number of agents that use names of another datacenter; docs/performance.md has the result for 100")

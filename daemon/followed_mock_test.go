@@ -58,7 +58,7 @@ func newOldConsul(c *cluster) *oldConsul {
 			}
 		}
 	}
-	text, err := os.ReadFile("../internal/conformance/testdata/http/health-service.json")
+	text, err := os.ReadFile("../test/conformance/testdata/http/health-service.json")
 	c.must(err)
 	c.must(json.Unmarshal(bytes.ReplaceAll(text, []byte(`"<index>"`), []byte("7")), &script))
 	var recorded []json.RawMessage

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"consul.internal/internal/aclmatrix"
+	"consul.internal/test/aclmatrix"
 	"github.com/hashicorp/consul/api"
 )
 

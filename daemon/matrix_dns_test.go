@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"consul.internal/catalog"
-	"consul.internal/internal/aclmatrix"
 	"consul.internal/rpc"
+	"consul.internal/test/aclmatrix"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/aclmatrix"
+	"consul.internal/test/aclmatrix"
 	"golang.org/x/sync/errgroup"
 )
 

@@ -14,12 +14,12 @@ import (
 
 	"consul.internal/catalog"
 	"consul.internal/configentry"
-	"consul.internal/internal/aclmatrix"
 	"consul.internal/kv"
 	"consul.internal/mesh/intention"
 	"consul.internal/query"
 	"consul.internal/rpc"
 	"consul.internal/store"
+	"consul.internal/test/aclmatrix"
 	"github.com/hashicorp/consul/api"
 )
 

@@ -16,9 +16,9 @@ import (
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/gossip"
-	"consul.internal/internal/memnet"
 	"consul.internal/lan"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 	"go.uber.org/zap"
 )
 

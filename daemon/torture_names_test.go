@@ -12,9 +12,9 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
-	"consul.internal/internal/judge"
-	"consul.internal/internal/judge/model"
-	"consul.internal/internal/memnet"
+	"consul.internal/test/judge"
+	"consul.internal/test/judge/model"
+	"consul.internal/test/memnet"
 	"go.uber.org/zap"
 )
 

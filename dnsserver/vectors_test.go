@@ -21,9 +21,9 @@ import (
 	"consul.internal/view"
 )
 
-// The recorded DNS cases run here against the server alone, and in internal/conformance
+// The recorded DNS cases run here against the server alone, and in test/conformance
 // against a whole agent.
-const vectorDir = "../internal/conformance/testdata/dns"
+const vectorDir = "../test/conformance/testdata/dns"
 
 var showQuirks = flag.Bool("quirks", false, "print how quirk cases differ from their recording, as JSON")
 
@@ -97,7 +97,7 @@ type vectorEDNS struct {
 }
 
 // owned reports whether the cases of a file need only one datacenter, without ACLs,
-// recursors or the mesh; internal/conformance runs all files.
+// recursors or the mesh; test/conformance runs all files.
 // Single cases of other files are left out below.
 func owned(name string) bool {
 	for _, p := range []string{"acl-", "connect", "mesh-acl", "mesh-virtual", "two-dc", "recursor", "prepared"} {
@@ -137,7 +137,7 @@ func TestVectors(t *testing.T) {
 				for _, c := range p.Cases {
 					total++
 					// Prepared queries need servers, and some replies recursors;
-					// internal/conformance runs these cases.
+					// test/conformance runs these cases.
 					if strings.Contains(strings.ToLower(c.Query.Name), ".query.") && !c.Quirk && c.Expect.Rcode != "NXDOMAIN" ||
 						strings.Contains(c.Expect.Flags, " ra") {
 						later++

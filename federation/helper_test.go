@@ -11,9 +11,9 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
+	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"

@@ -11,8 +11,8 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
+	"consul.internal/test/memnet"
 	"go.uber.org/zap/zaptest"
 )
 

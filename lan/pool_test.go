@@ -14,7 +14,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/gossip"
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 )

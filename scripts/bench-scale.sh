@@ -15,7 +15,7 @@ if [ "$agents" -gt "$most" ]; then
 	echo "$agents agents are lowered to $most: a process may open $(ulimit -n) files here (ulimit -Hn)"
 	agents=$most
 fi
-${GO:-go} test -c -o build/scale.test ./internal/scale
+${GO:-go} test -c -o build/scale.test ./test/scale
 for n in 1000 "$agents"; do
 	unshare --net sh -c 'ip link set lo up && exec "$@"' sh \
 		build/scale.test -test.run '^$' -test.bench Agents -test.benchtime 1x -binary "$binary" -agents "$n" -servers "$servers" -calls="${CALLS:-true}" | grep -v '^goos\|^goarch\|^pkg\|^cpu\|^Benchmark\|^PASS'

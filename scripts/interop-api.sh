@@ -5,14 +5,14 @@
 # interop-api.sh BINARY [REGEXP]
 #
 # Each test has a process of its own, because one that panics ends all others. Tests
-# in internal/interop/api/expected.txt must fail for the reason given there: one that
+# in test/interop/api/expected.txt must fail for the reason given there: one that
 # passes has to leave the list.
 set -euo pipefail
 binary=$(realpath "$1")
 only=${2:-.}
 cd "$(dirname "$0")/.."
 go=${GO:-go}
-expected=$PWD/internal/interop/api/expected.txt
+expected=$PWD/test/interop/api/expected.txt
 work=$PWD/build/interop-api
 rm -rf "$work"
 mkdir -p "$work/bin" "$work/logs"
@@ -26,7 +26,7 @@ copy() { # DIRECTORY MODULE
 	cp -r "$(cd "$1" && $go list -m -f '{{.Dir}}' "github.com/hashicorp/consul/$2")" "$work/$2"
 }
 copy . api
-copy internal/interop/api sdk
+copy test/interop/api sdk
 chmod -R u+w "$work"
 
 # Certificates that the module's archive lacks.
@@ -62,7 +62,7 @@ for unshare in "unshare $own" "unshare --map-root-user $own"; do
 done
 [ ${#alone[@]} -gt 0 ] || echo "interop-api: the tests share this machine's network, since unshare is not allowed"
 
-(cd internal/interop/api && $go test -c -o "$work/harness.test" .)
+(cd test/interop/api && $go test -c -o "$work/harness.test" .)
 "${alone[@]}" "$work/harness.test"
 
 cd "$work/api"
@@ -96,7 +96,7 @@ while read -r result name; do
 		;;
 	PASS)
 		if [ -n "$reason" ]; then
-			echo "PASS $name, which is expected to fail: take it off internal/interop/api/expected.txt"
+			echo "PASS $name, which is expected to fail: take it off test/interop/api/expected.txt"
 			failed=$((failed + 1))
 		fi
 		;;

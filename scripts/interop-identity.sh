@@ -23,11 +23,11 @@ run() {
 case $1 in
 rotation)
 	need haproxy "apt install haproxy"
-	run internal/interop/identity '"$work/test" -test.v -test.run TestRotation'
+	run test/interop/identity '"$work/test" -test.v -test.run TestRotation'
 	;;
 traefik)
 	TRAEFIK=$(scripts/traefik.sh)
-	run internal/interop/identity '"$work/test" -test.v -test.run TestTraefik'
+	run test/interop/identity '"$work/test" -test.v -test.run TestTraefik'
 	;;
 vault)
 	need "$VAULT" "install Vault, and set VAULT to its binary"

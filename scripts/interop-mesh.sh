@@ -1,5 +1,5 @@
 #!/bin/bash
-# interop-mesh.sh BINARY RUN [SKIP]: runs tests of internal/interop/mesh. They get network, mount,
+# interop-mesh.sh BINARY RUN [SKIP]: runs tests of test/interop/mesh. They get network, mount,
 # process and cgroup namespaces of their own, so that routes, rules and programs end with them.
 # Needs root. On Debian it installs missing programs, without starting them as services.
 set -euo pipefail
@@ -26,7 +26,7 @@ mkdir "$cgroup"
 trap 'rm -rf "$work"; find "$cgroup" -depth -type d -delete' EXIT
 chmod 755 "$work"
 install "$binary" "$work/consul"
-(cd internal/interop/mesh && ${GO:-go} test -c -o "$work/mesh.test" .)
+(cd test/interop/mesh && ${GO:-go} test -c -o "$work/mesh.test" .)
 echo "nameserver 127.0.0.2" >"$work/resolv.conf"
 (
 	echo $BASHPID >"$cgroup/cgroup.procs"

@@ -19,8 +19,8 @@ if [ "$(id -u)" != 0 ]; then
 	exit 3
 fi
 mkdir -p build
-"$go" test -c -o build/lab.test ./internal/lab || exit 1
-cd internal/lab || exit 1
+"$go" test -c -o build/lab.test ./test/cluster || exit 1
+cd test/cluster || exit 1
 ../../build/lab.test -test.v -test.count=1 -test.timeout "$limit" ${RUN:+-test.run "$RUN"} "${args[@]}" | tee ../../build/lab.txt
 status=$?
 # Repeats what the failed tests reported, because the agents' logs and later tests bury it.

@@ -11,11 +11,11 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/catalog"
-	"consul.internal/internal/aclmatrix"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
+	"consul.internal/test/aclmatrix"
 	"consul.internal/view"
 )
 

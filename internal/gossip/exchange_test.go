@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"go.uber.org/zap"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 )
 
 // TestUnresponsive tests which members are unresponsive after various failures.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/memnet"
+	"consul.internal/test/memnet"
 )
 
 // deaths returns the number of failures that the members have reported.

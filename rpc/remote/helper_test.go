@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memnet"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
+	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap/zaptest"
 )

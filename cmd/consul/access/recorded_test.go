@@ -87,7 +87,7 @@ func TestRecorded(t *testing.T) {
 }
 
 func recorded(t *testing.T, name, secret string) {
-	raw, err := os.ReadFile("../../../internal/conformance/testdata/cli/" + name + ".json")
+	raw, err := os.ReadFile("../../../test/conformance/testdata/cli/" + name + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,0 @@
-// Package archtest enforces repository rules that the compiler cannot check, such as forbidden
-// imports and banned constructs. It contains only tests.
-package archtest

@@ -1,3 +1,0 @@
-module consul.internal/internal/interop/dns
-
-go 1.26

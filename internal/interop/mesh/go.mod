@@ -1,3 +1,0 @@
-module consul.internal/internal/interop/mesh
-
-go 1.26

@@ -1,3 +1,0 @@
-module consul.internal/internal/interop/metrics
-
-go 1.26

@@ -1,3 +1,0 @@
-module consul.internal/internal/interop/ui
-
-go 1.26.7

@@ -1,0 +1,81 @@
+package arch
+
+import (
+	"go/ast"
+	"go/token"
+	"strings"
+	"testing"
+)
+
+// launches lists the files that may have a bare go statement, with the reason.
+var launches = map[string]string{
+	"store/store.go":        "raft never answers a future after its shutdown, so a goroutine that waits for one may never end",
+	"internal/logx/sink.go": "Close waits with a timeout, because the writer behind the sink may block forever",
+}
+
+// bubbles are test files without a synctest import whose functions other tests call in
+// fake time.
+var bubbles = map[string]bool{
+	"daemon/cluster_facts_test.go": true, "daemon/cluster_lab_test.go": true,
+	"daemon/answers_failover_test.go": true, "daemon/answers_sources_test.go": true,
+}
+
+// TestHabits checks that no file has a construct that the project forbids, such as a
+// bare go statement, an init function or a sleep in real time.
+func TestHabits(t *testing.T) {
+	tr := load(t)
+	for _, f := range tr.files {
+		ast.Inspect(f.file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.GoStmt:
+				if launches[f.path] == "" && !f.test && f.pkg != "test/conformance" {
+					t.Errorf("%s: a bare go statement; use WaitGroup.Go, so that the goroutine is waited for", tr.at(n))
+				}
+			case *ast.FuncDecl:
+				if n.Name.Name == "init" && n.Recv == nil {
+					t.Errorf("%s: an init function", tr.at(n))
+				}
+			case *ast.CallExpr:
+				if sel, ok := n.Fun.(*ast.SelectorExpr); ok && f.test && isName(sel.X, "time") && sel.Sel.Name == "Sleep" && !sleepsInBubble(f) {
+					t.Errorf("%s: time.Sleep in a test", tr.at(n))
+				}
+			}
+			return true
+		})
+		for _, group := range f.file.Comments {
+			for _, word := range []string{"TODO", "FIXME", "XXX"} {
+				if strings.Contains(group.Text(), word) {
+					t.Errorf("%s: %s in a comment", tr.at(group), word)
+				}
+			}
+		}
+		for _, d := range f.file.Decls {
+			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
+				for _, spec := range g.Specs {
+					if name := spec.(*ast.ImportSpec).Name; name != nil && name.Name == "." {
+						t.Errorf("%s: a dot import", tr.at(spec))
+					}
+				}
+			}
+		}
+	}
+}
+
+// sleepsInBubble reports whether the file's tests run in fake time, where a sleep is
+// exact and costs nothing.
+func sleepsInBubble(f source) bool {
+	if bubbles[f.path] {
+		return true
+	}
+	for _, imp := range f.file.Imports {
+		if imp.Path.Value == `"testing/synctest"` {
+			return true
+		}
+	}
+	return false
+}
+
+func isName(e ast.Expr, name string) bool {
+	id, ok := e.(*ast.Ident)
+	return ok && id.Name == name
+}

@@ -1,0 +1,16 @@
+// Package cluster contains the cluster tests that run the real binary. Agents run as processes in
+// their own network namespaces (see package rig) and are subjected to machine, disk and
+// network faults and to hostile clients.
+//
+// The tests are skipped unless the -cluster flag is set. They require root, and exit with
+// status 3 and an explanation if they cannot run:
+//
+//	go test -count=1 -v -timeout 30m ./test/cluster -args -cluster
+//	go test -count=1 -v -timeout 180m ./test/cluster -args -cluster -full
+//
+// The short form runs a few rounds and checks medians; -full runs all rounds and also checks
+// the worst cases. Each test ends by printing a line of measurements prefixed with "lab:".
+//
+// There is nothing to import here. These tests are no substitute for ones that can run with
+// a fake clock.
+package cluster

@@ -1,0 +1,3 @@
+module consul.internal/test/interop/dns
+
+go 1.26

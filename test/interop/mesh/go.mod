@@ -1,0 +1,3 @@
+module consul.internal/test/interop/mesh
+
+go 1.26

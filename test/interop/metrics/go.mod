@@ -1,0 +1,3 @@
+module consul.internal/test/interop/metrics
+
+go 1.26

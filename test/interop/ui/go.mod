@@ -1,0 +1,3 @@
+module consul.internal/test/interop/ui
+
+go 1.26.7

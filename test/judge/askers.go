@@ -1,0 +1,133 @@
+package judge
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"consul.internal/internal/sleep"
+	"consul.internal/test/judge/model"
+	"github.com/miekg/dns"
+)
+
+// The mean pauses of an agent's three askers. Each regular name is asked for every two to three seconds.
+const (
+	regularPause   = 120 * time.Millisecond
+	rarePause      = time.Second
+	executionPause = 2 * time.Second
+)
+
+// startAskers asks every agent for names until ctx is done.
+func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
+	for _, m := range w.machines {
+		n := namer{m.DC}
+		regular, turn := n.regular(), m.index
+		w.every(ctx, wg, regularPause, func(*rand.Rand) {
+			turn++
+			w.ask(ctx, m, regular[turn%len(regular)])
+		})
+		w.every(ctx, wg, rarePause, func(r *rand.Rand) { w.ask(ctx, m, n.rare(r, int(w.newNames.Load()))) })
+		w.every(ctx, wg, executionPause, func(r *rand.Rand) { w.ask(ctx, m, n.execution(r, int(w.newNames.Load()))) })
+	}
+}
+
+// every calls do in a goroutine of its own until ctx is done, with random pauses of a mean length.
+func (w *world) every(ctx context.Context, wg *sync.WaitGroup, pause time.Duration, do func(*rand.Rand)) {
+	random := rand.New(rand.NewPCG(w.opts.Seed, w.random.Uint64()))
+	wg.Go(func() {
+		for sleep.For(ctx, between(random, pause/2, pause*3/2)) {
+			do(random)
+		}
+	})
+}
+
+func between(random *rand.Rand, least, most time.Duration) time.Duration {
+	return least + time.Duration(random.Int64N(int64(most-least)))
+}
+
+// ask records an agent's answer for a name, unless the agent is stopped or gets another token meanwhile.
+func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
+	w.mu.Lock()
+	agent, frozen, token := m.agent, m.frozen, m.token
+	w.mu.Unlock()
+	if agent == nil || frozen || token == "" {
+		return
+	}
+	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
+	var err error
+	if name.HTTP {
+		err = execute(ctx, agent, token, &a)
+	} else {
+		err = dig(agent, &a)
+	}
+	slices.SortFunc(a.Addrs, netip.Addr.Compare)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch a.Done = w.now(); {
+	case m.agent != agent || m.frozen || m.token != token || ctx.Err() != nil:
+	case err != nil:
+		w.t.Errorf("seed %d at %s: the reply of %s for %s is invalid: %v", w.opts.Seed, model.Clock(a.Asked), m.Name, name.Text, err)
+	default:
+		w.record.Answers = append(w.record.Answers, a)
+	}
+}
+
+// dig fills in the answer to a DNS query.
+func dig(agent *Agent, a *model.Answer) error {
+	query, err := new(dns.Msg).SetQuestion(a.Name.Text, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false).Pack()
+	if err != nil {
+		return err
+	}
+	var reply dns.Msg
+	if err := reply.Unpack(agent.DNS(query)); err != nil {
+		return err
+	}
+	a.Status, a.Failed = dns.RcodeToString[reply.Rcode], reply.Rcode == dns.RcodeServerFailure
+	opt := reply.IsEdns0()
+	if opt == nil || !a.Failed && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
+		return fmt.Errorf("unexpected message %v", &reply)
+	}
+	for _, option := range opt.Option {
+		if e, ok := option.(*dns.EDNS0_EDE); ok && e.InfoCode == dns.ExtendedErrorCodeStaleAnswer {
+			a.Stale = true
+		} else if ok {
+			a.Status += fmt.Sprintf(" (%d %s)", e.InfoCode, e.ExtraText)
+		}
+	}
+	for _, rr := range reply.Answer {
+		record, ok := rr.(*dns.A)
+		if !ok {
+			return fmt.Errorf("unexpected record %v", rr)
+		}
+		a.Addrs = append(a.Addrs, netip.AddrFrom4([4]byte(record.A.To4())))
+	}
+	return nil
+}
+
+// execute fills in the result of a prepared query.
+func execute(ctx context.Context, agent *Agent, token string, a *model.Answer) error {
+	reply := request(ctx, agent, token, http.MethodGet, a.Name.Text, nil)
+	a.Status = strconv.Itoa(reply.Code)
+	if reply.Code != http.StatusOK {
+		a.Status += fmt.Sprintf(" (%s)", reply.Body)
+		a.Failed = reply.Code != http.StatusNotFound
+		return nil
+	}
+	var result struct {
+		Nodes []struct{ Service struct{ Address netip.Addr } }
+	}
+	if err := json.Unmarshal(reply.Body.Bytes(), &result); err != nil {
+		return err
+	}
+	for _, n := range result.Nodes {
+		a.Addrs = append(a.Addrs, n.Service.Address)
+	}
+	return nil
+}

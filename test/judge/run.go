@@ -1,0 +1,59 @@
+package judge
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"consul.internal/configs"
+	"consul.internal/store"
+	"consul.internal/test/judge/model"
+	"consul.internal/test/memnet"
+	"go.uber.org/zap"
+)
+
+// Agent is a running agent, as the judge uses it.
+type Agent struct {
+	DNS   func(query []byte) (reply []byte)
+	HTTP  http.Handler
+	Store *store.Store // nil on a client agent
+	Close func() error
+}
+
+// Options describes one run.
+type Options struct {
+	// Start starts an agent without sockets. The tests of package daemon supply it, because only they
+	// reach the DNS and HTTP servers of such an agent.
+	Start func(context.Context, *configs.Settings, *memnet.Host, *zap.Logger) (*Agent, error)
+	Seed  uint64
+	// Faults is the least number of faults. Every run begins with the episodes of openings.
+	Faults int
+	// Log receives the agents' logs, the faults and the answers that change; optional.
+	Log io.Writer
+}
+
+// Run causes the faults of one seed and judges the answers. It fails t for each kind of wrong answer.
+func Run(t *testing.T, opts Options) Counts {
+	var w *world
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		w = newWorld(t, opts, dir)
+		defer w.close()
+		w.build()
+		ctx, cancel := context.WithCancel(t.Context())
+		var users sync.WaitGroup
+		defer users.Wait()
+		defer cancel()
+		w.startWorkload(ctx, &users)
+		w.startAskers(ctx, &users)
+		w.torture()
+	})
+	verdict := model.Judge(&w.record)
+	for _, failure := range w.failures(verdict) {
+		t.Error(failure)
+	}
+	return Counts{Seeds: 1, Time: w.ended, Faults: w.faults, Forms: forms(w.record.Answers), Rules: verdict.Judged, Wrong: wrong(verdict)}
+}

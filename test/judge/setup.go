@@ -1,0 +1,104 @@
+package judge
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"consul.internal/test/judge/model"
+)
+
+const (
+	rootToken   = "00000000-0000-4000-9000-00000000aaaa"
+	sharedToken = "00000000-0000-4000-9000-00000000bbbb" // DNS token of most agents
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// build starts the datacenters and stores the tokens, resolvers and prepared queries.
+func (w *world) build() {
+	w.watchScenes()
+	for _, m := range w.servers(model.Primary) {
+		w.start(m)
+	}
+	primary := w.servers(model.Primary)[0]
+	w.createToken(sharedToken)
+	for _, entry := range resolvers() {
+		w.must(primary, http.MethodPut, "/v1/config", entry)
+	}
+	for _, m := range w.machines {
+		if m.OwnToken {
+			w.issueToken(m)
+		}
+		if m.agent == nil {
+			w.start(m)
+		}
+	}
+	for dc := range model.Datacenters {
+		server := w.servers(dc)[0]
+		for _, q := range queries() {
+			w.must(server, http.MethodPost, "/v1/query", q)
+		}
+	}
+	w.await(w.complete)
+	w.note("the datacenters are ready")
+}
+
+// complete returns an error until each datacenter has its agents and the resolvers.
+func (w *world) complete() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for dc := range model.Datacenters {
+		truth := w.truth[dc]
+		if len(truth.catalog.Healthy[model.PresenceService]) < len(w.all(dc)) || truth.resolvers < len(resolvers()) {
+			return fmt.Errorf("%s has the agents %v and %d resolvers", dc, truth.catalog.Healthy[model.PresenceService], truth.resolvers)
+		}
+	}
+	return nil
+}
+
+// accessor returns the accessor ID of the token with a secret.
+func accessor(secret string) string { return "1" + secret[1:] }
+
+func (w *world) createToken(secret string) {
+	w.await(func() error {
+		if w.isToken(secret) { // an earlier attempt has succeeded without a reply
+			return nil
+		}
+		_, err := w.operate(w.t.Context(), w.servers(model.Primary)[0], http.MethodPut, "/v1/acl/token", object{
+			"AccessorID": accessor(secret), "SecretID": secret, "TemplatedPolicies": []object{{"TemplateName": "builtin/dns"}},
+		})
+		return err
+	})
+}
+
+// issueToken gives a machine a new DNS token of its own.
+func (w *world) issueToken(m *machine) {
+	w.tokens++
+	secret := fmt.Sprintf("00000000-0000-4000-9000-%012d", w.tokens)
+	w.createToken(secret)
+	time.Sleep(time.Second) // the secondary datacenters copy it
+	w.setToken(m, secret)
+}
+
+// setToken changes the DNS token of a machine, and of its agent if that runs.
+func (w *world) setToken(m *machine, secret string) {
+	// The agent is not asked while it has one token or the other.
+	w.change(func() { m.token = "" })
+	if m.agent != nil {
+		w.must(m, http.MethodPut, "/v1/agent/token/dns", object{"Token": secret})
+	}
+	w.change(func() {
+		m.token = secret
+		m.resets++
+	})
+}
+
+// backUp saves a snapshot of each datacenter.
+func (w *world) backUp() {
+	for dc := range model.Datacenters {
+		w.backups[dc] = w.must(w.servers(dc)[0], http.MethodGet, "/v1/snapshot", nil)
+		w.change(func() { w.truth[dc].backup = w.truth[dc].catalog })
+	}
+}

@@ -1,0 +1,196 @@
+package judge
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"consul.internal/catalog"
+	"consul.internal/internal/sleep"
+	"consul.internal/store"
+	"consul.internal/store/state"
+	"consul.internal/test/judge/model"
+	"github.com/hashicorp/go-memdb"
+)
+
+const (
+	// sceneInterval is how often raft's state is read. Faults are recorded when they happen.
+	sceneInterval = 100 * time.Millisecond
+	// contactLimit is the silence of the leader up to which a follower counts as current.
+	contactLimit = 300 * time.Millisecond
+)
+
+// committed is the newest state that any server of a datacenter has applied.
+type committed struct {
+	// cluster grows when the servers lose their disks, because the index may then go back.
+	cluster   int
+	index     uint64
+	epoch     uint64 // grows with each restore
+	catalog   model.Catalog
+	backup    model.Catalog   // as in the last backup
+	tokens    map[string]bool // by secret
+	resolvers int
+}
+
+// watchCatalog records each state that a server applies, until its store closes. It reads the tables
+// themselves, which no answer is made from.
+func (w *world) watchCatalog(m *machine, s *store.Store) {
+	w.mu.Lock()
+	cluster := w.truth[m.DC].cluster
+	w.mu.Unlock()
+	open, closed := context.WithCancel(context.Background())
+	w.watchers.Go(func() {
+		defer closed()
+		for {
+			index := s.Index()
+			w.commit(m.DC, cluster, index, s.State())
+			if s.WaitIndex(open, index+1) != nil {
+				return
+			}
+		}
+	})
+	w.watchers.Go(func() { // a restore replaces the state and may leave the index as it is
+		for open.Err() == nil {
+			replaced := memdb.NewWatchSet()
+			s.State().Counts(replaced)
+			w.commit(m.DC, cluster, s.Index(), s.State())
+			_ = replaced.WatchCtx(open) // fails only if the store is closed
+		}
+	})
+}
+
+func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.State) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	former, epoch := w.truth[dc], s.Cluster().Epoch
+	if cluster != former.cluster || index == 0 || epoch < former.epoch || epoch == former.epoch && index <= former.index {
+		return
+	}
+	next := committed{cluster: cluster, index: index, epoch: epoch, catalog: readCatalog(s), tokens: map[string]bool{}}
+	next.backup = former.backup
+	_, tokens := s.ACLs(nil).Tokens()
+	for _, token := range tokens {
+		next.tokens[token.SecretID] = true
+	}
+	_, entries := s.ConfigEntries().List(nil, "service-resolver")
+	next.resolvers = len(entries)
+	w.truth[dc] = next
+	if !maps.Equal(next.tokens, former.tokens) {
+		w.recordScene()
+	}
+	restored := epoch > former.epoch && former.index > 0 || former.index == 0 && cluster > 0
+	if restored { // the agents repair the backup's state so quickly that it may not be read here
+		c := former.backup
+		c.At, c.Restored, c.Batch = w.now(), true, true
+		w.record.Catalogs[dc] = append(w.record.Catalogs[dc], c)
+	}
+	if restored || !reflect.DeepEqual(next.catalog, former.catalog) {
+		c := next.catalog
+		c.At, c.Restored = w.now(), former.index == 0 || restored
+		c.Batch = index > former.index+1
+		w.record.Catalogs[dc] = append(w.record.Catalogs[dc], c)
+	}
+}
+
+func readCatalog(s *state.State) model.Catalog {
+	c := model.Catalog{Healthy: map[string][]model.Instance{}, Nodes: map[string]netip.Addr{}, Queries: map[string]bool{}}
+	_, nodes := s.Inventory(nil).Nodes("")
+	for _, n := range nodes {
+		c.Nodes[n.Name] = netip.MustParseAddr(n.Address)
+		for _, service := range n.Services {
+			fails := func(c *catalog.Check) bool {
+				return c.Status == catalog.Critical && (c.ServiceID == "" || c.ServiceID == service.ID)
+			}
+			addr, err := netip.ParseAddr(service.Address)
+			if err != nil || slices.ContainsFunc(n.Checks, fails) {
+				continue // the service "consul" has no address of its own
+			}
+			found := model.Instance{Addr: addr, Version: service.Meta["version"]}
+			if len(service.Tags) > 0 {
+				found.Tag = service.Tags[0]
+			}
+			c.Healthy[service.Name] = append(c.Healthy[service.Name], found)
+		}
+	}
+	_, queries := s.Queries().List(nil)
+	for _, q := range queries {
+		c.Queries[q.Name] = true
+	}
+	return c
+}
+
+// isToken reports whether the primary datacenter has a token.
+func (w *world) isToken(secret string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.truth[model.Primary].tokens[secret]
+}
+
+// watchScenes records the scenes until the world closes.
+func (w *world) watchScenes() {
+	var ctx context.Context
+	ctx, w.unwatch = context.WithCancel(context.Background())
+	w.watchers.Go(func() {
+		var indexes [model.Datacenters]uint64
+		for sleep.For(ctx, sceneInterval) {
+			w.change(func() {
+				w.due = indexes
+				for dc, truth := range w.truth {
+					indexes[dc] = truth.index
+				}
+			})
+		}
+	})
+}
+
+// change alters the state of the machines or the network, and records the scene.
+func (w *world) change(alter func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	alter()
+	w.recordScene()
+}
+
+// recordScene appends the present scene, unless it equals the last one. The caller holds w.mu.
+func (w *world) recordScene() {
+	scene := model.Scene{At: w.now(), Forgotten: w.forgotten, Rebuilding: w.rebuilding}
+	for _, m := range w.machines {
+		scene.Machines = append(scene.Machines, w.observe(m))
+	}
+	if n := len(w.record.Scenes); n > 0 {
+		last := w.record.Scenes[n-1]
+		if last.Forgotten == scene.Forgotten && last.Rebuilding == scene.Rebuilding && slices.Equal(last.Machines, scene.Machines) {
+			return
+		}
+	}
+	w.record.Scenes = append(w.record.Scenes, scene)
+}
+
+func (w *world) observe(m *machine) model.Machine {
+	seen := model.Machine{Up: m.agent != nil, Frozen: m.frozen, Starts: m.starts, Resets: m.resets}
+	for dc := range model.Datacenters {
+		seen.Accepted[dc] = w.truth[model.Primary].tokens[m.token] && (!w.record.Replication || w.truth[dc].tokens[m.token])
+	}
+	if m.agent == nil || m.frozen {
+		return seen
+	}
+	if s := m.agent.Store; s != nil {
+		seen.Leads, seen.HasLeader = s.IsLeader(), s.LeaderID() != ""
+		seen.InContact = seen.HasLeader && s.CaughtUp() && s.LastContact() < contactLimit && s.Index() >= w.due[m.DC]
+	}
+	for _, to := range w.machines {
+		if to.agent == nil || to.frozen || w.cuts[cut{m, to, allPorts}] > 0 {
+			continue
+		}
+		if to.Server && w.cuts[cut{to, m, allPorts}] == 0 && w.cuts[cut{m, to, serverPort}] == 0 {
+			seen.Calls.Add(to.index)
+		}
+		if w.cuts[cut{m, to, lanPort}] == 0 {
+			seen.Gossips.Add(to.index)
+		}
+	}
+	return seen
+}
