@@ -114,7 +114,7 @@ interop-vault: ## run the test of the CA provider vault against a real Vault (VA
 	@GO=$(GO) scripts/interop-identity.sh vault
 
 test-identity: ## renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
-	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/ca/authority -args -ca.days=365
+	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
 	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
 
 conformance: ## run the recorded cases against real agents (ARGS=-all for those of later parts too)

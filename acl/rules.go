@@ -3,8 +3,8 @@ package acl
 import (
 	"fmt"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
 )
 
 // Access is a level of access. Higher levels include the lower ones, except for Deny.

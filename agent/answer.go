@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/mitchellh/hashstructure/v2"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // ServiceInfo describes a service in /v1/agent/service and /v1/agent/services responses.

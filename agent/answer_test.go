@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // TestContentHash checks that the hash equals the one of Consul's agents, as the

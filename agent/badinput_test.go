@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/definition"
 )
 
 // kind is the JSON type of a member of a registration.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func BenchmarkRegisterService(b *testing.B) {

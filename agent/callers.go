@@ -3,8 +3,8 @@ package agent
 import (
 	"maps"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // fileCaller holds the connect.unit and connect.user of a service in the configuration files.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 func TestCallerFromTheFilesStaysInForce(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/tokens"
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 // Duties lists the token and the permission that each service and check registration needs. It

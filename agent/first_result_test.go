@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestChecksCountFromTheirFirstResult checks that a check which a reload adds runs at

@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // withoutFollowed filters out services, and their checks, that were copied from a followed cluster

@@ -7,9 +7,9 @@ import (
 	"os"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func FuzzDecodeService(f *testing.F) {

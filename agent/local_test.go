@@ -15,10 +15,10 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/agent/tokens"
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // sameJSON compares a value's JSON with a text.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // Default reasons for maintenance.

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestChangesAreSettled checks that the servers have a change when its call returns,

@@ -15,11 +15,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestDamagedFilesOfEveryKind checks that the agent starts with any damaged file,

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // origin is where a definition comes from.

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 // PortRange is an inclusive range of ports that the agent may assign. It is empty if Min is 0.

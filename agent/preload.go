@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/durable"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // Preload seeds a new agent's data directory with registrations, as if they had been made through

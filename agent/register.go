@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/definition"
 )
 
 // RegisterOptions controls how RegisterService treats an existing registration.

@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
+	"consul.internal/model/catalog"
 )
 
 // resultLife is how long check results saved at shutdown remain usable: long enough for a restart,

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
+	"consul.internal/model/catalog"
 )
 
 // TestResultsSurviveRestart checks when a check begins with its last result.

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // proxyStart is the delay before the first check of an external sidecar process, which cannot start

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // runningSidecars is a Proxy, and a Caller without servers.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"consul.internal/agent/tokens"
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // state keeps this node's services and checks in memory and tracks which are in sync with the

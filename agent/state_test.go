@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestCompareKeepsNewTags checks that with EnableTagOverride the catalog's tags win,

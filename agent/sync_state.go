@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // job is one write to the catalog: a registration or a deregistration. After the write, its

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func TestSyncAtOnceAndTogether(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 )
 
 // UpdateTTL sets the status and output of a TTL check and resets its TTL. If the status changes,

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestTTLOverRestarts checks that a restart changes neither the status nor the deadline

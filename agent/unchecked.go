@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
+	"consul.internal/model/catalog"
 )
 
 // unconfirmed reports whether the check has failed while the servers may still take it for unchecked.

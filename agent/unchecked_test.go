@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // kill returns a copy of the data directory as it is now, and closes the agent. The copy lacks what

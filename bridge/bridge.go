@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"strings"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
 

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/consulhttp"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // nodes indexes all or part of a catalog. Keys at every level are case-folded names or IDs.

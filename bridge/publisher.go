@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/consulhttp"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"golang.org/x/sync/errgroup"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // cpu returns the processor time of this process, in user and kernel mode.

@@ -3,8 +3,8 @@ package checks
 import (
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
 )
 
 // Definition describes a health check. It must set the fields of exactly one kind of check.

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // frame returns a frame of an engine's output stream.

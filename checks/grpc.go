@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // maxHealthReply limits the size of a gRPC health response, which is normally a few bytes.

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"strings"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

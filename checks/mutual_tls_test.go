@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/tlsx"
+	"consul.internal/model/catalog"
 )
 
 // papers has an agent's TLS files.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // probeOnce runs the probe of a definition once.

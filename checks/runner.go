@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // probe runs a check once. It must return promptly when ctx is done.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // record is a Sink that records updates with the time since its start.

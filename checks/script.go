@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // scriptGrace limits how long output is read after a script exits, because its child processes may

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 func TestHangingChecksDelayNoOther(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // fakeSystemd returns a machine with systemd and a script as systemctl.

@@ -8,7 +8,7 @@ import (
 	"net"
 	"os"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // tcpProbe returns a probe that passes if it can connect, using TLS if configured.

@@ -1,6 +1,6 @@
 package checks
 
-import "consul.internal/catalog"
+import "consul.internal/model/catalog"
 
 // threshold delays a status change until the configured number of consecutive successes or failures.
 type threshold struct {

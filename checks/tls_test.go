@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // secureServer serves HTTP/2 with gRPC health, and records the TLS handshakes.

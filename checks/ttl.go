@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // UpdateTTL sets the status of a TTL check, restarts its TTL and returns the new

@@ -3,7 +3,7 @@ package configs
 import (
 	"fmt"
 
-	"consul.internal/configentry"
+	"consul.internal/model/configentry"
 )
 
 // configEntries decodes and validates the entries in config_entries.bootstrap. Only servers in

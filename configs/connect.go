@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/mesh/ca"
-	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/authority"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/ca"
 )
 
 type connectFile struct {

@@ -3,9 +3,9 @@ package configs
 import (
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // file is the decoded form of one configuration source. A nil field means that the source

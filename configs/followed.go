@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"consul.internal/bridge"
-	"consul.internal/catalog"
 	"consul.internal/internal/consulhttp"
+	"consul.internal/model/catalog"
 )
 
 // maxFollowed limits the number of followed datacenters, because datacenters reached through

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"consul.internal/bridge"
-	"consul.internal/catalog"
 	"consul.internal/internal/cloudjoin"
 	"consul.internal/internal/gossip"
+	"consul.internal/model/catalog"
 	"consul.internal/view/datacenters"
 )
 

@@ -18,7 +18,7 @@ import (
 	"consul.internal/httpapi/ui"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
-	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/authority"
 	"consul.internal/server"
 	"consul.internal/store"
 )

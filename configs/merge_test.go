@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 // TestMergeOfManyFiles checks that the memory for merging files grows only in

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"consul.internal/agent"
-	"consul.internal/definition"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/definition"
 )
 
 // builtinProxy resolves the sidecar and built-in proxy settings. s.Agent must already be resolved.

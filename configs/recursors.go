@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/recurse"
+	"consul.internal/model/catalog"
 )
 
 // recursors returns the recursor addresses, with templates expanded and duplicates removed.

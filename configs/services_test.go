@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestDefinitions checks the definitions of services and checks in HCL and JSON.

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/server"
 	"consul.internal/store"
 )

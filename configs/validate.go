@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/metrics"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 )
 
 // words validates the keys that take an enumerated value or a list of CIDR prefixes.

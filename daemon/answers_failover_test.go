@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/query"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

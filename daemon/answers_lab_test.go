@@ -11,10 +11,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 )

@@ -11,10 +11,10 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent"
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

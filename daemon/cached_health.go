@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/view"

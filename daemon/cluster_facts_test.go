@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
 	"consul.internal/checks"
-	"consul.internal/definition"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/gossip"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"github.com/miekg/dns"
 )

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/gossip"
 	"consul.internal/lan"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"consul.internal/test/memnet"

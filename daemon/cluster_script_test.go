@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 	"github.com/miekg/dns"

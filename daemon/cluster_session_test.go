@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

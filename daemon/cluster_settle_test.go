@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 	"github.com/miekg/dns"

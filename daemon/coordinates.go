@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"consul.internal/configs"
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 // TestDebugConfig checks that the DebugConfig of /v1/agent/self has the settings,

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/configentry"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
 

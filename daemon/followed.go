@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"consul.internal/bridge"
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"

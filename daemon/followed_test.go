@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
 	"consul.internal/configs"
-	"consul.internal/definition"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"github.com/miekg/dns"
 )

@@ -20,8 +20,8 @@ import (
 	"consul.internal/httpapi/connect"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
-	"consul.internal/mesh/ca"
 	"consul.internal/mesh/leaf"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
 )

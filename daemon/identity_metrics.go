@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"consul.internal/internal/metrics"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 // maxCertificateSeries caps the cardinality of the certificate metrics, since series are never

@@ -17,8 +17,8 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
-	"consul.internal/mesh/ca"
 	"consul.internal/mesh/leaf"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
 	"consul.internal/rpc/wire"

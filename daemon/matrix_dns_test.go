@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/aclmatrix"
 	"github.com/hashicorp/consul/api"

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/configentry"
 	"consul.internal/configs"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
 )

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/gossip"
 	"consul.internal/lan"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/wan"

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"strconv"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi"
 	"consul.internal/internal/version"
+	"consul.internal/model/catalog"
 )
 
 // process lets the HTTP API show and control the daemon.

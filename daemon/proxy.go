@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/mesh/intention"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
+	"consul.internal/model/intention"
 	"consul.internal/view"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 )
 

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 )

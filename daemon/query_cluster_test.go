@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"github.com/miekg/dns"
 )

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestSavedNamesSurviveAReload checks that a client has the names of DNS and of the mesh after a

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 // TestNoSecretsShown gives an agent a marked secret under every key that takes one,

@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/transfer"
+	"consul.internal/model/catalog"
 )
 
 // openTransfers creates the zone transfer server, which stays idle until it is configured.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // Config configures a Server. Package configs decodes dns_config into the tagged fields.

@@ -14,8 +14,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/tlsx"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

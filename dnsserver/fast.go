@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/udp"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 )
 
 // client describes who sent a query and how.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 )
 
 // Guard limits replies to clients whose address may be forged, so that the server cannot be

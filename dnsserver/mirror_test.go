@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )

@@ -12,10 +12,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

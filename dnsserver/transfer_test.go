@@ -11,8 +11,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/transfer"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"net/http"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func (s agentAPI) checks(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // agentGuard authorizes requests to the agent's local endpoints, which never reach a server.

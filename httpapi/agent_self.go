@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
+	"consul.internal/model/catalog"
 )
 
 // Process lets the HTTP API inspect and control the agent process.

@@ -8,11 +8,11 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent"
-	"consul.internal/catalog"
-	"consul.internal/definition"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/filter"
 	"consul.internal/internal/shape"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // filtered deletes the entries of a map that do not match ?filter.

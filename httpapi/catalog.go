@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/shape"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/configentry"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
 

@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

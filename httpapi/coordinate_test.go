@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"github.com/hashicorp/consul/api"
 )

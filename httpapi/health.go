@@ -3,8 +3,8 @@ package httpapi
 import (
 	"net/http"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

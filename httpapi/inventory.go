@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

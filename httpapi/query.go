@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

@@ -11,7 +11,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
-	"consul.internal/query"
+	"consul.internal/model/query"
 )
 
 // maxHinted is the number of fields above which a body is no misspelled query.

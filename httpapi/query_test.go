@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"github.com/hashicorp/consul/api"
 )

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/acl"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
@@ -13,6 +12,7 @@ import (
 	"consul.internal/httpapi/keys"
 	"consul.internal/httpapi/machine"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/model/catalog"
 )
 
 // routes returns the API routes, excluding the debug endpoints and the web UI.

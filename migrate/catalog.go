@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/consulhttp"
+	"consul.internal/model/catalog"
 )
 
 // externalNodes returns the Kind for agentless nodes, along with their services and checks. Entries

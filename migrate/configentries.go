@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"strings"
 
-	"consul.internal/configentry"
 	"consul.internal/internal/consulhttp"
+	"consul.internal/model/configentry"
 )
 
 func configEntries() Kind {

@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 // Operations on the mesh's certificate authority. Some may block on Vault or RSA key generation.

@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/configentry"
+import "consul.internal/model/configentry"
 
 // Operations on config entries.
 var (

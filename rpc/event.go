@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/kv"
+import "consul.internal/model/kv"
 
 // EventFire sends an event to the LAN pool.
 var EventFire = Method[EventFireRequest, EventFireReply]{Name: "Event.Fire"}

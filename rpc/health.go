@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/catalog"
+import "consul.internal/model/catalog"
 
 // Operations on health.
 var (

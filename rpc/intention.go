@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/mesh/intention"
+import "consul.internal/model/intention"
 
 // Operations on intentions.
 var (

@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/kv"
+import "consul.internal/model/kv"
 
 // Operations on keys.
 var (

@@ -3,8 +3,8 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/catalog/summary"
-	"consul.internal/history"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/history"
 )
 
 // Operations for the web UI. Their replies stay small regardless of the datacenter's size.

@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Operations on the gossip pools. A server applies them to its LAN pool and, depending on the

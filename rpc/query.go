@@ -3,8 +3,8 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/steer"
 )
 

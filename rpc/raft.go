@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Server-to-server operations and raft cluster management.

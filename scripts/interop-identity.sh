@@ -31,7 +31,7 @@ traefik)
 	;;
 vault)
 	need "$VAULT" "install Vault, and set VAULT to its binary"
-	run mesh/ca/authority '
+	run mesh/authority '
 		"$VAULT" server -dev -dev-no-store-token -dev-root-token-id=test-root -dev-listen-address=127.0.0.1:8200 >"$work/log" 2>&1 &
 		trap "kill $!" EXIT
 		until grep -qs "Root Token" "$work/log"; do kill -0 $! || { cat "$work/log"; exit 1; }; sleep 0.2; done

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"time"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog/summary"
-	"consul.internal/history"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 

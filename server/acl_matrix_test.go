@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"

@@ -8,8 +8,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
-	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/authority"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"

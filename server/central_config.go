@@ -1,8 +1,8 @@
 package server
 
 import (
-	"consul.internal/catalog"
-	"consul.internal/configentry"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"github.com/hashicorp/go-memdb"
 )
 

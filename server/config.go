@@ -3,8 +3,8 @@ package server
 import (
 	"time"
 
-	"consul.internal/configentry"
-	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/authority"
+	"consul.internal/model/configentry"
 )
 
 // Config configures a Server.

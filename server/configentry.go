@@ -5,9 +5,9 @@ import (
 	"context"
 
 	"consul.internal/acl"
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store"

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"

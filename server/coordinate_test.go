@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"

@@ -5,8 +5,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
 	"consul.internal/lan/events"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"github.com/hashicorp/go-uuid"
 )

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store/state"

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/view"

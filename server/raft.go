@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

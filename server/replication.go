@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/fsm"

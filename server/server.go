@@ -9,8 +9,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
-	"consul.internal/mesh/ca/authority"
+	"consul.internal/mesh/authority"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/server/authz"

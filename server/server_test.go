@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/leader"

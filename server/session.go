@@ -5,7 +5,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
 )

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server"
 )

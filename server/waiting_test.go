@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
 )

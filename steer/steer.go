@@ -3,7 +3,7 @@ package steer
 import (
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // State says how much is known about a target.

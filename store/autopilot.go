@@ -11,9 +11,9 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/store/fsm"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/store/fsm"
 )
 

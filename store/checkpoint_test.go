@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // compareTime is long enough for a leader to compare the states by itself.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Config configures a Store.

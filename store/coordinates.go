@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
 )
 

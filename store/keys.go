@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )

@@ -3,7 +3,7 @@ package store
 import (
 	"context"
 
-	"consul.internal/query"
+	"consul.internal/model/query"
 	"consul.internal/store/fsm"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
 )

@@ -12,11 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
-	"consul.internal/history"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/store/checkpoint"
 	"consul.internal/store/disklog"

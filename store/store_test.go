@@ -23,9 +23,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"

@@ -3,7 +3,7 @@ package view
 import (
 	"net/netip"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Apply updates the directory with a batch of changes. A batch whose index is not above the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -3,7 +3,7 @@ package view
 import (
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // changes returns the changes needed to build s from scratch.

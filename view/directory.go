@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Service is an immutable snapshot of a service's instances and resolver rules.

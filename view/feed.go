@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // FeedConfig sets the intervals and limits of a Feed.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // feedSession is the server's side of a session with a Feed. feed.mu guards outbox and

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // Filter decides which names an ACL token may read. The zero Filter allows all names.

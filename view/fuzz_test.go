@@ -8,8 +8,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // nobody is a Source without servers.

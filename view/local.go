@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // ErrNotReady is returned when a name is not found but may still exist, because the catalog has

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -1,6 +1,6 @@
 package view
 
-import "consul.internal/catalog"
+import "consul.internal/model/catalog"
 
 // Service mesh data is stored as pseudo-services under derived names (see catalog.Derived).
 // Their instances keep the names that they were registered with.

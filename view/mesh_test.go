@@ -3,7 +3,7 @@ package view
 import (
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 func TestFilterOfDerivedNames(t *testing.T) {

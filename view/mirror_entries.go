@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // query handles a lookup that found no subscribed entry. It checks the name index, subscribes to

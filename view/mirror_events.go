@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can

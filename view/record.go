@@ -3,7 +3,7 @@ package view
 import (
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Storage persists mirrors' last known answers across restarts. Its methods never block on disk

@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
 )
 
 // Rules is a service resolver with its subset filters compiled. It is immutable.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // Kind identifies what a Subject refers to.

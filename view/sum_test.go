@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

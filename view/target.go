@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/steer"
 )
 

@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // servers execute prepared queries. The result of each is a list of nodes.

@@ -13,9 +13,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"go.uber.org/zap/zaptest"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // TestSaved tests that results are on disk within a second, and that after a restart without

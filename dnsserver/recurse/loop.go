@@ -7,7 +7,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const (

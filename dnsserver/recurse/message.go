@@ -8,7 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Query describes a client query to be forwarded to the upstreams.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 const anA = "x.example.com. 300 IN A 192.0.2.1"

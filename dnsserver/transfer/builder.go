@@ -11,8 +11,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

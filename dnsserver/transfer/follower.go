@@ -8,8 +8,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

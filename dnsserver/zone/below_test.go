@@ -6,7 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // TestNamesBelow checks that a name with names below it is NODATA for any type, with

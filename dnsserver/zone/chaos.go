@@ -5,8 +5,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // Chaos configures the answers to CHAOS-class queries about the server itself (RFC 4892). If a

@@ -8,9 +8,9 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // checkAnswers compares the replies to questions ("name type") with a table.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // family is a set of IP address families.

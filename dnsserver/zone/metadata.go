@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Service metadata keys that affect DNS answers. These are metadata rather than new fields so

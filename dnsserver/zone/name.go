@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Kind classifies a query name by what it refers to.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // SOA holds the timer values of the zone's SOA record, in seconds.

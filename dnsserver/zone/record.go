@@ -10,7 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 func header(owner string, rrtype uint16, ttl uint32) dns.RR_Header {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/steer"
 	"consul.internal/view"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Service metadata keys that define SVCB and HTTPS records (RFC 9460). An instance gets such a

@@ -8,8 +8,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
-	"consul.internal/mesh/ca"
 	"consul.internal/mesh/leaf"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 )
 

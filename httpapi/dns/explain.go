@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

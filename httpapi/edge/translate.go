@@ -1,7 +1,7 @@
 package edge
 
 import (
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Translator substitutes WAN addresses for nodes and services in remote datacenters when

@@ -11,7 +11,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/intention"
 	"consul.internal/rpc"
 )
 

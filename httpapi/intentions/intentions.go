@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/intention"
 	"consul.internal/rpc"
 	"github.com/hashicorp/go-uuid"
 )

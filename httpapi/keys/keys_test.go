@@ -14,7 +14,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/keys"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

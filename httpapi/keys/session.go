@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"strconv"
 
-	"consul.internal/catalog"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/history"
 	"consul.internal/internal/fault"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 

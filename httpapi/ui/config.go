@@ -10,8 +10,8 @@ import (
 	dnsnames "consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
-	"consul.internal/kv"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/kv"
 	"go.uber.org/zap"
 )
 

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
-	"consul.internal/history"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 

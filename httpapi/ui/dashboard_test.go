@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // TestDashboard checks the link to the dashboard for services with any name.

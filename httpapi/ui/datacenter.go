@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -8,11 +8,11 @@ import (
 	"regexp"
 	"strings"
 
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 	"consul.internal/internal/shape"
-	"consul.internal/query"
+	"consul.internal/model/configentry"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

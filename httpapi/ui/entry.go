@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"consul.internal/acl"
-	"consul.internal/configentry"
+	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
 

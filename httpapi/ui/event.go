@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"consul.internal/acl"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 )
 
 type eventRow struct {

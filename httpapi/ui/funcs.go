@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"consul.internal/catalog/summary"
+	"consul.internal/model/catalog/summary"
 )
 
 func text(n int) string { return strconv.Itoa(n) }

@@ -8,7 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/intention"
 	"consul.internal/rpc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"net/url"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"consul.internal/acl"
-	"consul.internal/catalog/summary"
-	"consul.internal/mesh/intention"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/intention"
 	"golang.org/x/sync/errgroup"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net"
 	"slices"
 
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

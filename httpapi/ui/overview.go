@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/catalog/summary"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 

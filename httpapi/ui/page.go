@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/history"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"consul.internal/acl"
-	"consul.internal/catalog/summary"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 

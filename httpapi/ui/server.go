@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/history"
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Doer is implemented by Client and by wrappers that add timeouts or retries.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
 )
 
 func sample() *catalog.Instance {

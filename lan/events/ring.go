@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 )
 
 // ringSize is how many events an agent keeps, as in Consul.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 )
 
 func anything(*kv.Event) bool { return true }

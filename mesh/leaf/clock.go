@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
-	"consul.internal/mesh/ca/clocks"
+	"consul.internal/mesh/authority/clocks"
+	"consul.internal/model/ca"
 )
 
 // noteClock records whether a server's clock agrees with the local clock and returns an error if

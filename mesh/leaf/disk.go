@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"consul.internal/internal/durable"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"go.uber.org/zap"
 )
 

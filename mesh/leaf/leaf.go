@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 const (

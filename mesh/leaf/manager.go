@@ -11,7 +11,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

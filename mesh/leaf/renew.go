@@ -10,7 +10,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

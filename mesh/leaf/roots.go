@@ -9,7 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 )
 

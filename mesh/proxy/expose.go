@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 // exposedTimeout bounds each request to an exposed path, and the idle time between requests.

@@ -8,8 +8,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func TestWithdrawnPathEndsForOpenConnections(t *testing.T) {

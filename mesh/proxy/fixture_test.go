@@ -23,10 +23,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
+	"consul.internal/model/intention"
 	"consul.internal/view"
 )
 

@@ -11,11 +11,11 @@ import (
 	"net/netip"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // queryAnswer is a Source with one answer for all prepared queries.

@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
 )
 
 const denyWeb = `{"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"deny"}]}`

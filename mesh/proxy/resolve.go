@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/steer"
 	"consul.internal/view"
 )

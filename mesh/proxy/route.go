@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
 	"consul.internal/internal/connlimit"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
 )
 
 const (

@@ -18,11 +18,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/definition"
 	"consul.internal/internal/connlimit"
 	"consul.internal/mesh/caller"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
 )
 
 // sidecar is one version of a sidecar's registration. Each call to Proxy.Set creates a new version.

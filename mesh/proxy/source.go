@@ -6,9 +6,9 @@ import (
 	"crypto/x509"
 	"net/netip"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
 	"consul.internal/view"
 )
 

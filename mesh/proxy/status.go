@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Status is the Proxy state reported by "consul doctor" and "consul explain".

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 // maxVerified is the maximum number of certificates in a verifier's cache.

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/internal/sleep"
-	"consul.internal/mesh/intention"
 	"consul.internal/mesh/leaf"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )

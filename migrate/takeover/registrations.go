@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/catalog"
 	"consul.internal/checks"
 	"consul.internal/configs"
-	"consul.internal/definition"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // oldService is a service registration as persisted in the old agent's services/ directory.

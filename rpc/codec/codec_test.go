@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

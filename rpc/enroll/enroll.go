@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 )

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )

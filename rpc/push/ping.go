@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc/codec"
 )
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
 

@@ -2,7 +2,7 @@ package authz
 
 import (
 	"consul.internal/acl"
-	"consul.internal/configentry"
+	"consul.internal/model/configentry"
 )
 
 // Right identifies the ACL resource that guards access to a config entry.

@@ -2,8 +2,8 @@ package authz
 
 import (
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 )
 
 // Filter decides which items a request's token may read and records whether any were withheld.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

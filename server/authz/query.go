@@ -3,7 +3,7 @@ package authz
 import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/query"
+	"consul.internal/model/query"
 )
 
 // hiddenToken replaces a prepared query's token for callers that may not see it.

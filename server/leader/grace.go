@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/store"
 )
 

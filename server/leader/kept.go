@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
 	"go.uber.org/zap"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strconv"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/version"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/version"
+	"consul.internal/model/catalog"
 	"consul.internal/server/leader"
 	"go.uber.org/zap"
 )

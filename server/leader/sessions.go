@@ -10,7 +10,7 @@ import (
 
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"go.uber.org/zap"
 )
 

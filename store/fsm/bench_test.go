@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 	"consul.internal/view"
 )

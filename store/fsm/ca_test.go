@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 	"consul.internal/store/state"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"consul.internal/catalog"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/store/state"
 )
 

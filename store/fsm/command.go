@@ -7,10 +7,10 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
-	"consul.internal/query"
+	"consul.internal/model/ca"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/store/state"
 )
 

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"consul.internal/configentry"
+	"consul.internal/model/configentry"
 	"consul.internal/store/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 )
 

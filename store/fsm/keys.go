@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 	"consul.internal/store/state"
 )
 

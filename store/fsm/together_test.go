@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 )
 

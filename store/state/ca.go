@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 const tableCA = "connect-ca"

@@ -3,7 +3,7 @@ package state
 import (
 	"cmp"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"github.com/hashicorp/go-memdb"
 )
 

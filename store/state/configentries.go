@@ -6,9 +6,9 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
+	"consul.internal/model/configentry"
 )
 
 func configEntry(t *testing.T, text string) *configentry.Entry {

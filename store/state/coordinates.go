@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 const tableCoordinates = "coordinates"

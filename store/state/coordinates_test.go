@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 func at(x float64) *catalog.Coordinate {

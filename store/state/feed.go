@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 // HoldFeed pauses the feed until ReleaseFeed, which sends the whole state at once. Use it when

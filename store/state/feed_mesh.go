@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 // entryChanged updates the virtual addresses and the mesh feed after a config entry has changed.

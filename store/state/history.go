@@ -1,8 +1,8 @@
 package state
 
 import (
-	"consul.internal/catalog"
-	"consul.internal/history"
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 )
 
 // KeepHistory makes commits record their changes in l. It must be called before any other use

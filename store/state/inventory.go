@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Inventory reads nodes together with their services and checks.

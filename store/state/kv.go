@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/kv"
 )
 
 const (

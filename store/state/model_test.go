@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
-	"consul.internal/catalog"
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
+	"consul.internal/model/catalog"
 )
 
 // model is a naive catalog of maps without indexes.

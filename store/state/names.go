@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // updateNames updates the service name table after an instance changes. old is nil for a new

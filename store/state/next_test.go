@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // pair applies the same entries to two states, with a transaction for each and with one for

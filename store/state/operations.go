@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 )
 
 // Operations executes the operations of a client's transaction.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 func TestOverview(t *testing.T) {

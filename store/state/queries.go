@@ -6,9 +6,9 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
-	prepared "consul.internal/query"
+	"consul.internal/model/catalog"
+	prepared "consul.internal/model/query"
 )
 
 const (

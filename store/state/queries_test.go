@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
-	prepared "consul.internal/query"
+	prepared "consul.internal/model/query"
 )
 
 func definition(id, name string) *prepared.Query {

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // EnsureRegistration applies a registration. Unchanged records keep their index. After an error

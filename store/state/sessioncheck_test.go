@@ -3,8 +3,8 @@ package state
 import (
 	"testing"
 
-	"consul.internal/catalog"
-	"consul.internal/kv"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 )
 
 // TestSessionChecks checks that a check of type session is critical while no session has its

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unique"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Records decoded from the log or a snapshot each have their own copies of strings, slices and maps,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // Snapshot is an immutable, point-in-time view of the state.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
-	"consul.internal/history"
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 )
 
 // State is the set of all replicated tables. Any number of goroutines may read it, but only one

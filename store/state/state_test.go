@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // fixture is a state with a recorded feed.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 )
 
 // maxOutdated limits how many changed names are tracked. Beyond it, commits stop tracking names,

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
-	"consul.internal/catalog/summary"
-	"consul.internal/history"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/model/history"
 )
 
 // TestSummaryFollowsChanges compares the summary that is kept with one that is counted from scratch.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 // virtualRow records a mesh service's virtual address.

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 )
 
 // TestVirtual applies random changes. Before EnableVirtual the state must be that of a release

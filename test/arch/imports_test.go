@@ -2,6 +2,7 @@ package arch
 
 import (
 	"os/exec"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,10 +19,10 @@ type rule struct {
 var (
 	components = []string{"agent", "daemon", "dnsserver", "federation", "httpapi", "lan", "rpc", "server", "store", "view", "wan"}
 	rules      = []rule{
-		{[]string{"dnsserver", "httpapi", "agent", "mesh/ca", "mesh/leaf"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
+		{[]string{"dnsserver", "httpapi", "agent", "mesh/authority", "mesh/leaf"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
 		{[]string{"view"}, []string{"server", "store", "dnsserver"}, "a view works the same on servers and client agents, which feed it from different sources"},
 		{[]string{"store/state"}, []string{"os", "net/http", "math/rand", "math/rand/v2", "crypto/rand"}, "the state must be the same on every server: no I/O and no random values"},
-		{[]string{"catalog", "kv", "query", "configentry", "acl", "checks", "definition", "mesh/intention"}, components, "packages that define data do not depend on components"},
+		{[]string{"model", "acl", "checks"}, components, "packages that define data do not depend on components"},
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
 		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
@@ -73,7 +74,7 @@ var libraries = map[string][]string{
 func TestImports(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range load(t).files {
-		known[f.pkg] = true
+		known[f.pkg], known[path.Dir(f.pkg)] = true, true
 		if f.test {
 			continue
 		}
@@ -111,7 +112,7 @@ func TestRules(t *testing.T) {
 		{"view/datacenters", "store/state", false},
 		{"store/state", "os", false},
 		{"store", "os", true},
-		{"catalog", "rpc", false},
+		{"model/catalog", "rpc", false},
 		{"store", "server/leader", false},
 		{"cmd/consul/keys", "agent", false},
 		{"cmd/consul/keys", "internal/watch", true},

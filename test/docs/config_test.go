@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"consul.internal/acl"
-	"consul.internal/configentry"
 	"consul.internal/configs"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/configentry"
 )
 
 // TestConfigurationBlocks checks that every configuration, ACL rule and config entry in

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/store"
 	"consul.internal/store/state"
 	"consul.internal/test/judge/model"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 	"go.uber.org/zap"
 )

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/catalog"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"go.uber.org/zap"

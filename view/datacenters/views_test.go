@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 	"go.uber.org/zap/zaptest"

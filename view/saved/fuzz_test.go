@@ -3,7 +3,7 @@ package saved
 import (
 	"testing"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

@@ -18,8 +18,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"consul.internal/catalog"
 	"consul.internal/internal/durable"
+	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
 

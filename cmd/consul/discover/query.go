@@ -14,10 +14,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/catalog"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/hclconf"
-	"consul.internal/query"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 )
 
 func queryCommand(a *command.App) *command.Command {

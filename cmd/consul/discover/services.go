@@ -14,7 +14,7 @@ import (
 	"consul.internal/checks"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
-	"consul.internal/definition"
+	"consul.internal/model/definition"
 )
 
 func servicesCommand(a *command.App) *command.Command {

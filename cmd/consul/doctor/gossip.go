@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/catalog"
+	"consul.internal/model/catalog"
 )
 
 // maxBlocked is how many members a finding about blocked gossip names.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 // rootWarning is how far in advance to warn that a root will expire. It leaves time to plan a rotation.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 func TestJudgeIdentity(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/intention"
 )
 
 // decide asks the agent for its decision on connections from names[0] to names[1].

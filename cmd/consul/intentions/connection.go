@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/catalog"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
 )
 
 // explainInstances prints the instances of service that accept mesh connections.

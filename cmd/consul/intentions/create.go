@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/mesh/intention"
+	"consul.internal/model/intention"
 )
 
 func createCommand(a *command.App) *command.Command {

@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/configentry"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/configentry"
 )
 
 func configCommand(a *command.App) *command.Command {

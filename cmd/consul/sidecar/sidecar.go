@@ -16,13 +16,13 @@ import (
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
 
-	"consul.internal/catalog"
 	"consul.internal/cmd/consul/command"
-	"consul.internal/definition"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (

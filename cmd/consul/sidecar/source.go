@@ -13,13 +13,13 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/catalog"
-	"consul.internal/configentry"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
-	"consul.internal/mesh/ca"
-	"consul.internal/mesh/intention"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/ca"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
 	"consul.internal/view"
 )
 

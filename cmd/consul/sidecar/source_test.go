@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/mesh/ca"
+	"consul.internal/model/ca"
 )
 
 func TestIssuersOfARootAreNotTrusted(t *testing.T) {

@@ -1,0 +1,152 @@
+package vault
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"consul.internal/model/ca"
+)
+
+// role is the Vault PKI role used to sign leaf certificates.
+const role = "leaf-cert"
+
+func (p *Provider) atRoot(ctx context.Context, path string, body params) (*answer, error) {
+	return p.call(ctx, p.s.RootPKINamespace, p.s.RootPKIPath+"/"+path, body)
+}
+
+func (p *Provider) atIntermediate(ctx context.Context, path string, body params) (*answer, error) {
+	return p.call(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/"+path, body)
+}
+
+// mount enables the PKI engine at path if it is not mounted yet. If the token has no access to
+// sys/mounts, mount assumes that an operator has set up the engine.
+func (p *Provider) mount(ctx context.Context, namespace, path string, ttl time.Duration) error {
+	_, err := p.send(ctx, namespace, "sys/mounts/"+path, nil)
+	switch statusOf(err) {
+	case http.StatusBadRequest, http.StatusNotFound:
+		_, err = p.call(ctx, namespace, "sys/mounts/"+path, params{"type": "pki", "description": "certificate authority of the service mesh", "config": params{"max_lease_ttl": seconds(ttl)}})
+	case http.StatusForbidden, http.StatusMethodNotAllowed: // Vault before 1.10 cannot read an individual mount
+		return nil
+	}
+	return err
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
+
+// names converts a template's names and lifetime to Vault request parameters.
+func names(t *x509.Certificate) params {
+	var addresses []string
+	for _, ip := range t.IPAddresses {
+		addresses = append(addresses, ip.String())
+	}
+	return params{
+		"common_name": t.Subject.CommonName, "exclude_cn_from_sans": true,
+		"uri_sans": t.URIs[0].String(), "alt_names": strings.Join(t.DNSNames, ","), "ip_sans": strings.Join(addresses, ","),
+		// Leave a margin: Vault starts the TTL later and rejects certificates that outlive their issuer.
+		"ttl": seconds(max(time.Until(t.NotAfter)-30*time.Second, time.Second)),
+	}
+}
+
+// Root returns the root mount's CA certificate, followed by its issuers. It creates the mount
+// and the root if they do not exist.
+func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Signer, error) {
+	if err := p.mount(ctx, p.s.RootPKINamespace, p.s.RootPKIPath, p.s.RootCertTTL); err != nil {
+		return ca.Signer{}, err
+	}
+	out, err := p.atRoot(ctx, "ca/pem", nil)
+	if err == nil && out.text == "" || statusOf(err) == http.StatusBadRequest { // an empty mount
+		body := names(template)
+		body["key_type"], body["key_bits"] = p.s.PrivateKeyType, p.s.PrivateKeyBits
+		cert, err := certificate(p.atRoot(ctx, "root/generate/internal", body))
+		return ca.Signer{Cert: cert}, err
+	}
+	if err != nil {
+		return ca.Signer{}, err
+	}
+	chain, err := p.atRoot(ctx, "ca_chain", nil)
+	if err != nil {
+		return ca.Signer{}, err
+	}
+	own := strings.TrimSpace(out.text)
+	return ca.Signer{Cert: own + "\n" + strings.Replace(chain.text, own, "", 1)}, nil
+}
+
+// NewIntermediate generates a key in the intermediate mount and imports the certificate returned
+// by sign. SignLeaf selects its issuer explicitly, so the old intermediate keeps working until
+// the new one is stored in the CA state.
+func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certificate, sign func(csr string) (string, error)) (ca.Signer, error) {
+	if err := p.mount(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath, max(p.s.IntermediateCertTTL, ca.MaxLeafTTL)); err != nil {
+		return ca.Signer{}, err
+	}
+	_, err := p.atIntermediate(ctx, "roles/"+role, params{
+		"allow_any_name": true, "enforce_hostnames": false, "allowed_uri_sans": "spiffe://*", "key_type": "any", "max_ttl": seconds(ca.MaxLeafTTL),
+		"require_cn": false, "use_csr_common_name": false, "use_csr_sans": false, "no_store": true, "basic_constraints_valid_for_non_ca": true,
+	})
+	if err != nil {
+		return ca.Signer{}, err
+	}
+	out, err := p.atIntermediate(ctx, "intermediate/generate/internal", params{
+		"common_name": template.Subject.CommonName, "exclude_cn_from_sans": true, "key_type": p.s.PrivateKeyType, "key_bits": p.s.PrivateKeyBits,
+	})
+	if err != nil {
+		return ca.Signer{}, err
+	}
+	var signer ca.Signer
+	if signer.Cert, err = sign(out.Data.CSR); err != nil {
+		p.deleteKey(ctx, out.Data.KeyID)
+		return ca.Signer{}, err
+	}
+	if out, err = p.atIntermediate(ctx, "intermediate/set-signed", params{"certificate": signer.Cert}); err != nil {
+		return ca.Signer{}, err
+	}
+	for issuer, key := range out.Data.Mapping {
+		if key != "" {
+			signer.Key = issuer
+		}
+	}
+	return signer, nil
+}
+
+// deleteKey removes a key that was never certified, so that retries do not fill the mount.
+func (p *Provider) deleteKey(ctx context.Context, id string) {
+	if id != "" {
+		_, _ = p.request(ctx, http.MethodDelete, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/key/"+id, nil) // an unused key does no harm
+	}
+}
+
+// SignIntermediate signs an intermediate with the root.
+func (p *Provider) SignIntermediate(ctx context.Context, _ ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
+	body := names(template)
+	body["csr"], body["max_path_length"] = ca.EncodeCSR(csr), 0
+	return certificate(p.atRoot(ctx, "root/sign-intermediate", body))
+}
+
+// SignLeaf signs a leaf with an intermediate.
+func (p *Provider) SignLeaf(ctx context.Context, by ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
+	body, path := names(template), "sign/"+role
+	body["csr"] = ca.EncodeCSR(csr)
+	if by.Key != "" {
+		path = "issuer/" + by.Key + "/" + path
+	}
+	return certificate(p.atIntermediate(ctx, path, body))
+}
+
+// CrossSign cross-signs another root. Vault preserves that root's validity period.
+func (p *Provider) CrossSign(ctx context.Context, _ ca.Signer, other, _ *x509.Certificate) (string, error) {
+	cert, err := certificate(p.atRoot(ctx, "root/sign-self-issued", params{"certificate": ca.Encode(other)}))
+	if statusOf(err) == http.StatusForbidden {
+		err = fmt.Errorf("%w; this path also needs \"sudo\"", err)
+	}
+	return cert, err
+}
+
+func certificate(out *answer, err error) (string, error) {
+	if err != nil {
+		return "", err
+	}
+	return out.Data.Certificate, nil
+}

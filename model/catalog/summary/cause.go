@@ -1,0 +1,110 @@
+package summary
+
+import (
+	"cmp"
+	"slices"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
+)
+
+// maxNames is the maximum length of Names.First.
+const maxNames = 8
+
+// Cause is a source of failures: either one failing node check, or all of a service's failing
+// checks with the same name and status.
+type Cause struct {
+	Check *catalog.Check // the check that has been failing longest
+	Since history.Moment
+	Nodes Names
+	// Down lists the affected services whose instances are all critical; Degraded lists the rest.
+	Down, Degraded Names
+}
+
+// Affected returns the number of affected services.
+func (c *Cause) Affected() int { return c.Down.Count + c.Degraded.Count }
+
+// Names is a truncated list of names.
+type Names struct {
+	First []string
+	Count int
+}
+
+// More returns the number of names omitted from First.
+func (n Names) More() int { return n.Count - len(n.First) }
+
+// add counts name and appends it if there is room. It skips a name that equals *last.
+func (n *Names) add(name string, last *string) {
+	if name == *last {
+		return
+	}
+	*last = name
+	if n.Count++; n.Count <= maxNames {
+		n.First = append(n.First, name)
+	}
+}
+
+// causes returns all causes, the most severe first.
+func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause) {
+	type key struct {
+		node, service, check string
+		status               catalog.Status
+	}
+	type group struct {
+		Cause
+		lastNode, lastService string
+	}
+	groups := map[key]*group{}
+	groupOf := func(check *catalog.Check) *group {
+		k := key{service: check.ServiceName, check: check.Name, status: check.Status}
+		if check.ServiceID == "" {
+			k = key{node: check.Node, check: check.CheckID}
+		}
+		if groups[k] == nil {
+			groups[k] = &group{Cause: Cause{Check: check}}
+			all = append(all, &groups[k].Cause)
+		}
+		return groups[k]
+	}
+	for _, node := range c.Nodes {
+		if node.Health.Passing == node.Health.All() {
+			continue
+		}
+		for _, check := range node.checks {
+			if check.Status == catalog.Passing {
+				continue
+			}
+			g := groupOf(check)
+			g.Nodes.add(node.Name, &g.lastNode)
+			if since == nil {
+				continue
+			}
+			if m := since(check); g.Since.At.IsZero() || m.At.Before(g.Since.At) {
+				g.Check, g.Since = check, m
+			}
+		}
+	}
+	for _, service := range c.Services {
+		if service.Health.Passing == service.Health.All() {
+			continue
+		}
+		down := service.Health.Critical == service.Health.All()
+		for _, i := range service.instances {
+			for _, check := range i.Checks {
+				if check.Status == catalog.Passing {
+					continue
+				}
+				if g := groupOf(check); down && check.Status == catalog.Critical {
+					g.Down.add(service.Name, &g.lastService)
+				} else {
+					g.Degraded.add(service.Name, &g.lastService)
+				}
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *Cause) int {
+		// "critical" sorts before "warning".
+		return cmp.Or(b.Down.Count-a.Down.Count, cmp.Compare(a.Check.Status, b.Check.Status), b.Affected()-a.Affected())
+	})
+	return all
+}

@@ -1,0 +1,162 @@
+package summary
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/history"
+)
+
+// Values of Query.List.
+const (
+	Services = "services"
+	Nodes    = "nodes"
+	Causes   = "causes"
+	Links    = "links"
+)
+
+// MaxSize is the maximum number of items in a Result.
+const MaxSize = 500
+
+// Query specifies how to filter, sort and paginate a list.
+type Query struct {
+	List   string
+	Search string // substring of a name, tag, ID or address
+	State  string
+	Tag    string // matched exactly if any service has this tag, otherwise as a substring
+	// Sort is "name", "instances", "address" or "health" (the default). A leading "-" reverses
+	// the order.
+	Sort       string
+	Page, Size int // pages count from 1; a page past the end selects the last one
+}
+
+// Result is the page of a list that a Query selects.
+type Result struct {
+	Services, Nodes int    // totals for the whole catalog
+	States          Health // matching rows by worst status, ignoring the Query.State filter
+	Matches         int    // number of matches across all pages
+
+	Rows   []Row
+	Causes []*Cause
+	Links  []Link
+}
+
+// Select returns the page that q asks for. The since function, which may be nil, reports when a
+// check began to fail.
+func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Result {
+	r := Result{Services: len(c.Services), Nodes: len(c.Nodes)}
+	q.Search = strings.ToLower(strings.TrimSpace(q.Search))
+	switch q.List {
+	case Services:
+		r.selectRows(c.Services, q)
+	case Nodes:
+		r.selectRows(c.Nodes, q)
+	case Causes:
+		all := c.causes(since)
+		r.Matches, r.Causes = len(all), page(all, q)
+	case Links:
+		all := c.links(q.Search)
+		r.Matches, r.Links = len(all), page(all, q)
+	}
+	return r
+}
+
+func page[T any](all []T, q Query) []T {
+	size := min(max(q.Size, 1), MaxSize)
+	from := min(max(q.Page, 1)-1, max(len(all)-1, 0)/size) * size
+	return all[from:min(from+size, len(all))]
+}
+
+func (r *Result) selectRows(all []*Item, q Query) {
+	tagged := tagFilter(all, strings.ToLower(strings.TrimSpace(q.Tag)))
+	list := make([]*Item, 0, len(all))
+	for _, it := range all {
+		if q.Search != "" && !it.matches(q.Search) || !tagged(it) {
+			continue
+		}
+		state := it.Health.State()
+		if it.Health.All() == 0 { // a node without checks
+			state = string(catalog.Passing)
+		}
+		r.States.Add(catalog.Status(state))
+		if q.State == "" || q.State == state {
+			list = append(list, it)
+		}
+	}
+	by, reversed := strings.CutPrefix(q.Sort, "-")
+	switch by {
+	case "name":
+	case "instances":
+		slices.SortStableFunc(list, func(a, b *Item) int { return cmp.Compare(a.Health.All(), b.Health.All()) })
+	case "address":
+		parsed := make(map[*Item]netip.Addr, len(list))
+		for _, it := range list {
+			parsed[it], _ = netip.ParseAddr(it.Address) // host names come first
+		}
+		slices.SortStableFunc(list, func(a, b *Item) int { return cmp.Or(parsed[a].Compare(parsed[b]), cmp.Compare(a.Address, b.Address)) })
+	default:
+		slices.SortStableFunc(list, func(a, b *Item) int { return a.Health.severity() - b.Health.severity() })
+	}
+	if reversed {
+		slices.Reverse(list)
+	}
+	r.Matches = len(list)
+	for _, it := range page(list, q) {
+		r.Rows = append(r.Rows, it.Row)
+	}
+}
+
+func tagFilter(all []*Item, tag string) func(*Item) bool {
+	if tag == "" {
+		return func(*Item) bool { return true }
+	}
+	whole := func(it *Item) bool {
+		return slices.ContainsFunc(it.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
+	}
+	if slices.ContainsFunc(all, whole) {
+		return whole
+	}
+	return func(it *Item) bool { return contains(tag, it.Tags...) }
+}
+
+func (it *Item) matches(search string) bool {
+	return contains(search, it.Name, it.Address) || contains(search, it.Tags...) ||
+		len(search) >= minIDSearch && contains(search, it.ID) ||
+		slices.ContainsFunc(it.instances, func(i *catalog.Instance) bool {
+			return strings.HasPrefix(cmp.Or(i.Service.Address, i.Node.Address), search)
+		})
+}
+
+// minIDSearch is the minimum length of a search term that is matched against IDs. A shorter term
+// such as "db" would match many UUIDs.
+const minIDSearch = 4
+
+func contains(lower string, texts ...string) bool {
+	return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(strings.ToLower(s), lower) })
+}
+
+// Link records that Source's sidecar has Destination as an upstream.
+type Link struct{ Source, Destination string }
+
+func (c Catalog) links(search string) (all []Link) {
+	for _, it := range c.Services {
+		for _, i := range it.instances {
+			for _, u := range catalog.Objects(i.Service.Proxy.Upstreams) {
+				l := Link{i.Service.Proxy.DestinationServiceName, u.Text("DestinationName")}
+				if u.Text("DestinationType") != "prepared_query" && contains(search, l.Source, l.Destination) {
+					all = append(all, l)
+				}
+			}
+		}
+	}
+	slices.SortFunc(all, Link.Compare)
+	return slices.Compact(all)
+}
+
+// Compare orders links by source, then destination.
+func (l Link) Compare(o Link) int {
+	return cmp.Or(cmp.Compare(l.Source, o.Source), cmp.Compare(l.Destination, o.Destination))
+}
