@@ -156,7 +156,7 @@ test-discover: ## run consul-discover against mocks of EC2 and Kubernetes, in a 
 
 # Fake time: it takes as long as the processor needs.
 test-large: ## put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
-	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./internal/gossip -args -gossip.large
+	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./gossip -args -gossip.large
 	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./daemon -args -cluster.large=$(or $(MEMBERS),1000)
 
 race: ## run all tests with the race detector, in the agents too (needs a C compiler)

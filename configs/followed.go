@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"slices"
 
-	"consul.internal/bridge"
-	"consul.internal/internal/consulhttp"
+	"consul.internal/federation/bridge"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/catalog"
 )
 

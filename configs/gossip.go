@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"time"
 
-	"consul.internal/bridge"
-	"consul.internal/internal/cloudjoin"
-	"consul.internal/internal/gossip"
+	"consul.internal/federation/bridge"
+	"consul.internal/gossip"
+	"consul.internal/gossip/cloudjoin"
 	"consul.internal/model/catalog"
 	"consul.internal/view/datacenters"
 )

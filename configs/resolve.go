@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/internal/version"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"consul.internal/internal/client/watch"
 	"consul.internal/internal/hclconf"
-	"consul.internal/internal/watch"
 )
 
 // Watch pairs a query with a handler (a command or a URL) that is invoked whenever the query's

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/internal/watch"
+	"consul.internal/internal/client/watch"
 )
 
 // TestWatches checks the definitions of watches, and disable_remote_exec.

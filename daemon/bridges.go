@@ -10,9 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"consul.internal/bridge"
 	"consul.internal/configs"
-	"consul.internal/internal/consulhttp"
+	"consul.internal/federation/bridge"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )

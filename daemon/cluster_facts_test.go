@@ -12,7 +12,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/checks"
 	"consul.internal/dnsserver/zone"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"

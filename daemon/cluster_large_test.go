@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/bridge"
+	"consul.internal/federation/bridge"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"

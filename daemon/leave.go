@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"

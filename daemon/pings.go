@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 )

@@ -13,7 +13,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/federation"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/lan/events"
 	"consul.internal/rpc"

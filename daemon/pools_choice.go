@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/durable"
-	"consul.internal/internal/gossip"
 	"consul.internal/lan"
 	"go.uber.org/zap"
 )

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/lan"
 	"go.uber.org/zap/zaptest"
 )

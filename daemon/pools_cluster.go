@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/server/leader"
 	"consul.internal/store"

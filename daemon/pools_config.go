@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"consul.internal/configs"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/internal/version"
 	"consul.internal/lan"
 	"consul.internal/store"

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strconv"
 
+	"consul.internal/gossip"
 	"consul.internal/httpapi"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 )
 
 // memberList lets the HTTP API show and control the pools.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"

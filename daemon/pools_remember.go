@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/durable"
-	"consul.internal/internal/gossip"
 	"consul.internal/lan"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/federation"
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"

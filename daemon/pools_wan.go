@@ -8,7 +8,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/federation"
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"consul.internal/wan"
 	"go.uber.org/zap"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"consul.internal/configs"
-	"consul.internal/internal/remoteexec"
-	"consul.internal/internal/watch"
+	"consul.internal/internal/client/remoteexec"
+	"consul.internal/internal/client/watch"
 	"consul.internal/rpc"
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"

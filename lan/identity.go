@@ -1,7 +1,7 @@
 package lan
 
 import (
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 )
 
 // Types that the LAN and the WAN pool share.

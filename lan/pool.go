@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 )
 
 // Event is a change in the pool or a user event.

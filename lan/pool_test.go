@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 	"consul.internal/test/memnet"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/catalog"
 )
 

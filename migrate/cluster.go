@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/sleep"
 	"golang.org/x/sync/errgroup"
 )

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 )
 
 // scripted answers each path with "STATUS BODY"; answers that are separated by "|" come in turn.

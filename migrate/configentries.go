@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strings"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/configentry"
 )
 

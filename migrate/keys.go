@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 )
 
 // keys returns the Kind for KV entries. All writes use check-and-set, because a session may lock a

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 )
 
 // Kind describes how to list, write and delete one category of data, such as policies or keys.

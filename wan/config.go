@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 	"go.uber.org/zap"
 )
 

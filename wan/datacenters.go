@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 )
 
 // Datacenter summarizes one datacenter's servers in the WAN pool.

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/durable"
-	"consul.internal/internal/gossip"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 	"go.uber.org/zap"
 )
 

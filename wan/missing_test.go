@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/gossip"
+	"consul.internal/gossip"
 )
 
 func (l *lab) stop(dc, i int) {

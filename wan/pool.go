@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/gossip"
 	"go.uber.org/zap"
 )
 

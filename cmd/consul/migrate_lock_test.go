@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/migrate"
 )
 

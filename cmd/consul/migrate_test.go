@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 )
 
 var migrateKeys = flag.Int("migrate.keys", 2000, "number of keys in TestMigrate; there is a token for each hundred")

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/bridge"
-	"consul.internal/internal/cloudjoin"
-	"consul.internal/internal/consulhttp"
+	"consul.internal/federation/bridge"
+	"consul.internal/gossip/cloudjoin"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/rpc"
 )
 

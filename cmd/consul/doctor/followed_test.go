@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/bridge"
 	"consul.internal/configs"
+	"consul.internal/federation/bridge"
 )
 
 func TestFollowed(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"consul.internal/internal/cloudjoin"
+	"consul.internal/gossip/cloudjoin"
 )
 
 // endpoint is an address at which the agent listens.

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/remoteexec"
+	"consul.internal/internal/client/remoteexec"
 	"consul.internal/internal/sleep"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/watch"
+	"consul.internal/internal/client/watch"
 )
 
 func watchCommand(a *command.App) *command.Command {

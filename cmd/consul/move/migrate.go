@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/migrate"
 )
 

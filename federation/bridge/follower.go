@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/internal/cloudjoin"
+	"consul.internal/gossip/cloudjoin"
 	"consul.internal/internal/fault"
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/zap"

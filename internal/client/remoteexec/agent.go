@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
 
-	"consul.internal/internal/watch"
+	"consul.internal/internal/client/watch"
 )
 
 const (

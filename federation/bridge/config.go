@@ -3,7 +3,7 @@ package bridge
 import (
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 )
 
 // Source configures the connection to a followed Consul datacenter.

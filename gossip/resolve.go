@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/cloudjoin"
+	"consul.internal/gossip/cloudjoin"
 	"consul.internal/internal/fault"
 )
 

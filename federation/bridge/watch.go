@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/sleep"
 	"go.uber.org/zap"
 )

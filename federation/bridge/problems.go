@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"go.uber.org/zap"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/consulhttp"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"golang.org/x/sync/errgroup"
