@@ -11,13 +11,13 @@ import (
 	"consul.internal/cmd/consul/access"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/connect"
+	"consul.internal/cmd/consul/connect/proxy"
 	"consul.internal/cmd/consul/discover"
 	"consul.internal/cmd/consul/doctor"
 	"consul.internal/cmd/consul/intentions"
 	"consul.internal/cmd/consul/keys"
-	"consul.internal/cmd/consul/move"
+	"consul.internal/cmd/consul/migrate"
 	"consul.internal/cmd/consul/operate"
-	"consul.internal/cmd/consul/sidecar"
 	"consul.internal/internal/version"
 )
 
@@ -43,7 +43,7 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), move.Commands(), operate.Commands(), sidecar.Commands())
+	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), migrate.Commands(), operate.Commands(), proxy.Commands())
 }
 
 // manualCommand returns the command that writes the manual pages for distribution packages.

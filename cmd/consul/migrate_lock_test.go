@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
-	"consul.internal/migrate"
 )
 
 // TestMigrateKeepsNewLocks locks keys of the destination between the plan and the copy.
@@ -20,11 +20,11 @@ func TestMigrateKeepsNewLocks(t *testing.T) {
 	for _, key := range []string{"updated", "pruned", "free"} {
 		to.put("/v1/kv/"+key, "earlier")
 	}
-	cluster := func(s *side) *migrate.Cluster {
-		return &migrate.Cluster{Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://" + s.addr, Token: s.token, Transport: http.DefaultTransport}}
+	cluster := func(s *side) *clustercopy.Cluster {
+		return &clustercopy.Cluster{Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://" + s.addr, Token: s.token, Transport: http.DefaultTransport}}
 	}
-	kinds := migrate.Kinds()
-	plan, err := migrate.Compare(t.Context(), kinds[len(kinds)-1], cluster(from), cluster(to))
+	kinds := clustercopy.Kinds()
+	plan, err := clustercopy.Compare(t.Context(), kinds[len(kinds)-1], cluster(from), cluster(to))
 	if err != nil {
 		t.Fatal(err)
 	}

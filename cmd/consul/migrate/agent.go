@@ -1,9 +1,9 @@
-package move
+package migrate
 
 import (
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/migrate/takeover"
 	"consul.internal/configs"
-	"consul.internal/migrate/takeover"
 )
 
 func agentCommand(a *command.App) *command.Command {

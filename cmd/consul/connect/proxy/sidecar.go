@@ -1,5 +1,5 @@
-// Package sidecar implements "consul connect proxy", which runs the built-in proxy for one service.
-package sidecar
+// Package proxy implements "consul connect proxy", which runs the built-in proxy for one service.
+package proxy
 
 import (
 	"cmp"

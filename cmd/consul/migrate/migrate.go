@@ -1,4 +1,4 @@
-package move
+package migrate
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
-	"consul.internal/migrate"
 )
 
 // sourceTokenEnv names the environment variable for the source's token. There is no equivalent
@@ -31,8 +31,8 @@ type migration struct {
 	timeout                     time.Duration
 	dryRun, prune, verbose      bool
 
-	kinds    []migrate.Kind
-	from, to *migrate.Cluster
+	kinds    []clustercopy.Kind
+	from, to *clustercopy.Cluster
 	stderr   sync.Mutex // serializes output from concurrent request callbacks
 	waited   time.Time  // when a retry was last reported
 }
@@ -93,15 +93,15 @@ or changed during the copy.`).WithClient(false)
 }
 
 func kindNames() (names []string) {
-	for _, k := range migrate.Kinds() {
+	for _, k := range clustercopy.Kinds() {
 		names = append(names, k.Name)
 	}
 	return names
 }
 
-func (m *migration) cluster(name string, client consulhttp.Client) *migrate.Cluster {
-	client.MaxAnswer = migrate.MaxAnswer
-	return &migrate.Cluster{Client: &client, Name: name, Timeout: m.timeout, Waiting: func(err error) {
+func (m *migration) cluster(name string, client consulhttp.Client) *clustercopy.Cluster {
+	client.MaxAnswer = clustercopy.MaxAnswer
+	return &clustercopy.Cluster{Client: &client, Name: name, Timeout: m.timeout, Waiting: func(err error) {
 		m.stderr.Lock()
 		defer m.stderr.Unlock()
 		if time.Since(m.waited) > 10*time.Second {
@@ -116,14 +116,14 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	if m.timeout <= 0 {
 		return false, errors.New("-timeout must be positive, such as 5m")
 	}
-	if m.kinds = migrate.Kinds(); m.only != "" {
+	if m.kinds = clustercopy.Kinds(); m.only != "" {
 		only := strings.Split(strings.ReplaceAll(m.only, " ", ""), ",")
 		for _, name := range only {
 			if !slices.Contains(kindNames(), name) {
 				return false, fmt.Errorf("-only: there is no kind %q; the kinds are %s", name, strings.Join(kindNames(), ", "))
 			}
 		}
-		m.kinds = slices.DeleteFunc(m.kinds, func(k migrate.Kind) bool { return !slices.Contains(only, k.Name) })
+		m.kinds = slices.DeleteFunc(m.kinds, func(k clustercopy.Kind) bool { return !slices.Contains(only, k.Name) })
 	}
 	url, err := consulhttp.ParseAddress(source)
 	if err != nil {
@@ -145,7 +145,7 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	}
 	defer transport.CloseIdleConnections()
 	m.from = m.cluster("source", consulhttp.Client{URL: url, Token: strings.TrimSpace(token), Datacenter: m.datacenter, Transport: transport})
-	if err := migrate.Check(ctx, m.from, m.to); err != nil {
+	if err := clustercopy.Check(ctx, m.from, m.to); err != nil {
 		return false, err
 	}
 	return m.run(ctx)
@@ -158,13 +158,13 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	}
 	m.printPlan(plans)
 	if m.dryRun {
-		blocked := m.printChanges(plans, failures, migrate.Blocked)
+		blocked := m.printChanges(plans, failures, clustercopy.Blocked)
 		m.Say("Dry run: nothing was written.")
 		return blocked == 0, nil
 	}
-	work := []migrate.Action{migrate.Create, migrate.Update, migrate.Remove}
+	work := []clustercopy.Action{clustercopy.Create, clustercopy.Update, clustercopy.Remove}
 	if m.prune {
-		work = append(work, migrate.Extra)
+		work = append(work, clustercopy.Extra)
 	}
 	written, refused := false, map[[2]string]error{}
 	for _, p := range plans {
@@ -190,23 +190,23 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	}
 	for _, p := range plans {
 		for _, c := range p.Changes {
-			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil && c.Action != migrate.Skip {
-				c.Action, c.Detail = migrate.Blocked, err.Error()
+			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil && c.Action != clustercopy.Skip {
+				c.Action, c.Detail = clustercopy.Blocked, err.Error()
 			}
 		}
 	}
-	differences := m.printChanges(plans, failures, append(work, migrate.Blocked)...)
+	differences := m.printChanges(plans, failures, append(work, clustercopy.Blocked)...)
 	m.printResult(plans, differences)
 	return differences == 0, nil
 }
 
 // compare returns a plan for each selected kind. failures describes the kinds that could not be
 // read completely.
-func (m *migration) compare(ctx context.Context) (plans []*migrate.Plan, failures []string, err error) {
+func (m *migration) compare(ctx context.Context) (plans []*clustercopy.Plan, failures []string, err error) {
 	for _, k := range m.kinds {
-		p, err := migrate.Compare(ctx, k, m.from, m.to)
+		p, err := clustercopy.Compare(ctx, k, m.from, m.to)
 		switch {
-		case migrate.Fatal(err):
+		case clustercopy.Fatal(err):
 			return nil, nil, fmt.Errorf("could not read the %s: %w", k.Name, err)
 		case err != nil:
 			failures = append(failures, fmt.Sprintf("%s: %v", k.Name, err))

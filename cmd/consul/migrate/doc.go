@@ -1,5 +1,5 @@
-// Package move implements "consul migrate", which moves data and agents over from a Consul cluster.
-package move
+// Package migrate implements "consul migrate", which moves data and agents over from a Consul cluster.
+package migrate
 
 import "consul.internal/cmd/consul/command"
 

@@ -1,4 +1,4 @@
-package move
+package migrate
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"consul.internal/migrate"
+	"consul.internal/cmd/consul/migrate/clustercopy"
 )
 
 // shown is the maximum number of entries listed per kind and action without -verbose.
@@ -26,25 +26,25 @@ func row(name string, numbers ...int) []string {
 	return out
 }
 
-func (m *migration) printPlan(plans []*migrate.Plan) {
+func (m *migration) printPlan(plans []*clustercopy.Plan) {
 	rows := [][]string{{"Kind", "Source", "Create", "Update", "Skip", "Only here"}}
 	if m.prune {
 		rows[0][5] = "Delete"
 	}
 	for _, p := range plans {
-		rows = append(rows, row(p.Kind.Name, p.Total, p.Count(migrate.Create), p.Count(migrate.Update), p.Count(migrate.Skip, migrate.Blocked), p.Count(migrate.Extra)))
+		rows = append(rows, row(p.Kind.Name, p.Total, p.Count(clustercopy.Create), p.Count(clustercopy.Update), p.Count(clustercopy.Skip, clustercopy.Blocked), p.Count(clustercopy.Extra)))
 	}
 	m.Table(rows)
 }
 
 // printChanges prints the differences and failures. It returns the number of failures plus the
 // number of changes whose action is listed in counted.
-func (m *migration) printChanges(plans []*migrate.Plan, failures []string, counted ...migrate.Action) int {
+func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, counted ...clustercopy.Action) int {
 	total := len(failures)
 	for _, p := range plans {
 		total += p.Count(counted...)
-		for _, action := range []migrate.Action{migrate.Create, migrate.Update, migrate.Remove, migrate.Extra, migrate.Skip, migrate.Blocked} {
-			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *migrate.Change) bool { return c.Action != action })
+		for _, action := range []clustercopy.Action{clustercopy.Create, clustercopy.Update, clustercopy.Remove, clustercopy.Extra, clustercopy.Skip, clustercopy.Blocked} {
+			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *clustercopy.Change) bool { return c.Action != action })
 			for i, c := range changes {
 				if i == shown && !m.verbose {
 					m.Say("%s: %s: %d more; -verbose names them", m.word(action), p.Kind.Name, len(changes)-shown)
@@ -55,15 +55,15 @@ func (m *migration) printChanges(plans []*migrate.Plan, failures []string, count
 		}
 	}
 	for _, text := range failures {
-		m.Say("%s: %s", migrate.Blocked, text)
+		m.Say("%s: %s", clustercopy.Blocked, text)
 	}
 	return total
 }
 
 // printRemoved names the copies that Apply has removed. It names them all, since nobody has asked for it with -prune.
-func (m *migration) printRemoved(p *migrate.Plan) {
+func (m *migration) printRemoved(p *clustercopy.Plan) {
 	for _, c := range p.Changes {
-		if c.Action == migrate.Remove && c.Err == nil {
+		if c.Action == clustercopy.Remove && c.Err == nil {
 			m.Say("removed: %s %q: %s", p.Kind.Name, c.Name, c.Detail)
 		}
 	}
@@ -71,26 +71,26 @@ func (m *migration) printRemoved(p *migrate.Plan) {
 
 // word returns the label to print for action: the planned step in a dry run ("create"), or the
 // remaining difference after a copy ("missing").
-func (m *migration) word(action migrate.Action) string {
+func (m *migration) word(action clustercopy.Action) string {
 	switch {
-	case action == migrate.Extra && m.dryRun && m.prune:
+	case action == clustercopy.Extra && m.dryRun && m.prune:
 		return "delete"
-	case action == migrate.Create && !m.dryRun:
+	case action == clustercopy.Create && !m.dryRun:
 		return "missing"
-	case action == migrate.Update && !m.dryRun:
+	case action == clustercopy.Update && !m.dryRun:
 		return "differs"
 	}
 	return string(action)
 }
 
-func (m *migration) printResult(plans []*migrate.Plan, differences int) {
+func (m *migration) printResult(plans []*clustercopy.Plan, differences int) {
 	if differences > 0 {
 		m.Say("Differences: %d. Remove the causes of those that are blocked, and repeat the command.", differences)
 		return
 	}
 	total, extra := 0, 0
 	for _, p := range plans {
-		total, extra = total+p.Total-p.Count(migrate.Skip), extra+p.Count(migrate.Extra)
+		total, extra = total+p.Total-p.Count(clustercopy.Skip), extra+p.Count(clustercopy.Extra)
 	}
 	m.Say("Compared %d entries of the source: no difference.", total)
 	if extra > 0 {
