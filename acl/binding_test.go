@@ -77,7 +77,8 @@ func TestRulesOfServiceAccounts(t *testing.T) {
 	}
 	claims := &Proven{Value: map[string]string{"name": "a"}}
 	for _, rule := range []BindingRule{{BindName: "${serviceaccount.name}"}, {BindName: "x", Selector: "serviceaccount.name == web"}} {
-		if rule.BindType = BindService; rule.Validate(claims) == nil {
+		rule.BindType = BindService
+		if rule.Validate(claims) == nil {
 			t.Errorf("%+v is valid for a JWT", rule)
 		}
 	}

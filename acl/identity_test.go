@@ -35,7 +35,8 @@ func TestSynthetic(t *testing.T) {
 		if a := acl.NewAuthorizer(r, acl.Options{}); !a.Allowed(acl.Service, "x", acl.Read) {
 			t.Errorf("%s does not show services", template.TemplateName)
 		}
-		if g.TemplateVariables = nil; (g.Validate() == nil) == template.Needs() {
+		g.TemplateVariables = nil
+		if (g.Validate() == nil) == template.Needs() {
 			t.Errorf("%s without a name: %v", template.TemplateName, g.Validate())
 		}
 	}

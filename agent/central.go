@@ -117,7 +117,8 @@ func (s *Syncer) watchDefaults(ctx context.Context, kind string) {
 			pause = s.backoff(failures)
 			continue
 		}
-		if failures, pause = 0, defaultsPause; index == 0 {
+		failures, pause = 0, defaultsPause
+		if index == 0 {
 			pause = 0
 		}
 		if next := max(out.Index, 1); next != index {
@@ -165,7 +166,8 @@ func (s *state) setDefaults(services []*catalog.Service, found defaults, version
 		}
 		e.defaults, e.defaultsVersion = found, version
 		next := *e.service
-		if next.Proxy = found.merge(base).Proxy; !sameService(e.service, &next) {
+		next.Proxy = found.merge(base).Proxy
+		if !sameService(e.service, &next) {
 			e.service, e.synced = &next, false
 			s.notify()
 		}

@@ -195,7 +195,8 @@ func (s *Syncer) waitDNS(ctx context.Context, index uint64) {
 	err := s.deps.Shown(ctx, index)
 	s.passes.mu.Lock()
 	defer s.passes.mu.Unlock()
-	if s.passes.dnsBehind = err != nil; err != nil && !blind {
+	s.passes.dnsBehind = err != nil
+	if err != nil && !blind {
 		s.deps.Logger.Warn("DNS at this agent does not show the latest registrations yet; it will when its server has caught up", zap.Uint64("index", index), zap.Error(err))
 	}
 }

@@ -336,7 +336,8 @@ func keepsResult(old *checkEntry, p *checkPlan, from origin) bool {
 // unindex removes a check from byService. mu must be held.
 func (s *state) unindex(id string, e *checkEntry) {
 	of := s.byService[e.check.ServiceID]
-	if delete(of, id); len(of) == 0 {
+	delete(of, id)
+	if len(of) == 0 {
 		delete(s.byService, e.check.ServiceID)
 	}
 }

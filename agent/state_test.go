@@ -113,7 +113,8 @@ func TestChecksByService(t *testing.T) {
 		s, n := l.state, 0
 		for service, of := range s.byService {
 			for id, e := range of {
-				if n++; s.checks[id] != e || e.check.ServiceID != service {
+				n++
+				if s.checks[id] != e || e.check.ServiceID != service {
 					t.Errorf("%s of %s is not what the state has", id, service)
 				}
 			}

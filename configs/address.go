@@ -276,7 +276,8 @@ func (r *locator) advertise(key string, text *string) netip.Addr {
 
 func (r *locator) serf(key string, text *string, bind netip.Addr, port int) netip.AddrPort {
 	a := r.one(key, text)
-	if r.exists(key, a); !a.IsValid() {
+	r.exists(key, a)
+	if !a.IsValid() {
 		a = bind
 	}
 	if port <= 0 || !a.IsValid() {

@@ -160,7 +160,8 @@ func (s *sites) expect(when, keys, names, want string) (longest time.Duration) {
 	for key := range strings.FieldsSeq(keys) {
 		for name := range strings.FieldsSeq(names) {
 			got, took := s.ask(key, name)
-			if longest = max(longest, took); got != want {
+			longest = max(longest, took)
+			if got != want {
 				s.t.Errorf("%s: %s answers %q for %s, want %q", when, key, got, name, want)
 			}
 		}

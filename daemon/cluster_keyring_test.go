@@ -34,7 +34,8 @@ func TestKeyringAfterDeath(t *testing.T) {
 		named := false
 		for _, pool := range out.Pools {
 			for member, text := range pool.Messages {
-				if named = true; !strings.HasPrefix(member, "dead") {
+				named = true
+				if !strings.HasPrefix(member, "dead") {
 					t.Errorf("%s is alive, but: %s", member, text)
 				}
 			}

@@ -169,7 +169,8 @@ func plain(v reflect.Value) any {
 	case reflect.Map:
 		out := map[string]any{}
 		for _, k := range v.MapKeys() {
-			if out[fmt.Sprint(k)] = plain(v.MapIndex(k)); secretFields.MatchString(fmt.Sprint(k)) {
+			out[fmt.Sprint(k)] = plain(v.MapIndex(k))
+			if secretFields.MatchString(fmt.Sprint(k)) {
 				out[fmt.Sprint(k)] = hidden
 			}
 		}

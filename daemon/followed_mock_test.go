@@ -232,7 +232,8 @@ func (o *oldConsul) answer(path string) (oldAnswer, chan struct{}) {
 	a := o.answers[path]
 	if a.tested != o.index {
 		body, _ := json.Marshal(o.read(path))
-		if a.tested = o.index; !bytes.Equal(body, a.body) {
+		a.tested = o.index
+		if !bytes.Equal(body, a.body) {
 			a.body, a.index = body, o.index
 		}
 	}

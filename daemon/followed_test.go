@@ -208,7 +208,8 @@ func TestFollowedUnderFaults(t *testing.T) {
 			b.want(20*time.Second, name, b.old.dig("web"))
 			b.awaitReplication()
 		}
-		if t.Logf("%v: %d right answers, %d stale", time.Since(b.began).Round(time.Second), right, stale); stale == 0 {
+		t.Logf("%v: %d right answers, %d stale", time.Since(b.began).Round(time.Second), right, stale)
+		if stale == 0 {
 			t.Error("no fault had an effect")
 		}
 	})

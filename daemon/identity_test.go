@@ -89,7 +89,8 @@ func TestLeavesOutliveServers(t *testing.T) {
 		if *identityFull {
 			time.Sleep(25 * time.Minute)
 			renewed = c.leaf(c1, c1, "web", "")
-			if time.Sleep(time.Until(renewed.TLS.Leaf.NotAfter) - 5*time.Minute); c.leaf(c1, c1, "web", "") != renewed {
+			time.Sleep(time.Until(renewed.TLS.Leaf.NotAfter) - 5*time.Minute)
+			if c.leaf(c1, c1, "web", "") != renewed {
 				t.Error("renewed after more than a lifetime without a leader")
 			}
 		}
@@ -121,7 +122,8 @@ func TestSecondaryAuthority(t *testing.T) {
 		s1 := c.add(spec{key: "s1", server: true, expect: 1})
 		s2 := c.add(spec{key: "s2", server: true, expect: 1, flags: []string{"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.ip}})
 		c.check(c.start(s1), c.start(s2))
-		if time.Sleep(20 * time.Second); s1.d.Store().CA() != nil || s2.d.Store().CA() != nil {
+		time.Sleep(20 * time.Second)
+		if s1.d.Store().CA() != nil || s2.d.Store().CA() != nil {
 			t.Error("an authority that nobody uses was created, so that earlier releases cannot read the data")
 		}
 		first := c.leaf(s2, s1, "db", "")
@@ -164,7 +166,8 @@ func TestAutoEncrypt(t *testing.T) {
 			c.dir+"/cert.pem", c.dir+"/key.pem", secret, pair.Cert, pair.Key)}})
 		c1 := c.add(spec{key: "c1", join: []string{"s1"}, flags: []string{common, `-hcl=auto_encrypt { tls = true }`}})
 		c.check(c.start(c1), c.start(s1))
-		if time.Sleep(30 * time.Second); c1.d.Leaves().Agent() != nil || !strings.Contains(fmt.Sprint(c1.d.Leaves().Lifetimes()), "node:write") {
+		time.Sleep(30 * time.Second)
+		if c1.d.Leaves().Agent() != nil || !strings.Contains(fmt.Sprint(c1.d.Leaves().Lifetimes()), "node:write") {
 			t.Fatalf("without a token: %v", c1.d.Leaves().Lifetimes())
 		}
 		c1.args = append(c1.args, fmt.Sprintf(`-hcl=acl { tokens { agent = %q } }`, secret))
@@ -202,7 +205,8 @@ func TestAutoEncrypt(t *testing.T) {
 			t.Errorf("a service's leaf without a client certificate: %v", err)
 		}
 
-		if c.rotate(c1, secret); c1.d.Leaves().Agent() == agent {
+		c.rotate(c1, secret)
+		if c1.d.Leaves().Agent() == agent {
 			t.Error("the agent's certificate was not renewed after a rotation")
 		}
 		c1.args = append(c1.args, `-hcl=auto_encrypt { dns_san = ["c1.example.net"] }`)

@@ -41,7 +41,8 @@ func loadNodeID(s *configs.Settings) (string, error) {
 			return "", err
 		}
 	}
-	if err = nil; id != kept {
+	err = nil
+	if id != kept {
 		// For crash safety, remove the checksum first and write it last; a missing one is accepted.
 		if err = durable.Remove(path + sumSuffix); err == nil {
 			err = durable.WriteFile(path, []byte(id+"\n"))

@@ -138,7 +138,8 @@ func (p *pools) withoutForeign(servers []lan.Server) (usable []lan.Server) {
 		case own == "" || sv.Cluster == "" || sv.Cluster == own:
 			usable = append(usable, sv)
 		default:
-			if foreign[sv.ID] = true; !p.foreign[sv.ID] {
+			foreign[sv.ID] = true
+			if !p.foreign[sv.ID] {
 				p.log.Warn(`a server of another raft cluster is in the gossip pool, and this agent does not use it; see "Two clusters in one pool" in docs/cluster.md`,
 					zap.String("server", sv.Name), zap.String("cluster", sv.Cluster), zap.String("own_cluster", own))
 			}

@@ -206,11 +206,13 @@ func TestKnownDatacenters(t *testing.T) {
 		}
 		servers.names = []string{"dc1"} // as a server returns it that has just started
 		time.Sleep(datacentersFresh)
-		if known("dc3"); servers.asked != 2 || !known("dc2") {
+		known("dc3")
+		if servers.asked != 2 || !known("dc2") {
 			t.Errorf("asked %d times, want 2, and dc2 known", servers.asked)
 		}
 		time.Sleep(datacentersExpiry + time.Second)
-		if known("dc3"); known("dc2") {
+		known("dc3")
+		if known("dc2") {
 			t.Error("dc2 is still known after datacentersExpiry")
 		}
 		if got := strings.Join(views, " "); got != "dc1" {

@@ -66,7 +66,8 @@ func judge(c *vectorCase, m *dns.Msg, wire []byte) (diffs []string) {
 		for _, s := range in {
 			out = append(out, expand(s))
 		}
-		if slices.Sort(out); compact {
+		slices.Sort(out)
+		if compact {
 			out = slices.Compact(out)
 		}
 		return out

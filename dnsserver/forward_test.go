@@ -111,7 +111,8 @@ func answersOf(rrs []dns.RR, name string, qtype uint16) (out []dns.RR) {
 			if !catalog.EqualFold(h.Name, target) || h.Rrtype != qtype && h.Rrtype != dns.TypeCNAME {
 				continue
 			}
-			if rr = dns.Copy(rr); target == name {
+			rr = dns.Copy(rr)
+			if target == name {
 				rr.Header().Name = name
 			}
 			if c, ok := rr.(*dns.CNAME); ok {
@@ -119,7 +120,8 @@ func answersOf(rrs []dns.RR, name string, qtype uint16) (out []dns.RR) {
 			}
 			out = append(out, rr)
 		}
-		if target = next; next == "" {
+		target = next
+		if next == "" {
 			break
 		}
 	}

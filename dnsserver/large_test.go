@@ -149,7 +149,8 @@ func TestLargePackingRests(t *testing.T) {
 		t.Error("a first answer is not packed")
 	}
 	s.fast.packAfter.Store(time.Now().Add(time.Hour).UnixNano())
-	if change(); packed() {
+	change()
+	if packed() {
 		t.Error("packed again during the rest")
 	}
 	s.fast.packAfter.Store(0)

@@ -171,7 +171,8 @@ func (t *tcpConn) answerSlow(query []byte) {
 func (t *tcpConn) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.busy++; t.busy == 1 {
+	t.busy++
+	if t.busy == 1 {
 		t.limited.Busy()
 	}
 }
@@ -179,7 +180,8 @@ func (t *tcpConn) begin() {
 func (t *tcpConn) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.busy--; t.busy == 0 {
+	t.busy--
+	if t.busy == 0 {
 		t.limited.Idle()
 	}
 }

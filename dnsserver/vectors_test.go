@@ -279,7 +279,8 @@ func vectorConfig(t *testing.T, conf map[string]json.RawMessage) Config {
 		get(s, k, p)
 	}
 	var ttl string
-	if get(d, "node_ttl", &ttl); ttl != "" {
+	get(d, "node_ttl", &ttl)
+	if ttl != "" {
 		cfg.NodeTTL = mustDuration(t, ttl)
 	}
 	var ttls map[string]string

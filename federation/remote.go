@@ -145,7 +145,8 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 		}
 		next := hop + 1
 		if w.relay {
-			if relayed++; relayed > relayTries {
+			relayed++
+			if relayed > relayTries {
 				continue
 			}
 			next = max(next, relayHop)

@@ -131,7 +131,8 @@ func (s *serverSet) subscribed(id string) (end func()) {
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.feeds[id]--; s.feeds[id] == 0 {
+		s.feeds[id]--
+		if s.feeds[id] == 0 {
 			delete(s.feeds, id)
 		}
 	})

@@ -251,7 +251,8 @@ func (p *Pool) handleEvents() {
 			keyring.Reset(keyringInterval)
 		case <-keyring.C:
 			p.saveKeys()
-			if probeCount--; probeCount <= 0 {
+			probeCount--
+			if probeCount <= 0 {
 				keyring.Stop()
 			}
 		case <-p.filter.reannounce:

@@ -231,7 +231,8 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	case timeout != t.streamTimeout:
 		t.probeUnanswered(to.Name)
 	case t.living(to.Name):
-		if exchange = true; !t.pace.exchangeDue() {
+		exchange = true
+		if !t.pace.exchangeDue() {
 			return nil, errPostponed
 		}
 	}

@@ -65,7 +65,8 @@ func (l *connTracker) close() {
 func (k *trackedConn) close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.closing = true; k.reads {
+	k.closing = true
+	if k.reads {
 		k.cancel(errClosing)
 	}
 }
@@ -74,7 +75,8 @@ func (k *trackedConn) close() {
 func (k *trackedConn) setReadOnly(reads bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.reads = reads; reads && k.closing {
+	k.reads = reads
+	if reads && k.closing {
 		k.cancel(errClosing)
 	}
 }

@@ -217,12 +217,14 @@ func TestOperatorAnswers(t *testing.T) {
 	}
 	s := newTestServer(t, filled(rpc.AutopilotStateReply{Healthy: true, FailureTolerance: 1, Leader: "i", Voters: []string{"i"}, Servers: map[string]rpc.AutopilotServer{"i": server}}), nil)
 	var st api.AutopilotState
-	if decoded(s, "/v1/operator/autopilot/state", &st); st.Leader != "i" || st.Servers["i"].Status != api.AutopilotServerLeader || st.Servers["i"].NodeType != api.AutopilotTypeVoter || st.Servers["i"].Meta["k"] != "v" || st.Servers["i"].NodeStatus != "alive" {
+	decoded(s, "/v1/operator/autopilot/state", &st)
+	if st.Leader != "i" || st.Servers["i"].Status != api.AutopilotServerLeader || st.Servers["i"].NodeType != api.AutopilotTypeVoter || st.Servers["i"].Meta["k"] != "v" || st.Servers["i"].NodeStatus != "alive" {
 		t.Errorf("%+v", st)
 	}
 	s = newTestServer(t, filled(catalog.Autopilot{CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250, ServerStabilizationTime: 10 * time.Second, CreateIndex: 4, ModifyIndex: 5}), nil)
 	var conf api.AutopilotConfiguration
-	if decoded(s, "/v1/operator/autopilot/configuration", &conf); conf.LastContactThreshold.String() != "200ms" || conf.ServerStabilizationTime.String() != "10s" || conf.ModifyIndex != 5 || !conf.CleanupDeadServers {
+	decoded(s, "/v1/operator/autopilot/configuration", &conf)
+	if conf.LastContactThreshold.String() != "200ms" || conf.ServerStabilizationTime.String() != "10s" || conf.ModifyIndex != 5 || !conf.CleanupDeadServers {
 		t.Errorf("%+v", conf)
 	}
 	s = newTestServer(t, filled(rpc.RaftConfigurationReply{Index: 3, Servers: []*rpc.RaftServer{{ID: "i", Node: "n", Address: "a:1", Leader: true, ProtocolVersion: "3", Voter: true, LastIndex: 8}}}), nil)

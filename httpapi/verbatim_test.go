@@ -36,7 +36,8 @@ func TestVerbatimItems(t *testing.T) {
 		}
 	}
 	w := httptest.NewRecorder() // elsewhere all is as it was
-	if verbatim(items, mux).ServeHTTP(w, httptest.NewRequest("GET", "/v1/../v1/kv/a", nil)); w.Code == 200 {
+	verbatim(items, mux).ServeHTTP(w, httptest.NewRequest("GET", "/v1/../v1/kv/a", nil))
+	if w.Code == 200 {
 		t.Error("a path above the item was cleaned and served")
 	}
 }

@@ -350,7 +350,8 @@ func queryCalls() map[string]call {
 	apply := func(op rpc.QueryOp, q query.Query) call {
 		return plain(rpc.QueryApply, func(m *matrix, s string) *rpc.QueryApplyRequest {
 			in := q
-			if in.Service = web; op != rpc.QueryCreate {
+			in.Service = web
+			if op != rpc.QueryCreate {
 				in.ID = m.query
 			}
 			return &rpc.QueryApplyRequest{Target: by(s), Op: op, Query: &in}

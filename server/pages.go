@@ -131,7 +131,8 @@ func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindRe
 				continue
 			}
 			at, e := keys.Get(ws, key)
-			if index = max(index, at); e != nil {
+			index = max(index, at)
+			if e != nil {
 				entries = append(entries, e)
 			}
 		}
@@ -140,7 +141,8 @@ func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindRe
 			if in.Locked && e.Session == "" || !strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
 				continue
 			}
-			if out.Matches++; out.Matches <= rpc.MaxListed {
+			out.Matches++
+			if out.Matches <= rpc.MaxListed {
 				out.Keys = append(out.Keys, rpc.KeyPreview{
 					Key: e.Key, Session: e.Session, Beginning: e.Value[:min(len(e.Value), previewBytes)], Size: len(e.Value), ModifyIndex: e.ModifyIndex,
 				})

@@ -39,7 +39,8 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	if len(out.Instances) > 0 || !q.Service.Failover.Enabled() {
 		return nil
 	}
-	if out.NeedsFailover = in.NoFailover; in.NoFailover {
+	out.NeedsFailover = in.NoFailover
+	if in.NoFailover {
 		return nil
 	}
 	plan := q.Service.Failover.Plan(s.cfg.Datacenter, s.deps.Datacenters.Datacenters(), func(dc string) bool {

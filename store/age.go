@@ -48,7 +48,8 @@ func (s *Store) noteCommitted(term, index uint64) {
 		p.series = 0
 	}
 	p.last, p.series = now, p.series+1
-	if p.advance(n.AppliedIndex()); p.index == 0 && p.series > transport.Series {
+	p.advance(n.AppliedIndex())
+	if p.index == 0 && p.series > transport.Series {
 		p.index, p.heard = index, now
 	}
 }

@@ -127,7 +127,8 @@ func TestFollowerDiverges(t *testing.T) {
 					t.Fatal(err)
 				}
 				l.has(f.cfg.NodeID, 10)
-				if synctest.Wait(); !fed.has("n10") {
+				synctest.Wait()
+				if !fed.has("n10") {
 					t.Error("the feed has ended")
 				}
 			})

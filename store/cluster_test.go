@@ -326,7 +326,8 @@ func (l *lab) agreed() bool {
 			known[s.ClusterID()] = true
 		}
 	}
-	if delete(known, ""); len(known) > 1 {
+	delete(known, "")
+	if len(known) > 1 {
 		l.t.Fatalf("two clusters: %v", known)
 	}
 	return len(known) == 1

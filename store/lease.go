@@ -149,7 +149,8 @@ func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 	voters, known := l.voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.enter(term); term < l.term || sent.Before(l.sent[id]) {
+	l.enter(term)
+	if term < l.term || sent.Before(l.sent[id]) {
 		return
 	}
 	l.sent[id] = sent

@@ -153,7 +153,8 @@ func (u *update) dropInstance(node, id string) {
 	if old == nil {
 		return
 	}
-	if delete(byID, id); len(byID) == 0 {
+	delete(byID, id)
+	if len(byID) == 0 {
 		delete(u.d.instances, node)
 	}
 	k := key{node, id}

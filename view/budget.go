@@ -67,7 +67,8 @@ func (b *Budget) leastUsed(mayGo func(*entry) bool) *entry {
 		if mayGo(e) && (least == nil || e.used.Load() < least.used.Load()) {
 			least = e
 		}
-		if n++; n == sample {
+		n++
+		if n == sample {
 			break
 		}
 	}

@@ -58,7 +58,8 @@ func TestDirectoryChanges(t *testing.T) {
 	for i := range 3000 {
 		name := string(rune('a'+i%26)) + string(rune('a'+i/26%26)) + string(rune('a'+i/676))
 		s.apply(uint64(10+2*i), set("a", name, name, ""))
-		if lacks(view.KindService, name, false); i%3 == 0 {
+		lacks(view.KindService, name, false)
+		if i%3 == 0 {
 			s.apply(uint64(11+2*i), gone("a", name))
 			lacks(view.KindService, name, true)
 		}

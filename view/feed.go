@@ -262,7 +262,8 @@ func (f *Feed) recount(t *touched) (added, removed []uint64) {
 		case is == was:
 		case is:
 			for h := range s.hashes() {
-				if f.counts[h]++; f.counts[h] == 1 {
+				f.counts[h]++
+				if f.counts[h] == 1 {
 					added = append(added, h)
 				}
 			}
@@ -272,7 +273,8 @@ func (f *Feed) recount(t *touched) (added, removed []uint64) {
 	}
 	// Process removals last, so that a hash that is both removed and added appears in neither list.
 	for _, h := range gone {
-		if f.counts[h]--; f.counts[h] <= 0 {
+		f.counts[h]--
+		if f.counts[h] <= 0 {
 			delete(f.counts, h)
 			removed = append(removed, h)
 		}

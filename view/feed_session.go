@@ -118,7 +118,8 @@ func (s *feedSession) drop(sub *feedSubscription) {
 	sub.ended = true
 	delete(s.subscriptions, sub.subject)
 	all := s.feed.subscriptions[sub.subject]
-	if delete(all, sub); len(all) == 0 {
+	delete(all, sub)
+	if len(all) == 0 {
 		delete(s.feed.subscriptions, sub.subject)
 	}
 	if i := slices.Index(s.waiting, sub); i >= 0 {

@@ -54,7 +54,8 @@ func (f *Feed) runMarker() {
 		n := 0
 		for sub := range f.subscriptions[now.subject] {
 			sub.session.markChanged(sub)
-			if n++; n%markStep == 0 {
+			n++
+			if n%markStep == 0 {
 				f.mu.Unlock() // let a waiting commit proceed
 				f.mu.Lock()
 			}

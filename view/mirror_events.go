@@ -340,7 +340,8 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 		now.service = v.service.next(e)
 	case KindNode:
 		for _, c := range e.Changes {
-			if now.node = nil; c.Op == catalog.NodeSet {
+			now.node = nil
+			if c.Op == catalog.NodeSet {
 				now.node = &Node{Node: c.Node, Index: e.Token.Index}
 			}
 		}

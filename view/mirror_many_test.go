@@ -30,7 +30,8 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 			wrong := 0
 			for i := range names {
 				if got := say(m, t, fmt.Sprint("s", i)); got != fmt.Sprintf("s%d: a/i%d", i, i) {
-					if wrong++; wrong == 1 {
+					wrong++
+					if wrong == 1 {
 						t.Errorf("%s: s%d: %s", when, i, got)
 					}
 				}

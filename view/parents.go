@@ -34,7 +34,8 @@ func parentHashes(name string) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		any := false
 		for p := range parents(name) {
-			if any = true; !yield(hashOf(kindParent, p)) {
+			any = true
+			if !yield(hashOf(kindParent, p)) {
 				return
 			}
 		}
@@ -60,12 +61,14 @@ func (s Subject) hashes() iter.Seq[uint64] {
 func (d *Directory) countParents(name string, came bool) {
 	for p := range parents(name) {
 		if came {
-			if d.parents[p]++; d.parents[p] == 1 {
+			d.parents[p]++
+			if d.parents[p] == 1 {
 				d.names.parents.add(d.names.hash(p))
 			}
 			continue
 		}
-		if d.parents[p]--; d.parents[p] <= 0 {
+		d.parents[p]--
+		if d.parents[p] <= 0 {
 			delete(d.parents, p)
 			d.names.parents.remove(d.names.hash(p))
 		}

@@ -97,7 +97,8 @@ func (sub *relaySubscription) confirmed(current bool) {
 	}
 	sub.unconfirmed = false
 	s := sub.session
-	if s.unconfirmed--; s.unconfirmed == 0 {
+	s.unconfirmed--
+	if s.unconfirmed == 0 {
 		s.beatNow = true
 		s.wake()
 	}

@@ -63,7 +63,8 @@ func merge[T any](old []*T, e edits[T], keyOf func(*T) key) []*T {
 	for _, k := range keys {
 		at, found := slices.BinarySearchFunc(old, k, func(t *T, k key) int { return keyOf(t).compare(k) })
 		out = append(out, old[:at]...)
-		if old = old[at:]; found {
+		old = old[at:]
+		if found {
 			old = old[1:]
 		}
 		if v := e[k]; v != nil {

@@ -69,7 +69,8 @@ func TestProcessOneReapsOrphans(t *testing.T) {
 			if got.Output == "" {
 				continue
 			}
-			if ran++; got.Output != "done\n" || got.Status != want[i%kinds] {
+			ran++
+			if got.Output != "done\n" || got.Status != want[i%kinds] {
 				t.Fatalf("the check with exit code %d is %s: %q", i%kinds, got.Status, got.Output)
 			}
 		}

@@ -196,7 +196,8 @@ func (s *Targets) size(name int, plain bool) int {
 	targets := make([]int, len(s.Groups))
 	for _, r := range s.Records {
 		total += len(r.Record) - len(owner) + name
-		if targets[r.Group] = len(owner); plain {
+		targets[r.Group] = len(owner)
+		if plain {
 			targets[r.Group] = len(r.Record) - targetAt
 		}
 	}

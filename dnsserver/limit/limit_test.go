@@ -41,7 +41,8 @@ func TestCookieExamples(t *testing.T) {
 				t.Errorf("valid: %v", valid)
 			}
 			var out [limit.CookieLen]byte
-			if cookies.Answer(&out, came, valid, from, now); hex.EncodeToString(out[:]) != c.reply {
+			cookies.Answer(&out, came, valid, from, now)
+			if hex.EncodeToString(out[:]) != c.reply {
 				t.Errorf("got %x, want %s", out, c.reply)
 			}
 		})

@@ -382,7 +382,8 @@ func TestTopForgets(t *testing.T) {
 	if got := count(); got != 5 {
 		t.Errorf("a window later: %d", got)
 	}
-	if now = now.Add(3 * windowTime); count() != 0 {
+	now = now.Add(3 * windowTime)
+	if count() != 0 {
 		t.Errorf("much later: %d", count())
 	}
 	if n := testing.AllocsPerRun(100, func() { top.Add(k, 0, 1, now) }); n != 0 {

@@ -169,7 +169,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer close(r.done)
-	if r.finished = true; r.delays != nil {
+	r.finished = true
+	if r.delays != nil {
 		r.delays.overdue--
 	}
 	r.result, r.err = a.Result, err

@@ -161,7 +161,8 @@ func (r *Recursor) send(ctx context.Context, c net.Conn, packed []byte, until ti
 
 func (r *Recursor) overTCP(ctx context.Context, u *upstream, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
 	c, done, err := r.dial(ctx, "tcp", u)
-	if u.connected(err == nil, time.Now()); err != nil {
+	u.connected(err == nil, time.Now())
+	if err != nil {
 		return nil, nil, err
 	}
 	defer done()

@@ -40,7 +40,8 @@ func (r *Recursor) startLoopCheck(q dns.Question) (spelled string, done func()) 
 	return spelled, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.sent[q]--; r.sent[q] <= 0 {
+		r.sent[q]--
+		if r.sent[q] <= 0 {
 			delete(r.sent, q)
 		}
 	}

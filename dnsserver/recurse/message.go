@@ -130,7 +130,8 @@ func randomizeCase(name string, coin func() bool) (spelled string, letters int) 
 		}
 		if lower := c | 0x20; 'a' <= lower && lower <= 'z' {
 			letters++
-			if b[i] = lower; coin() {
+			b[i] = lower
+			if coin() {
 				b[i] = lower &^ 0x20
 				upper++
 			}

@@ -420,7 +420,8 @@ func TestLoop(t *testing.T) {
 				if s := r.Stats(); s.Loops != tt.loops || s.Sent > 2 || s.InFlight != 0 {
 					t.Errorf("%+v", s)
 				}
-				if r.mu.Lock(); len(r.sent) != 0 {
+				r.mu.Lock()
+				if len(r.sent) != 0 {
 					t.Errorf("queries still recorded: %v", r.sent)
 				}
 				r.mu.Unlock()
@@ -458,7 +459,8 @@ func TestSilentLast(t *testing.T) {
 		}
 		back.Store(true)
 		time.Sleep(silentFor)
-		if ask(); !strings.HasPrefix(w.log()[len(w.log())-1], one) {
+		ask()
+		if !strings.HasPrefix(w.log()[len(w.log())-1], one) {
 			t.Errorf("not asked again: %q", w.log())
 		}
 	})

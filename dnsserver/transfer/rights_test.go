@@ -112,7 +112,8 @@ func TestRightsEndTransfers(t *testing.T) {
 		st.s.SetRights(view.Filter{}, nil)
 		messages := 0
 		_, err := st.fetch(t, axfr(), func() {
-			if messages++; messages == 2 {
+			messages++
+			if messages == 2 {
 				st.s.SetRights(sees("n1"), nil)
 			}
 		})

@@ -96,7 +96,8 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 		m.Extra = extra[:k+1]
 		return m.Len() > room.Size
 	})
-	if m.Extra = extra[:k]; m.Len() <= room.Size {
+	m.Extra = extra[:k]
+	if m.Len() <= room.Size {
 		return cut || len(all) > 1, len(all) > 1 && chain > 0
 	}
 	m.Answer, m.Extra = nil, nil

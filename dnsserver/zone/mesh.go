@@ -24,7 +24,8 @@ const (
 // any peer name following "connect".
 func (n *Name) parseMesh(keyword string, what, where []string) {
 	if len(where) == 2 && where[1] == labelPeer {
-		if where = nil; keyword == labelVirtual {
+		where = nil
+		if keyword == labelVirtual {
 			n.Kind = Empty // cluster peering is not supported
 			return
 		}

@@ -160,7 +160,8 @@ func (f *follower) service(name string) *service {
 			warning = errFiltered
 		}
 		return func() {
-			if s.instances = instances; s.unlisted && len(list) == 0 {
+			s.instances = instances
+			if s.unlisted && len(list) == 0 {
 				f.drop(key)
 			}
 		}, warning, nil
@@ -209,7 +210,8 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 	if len(tags) == 0 && !filtered && f.sawServers {
 		return nil, nil, errFiltered
 	}
-	if _, f.sawServers = tags[catalog.ServiceConsul]; filtered || len(tags) == 0 {
+	_, f.sawServers = tags[catalog.ServiceConsul]
+	if filtered || len(tags) == 0 {
 		warning = errFiltered
 	}
 	listed := map[string]string{}

@@ -96,7 +96,8 @@ func (b *Bridge) wanted(source snapshot, have nodes) nodes {
 			n, known := want[catalog.Fold(name)]
 			if !known {
 				n = newNode(copyNode(i.Node, name, b.cfg.Datacenter))
-				if mark(n.Meta, source.stale); name != i.Node.Name {
+				mark(n.Meta, source.stale)
+				if name != i.Node.Name {
 					n.Meta[metaOriginal] = i.Node.Name
 				}
 				want[catalog.Fold(name)] = n

@@ -181,7 +181,8 @@ func (r *reader) fail(err error, repeated bool) {
 	// Any other failure may begin an outage. The copy would then count as loaded without this result.
 	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
 		refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
-	if r.index = 0; !r.tried && lasting {
+	r.index = 0
+	if !r.tried && lasting {
 		r.tried = true
 		r.changed()
 	}

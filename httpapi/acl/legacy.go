@@ -192,7 +192,8 @@ func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, err
 			t.Policies = append(t.Policies, acl.Link{ID: p.ID})
 		}
 	}
-	if t.Description = in.Name; t.AccessorID == acl.AnonymousID {
+	t.Description = in.Name
+	if t.AccessorID == acl.AnonymousID {
 		t.Description = was.Token.Description
 	}
 	t.SecretID = "" // keep the stored secret, which the client may not be allowed to read

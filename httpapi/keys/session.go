@@ -45,7 +45,8 @@ func (d *delay) UnmarshalJSON(raw []byte) error {
 		if err != nil {
 			return err
 		}
-		if *d = delay(parsed); parsed >= 0 && parsed < maxPlainSeconds {
+		*d = delay(parsed)
+		if parsed >= 0 && parsed < maxPlainSeconds {
 			*d *= delay(time.Second)
 		}
 	default:

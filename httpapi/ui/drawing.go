@@ -62,7 +62,8 @@ func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 	return s, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if s.viewers--; s.viewers == 0 {
+		s.viewers--
+		if s.viewers == 0 {
 			s.last = nil
 		}
 	}
@@ -80,7 +81,8 @@ func (s *slot) after(ctx context.Context, t time.Time, draw func() (*drawing, er
 	if s.last != nil && s.last.began.After(t) {
 		return s.last, nil
 	}
-	if sleep.For(ctx, time.Until(s.next)); ctx.Err() != nil {
+	sleep.For(ctx, time.Until(s.next))
+	if ctx.Err() != nil {
 		return nil, nil
 	}
 	d, err := draw()

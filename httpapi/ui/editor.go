@@ -159,7 +159,8 @@ func (c *call) reject(d *draft, err error) (any, error) {
 		if d.Conflict && mine != f.Value {
 			f.Theirs = new(f.Value)
 		}
-		if f.Value = mine; f.Kind == "code" {
+		f.Value = mine
+		if f.Kind == "code" {
 			f.Line = errorLine(err, mine)
 		}
 	}

@@ -129,8 +129,10 @@ func queryDraft(c *call) (*draft, error) {
 		if err != nil {
 			return "", fault.With(fault.Invalid, err)
 		}
-		if q.ID = id; q.Token == hiddenToken {
-			if q.Token = token; token == hiddenToken {
+		q.ID = id
+		if q.Token == hiddenToken {
+			q.Token = token
+			if token == hiddenToken {
 				return "", fault.Newf(fault.Invalid, "keeping the query's \"Token\" needs acl:write: enter it again, or remove it")
 			}
 		}

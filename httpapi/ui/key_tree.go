@@ -108,7 +108,8 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 				continue
 			}
 			row.Open = row.Folder && slices.Contains(open, name)
-			if d.Rows = append(d.Rows, row); row.Open {
+			d.Rows = append(d.Rows, row)
+			if row.Open {
 				if err := d.addFolder(c, pg, name); err != nil {
 					return err
 				}

@@ -34,7 +34,8 @@ func TestViewersShareDrawings(t *testing.T) {
 					}
 				})
 			}
-			if wg.Wait(); w.summaries < tt.least || w.summaries > tt.most {
+			wg.Wait()
+			if w.summaries < tt.least || w.summaries > tt.most {
 				t.Errorf("%+v: %d renderings", tt, w.summaries)
 			}
 		})
@@ -57,7 +58,8 @@ func TestLastKnown(t *testing.T) {
 	}
 	w.denied = true
 	get(h, "/ui/dc1/services", tokenCookie+"=mine")
-	if w.denied = false; inOutage("mine") {
+	w.denied = false
+	if inOutage("mine") {
 		t.Error("the page outlived a refusal")
 	}
 	get(h, "/ui/dc1/services", tokenCookie+"=mine")

@@ -357,7 +357,8 @@ func matches(search string, texts ...string) bool {
 func (c *call) failed(err error) (any, error) {
 	pg := &page{section: c.section(), template: "problem", static: true, samePath: []string{c.section()}, Title: "Nothing was changed"}
 	c.setProblem(pg, err)
-	if pg.Problem.Input = c.r.PostForm.Get("value"); c.r.Method == http.MethodGet {
+	pg.Problem.Input = c.r.PostForm.Get("value")
+	if c.r.Method == http.MethodGet {
 		pg.Title = pg.Problem.Title
 	} else if fault.Of(err) == fault.Unknown {
 		pg.Title = "The change was not confirmed"

@@ -51,7 +51,8 @@ func search(c *call, pg *page) error {
 	}
 	wg.Wait()
 	for _, g := range append(groups, c.findPages(q)) {
-		if g.Matches = max(g.Matches, len(g.Hits)); g.Link != "" {
+		g.Matches = max(g.Matches, len(g.Hits))
+		if g.Link != "" {
 			g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 		}
 		if g.Matches > 0 {

@@ -176,7 +176,8 @@ func service(c *call, pg *page) error {
 			!matches(d.Search, i.Node.Name, i.Service.ID, i.Service.Address, i.Node.Address, strings.Join(i.Service.Tags, " ")) {
 			continue
 		}
-		if d.Health.Add(i.Status()); d.State == "" || stateOf(i.Status()) == d.State {
+		d.Health.Add(i.Status())
+		if d.State == "" || stateOf(i.Status()) == d.State {
 			kept = append(kept, i)
 		}
 	}

@@ -72,7 +72,8 @@ func (h lastHour) strip(checks []*catalog.Check, applies func(*history.Change) b
 				break
 			}
 			if c := changes[0]; applies == nil || applies(c) {
-				if set(c.Node, c.ID, c.From); s.Since.IsZero() {
+				set(c.Node, c.ID, c.From)
+				if s.Since.IsZero() {
 					s.Since = c.At
 				}
 			}

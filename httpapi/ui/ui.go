@@ -116,7 +116,8 @@ func (a *app) readStatic() error {
 		if err != nil {
 			return err
 		}
-		if a.version = sum(append(content, a.version...)); path.Ext(f.Name()) == ".js" {
+		a.version = sum(append(content, a.version...))
+		if path.Ext(f.Name()) == ".js" {
 			a.scripts = append(a.scripts, f.Name())
 		}
 	}

@@ -197,7 +197,8 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		})
 	case *rpc.QueryExecuteReply:
 		out.Service, out.Datacenter, out.Instances = w.name+w.news(), w.name, w.instances(w.name)
-		if out.Sorted = w.shuffled; w.shuffled { // equally near
+		out.Sorted = w.shuffled
+		if w.shuffled { // equally near
 			rand.Shuffle(len(out.Instances), func(i, j int) { out.Instances[i], out.Instances[j] = out.Instances[j], out.Instances[i] })
 		}
 	case *rpc.ACLTokensReply:
@@ -376,7 +377,8 @@ func TestAssets(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, "/pages/.static/"+name, nil)
 		r.Header.Set("If-None-Match", w.Header().Get("ETag"))
 		again := httptest.NewRecorder()
-		if h.ServeHTTP(again, r); again.Code != http.StatusNotModified {
+		h.ServeHTTP(again, r)
+		if again.Code != http.StatusNotModified {
 			t.Errorf("%s again: %d", name, again.Code)
 		}
 	}
@@ -519,10 +521,12 @@ func TestLogin(t *testing.T) {
 	if w := post(h, "/ui/.logout", nil, tokenCookie+"=mine"); !strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0") {
 		t.Errorf("logged out: %v", w.Header())
 	}
-	if get(h, "/ui/dc1/services", tokenCookie+"=mine"); world.bearer() != "mine" {
+	get(h, "/ui/dc1/services", tokenCookie+"=mine")
+	if world.bearer() != "mine" {
 		t.Errorf("the page was made with %q", world.bearer())
 	}
-	if get(h, "/ui/dc1/services"); world.bearer() != "" {
+	get(h, "/ui/dc1/services")
+	if world.bearer() != "" {
 		t.Errorf("without a cookie the page was made with %q", world.bearer())
 	}
 	for path, want := range map[string]string{"/ui/dc1/nodes": "mine", "/v1/kv/a": "", "/ui/dc1/nodes?token=other": ""} {
@@ -641,7 +645,8 @@ func TestLook(t *testing.T) {
 	numbers := 0
 	for _, path := range everyPage("web") {
 		for _, m := range cell.FindAllStringSubmatch(get(h, "/ui/"+path).Body.String(), -1) {
-			if numbers++; !strings.Contains(m[1], `class="num`) && path != "dc1/datacenters" { // that is .rtts
+			numbers++
+			if !strings.Contains(m[1], `class="num`) && path != "dc1/datacenters" { // that is .rtts
 				t.Errorf("%s: the number in %s may break", path, m[0])
 			}
 		}

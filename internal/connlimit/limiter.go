@@ -172,7 +172,8 @@ func (d *Limiter) leave(c *Conn) {
 	c.left = true
 	d.work(c)
 	d.total--
-	if d.byAddr[c.addr]--; d.byAddr[c.addr] <= 0 {
+	d.byAddr[c.addr]--
+	if d.byAddr[c.addr] <= 0 {
 		delete(d.byAddr, c.addr)
 	}
 }
@@ -192,7 +193,8 @@ func (d *Limiter) work(c *Conn) {
 	}
 	d.waiting.Remove(c.place)
 	c.place = nil
-	if d.waits[c.addr]--; d.waits[c.addr] <= 0 {
+	d.waits[c.addr]--
+	if d.waits[c.addr] <= 0 {
 		delete(d.waits, c.addr)
 	}
 }

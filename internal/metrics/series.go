@@ -101,7 +101,8 @@ func (s *series) turn(n int64) {
 		return
 	}
 	spare := s.last.values
-	if s.last = s.now; s.now.n != n-1 {
+	s.last = s.now
+	if s.now.n != n-1 {
 		s.last = window{values: s.now.values[:0]}
 	}
 	s.now = window{n: n, values: spare[:0]}

@@ -41,11 +41,13 @@ func JSON(text []byte) error {
 			items += containerItems
 		case c == '{', c == '[':
 			items += containerItems
-			if depth++; depth > maxDepth {
+			depth++
+			if depth > maxDepth {
 				return fault.Newf(fault.Invalid, "the JSON is nested deeper than %d levels", maxDepth)
 			}
 		case c == '}', c == ']':
-			if depth--; depth <= 0 {
+			depth--
+			if depth <= 0 {
 				return checkItems(items, end+1)
 			}
 		}

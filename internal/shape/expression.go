@@ -62,13 +62,15 @@ func (s *scan) filter(expr string) error {
 		s.work += int64(len(token)) << (2 * depth)
 		switch token {
 		case "(", "{":
-			if depth++; depth > maxBrackets {
+			depth++
+			if depth > maxBrackets {
 				return fault.Newf(fault.Invalid, "the filter is nested deeper than %d brackets", maxBrackets)
 			}
 		case ")", "}":
 			depth = max(depth-1, 0)
 		case "and", "or", "not":
-			if s.operators++; s.operators > maxOperators {
+			s.operators++
+			if s.operators > maxOperators {
 				return fault.Newf(fault.Invalid, "the filter has more than %d of the operators and, or and not; shorten it", maxOperators)
 			}
 		}

@@ -112,7 +112,8 @@ func Spare(secure net.Conn) (release func()) {
 	}
 	c.spared.Add(1)
 	return func() {
-		if c.spared.Add(-1); c.check() != nil {
+		c.spared.Add(-1)
+		if c.check() != nil {
 			time.AfterFunc(answerDelay, func() { _ = c.Close() })
 		}
 	}

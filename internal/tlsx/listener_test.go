@@ -116,7 +116,8 @@ func TestRefusedClientThatSends(t *testing.T) {
 		}
 		go func() { _, _ = io.Copy(io.Discard, near) }() // ignores the reason
 		for start := time.Now(); err == nil; time.Sleep(10 * time.Millisecond) {
-			if _, err = near.Write([]byte("x")); time.Since(start) > time.Minute {
+			_, err = near.Write([]byte("x"))
+			if time.Since(start) > time.Minute {
 				t.Fatal("the server does not close the connection")
 			}
 		}

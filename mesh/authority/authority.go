@@ -95,7 +95,8 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 	old := a.deps.Store.CA().Clone()
 	next := old.Clone()
 	if next.Index == 0 {
-		if next.Config = ca.FromFile("", nil); a.cfg.File != nil {
+		next.Config = ca.FromFile("", nil)
+		if a.cfg.File != nil {
 			next.Config = *a.cfg.File
 		}
 	}

@@ -21,7 +21,8 @@ func (d *datacenter) jumpAhead(by time.Duration) {
 
 func (d *datacenter) wantRootsAfter(wait time.Duration, want int) {
 	d.t.Helper()
-	if time.Sleep(wait); len(d.stored().Roots.Roots) != want {
+	time.Sleep(wait)
+	if len(d.stored().Roots.Roots) != want {
 		d.t.Errorf("%d roots after %s, want %d", len(d.stored().Roots.Roots), wait, want)
 	}
 }

@@ -66,7 +66,8 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 		if ctx.Err() != nil {
 			return
 		}
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			failures = 0
 		} else {
 			pause = sleep.Backoff(failures, retryMin, retryMax)

@@ -138,7 +138,8 @@ func TestWrongClockOfAServer(t *testing.T) {
 		wantError(t, a.lastError(), "clock shows")
 		kept := a.leaf("web") == first
 		d.update(func() { a.peers = []rpc.Caller{clock(-5 * day), clock(0)} })
-		if time.Sleep(time.Hour); !kept || a.leaf("web") == first {
+		time.Sleep(time.Hour)
+		if !kept || a.leaf("web") == first {
 			t.Errorf("kept while no server agrees: %t; want a new leaf once one does", kept)
 		}
 	})
@@ -192,7 +193,8 @@ func TestLostCluster(t *testing.T) {
 			d.run(true, true, true)
 			time.Sleep(15 * time.Minute)
 		}
-		if replace(nil, ""); d.stored() != nil {
+		replace(nil, "")
+		if d.stored() != nil {
 			t.Error("the empty cluster has created an authority")
 		}
 		other := d.agent().roots() // creates one, but the tokens are lost

@@ -37,7 +37,8 @@ func TestVault(t *testing.T) {
 		resp, err := http.DefaultClient.Do(req)
 		must(t, err)
 		defer resp.Body.Close()
-		if data, _ = io.ReadAll(resp.Body); resp.StatusCode >= 300 {
+		data, _ = io.ReadAll(resp.Body)
+		if resp.StatusCode >= 300 {
 			t.Fatalf("%s: %s", path, data)
 		}
 		return string(data)

@@ -108,7 +108,8 @@ func (d *datacenter) run(up ...bool) {
 			if s != nil && d.leader != nil {
 				s.contact = time.Now()
 			}
-			if d.servers[i] = nil; !up[i] {
+			d.servers[i] = nil
+			if !up[i] {
 				continue
 			}
 			if s == nil {
@@ -118,7 +119,8 @@ func (d *datacenter) run(up ...bool) {
 			d.servers[i], running = s, append(running, s)
 		}
 		d.depose()
-		if d.leader = nil; len(running) >= 2 {
+		d.leader = nil
+		if len(running) >= 2 {
 			ctx, cancel := context.WithCancel(d.t.Context())
 			d.leader, d.depose = running[1], cancel // requests arrive at running[0]
 			d.wg.Go(func() { running[1].Lead(ctx) })
@@ -161,7 +163,8 @@ func (s *server) CanWriteCA(context.Context) error {
 
 func (s *server) WriteCA(_ context.Context, next *ca.State) (err error) {
 	s.dc.update(func() {
-		if err = fault.Unavailable; s.dc.leader == s && s.dc.state.Clone().Index == next.Index {
+		err = fault.Unavailable
+		if s.dc.leader == s && s.dc.state.Clone().Index == next.Index {
 			s.dc.state, err = next.At(max(next.Index, 10)+1), nil
 		}
 	})

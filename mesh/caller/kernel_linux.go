@@ -120,7 +120,8 @@ func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err
 	binary.NativeEndian.PutUint16(msg[4:], unix.SOCK_DIAG_BY_FAMILY)
 	binary.NativeEndian.PutUint16(msg[6:], unix.NLM_F_REQUEST)
 	req := msg[unix.NLMSG_HDRLEN:]
-	if req[0], req[1] = unix.AF_INET6, unix.IPPROTO_TCP; from.Addr().Unmap().Is4() {
+	req[0], req[1] = unix.AF_INET6, unix.IPPROTO_TCP
+	if from.Addr().Unmap().Is4() {
 		req[0] = unix.AF_INET
 	}
 	binary.NativeEndian.PutUint32(req[4:], ^uint32(0)) // all states

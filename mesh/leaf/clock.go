@@ -13,7 +13,8 @@ import (
 func (m *Manager) noteClock(server time.Time, agrees bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ahead = 0; agrees {
+	m.ahead = 0
+	if agrees {
 		return nil
 	}
 	m.ahead = max(time.Since(server), 0)

@@ -85,10 +85,12 @@ func (e *entry) read(token string) (done func()) {
 	e.readers[token]++
 	e.lastToken, e.lastRead = &token, time.Now()
 	return func() {
-		if e.readers[token]--; e.readers[token] == 0 {
+		e.readers[token]--
+		if e.readers[token] == 0 {
 			delete(e.readers, token)
 		}
-		if e.lastRead = time.Now(); e.abandoned() {
+		e.lastRead = time.Now()
+		if e.abandoned() {
 			e.wakeUp()
 		}
 	}

@@ -44,7 +44,8 @@ func (m *Manager) keep(e *entry) {
 			m.pause(min(left, clockCheck), e.wake)
 			continue
 		}
-		if e.demanded, e.trying = false, e.tokens(); e.id.Agent != "" {
+		e.demanded, e.trying = false, e.tokens()
+		if e.id.Agent != "" {
 			e.trying = []string{m.deps.AgentToken()}
 		}
 		err := m.renew(e)
@@ -96,7 +97,8 @@ func (m *Manager) renew(e *entry) error {
 	if err != nil && m.usable(old) && time.Until(old.TLS.Leaf.NotAfter) > old.lifetime()/4 {
 		return fmt.Errorf("could not save the new certificate, so the old one stays in use: %w", err)
 	}
-	if e.value, e.due = next, next.renewalTime(); err != nil {
+	e.value, e.due = next, next.renewalTime()
+	if err != nil {
 		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart. Check the disk of data_dir", zap.String(e.kind(), e.name()), zap.Error(err))
 	}
 	// Renew after retryMax if the leaf is very short-lived, as happens when its issuer is about to

@@ -166,8 +166,10 @@ func (d *direction) carry() {
 		wakes, buffers = 0, &d.p.small
 		_ = d.from.SetReadDeadline(time.Now().Add(d.p.cfg.Park))
 		stopped := raw.Read(readable)
-		if err = cmp.Or(stopped, err); errors.Is(stopped, os.ErrDeadlineExceeded) {
-			if err = nil; wakes == 1 && d.park(raw) { // no data has arrived since the first call
+		err = cmp.Or(stopped, err)
+		if errors.Is(stopped, os.ErrDeadlineExceeded) {
+			err = nil
+			if wakes == 1 && d.park(raw) { // no data has arrived since the first call
 				return
 			}
 		}
@@ -257,7 +259,8 @@ func (l *link) decrypt(fd uintptr, b *buffer) error {
 				return errBulk
 			}
 			read, err = readNow(fd, b.cipher[:min(len(b.plain), chunk-16<<10)]) // leave room for a previously buffered partial record
-			if w.in = b.cipher[:read]; err == io.EOF && w.ours {
+			w.in = b.cipher[:read]
+			if err == io.EOF && w.ours {
 				return io.ErrUnexpectedEOF // a built-in proxy always sends close_notify
 			}
 			if w.eof = err == io.EOF; w.eof {

@@ -32,10 +32,12 @@ func TestWithdrawnPathEndsForOpenConnections(t *testing.T) {
 			return err == nil && resp.StatusCode == http.StatusOK
 		}
 		before := answers()
-		if register(svc); !before || !answers() {
+		register(svc)
+		if !before || !answers() {
 			t.Fatal("the path does not answer, before or after an unchanged registration")
 		}
-		if withdraw(svc); answers() {
+		withdraw(svc)
+		if answers() {
 			t.Errorf("the path answers after the %s was removed", what)
 		}
 	}

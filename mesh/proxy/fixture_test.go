@@ -67,7 +67,8 @@ func newFixture(t *testing.T, cfg Config) *fixture {
 	f.write()
 	must(0, f.Open(t.Context()))
 	t.Cleanup(func() {
-		if must(0, f.Close()); len(f.allLinks()) > 0 || f.handshakes.Len() > 0 {
+		must(0, f.Close())
+		if len(f.allLinks()) > 0 || f.handshakes.Len() > 0 {
 			t.Error("connections are left after Close")
 		}
 	})

@@ -87,7 +87,8 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 	if err == nil {
 		err = l.reachProgram(st)
 	}
-	if l.finish(err); enforced != p.enforced.Load() {
+	l.finish(err)
+	if enforced != p.enforced.Load() {
 		p.PolicyChanged() // a concurrent enforce pass may have skipped this link
 	}
 }

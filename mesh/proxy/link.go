@@ -107,7 +107,8 @@ func (l *link) dial(to address, deadline time.Time) (stream, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	reset(l.dialed)
-	if l.dialed = c.(stream); l.aborted {
+	l.dialed = c.(stream)
+	if l.aborted {
 		reset(l.dialed)
 	}
 	return l.dialed, nil

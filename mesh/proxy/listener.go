@@ -58,7 +58,8 @@ func (p *Proxy) listen(l *listener) {
 	if err != nil && l.err == nil {
 		p.deps.Log.Error("the proxy cannot listen; retrying until the address is free", zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
 	}
-	if l.err = err; err != nil {
+	l.err = err
+	if err != nil {
 		return
 	}
 	s := &socket{Listener: opened}
@@ -95,7 +96,8 @@ func listenUnix(path string, mode os.FileMode) (_ net.Listener, err error) {
 		return nil, err
 	}
 	if info, missing := l.dir.Lstat(l.name); missing == nil {
-		if err = fmt.Errorf("%s: %w", path, syscall.EADDRINUSE); info.Mode().Type() == os.ModeSocket && refuses(path) {
+		err = fmt.Errorf("%s: %w", path, syscall.EADDRINUSE)
+		if info.Mode().Type() == os.ModeSocket && refuses(path) {
 			err = l.dir.Remove(l.name)
 		}
 	}
@@ -105,7 +107,8 @@ func listenUnix(path string, mode os.FileMode) (_ net.Listener, err error) {
 	if err != nil {
 		return nil, errors.Join(err, l.dir.Close())
 	}
-	if l.SetUnlinkOnClose(false); mode != 0 {
+	l.SetUnlinkOnClose(false)
+	if mode != 0 {
 		if err := l.dir.Chmod(l.name, mode); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}

@@ -195,13 +195,15 @@ func (a *attempts) try(found []Result) error {
 			timeout = shortTimeout
 		}
 		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))
-		if a.route.report(e, err); err == nil {
+		a.route.report(e, err)
+		if err == nil {
 			return nil
 		}
 		if a.failed == nil {
 			a.failed = map[*endpoint]bool{}
 		}
-		if a.failed[e], a.last = true, err; reasonOf(err) == reasonDenied {
+		a.failed[e], a.last = true, err
+		if reasonOf(err) == reasonDenied {
 			a.rejections++
 		}
 		if a.exhausted() {

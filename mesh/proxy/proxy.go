@@ -190,7 +190,8 @@ func (p *Proxy) prepare() {
 	for _, s := range p.allSidecars() {
 		ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
 		st, err := p.current(ctx, s)
-		if s.problem.Store(&err); err == nil {
+		s.problem.Store(&err)
+		if err == nil {
 			p.expose(s, st.exposed)
 		}
 		for _, to := range s.upstreams {

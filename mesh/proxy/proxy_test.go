@@ -64,7 +64,8 @@ func TestDenialClosesConnections(t *testing.T) {
 	for range 3 {
 		f.refused("intention web => db (deny)")
 	}
-	if f.linksLeft(0); f.logs.FilterMessage("refused a connection").Len() != 2 {
+	f.linksLeft(0)
+	if f.logs.FilterMessage("refused a connection").Len() != 2 {
 		t.Errorf("want one line on each side: %v", f.logs.All())
 	}
 	f.write()
@@ -83,7 +84,8 @@ func TestSessionsEndWithTheirPermission(t *testing.T) {
 			c := tls.Client(f.dial(addr), cfg)
 			return must(c, ping(c)).ConnectionState().DidResume
 		})
-		if revoke(f); ping(tls.Client(f.dial(addr), cfg)) == nil {
+		revoke(f)
+		if ping(tls.Client(f.dial(addr), cfg)) == nil {
 			t.Errorf("%s: the session was accepted", name)
 		}
 		f.logged(name)
@@ -260,7 +262,8 @@ func TestBalance(t *testing.T) {
 		for range want {
 			got = append(got, must(io.ReadAll(f.dial(f.upstream)))...)
 		}
-		if slices.Sort(got); string(got) != want {
+		slices.Sort(got)
+		if string(got) != want {
 			t.Errorf("instances %s, want %s", got, want)
 		}
 	}

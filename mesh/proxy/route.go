@@ -141,10 +141,12 @@ func (r *route) pick(p *Proxy, found []Result, failed map[*endpoint]bool) (best 
 		for n := range res.Instances {
 			i := res.Instances[(n+r.first)%len(res.Instances)]
 			e := r.endpoint(p.instanceOf(res, i))
-			if e.offered = now; failed[e] {
+			e.offered = now
+			if failed[e] {
 				continue
 			}
-			if left++; now.Before(e.ejected) {
+			left++
+			if now.Before(e.ejected) {
 				if ejected == nil || e.ejected.Before(ejected.ejected) {
 					ejected = e
 				}
@@ -197,7 +199,8 @@ func (r *route) report(e *endpoint, err error) {
 	if reason := reasonOf(err); reason == reasonDenied || reason == reasonLimit {
 		return
 	}
-	if e.failures++; e.failures >= r.limits.failures {
+	e.failures++
+	if e.failures >= r.limits.failures {
 		e.ejected = time.Now().Add(r.limits.ejection)
 		r.ejected = e.ejected
 	}

@@ -81,7 +81,8 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 	if path := svc.Proxy.LocalServiceSocketPath; path != "" {
 		s.local = address{"unix", path}
 	}
-	if s.loadRule(); s.ruleErr != nil {
+	s.loadRule()
+	if s.ruleErr != nil {
 		p.deps.Log.Warn("the proxy cannot identify the programs of a service; check its connect.user and connect.unit", zap.String("service", s.name), zap.Error(s.ruleErr))
 	}
 	for _, u := range definition.Upstreams(&svc.Proxy) {
@@ -92,7 +93,8 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 	defer p.setup.Unlock()
 	var previous []*listener
 	if old := p.sidecars[svc.ID]; old != nil && old.name == s.name {
-		if s.usage = old.usage; reflect.DeepEqual(old.service.Proxy, svc.Proxy) {
+		s.usage = old.usage
+		if reflect.DeepEqual(old.service.Proxy, svc.Proxy) {
 			s.state.Store(old.state.Load()) // keep the state: some applications re-register every few seconds
 			s.exposed = old.exposed
 		}

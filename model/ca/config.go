@@ -147,7 +147,8 @@ func assign(field, value any) (want string) {
 	isNumber := err == nil && number >= 0 && number < math.MaxInt64
 	switch p := field.(type) {
 	case *string:
-		if *p = text; !isText {
+		*p = text
+		if !isText {
 			return "a string"
 		}
 	case *bool:
@@ -155,7 +156,8 @@ func assign(field, value any) (want string) {
 			return "true or false"
 		}
 	case *float64:
-		if *p = number; !isNumber {
+		*p = number
+		if !isNumber {
 			return "a number, 0 or more"
 		}
 	case *int:

@@ -23,7 +23,8 @@ func isSecret(key string, value any) bool {
 func (c Config) Shown() Config {
 	shown, known := map[string]any{}, false
 	for key, value := range c.Config {
-		if shown[key] = value; isSecret(key, value) {
+		shown[key] = value
+		if isSecret(key, value) {
 			shown[key] = hidden
 		}
 		known = known || SettingName(key) != ""

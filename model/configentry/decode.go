@@ -83,7 +83,8 @@ type decoder struct {
 }
 
 func (d *decoder) fail(format string, args ...any) {
-	if d.errors++; d.errors <= fault.MaxListed {
+	d.errors++
+	if d.errors <= fault.MaxListed {
 		d.wrong = append(d.wrong, fmt.Sprintf(format, args...))
 	}
 }

@@ -57,7 +57,8 @@ func completeProxy(p *catalog.Proxy) {
 		if o["DestinationType"] == UpstreamService {
 			mode = cmp.Or(mode, p.MeshGateway.Text("Mode"))
 		}
-		if o["MeshGateway"] = gateway; mode != "" {
+		o["MeshGateway"] = gateway
+		if mode != "" {
 			gateway["Mode"] = mode
 		}
 		if config := o.Child("Config"); config != nil {

@@ -53,7 +53,8 @@ func TestBounded(t *testing.T) {
 	if recent, old := l.When(3*maxMarks), l.When(100); !recent.At.Equal(now.Add(-time.Second)) || !old.At.Equal(start.Add(time.Minute)) {
 		t.Errorf("times %v and %v", recent, old)
 	}
-	if l.Record(1<<20, check, nil); len(l.failing) != 0 {
+	l.Record(1<<20, check, nil)
+	if len(l.failing) != 0 {
 		t.Error("a deleted check is still failing")
 	}
 }

@@ -56,7 +56,8 @@ func Decide(all []*Intention, source, destination string, fallback Default) Deci
 
 // WithDefault returns d re-evaluated with fallback as the default policy.
 func (d Decision) WithDefault(fallback Default) Decision {
-	if d.Default = fallback; !d.Matched {
+	d.Default = fallback
+	if !d.Matched {
 		d.Allowed = fallback.Allows()
 	}
 	return d

@@ -67,7 +67,8 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 	case at < 0:
 		body.Sources = append(body.Sources, src)
 	default:
-		if src.LegacyCreateTime = body.Sources[at].LegacyCreateTime; op == Put {
+		src.LegacyCreateTime = body.Sources[at].LegacyCreateTime
+		if op == Put {
 			src.LegacyMeta = body.Sources[at].LegacyMeta
 		}
 		body.Sources[at] = src

@@ -269,7 +269,8 @@ func TestEntrySame(t *testing.T) {
 		"lock": func(e *Entry) { e.LockIndex++ }, "session": func(e *Entry) { e.Session = "" },
 	} {
 		b := a
-		if change(&b); a.Same(&b) {
+		change(&b)
+		if a.Same(&b) {
 			t.Errorf("another %s is no difference", what)
 		}
 	}

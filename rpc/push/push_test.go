@@ -230,7 +230,8 @@ func TestSlowAgents(t *testing.T) {
 		next(t, s)
 		began := time.Now()
 		d.register(2, "web", "b")
-		if next(t, s); time.Since(began) > time.Second {
+		next(t, s)
+		if time.Since(began) > time.Second {
 			t.Errorf("the change took %v", time.Since(began))
 		}
 		for time.Since(began) < time.Minute {
@@ -347,7 +348,8 @@ func TestLargeService(t *testing.T) {
 			}
 		}
 		slices.Sort(nodes)
-		if slices.Sort(got); !slices.Equal(got, nodes) {
+		slices.Sort(got)
+		if !slices.Equal(got, nodes) {
 			t.Errorf("%d of %d instances arrived", len(got), len(nodes))
 		}
 	})

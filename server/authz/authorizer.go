@@ -104,7 +104,8 @@ func (c *identityCache) put(stamp version, secret string, b *Identity) {
 	}
 	if len(c.identities) >= maxIdentities {
 		for old := range c.identities { // evict an arbitrary eighth at once, to amortize the cost
-			if delete(c.identities, old); len(c.identities) <= maxIdentities*7/8 {
+			delete(c.identities, old)
+			if len(c.identities) <= maxIdentities*7/8 {
 				break
 			}
 		}

@@ -79,7 +79,8 @@ func (f *FSM) Sum(ctx context.Context, index uint64, snap *state.Snapshot) (Sum,
 		if err := enc.Encode(rec); err != nil {
 			return Sum{}, fmt.Errorf("could not compute the checksum of table %s: %w", table, err)
 		}
-		if n++; n%sumCheckInterval == 0 && ctx.Err() != nil {
+		n++
+		if n%sumCheckInterval == 0 && ctx.Err() != nil {
 			return Sum{}, context.Cause(ctx)
 		}
 	}

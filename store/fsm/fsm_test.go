@@ -144,7 +144,8 @@ func TestInOrder(t *testing.T) {
 	}
 	taken := 0
 	err := inOrder(jobs, double, func(string) error {
-		if taken++; taken == 10 {
+		taken++
+		if taken == 10 {
 			return fault.Newf(fault.Invalid, "enough")
 		}
 		return nil

@@ -32,7 +32,8 @@ func (f *FSM) Replay(ctx context.Context, log ReplayLog) error {
 		part := make([]replayEntry, 0, min(readChunk, log.Last-from+1))
 		for index := from; index <= log.Last && index < from+readChunk; index++ {
 			e := f.load(&log, index, index <= log.Committed && index > have)
-			if part = append(part, e); e.err != nil {
+			part = append(part, e)
+			if e.err != nil {
 				break
 			}
 		}

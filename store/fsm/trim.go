@@ -17,7 +17,8 @@ func (f *FSM) NewestField(t Type) uint16 { return f.trimmer.of(f.commands[t].bod
 // cleared fields. If no such field is set, it returns body itself.
 func (f *FSM) Trim(body any, shared uint16) (trimmed any, left []string, err error) {
 	v := reflect.ValueOf(body)
-	if f.trimmer.clear(v, shared, false, &left); len(left) == 0 {
+	f.trimmer.clear(v, shared, false, &left)
+	if len(left) == 0 {
 		return body, nil, nil
 	}
 	// Copy body by encoding and decoding it: it may be shared, so its fields must not be cleared.
@@ -82,7 +83,8 @@ func (t *trimmer) plan(typ reflect.Type, above map[reflect.Type]bool) *plan {
 			p.level = max(p.level, uint16(own), below.level)
 		}
 	}
-	if delete(above, typ); len(above) == 0 { // otherwise the plan of a recursive type may be incomplete
+	delete(above, typ)
+	if len(above) == 0 { // otherwise the plan of a recursive type may be incomplete
 		t.plans.Store(typ, p)
 	}
 	return p

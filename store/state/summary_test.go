@@ -21,7 +21,8 @@ func TestSummaryFollowsChanges(t *testing.T) {
 			tx.Abort()
 			continue
 		}
-		if tx.Commit(); r.IntN(3) > 0 {
+		tx.Commit()
+		if r.IntN(3) > 0 {
 			continue
 		}
 		_, all := s.Inventory(nil).Nodes("")

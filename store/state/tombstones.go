@@ -64,7 +64,8 @@ func (r Keys) Tombstones() (count int) {
 // tombstones may share that index.
 func (r Keys) OldestTombstones(count int) (index uint64) {
 	for row := range withPrefix[*tombstone](r.s.read(nil), tableTombstones, byAge, "") {
-		if index = row.Index; count <= 1 {
+		index = row.Index
+		if count <= 1 {
 			break
 		}
 		count--

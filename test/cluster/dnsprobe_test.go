@@ -206,7 +206,8 @@ func (p *dnsProbe) take(m *dns.Msg) {
 	began, took := q.began, q.running()
 	p.times = append(p.times, took)
 	if took > slow {
-		if p.slow++; len(p.late) < maxBad {
+		p.slow++
+		if len(p.late) < maxBad {
 			p.late = append(p.late, fmt.Sprintf("%s after %v", began.UTC().Format("15:04:05.000"), took.Round(time.Millisecond)))
 		}
 	}

@@ -282,7 +282,8 @@ func (o *operator) restarting(a *agent, r reply) bool {
 func longestRun(replies []reply, match func(reply) bool) (longest time.Duration) {
 	var run time.Duration
 	for _, r := range replies {
-		if run += faultInterval; !match(r) {
+		run += faultInterval
+		if !match(r) {
 			run = 0
 		}
 		longest = max(longest, run)

@@ -218,7 +218,8 @@ func (l *lab) bulk(a *agent, total int) {
 			checks = append(checks, map[string]any{"CheckID": fmt.Sprintf("c%d", j), "Name": "bulk", "Output": strings.Repeat(big, 8), "Notes": fmt.Sprint(i)})
 		}
 		if err := a.put(l.ctx, "/v1/catalog/register", map[string]any{"Node": "bulk", "Address": "10.9.9.8", "Checks": checks}); err != nil {
-			if failed++; failed == 1 {
+			failed++
+			if failed == 1 {
 				l.t.Logf("bulk write %d: %v", i, err)
 			}
 		}

@@ -170,7 +170,8 @@ func TestLoss(t *testing.T) {
 				continue
 			}
 			for _, c := range checks {
-				if critical++; critical <= maxBad {
+				critical++
+				if critical <= maxBad {
 					t.Errorf("%s: the check %s of %s is critical: %s", s.name, c.CheckID, c.Node, c.Output)
 				}
 			}

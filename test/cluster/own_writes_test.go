@@ -35,7 +35,8 @@ func TestOwnWrites(t *testing.T) {
 		other := others[n%len(others)]
 		n++
 		if err := a.ownWrites(l.ctx, other, fmt.Sprintf("own-%d", n)); err != nil {
-			if missed++; missed <= maxBad {
+			missed++
+			if missed <= maxBad {
 				t.Errorf("round %d, written at %s, read at %s: %v", n, a.name, other.name, err)
 			}
 		}

@@ -407,7 +407,8 @@ func (k *locks) serve(ctx context.Context, held tenure, r *rand.Rand, renew func
 func (k *locks) add(held tenure, abandoned bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.held = append(k.held, held); abandoned {
+	k.held = append(k.held, held)
+	if abandoned {
 		k.ends++
 	}
 }

@@ -365,7 +365,8 @@ func each(t *testing.T, what string, rs []reply, ok func(reply) bool) {
 	n := 0
 	for _, r := range rs {
 		if !ok(r) {
-			if n++; len(bad) < maxBad {
+			n++
+			if len(bad) < maxBad {
 				bad = append(bad, r.String())
 			}
 		}

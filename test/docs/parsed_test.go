@@ -23,7 +23,8 @@ func TestParsedOnly(t *testing.T) {
 				continue
 			}
 			why := b.word["install"]
-			if count[why]++; why == "" {
+			count[why]++
+			if why == "" {
 				t.Errorf("%v: the reason is missing: write install=REASON", b)
 			}
 			if out, err := exec.Command("bash", "-n", "-c", b.text).CombinedOutput(); err != nil {

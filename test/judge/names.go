@@ -77,7 +77,8 @@ type namer struct{ own model.Datacenter }
 // in returns a name with one target. The text ends with the kind of name; the datacenter is spelled out
 // unless it is the own one.
 func (n namer) in(dc model.Datacenter, form, text string, t model.Target) *model.Name {
-	if t.DC = dc; dc != n.own {
+	t.DC = dc
+	if dc != n.own {
 		text, form = text+"."+dc.String(), form+", remote"
 	}
 	return &model.Name{Text: text + ".consul.", Form: form, Targets: []model.Target{t}}
@@ -88,7 +89,8 @@ func (n namer) across(list []model.Datacenter, mode model.Mode, form, text strin
 	name := n.in(n.own, form, text, t)
 	name.Mode = mode
 	for _, dc := range list {
-		if t.DC = dc; dc != n.own {
+		t.DC = dc
+		if dc != n.own {
 			name.Targets = append(name.Targets, t)
 		}
 	}

@@ -80,7 +80,8 @@ func (s *store) read(key string) string {
 	defer s.mu.Unlock()
 	value, old := s.values[key], s.before[key]
 	// The old value is a stale read only if both writes have ended.
-	if s.reads++; s.staleAt > 0 && s.reads >= s.staleAt && s.acked[value] && s.acked[old] {
+	s.reads++
+	if s.staleAt > 0 && s.reads >= s.staleAt && s.acked[value] && s.acked[old] {
 		s.staleAt = 0
 		return old
 	}

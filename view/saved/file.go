@@ -125,7 +125,8 @@ func (c codec) decodeAll(b []byte, visit func(r *body, size int)) (damaged int) 
 	broken := false
 	for len(b) > 0 && budget >= 0 {
 		r, size, spent, ok := c.decode(b)
-		if budget -= spent; ok {
+		budget -= spent
+		if ok {
 			visit(r, size)
 			b, broken = b[size:], false
 			continue

@@ -28,7 +28,8 @@ func TestJudgeIdentity(t *testing.T) {
 		"has no certificate":             {Leaves: []ca.Lifetime{{Kind: ca.KindAgent}}},
 	} {
 		var p examination
-		if p.judgeIdentity(status, now); len(p.found) > 1 || !strings.Contains(fmt.Sprint(p.found), want) {
+		p.judgeIdentity(status, now)
+		if len(p.found) > 1 || !strings.Contains(fmt.Sprint(p.found), want) {
 			t.Errorf("found %v, want %q", p.found, want)
 		}
 	}

@@ -47,7 +47,8 @@ func checkCommand(a *command.App) *command.Command {
 			c.Fail("Error checking whether intentions allow the connection: %s", err)
 			return 2
 		}
-		if c.Say("%s", verdict(d.Allowed)); !d.Allowed {
+		c.Say("%s", verdict(d.Allowed))
+		if !d.Allowed {
 			return 1
 		}
 		return 0

@@ -96,7 +96,8 @@ func (x *execution) job(args []string, shell bool) (*remoteexec.Job, error) {
 		if err != nil {
 			return nil, fmt.Errorf("Failed to read the script from stdin: %w", err)
 		}
-		if job.Script = text; len(text) == 0 {
+		job.Script = text
+		if len(text) == 0 {
 			return nil, nil
 		}
 	case shell:

@@ -116,7 +116,8 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	if m.timeout <= 0 {
 		return false, errors.New("-timeout must be positive, such as 5m")
 	}
-	if m.kinds = clustercopy.Kinds(); m.only != "" {
+	m.kinds = clustercopy.Kinds()
+	if m.only != "" {
 		only := strings.Split(strings.ReplaceAll(m.only, " ", ""), ",")
 		for _, name := range only {
 			if !slices.Contains(kindNames(), name) {
@@ -172,7 +173,8 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 			written = true
 			bar := &bar{w: m.Err, mu: &m.stderr, name: p.Kind.Name, total: total}
 			err := p.Apply(ctx, m.to, m.prune, bar.set)
-			if bar.end(); err != nil {
+			bar.end()
+			if err != nil {
 				return false, fmt.Errorf("%w; repeat the command to copy the rest", err)
 			}
 		}

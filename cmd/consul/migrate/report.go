@@ -113,7 +113,8 @@ func (b *bar) set(done int) {
 	if f, ok := b.w.(*os.File); ok && isatty.IsTerminal(f.Fd()) {
 		pause, end = 100*time.Millisecond, "\r"
 	}
-	if b.done = done; b.drawn.IsZero() {
+	b.done = done
+	if b.drawn.IsZero() {
 		b.drawn = time.Now()
 	} else if time.Since(b.drawn) >= pause {
 		b.draw(end)

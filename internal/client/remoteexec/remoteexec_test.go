@@ -68,7 +68,8 @@ func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		body = "[" + strings.Join(list, ",") + "]"
 	case strings.HasPrefix(r.URL.Path, "/v1/session/info/"):
-		if body = `[{"ID":"` + session + `"}]`; s.gone {
+		body = `[{"ID":"` + session + `"}]`
+		if s.gone {
 			body = "[]"
 		}
 	case isKey && r.Method == http.MethodPut:

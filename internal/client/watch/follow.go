@@ -103,7 +103,8 @@ func (f *follower) step(life context.Context) error {
 		return nil // query again: this result may predate the restored permissions
 	}
 	f.retry = firstRetry
-	if f.index = max(now, 1); now < before && !events {
+	f.index = max(now, 1)
+	if now < before && !events {
 		f.index = 0 // the index went backwards, so the servers' state was replaced; start over
 	}
 	if unchanged {

@@ -18,7 +18,8 @@ func Compare(ctx context.Context, peers []rpc.Caller) (other time.Time, agrees b
 	for _, peer := range peers {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		out, err := rpc.Call(ctx, peer, rpc.CARoots, &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			continue
 		}
 		if other = out.Now; time.Since(other).Abs() <= ca.MaxSkew {

@@ -39,7 +39,8 @@ func (n *Names) add(name string, last *string) {
 		return
 	}
 	*last = name
-	if n.Count++; n.Count <= maxNames {
+	n.Count++
+	if n.Count <= maxNames {
 		n.First = append(n.First, name)
 	}
 }

@@ -45,7 +45,8 @@ func start(t *testing.T, name string, args ...string) {
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
 	t.Cleanup(func() {
-		if _ = cmd.Wait(); t.Failed() { // it was killed
+		_ = cmd.Wait()
+		if t.Failed() { // it was killed
 			t.Logf("%s:\n%s", name, &log)
 		}
 	})
@@ -78,11 +79,13 @@ func fetch(t *testing.T, c *api.Client, service string, former peer) (p peer) {
 	leaf, _, errLeaf := c.Agent().ConnectCALeaf(service, opts)
 	list, _, errRoots := c.Agent().ConnectCARoots(nil)
 	must(t, errors.Join(errLeaf, errRoots))
-	if p.LeafCert = leaf; leaf.ModifyIndex == opts.WaitIndex {
+	p.LeafCert = leaf
+	if leaf.ModifyIndex == opts.WaitIndex {
 		t.Fatalf("the leaf of %s was not renewed", service)
 	}
 	for _, r := range list.Roots {
-		if p.roots += r.RootCertPEM; r.Active {
+		p.roots += r.RootCertPEM
+		if r.Active {
 			p.only = r.RootCertPEM
 		}
 	}

@@ -115,7 +115,8 @@ func TestChangedSourcePort(t *testing.T) {
 	}, Timeout: 3 * time.Second}
 	defer must(d.Dial("tcp4", "240.0.9.9:80")).Close()
 	_, err := d.Dial("tcp4", "240.0.9.9:81")
-	if t.Log(err); err == nil {
+	t.Log(err)
+	if err == nil {
 		t.Error("the second connection from one port was accepted")
 	}
 }
@@ -137,7 +138,8 @@ func TestDefaults(t *testing.T) {
 			}
 			refused(reason)
 			server.intend("web", "db", "allow")
-			if reaches(t, byPort, 'a'); config != acls {
+			reaches(t, byPort, 'a')
+			if config != acls {
 				return
 			}
 			server.put("/v1/acl/policy", `{"Name":"p","Rules":"service \"db\" { policy = \"read\" intentions = \"deny\" }"}`)

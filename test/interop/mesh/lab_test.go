@@ -194,7 +194,8 @@ func start(t *testing.T, args ...string) *process {
 	p := &process{args: args, log: file("log", ""), cgroup: "system.slice/" + rand.Text() + ".service"}
 	p.start()
 	t.Cleanup(func() {
-		if p.kill(); t.Failed() {
+		p.kill()
+		if t.Failed() {
 			text := p.output()
 			t.Logf("%s:\n%s", args, text[max(0, len(text)-1500):])
 		}

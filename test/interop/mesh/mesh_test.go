@@ -53,7 +53,8 @@ func TestHundredServices(t *testing.T) {
 		reaches(t, fmt.Sprintf("s%d.virtual.consul:80", i%100), 'a')
 	}
 	more := (full.memory() - empty.memory()) / 1e6
-	if t.Logf("100 services, each called ten times: %.1f MB more than an agent without services and proxy (%.1f MB)", more, empty.memory()/1e6); more > 50 {
+	t.Logf("100 services, each called ten times: %.1f MB more than an agent without services and proxy (%.1f MB)", more, empty.memory()/1e6)
+	if more > 50 {
 		t.Fail()
 	}
 }
@@ -180,7 +181,8 @@ func TestOwnProcess(t *testing.T) {
 	if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 		t.Errorf("the connection stays: %v", err)
 	}
-	if alone.stop(syscall.SIGINT); !alone.cmd.ProcessState.Success() || strings.Contains(string(server.get("/v1/agent/services")), "tool") {
+	alone.stop(syscall.SIGINT)
+	if !alone.cmd.ProcessState.Success() || strings.Contains(string(server.get("/v1/agent/services")), "tool") {
 		t.Errorf("%v, or still registered", alone.cmd.ProcessState)
 	}
 }

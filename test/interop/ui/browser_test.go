@@ -219,7 +219,8 @@ func (b *browser) await(what, script string, args ...any) {
 	b.t.Helper()
 	poll(b.t, what+" at "+b.page, func() error {
 		var ok bool
-		if b.run(script, &ok, args...); !ok {
+		b.run(script, &ok, args...)
+		if !ok {
 			return fmt.Errorf("the page reads:\n%s", b.text())
 		}
 		return nil

@@ -80,14 +80,16 @@ func (s *source) run(w *watch, fetch func(*api.QueryOptions) (any, *api.QueryMet
 		v, meta, err := fetch(q)
 		pause := errorPause
 		s.mu.Lock()
-		if q.WaitIndex, w.err = 0, err; err == nil {
+		q.WaitIndex, w.err = 0, err
+		if err == nil {
 			w.value, q.WaitIndex, pause = v, max(meta.LastIndex, 1), answerPause
 		} else if statusOf(err) == http.StatusForbidden {
 			w.value = nil
 		}
 		s.mu.Unlock()
 		attempted()
-		if s.changed(); !sleep.For(s.life, pause) {
+		s.changed()
+		if !sleep.For(s.life, pause) {
 			return
 		}
 	}

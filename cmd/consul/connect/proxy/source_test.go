@@ -41,7 +41,8 @@ func TestIssuersOfARootAreNotTrusted(t *testing.T) {
 	s := &source{client: client, life: t.Context(), changed: func() {}, watches: map[string]*watch{}}
 	t.Cleanup(s.wg.Wait)
 	id, err := s.Identity(t.Context(), "web", "")
-	if ok(err); !id.Roots.Equal(ca.Pool(root)) {
+	ok(err)
+	if !id.Roots.Equal(ca.Pool(root)) {
 		t.Error("the proxy trusts other certificates than the root")
 	}
 }

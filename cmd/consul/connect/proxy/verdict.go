@@ -56,7 +56,8 @@ func (s *source) watchLeader(datacenter string, v *verdict) {
 		now := time.Now()
 		s.mu.Lock()
 		v.Advance(now, steer.DefaultLostAfter, v.blind)
-		if v.blind = blind; blind {
+		v.blind = blind
+		if blind {
 			v.Excuse(now.Add(-steer.StaleAfter))
 		} else if leader != "" {
 			v.Confirm(now, now)

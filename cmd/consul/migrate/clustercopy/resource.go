@@ -66,7 +66,8 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 	seen := map[string]int{}
 	for _, e := range l.entries {
 		l.partial = l.partial || e.err != nil // an unreadable entry's key may be wrong, so pruning is unsafe
-		if seen[e.key]++; r.numbered && seen[e.key] > 1 {
+		seen[e.key]++
+		if r.numbered && seen[e.key] > 1 {
 			e.name += fmt.Sprintf(" #%d", seen[e.key])
 			e.key += fmt.Sprintf("\x00%d", seen[e.key])
 		}
