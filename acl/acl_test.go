@@ -72,16 +72,19 @@ func TestDecisions(t *testing.T) {
 		{"listing is reading unless it is asked for", []string{`key_prefix "r/" { policy = "read" } key_prefix "l/" { policy = "list" }`}, acl.Options{}, []ask{
 			{acl.Key, "r/", acl.List, true}, {acl.Key, "l/", acl.List, true}, {acl.Key, "l/", acl.Write, false}, {acl.Key, "l/x", acl.Read, true},
 		}},
-		{"listing that is asked for", []string{`key_prefix "r/" { policy = "read" } key_prefix "l/" { policy = "list" }`}, acl.Options{KeyListPolicy: true}, []ask{
-			{acl.Key, "r/", acl.List, false}, {acl.Key, "l/", acl.List, true},
-		}},
+		{"listing that is asked for", []string{`key_prefix "r/" { policy = "read" } key_prefix "l/" { policy = "list" }`},
+			acl.Options{KeyListPolicy: true}, []ask{
+				{acl.Key, "r/", acl.List, false}, {acl.Key, "l/", acl.List, true},
+			}},
 		{"the mesh is the operator's", []string{`operator = "write"`}, acl.Options{}, []ask{
 			{acl.Mesh, "", acl.Write, true}, {acl.Peering, "", acl.Read, true}, {acl.Keyring, "", acl.Read, false},
 		}},
 		{"unless it has a rule", []string{`operator = "write" mesh = "deny"`}, acl.Options{}, []ask{{acl.Mesh, "", acl.Read, false}}},
-		{"intentions follow the service", []string{`service "w" { policy = "write" } service "i" { policy = "read" intentions = "write" } service "d" { policy = "deny" }`},
+		{"intentions follow the service",
+			[]string{`service "w" { policy = "write" } service "i" { policy = "read" intentions = "write" } service "d" { policy = "deny" }`},
 			acl.Options{}, []ask{
-				{acl.Intention, "w", acl.Read, true}, {acl.Intention, "w", acl.Write, false}, {acl.Intention, "i", acl.Write, true}, {acl.Intention, "d", acl.Read, false},
+				{acl.Intention, "w", acl.Read, true}, {acl.Intention, "w", acl.Write, false},
+				{acl.Intention, "i", acl.Write, true}, {acl.Intention, "d", acl.Read, false},
 			}},
 		{"JSON", []string{`{"key_prefix": {"": {"policy": "read"}}, "operator": "read"}`}, acl.Options{}, []ask{
 			{acl.Key, "k", acl.Read, true}, {acl.Operator, "", acl.Read, true}, {acl.Operator, "", acl.Write, false},

@@ -74,7 +74,9 @@ func (p *Proven) redirectAbsent(path []string) []string {
 // variable returns the value of a binding rule variable, such as value.NAME.
 func (p *Proven) variable(name string) (v string, known bool) {
 	if a := p.ServiceAccount; a != nil {
-		v, known = map[string]string{"serviceaccount.namespace": a.Namespace, "serviceaccount.name": a.Name, "serviceaccount.uid": a.UID}[name]
+		v, known = map[string]string{
+			"serviceaccount.namespace": a.Namespace, "serviceaccount.name": a.Name, "serviceaccount.uid": a.UID,
+		}[name]
 		return v, known
 	}
 	if name, known = strings.CutPrefix(name, "value."); known {
@@ -192,7 +194,8 @@ func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string)
 			t.TemplatedPolicies = append(t.TemplatedPolicies, g)
 		}
 	default:
-		return fmt.Errorf("binding rule %s has the unknown BindType %q: use service, node, role, policy or templated-policy", b.ID, b.BindType)
+		return fmt.Errorf("binding rule %s has the unknown BindType %q: use service, node, role, policy or templated-policy",
+			b.ID, b.BindType)
 	}
 	return nil
 }

@@ -100,7 +100,8 @@ func TestBind(t *testing.T) {
 	}{
 		{BindingRule{BindType: BindService, BindName: "${value.role}-api"}, Token{ServiceIdentities: []ServiceIdentity{{ServiceName: "web-api"}}}, false},
 		{BindingRule{BindType: BindService, BindName: "x", Selector: "value.role==db"}, Token{}, false},
-		{BindingRule{BindType: BindService, BindName: "x", Selector: "value.team is empty and value.missing != a"}, Token{ServiceIdentities: []ServiceIdentity{{ServiceName: "x"}}}, false},
+		{BindingRule{BindType: BindService, BindName: "x", Selector: "value.team is empty and value.missing != a"},
+			Token{ServiceIdentities: []ServiceIdentity{{ServiceName: "x"}}}, false},
 		{BindingRule{BindType: BindNode, BindName: "x", Selector: `"admin" in list.groups`}, Token{NodeIdentities: []NodeIdentity{{"x", "dc7"}}}, false},
 		{BindingRule{BindType: BindNode, BindName: "x", Selector: `list.groups contains ops`}, Token{}, false},
 		{BindingRule{BindType: BindNode, BindName: "x", Selector: `list.none is not empty`}, Token{}, false},
@@ -109,7 +110,8 @@ func TestBind(t *testing.T) {
 		{BindingRule{BindType: BindService, BindName: "${value.odd}"}, Token{}, true},
 		{BindingRule{BindType: BindService, BindName: "${value.team}"}, Token{}, true},
 		{BindingRule{BindType: BindTemplated, BindName: "builtin/service", BindVars: &TemplateVariables{Name: "${value.role}"}},
-			Token{TemplatedPolicies: []TemplatedPolicy{{TemplateID: templateIDs + "3", TemplateName: "builtin/service", TemplateVariables: &TemplateVariables{Name: "web"}}}}, false},
+			Token{TemplatedPolicies: []TemplatedPolicy{{TemplateID: templateIDs + "3",
+				TemplateName: "builtin/service", TemplateVariables: &TemplateVariables{Name: "web"}}}}, false},
 	} {
 		var got Token
 		err := tt.rule.Bind(&got, p, "dc7")
@@ -135,7 +137,8 @@ func TestBind(t *testing.T) {
 }
 
 func TestMethodJSON(t *testing.T) {
-	for in, want := range map[string]time.Duration{`{"Name":"m","MaxTokenTTL":"1h"}`: time.Hour, `{"Name":"m","MaxTokenTTL":60000000000}`: time.Minute, `{"Name":"m"}`: 0, `{"Name":"m","MaxTokenTTL":""}`: 0} {
+	for in, want := range map[string]time.Duration{`{"Name":"m","MaxTokenTTL":"1h"}`: time.Hour,
+		`{"Name":"m","MaxTokenTTL":60000000000}`: time.Minute, `{"Name":"m"}`: 0, `{"Name":"m","MaxTokenTTL":""}`: 0} {
 		var m AuthMethod
 		if err := json.Unmarshal([]byte(in), &m); err != nil || m.MaxTokenTTL != want || m.Name != "m" {
 			t.Errorf("%s: %+v %v", in, m, err)

@@ -53,7 +53,9 @@ func (g *Grants) gather(find Finder, links []Link, services []ServiceIdentity, n
 // add adds a policy unless it is already there. Synthetic policies with the same rules but
 // different datacenters are kept separately.
 func (g *Grants) add(p *Policy) {
-	if p == nil || slices.ContainsFunc(g.Policies, func(o *Policy) bool { return o.ID == p.ID && slices.Equal(o.Datacenters, p.Datacenters) }) {
+	if p == nil || slices.ContainsFunc(g.Policies, func(o *Policy) bool {
+		return o.ID == p.ID && slices.Equal(o.Datacenters, p.Datacenters)
+	}) {
 		return
 	}
 	g.Policies = append(g.Policies, p)
@@ -96,7 +98,8 @@ func Refusal(accessor string, r Resource, name string, want Access) string {
 		what += fmt.Sprintf(" on %q", name)
 	}
 	if accessor == AnonymousID {
-		return "Permission denied: anonymous token " + what + ". The anonymous token is used implicitly when a request does not specify a token."
+		return "Permission denied: anonymous token " + what +
+			". The anonymous token is used implicitly when a request does not specify a token."
 	}
 	return fmt.Sprintf("Permission denied: token with AccessorID '%s' %s", accessor, what)
 }

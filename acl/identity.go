@@ -33,7 +33,8 @@ func (s *ServiceIdentity) Validate() error {
 	case s.ServiceName == "":
 		return fmt.Errorf("Service identity is missing the service name field on this token")
 	case len(s.ServiceName) > maxIdentityName || !serviceIdentityName.MatchString(s.ServiceName):
-		return fmt.Errorf("Service identity %q has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed", s.ServiceName)
+		return fmt.Errorf(
+			"Service identity %q has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed", s.ServiceName)
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ func TestSynthetic(t *testing.T) {
 			t.Errorf("%s: %v", p.Description, err)
 		}
 	}
-	if got, want := node.Policy().Name, "synthetic-policy-0a6e6f646520226e3122207b0a09706f6c696379203d20227772697465220a7d0a736572766963655f707265666978202222207b0a09706f6c696379203d202272656164220a7d6c62272e07bb014262b821756295c58d"; got != want {
+	if got, want := node.Policy().Name,
+		"synthetic-policy-0a6e6f646520226e3122207b0a09706f6c696379203d20227772697465220a7d0a736572766963655f707265666978202222207b0a09706f6c696379203d202272656164220a7d6c62272e07bb014262b821756295c58d"; got != want {
 		t.Errorf("a node's policy is called %s", got)
 	}
 	if node.Policy().AppliesIn("dc2") || !service.Policy().AppliesIn("dc2") {

@@ -3,7 +3,9 @@ package acl
 import "testing"
 
 func TestTranslate(t *testing.T) {
-	got, err := Translate("operator = \"read\"\nkey \"a\" { policy = \"write\" }\nkey_prefix \"a\" { policy = \"deny\" }\nservice \"web\" { policy = \"write\" }\nservice \"db\" {\n policy = \"read\"\n intentions = \"write\" }")
+	got, err := Translate(
+		"operator = \"read\"\nkey \"a\" { policy = \"write\" }\nkey_prefix \"a\" { policy = \"deny\" }\nservice \"web\" { " +
+			"policy = \"write\" }\nservice \"db\" {\n policy = \"read\"\n intentions = \"write\" }")
 	const want = `operator = "read"
 key_prefix "a" {
 	policy = "deny"

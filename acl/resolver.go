@@ -91,7 +91,10 @@ func NewResolver(cfg ResolverConfig, ask Ask) (*Resolver, error) {
 	default:
 		return nil, fmt.Errorf("unknown acl.down_policy %q: use allow, deny, extend-cache or async-cache", cfg.DownPolicy)
 	}
-	r := &Resolver{cfg: cfg, allow: cfg.DefaultAllow, fetch: ask, tokens: map[string]*cachedToken{}, unknown: map[string]time.Time{}, lookups: map[string]*lookup{}}
+	r := &Resolver{
+		cfg: cfg, allow: cfg.DefaultAllow, fetch: ask, tokens: map[string]*cachedToken{},
+		unknown: map[string]time.Time{}, lookups: map[string]*lookup{},
+	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -182,7 +185,8 @@ func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolved, erro
 		return nil, err
 	}
 	if b.resolved == nil {
-		return nil, fault.Newf(fault.Unavailable, "no server can be reached to look up the ACL token; check the servers with \"consul members\" and try again")
+		return nil, fault.Newf(fault.Unavailable,
+			"no server can be reached to look up the ACL token; check the servers with \"consul members\" and try again")
 	}
 	return b.resolved, nil
 }
@@ -278,7 +282,9 @@ func (r *Resolver) fallback(old *cachedToken) *Principal {
 	case extend:
 		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
 	}
-	return &Principal{Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: byDenial}
+	return &Principal{
+		Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: byDenial,
+	}
 }
 
 // evict makes room in a full cache by removing expired entries and then, if needed, arbitrary

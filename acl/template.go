@@ -53,18 +53,26 @@ func Templates() []Template {
 	instance := ruleBlock("service", namePlaceholder, Write) + ruleBlock("service", namePlaceholder+"-sidecar-proxy", Write) +
 		ruleBlock("service_prefix", "", Read) + ruleBlock("node_prefix", "", Read)
 	return []Template{
-		{templateIDs + "7", "builtin/api-gateway", nameSchema, "mesh = \"read\"" + ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Read) + ruleBlock("service", namePlaceholder, Write),
+		{templateIDs + "7", "builtin/api-gateway", nameSchema,
+			"mesh = \"read\"" + ruleBlock("node_prefix", "", Read) +
+				ruleBlock("service_prefix", "", Read) + ruleBlock("service", namePlaceholder, Write),
 			"Gives the token or role permissions for a Consul api gateway"},
-		{templateIDs + "5", "builtin/dns", "", ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Read) + ruleBlock("query_prefix", "", Read),
+		{templateIDs + "5", "builtin/dns", "",
+			ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Read) + ruleBlock("query_prefix", "", Read),
 			"Gives the token or role permissions for the DNS to discover services in the network."},
 		{templateIDs + "4", "builtin/node", nameSchema, ruleBlock("node", namePlaceholder, Write) + ruleBlock("service_prefix", "", Read),
 			"Gives the token or role permissions for a node and all services to be discoverable"},
-		{templateIDs + "8", "builtin/nomad-client", "", ruleBlock("agent_prefix", "", Read) + ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Write) + ruleBlock("key_prefix", "", Read),
+		{templateIDs + "8", "builtin/nomad-client", "",
+			ruleBlock("agent_prefix", "", Read) + ruleBlock("node_prefix", "", Read) +
+				ruleBlock("service_prefix", "", Write) + ruleBlock("key_prefix", "", Read),
 			"Gives the token or role permissions required for integration with a nomad client."},
-		{templateIDs + "6", "builtin/nomad-server", "", "acl  = \"write\"" + ruleBlock("agent_prefix", "", Read) + ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Write),
+		{templateIDs + "6", "builtin/nomad-server", "",
+			"acl  = \"write\"" + ruleBlock("agent_prefix", "", Read) +
+				ruleBlock("node_prefix", "", Read) + ruleBlock("service_prefix", "", Write),
 			"Gives the token or role permissions required for integration with a nomad server."},
 		{templateIDs + "3", "builtin/service", nameSchema, instance,
-			"Gives the token or role permissions to register a service and discover services in the Consul catalog. It also gives the specified service's sidecar proxy the permission to discover and route traffic to other services."},
+			"Gives the token or role permissions to register a service and discover services in the Consul catalog. " +
+				"It also gives the specified service's sidecar proxy the permission to discover and route traffic to other services."},
 	}
 }
 
@@ -85,7 +93,8 @@ func (t *Template) Needs() bool { return t.Schema != "" }
 func (t *TemplatedPolicy) Validate() error {
 	template, ok := FindTemplate(t.TemplateName)
 	if !ok {
-		return fmt.Errorf("no such ACL templated policy with Name %q: \"consul acl templated-policy list\" shows the valid names", t.TemplateName)
+		return fmt.Errorf("no such ACL templated policy with Name %q: \"consul acl templated-policy list\" shows the valid names",
+			t.TemplateName)
 	}
 	name := ""
 	if t.TemplateVariables != nil {
@@ -97,7 +106,9 @@ func (t *TemplatedPolicy) Validate() error {
 	case name == "":
 		return fmt.Errorf("templated policy %q needs a name: set TemplateVariables.Name", t.TemplateName)
 	case len(name) > maxIdentityName || !serviceIdentityName.MatchString(name):
-		return fmt.Errorf("templated policy %q has the invalid name %q in TemplateVariables. Only lowercase alphanumeric characters, '-' and '_' are allowed", t.TemplateName, name)
+		return fmt.Errorf(
+			"templated policy %q has the invalid name %q in TemplateVariables. "+
+				"Only lowercase alphanumeric characters, '-' and '_' are allowed", t.TemplateName, name)
 	}
 	return nil
 }

@@ -80,7 +80,8 @@ func (s *Syncer) readDefaults(ctx context.Context, token string, services []*cat
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	list := func(kind, filter string) (*rpc.ConfigEntriesReply, error) {
-		return rpc.Call(ctx, s.deps.Caller, rpc.ConfigList, &rpc.ConfigListRequest{Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(token), Filter: filter}})
+		return rpc.Call(ctx, s.deps.Caller, rpc.ConfigList,
+			&rpc.ConfigListRequest{Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(token), Filter: filter}})
 	}
 	global, err := list(configentry.KindProxyDefaults, "")
 	if err != nil {
@@ -110,7 +111,9 @@ func (s *Syncer) watchDefaults(ctx context.Context, kind string) {
 	var index uint64
 	for failures, pause := 0, time.Duration(0); sleep.For(ctx, pause); {
 		out, err := rpc.Call(ctx, s.deps.Caller, rpc.ConfigList, &rpc.ConfigListRequest{
-			Kind: kind, ReadOptions: rpc.ReadOptions{Target: s.target(""), Consistency: rpc.Stale, MinIndex: index, Filter: "Kind is empty"},
+			Kind: kind, ReadOptions: rpc.ReadOptions{
+				Target: s.target(""), Consistency: rpc.Stale, MinIndex: index, Filter: "Kind is empty",
+			},
 		})
 		if err != nil { // the sync loop already logs unreachable servers and invalid tokens
 			failures++

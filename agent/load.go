@@ -93,7 +93,8 @@ func (r *registrar) loadChecks(saved []*checkPlan, states map[string]savedState)
 		if id := p.check.ServiceID; id != "" {
 			e, ok := r.state.service(id)
 			if !ok && r.files.hasService(id) {
-				r.log.Warn("A persisted check is not loaded because the file of its service cannot be read; the check's file is kept. Register the service again",
+				r.log.Warn("A persisted check is not loaded because the file of its service cannot be read; "+
+					"the check's file is kept. Register the service again",
 					zap.String("check", p.id), zap.String("service", id))
 				continue
 			}

@@ -99,7 +99,9 @@ func (l *Local) Close() error {
 	l.wg.Wait()
 	if registered {
 		if err := l.reg.saveResults(); err != nil {
-			l.deps.Logger.Warn("Could not save the results of checks; after a restart they are critical until their first run. Check the disk of data_dir", zap.Error(err))
+			l.deps.Logger.Warn(
+				"Could not save the results of checks; after a restart they are critical until their first run. "+
+					"Check the disk of data_dir", zap.Error(err))
 		}
 	}
 	return err

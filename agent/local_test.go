@@ -253,7 +253,8 @@ func TestChecksAnswer(t *testing.T) {
 			"service:db1:1":{`+common+`"CheckID":"service:db1:1","Name":"Service 'db' check","Notes":"","Output":"","ServiceID":"db1","ServiceName":"db","ServiceTags":["a"],"Status":"critical","Type":"ttl","Interval":"","Timeout":""},
 			"mine":{`+common+`"CheckID":"mine","Name":"named","Notes":"","Output":"","ServiceID":"db1","ServiceName":"db","ServiceTags":["a"],"Status":"passing","Type":"ttl","Interval":"","Timeout":""},
 			"dbttl":{`+common+`"CheckID":"dbttl","Name":"db ttl","Notes":"","Output":"","ServiceID":"db1","ServiceName":"db","ServiceTags":["a"],"Status":"passing","Type":"ttl","Interval":"0s","Timeout":"0s"}}`)
-		if err := l.UpdateTTL(context.Background(), "tcp", catalog.Passing, ""); err == nil || err.Error() != `CheckID "tcp" does not have associated TTL` || fault.Of(err) != "" {
+		if err := l.UpdateTTL(context.Background(), "tcp", catalog.Passing, ""); err == nil ||
+			err.Error() != `CheckID "tcp" does not have associated TTL` || fault.Of(err) != "" {
 			t.Errorf("passing a check that is no TTL check: %v", err)
 		}
 		if err := l.UpdateTTL(context.Background(), "mem", "great", ""); !errors.Is(err, fault.Invalid) || err.Error() != "Invalid check status: 'great'" {
@@ -296,7 +297,8 @@ func TestReregistration(t *testing.T) {
 		if err := l.EnableServiceMaintenance(context.Background(), "web", ""); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.RegisterService(context.Background(), &definition.Service{Name: "web", Checks: []checks.Definition{ttlCheck("d", time.Hour)}}, RegisterOptions{ReplaceExistingChecks: true}); err != nil {
+		if err := l.RegisterService(context.Background(),
+			&definition.Service{Name: "web", Checks: []checks.Definition{ttlCheck("d", time.Hour)}}, RegisterOptions{ReplaceExistingChecks: true}); err != nil {
 			t.Fatal(err)
 		}
 		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "_service_maintenance:web", "d", "n")
@@ -397,7 +399,8 @@ func TestMaintenance(t *testing.T) {
 		do(l.DisableServiceMaintenance(context.Background(), "web"))
 		do(l.DisableNodeMaintenance(context.Background()))
 		do(l.EnableServiceMaintenance(context.Background(), "web", ""))
-		if c := l.Checks()["_service_maintenance:web"]; c.Notes != "Maintenance mode is enabled for this service, but no reason was provided. This is a default message." {
+		if c := l.Checks()["_service_maintenance:web"]; c.Notes != "Maintenance mode is enabled for this service, "+
+			"but no reason was provided. This is a default message." {
 			t.Errorf("%+v", c)
 		}
 		do(l.DisableServiceMaintenance(context.Background(), "web"))

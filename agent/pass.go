@@ -142,7 +142,9 @@ func (s *Syncer) waitSynced(ctx context.Context, p *pass, version uint64, keys .
 			continue
 		case <-bounded.Done():
 			if ctx.Err() == nil && s.passes.giveUp() { // otherwise the client has disconnected
-				s.deps.Logger.Warn("The servers did not accept a registration in time. It is kept at this agent and synchronised when they answer; until then requests do not wait for them")
+				s.deps.Logger.Warn(
+					"The servers did not accept a registration in time. " +
+						"It is kept at this agent and synchronised when they answer; until then requests do not wait for them")
 			}
 			return nil
 		}
@@ -197,7 +199,8 @@ func (s *Syncer) waitDNS(ctx context.Context, index uint64) {
 	defer s.passes.mu.Unlock()
 	s.passes.dnsBehind = err != nil
 	if err != nil && !blind {
-		s.deps.Logger.Warn("DNS at this agent does not show the latest registrations yet; it will when its server has caught up", zap.Uint64("index", index), zap.Error(err))
+		s.deps.Logger.Warn("DNS at this agent does not show the latest registrations yet; it will when its server has caught up",
+			zap.Uint64("index", index), zap.Error(err))
 	}
 }
 

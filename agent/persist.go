@@ -188,7 +188,8 @@ func decodeSavedService(data []byte) (*servicePlan, error) {
 		Kind: svc.Kind, ID: svc.ID, Name: svc.Name, Tags: svc.Tags, Address: svc.Address,
 		TaggedAddresses: svc.TaggedAddresses, Meta: svc.Meta, Port: svc.Port, Ports: svc.Ports, SocketPath: svc.SocketPath,
 		Weights:           &definition.Weights{Passing: &svc.Weights.Passing, Warning: &svc.Weights.Warning},
-		EnableTagOverride: svc.EnableTagOverride, Token: s.Token, Proxy: svc.Proxy, Connect: definition.Connect{Native: svc.Connect.Native}, Locality: svc.Locality,
+		EnableTagOverride: svc.EnableTagOverride, Token: s.Token, Proxy: svc.Proxy,
+		Connect: definition.Connect{Native: svc.Connect.Native}, Locality: svc.Locality,
 	}
 	if err := def.Validate(); err != nil {
 		return nil, err
@@ -285,7 +286,9 @@ func readSaved(data []byte, v any) error {
 		return err
 	}
 	if head.Format != fileFormat {
-		return fmt.Errorf("the persisted registration has file format %d; this version of the agent reads format %d: register it again", head.Format, fileFormat)
+		return fmt.Errorf(
+			"the persisted registration has file format %d; this version of the agent reads format %d: register it again",
+			head.Format, fileFormat)
 	}
 	return json.Unmarshal(data, v)
 }

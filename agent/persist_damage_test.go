@@ -43,7 +43,8 @@ func TestDamagedFilesOfEveryKind(t *testing.T) {
 			contents := map[string]string{
 				"empty": "", "blank": " \n", "null": "null", "list": "[]", "text": `"x"`, "number": "1e400", "zeros": strings.Repeat("\x00", len(whole)),
 				"noise": string(noise), "twice": string(whole) + string(whole), "other format": strings.Replace(string(whole), `"Format":1`, `"Format":2`, 1),
-				"no format": strings.Replace(string(whole), `"Format":1,`, "", 1), "format text": strings.Replace(string(whole), `"Format":1`, `"Format":"1"`, 1),
+				"no format":    strings.Replace(string(whole), `"Format":1,`, "", 1),
+				"format text":  strings.Replace(string(whole), `"Format":1`, `"Format":"1"`, 1),
 				"wrong types":  `{"Format":1,"Service":[],"Definition":"x","ID":7,"Status":{},"Expires":0}`,
 				"wrong inside": `{"Format":1,"Service":{"ID":"s","Service":"s","Port":"80"},"Definition":{"ID":"c","Name":"c","TTL":"1h"},"ID":"c","Status":"passing","Expires":"soon"}`,
 				"wrong values": `{"Format":1,"Service":{"ID":"s","Service":"s","Port":-80,"Weights":{"Passing":1}},"Definition":{"ID":"c","Name":"c","TTL":-1},"ID":"c","Status":"superb"}`,

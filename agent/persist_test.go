@@ -81,7 +81,8 @@ func TestRestartKeeps(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		l = open(t, newServers(), cfg)
 		want(t, "checks after 5 min", l.states(), "_node_maintenance=critical", "_service_maintenance:fromfile=critical",
-			"filecheck=passing file", "kc=passing good", "node check=critical", "onfile=critical", "short=critical TTL expired (last output before timeout follows): soon")
+			"filecheck=passing file", "kc=passing good", "node check=critical", "onfile=critical",
+			"short=critical TTL expired (last output before timeout follows): soon")
 		for _, id := range []string{"keep", "bare"} {
 			if err := l.DeregisterService(context.Background(), id); err != nil {
 				t.Fatal(err)
@@ -285,7 +286,10 @@ func TestReload(t *testing.T) {
 		want(t, "writes", s.take())
 
 		web.Port, web.Checks = 11, []checks.Definition{{ID: "wc", TTL: 2 * time.Hour}}
-		set := Set{Services: []definition.Service{web, {Name: "two"}}, Checks: []checks.Definition{ttlCheck("fc", time.Hour)}, NodeMeta: map[string]string{"rack": "r1"}}
+		set := Set{
+			Services: []definition.Service{web, {Name: "two"}},
+			Checks:   []checks.Definition{ttlCheck("fc", time.Hour)}, NodeMeta: map[string]string{"rack": "r1"},
+		}
 		if err := l.Reload(&set); err != nil {
 			t.Fatal(err)
 		}
@@ -306,11 +310,12 @@ func TestReload(t *testing.T) {
 
 		// An invalid definition changes nothing.
 		for text, bad := range map[string]Set{
-			`duplicate service ID "a"`:                             {Services: []definition.Service{{Name: "a"}, {Name: "a"}}},
-			`duplicate check ID "c"`:                               {Checks: []checks.Definition{ttlCheck("c", time.Hour), ttlCheck("c", time.Hour)}},
-			`service "x": check "service:x": Interval must be > 0`: {Services: []definition.Service{{Name: "x", Checks: []checks.Definition{{HTTP: "http://x"}}}}},
-			`ServiceID "nope" does not exist`:                      {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "nope"}}},
-			`ServiceID "web" does not exist`:                       {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "web"}}},
+			`duplicate service ID "a"`: {Services: []definition.Service{{Name: "a"}, {Name: "a"}}},
+			`duplicate check ID "c"`:   {Checks: []checks.Definition{ttlCheck("c", time.Hour), ttlCheck("c", time.Hour)}},
+			`service "x": check "service:x": Interval must be > 0`: {Services: []definition.Service{{Name: "x",
+				Checks: []checks.Definition{{HTTP: "http://x"}}}}},
+			`ServiceID "nope" does not exist`: {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "nope"}}},
+			`ServiceID "web" does not exist`:  {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "web"}}},
 		} {
 			if err := l.Reload(&bad); err == nil || !strings.Contains(err.Error(), text) || !errors.Is(err, fault.Invalid) {
 				t.Errorf("error %v, want one with %q", err, text)
@@ -320,7 +325,8 @@ func TestReload(t *testing.T) {
 
 		// A check from a file may belong to a service that was registered over HTTP;
 		// the file wins.
-		if err := l.Reload(&Set{Services: []definition.Service{{Name: "http", Port: 7}}, Checks: []checks.Definition{{ID: "x", Name: "x", TTL: time.Hour, ServiceID: "http"}}}); err != nil {
+		if err := l.Reload(&Set{Services: []definition.Service{{Name: "http", Port: 7}},
+			Checks: []checks.Definition{{ID: "x", Name: "x", TTL: time.Hour, ServiceID: "http"}}}); err != nil {
 			t.Fatal(err)
 		}
 		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "x")

@@ -76,7 +76,8 @@ func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 // planRegistered validates a service from the HTTP API.
 func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
 	if def.Connect.Unit+def.Connect.User != "" {
-		return nil, fault.Newf(fault.Invalid, "Connect.Unit and Connect.User cannot be registered over HTTP: define the service in the agent's configuration files")
+		return nil, fault.Newf(fault.Invalid,
+			"Connect.Unit and Connect.User cannot be registered over HTTP: define the service in the agent's configuration files")
 	}
 	if err := cmp.Or(def.Validate(), def.ValidateNames(), def.ValidateMesh()); err != nil {
 		return nil, err
@@ -168,7 +169,8 @@ func (c *Config) validateCheck(d *checks.Definition) error {
 		return err
 	}
 	if d.RunsCommands() && !c.EnableScriptChecks {
-		return fault.Newf(fault.Invalid, "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true")
+		return fault.Newf(fault.Invalid,
+			"Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true")
 	}
 	return c.Systemd.Supports(d)
 }

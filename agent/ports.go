@@ -58,7 +58,8 @@ func (p *ports) load() {
 		err = readSaved(data, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.files.log.Warn("Could not read the saved ports of sidecars; ports are assigned again and may change", zap.String("file", p.path()), zap.Error(err))
+		p.files.log.Warn("Could not read the saved ports of sidecars; ports are assigned again and may change",
+			zap.String("file", p.path()), zap.Error(err))
 	}
 	p.assigned = saved.Ports
 }
@@ -97,7 +98,8 @@ func (p *ports) take(sidecar, check string, from PortRange, reserved map[int]boo
 	if check != "" {
 		keys = "ports.expose_min_port and expose_max_port"
 	}
-	return 0, fmt.Errorf("no port provided for %q and none left in the configured range [%d, %d]: see %s", cmp.Or(check, sidecar), from.Min, from.Max, keys)
+	return 0, fmt.Errorf("no port provided for %q and none left in the configured range [%d, %d]: see %s",
+		cmp.Or(check, sidecar), from.Min, from.Max, keys)
 }
 
 // release frees the ports that the given sidecars no longer use, which is all of them for a sidecar
@@ -111,7 +113,8 @@ func (p *ports) release(ids ...string) {
 			return false
 		}
 		e, ok := p.state.service(a.Sidecar)
-		return !ok || e.sidecar == nil || e.service.Port != a.Port && !slices.ContainsFunc(e.sidecar.Checks, func(x definition.Exposed) bool { return x.ListenerPort == a.Port })
+		return !ok || e.sidecar == nil || e.service.Port != a.Port &&
+			!slices.ContainsFunc(e.sidecar.Checks, func(x definition.Exposed) bool { return x.ListenerPort == a.Port })
 	})
 	if len(p.assigned) < before {
 		_ = p.save() // encoding integers and strings cannot fail

@@ -25,7 +25,8 @@ func NewPreload(cfg Config) *Preload { return &Preload{cfg: cfg, files: map[stri
 // Service adds a service, which must have an ID. sidecar is nil unless the service comes from a
 // sidecar_service block.
 func (p *Preload) Service(s *catalog.Service, sidecar *definition.Sidecar, token string) error {
-	return preload(p, p.paths.servicePath(s.ID), savedService{Format: fileFormat, Token: token, Service: s, Sidecar: sidecar}, decodeSavedService)
+	return preload(p, p.paths.servicePath(s.ID),
+		savedService{Format: fileFormat, Token: token, Service: s, Sidecar: sidecar}, decodeSavedService)
 }
 
 // Check adds a check, which may be a maintenance check.
@@ -37,7 +38,8 @@ func (p *Preload) Check(d checks.Definition) error {
 
 // State adds the last reported status of a TTL check.
 func (p *Preload) State(id string, status catalog.Status, output string, expires time.Time) error {
-	return preload(p, p.paths.statePath(id), savedState{Format: fileFormat, ID: id, Status: status, Output: output, Expires: expires}, decodeSavedState)
+	return preload(p, p.paths.statePath(id),
+		savedState{Format: fileFormat, ID: id, Status: status, Output: output, Expires: expires}, decodeSavedState)
 }
 
 func preload[T any](p *Preload, path string, content any, decode func([]byte) (T, error)) error {

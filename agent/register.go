@@ -31,7 +31,9 @@ func (l *Local) RegisterService(ctx context.Context, def *definition.Service, op
 		return err
 	}
 	if l.reg.proxy != nil && l.cfg.refusesSocket(&given.Proxy) {
-		return fault.Newf(fault.Invalid, "The built-in proxy connects to a Unix socket only for services in the agent's configuration files, unless enable_script_checks is true")
+		return fault.Newf(fault.Invalid,
+			"The built-in proxy connects to a Unix socket only for services in the agent's configuration files, "+
+				"unless enable_script_checks is true")
 	}
 	l.reg.ports.planning.RLock()
 	defer l.reg.ports.planning.RUnlock()

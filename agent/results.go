@@ -97,7 +97,8 @@ func (r *registrar) readResults() (results map[string]savedResult, recent bool) 
 		err = readSaved(data, &saved)
 	}
 	if err != nil {
-		r.log.Warn("Could not read the last results of checks; they are critical until their first run", zap.String("file", path), zap.Error(err))
+		r.log.Warn("Could not read the last results of checks; they are critical until their first run",
+			zap.String("file", path), zap.Error(err))
 		return nil, false
 	}
 	if time.Since(saved.Saved).Abs() > resultLife {

@@ -33,7 +33,9 @@ func TestResultsSurviveRestart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg := testConfig()
 				cfg.DataDir = t.TempDir()
-				cfg.Set.Checks = []checks.Definition{{ID: "disk", Name: "disk", Args: []string{"/missing/script"}, Interval: time.Minute, FailuresBeforeCritical: 2}}
+				cfg.Set.Checks = []checks.Definition{{
+					ID: "disk", Name: "disk", Args: []string{"/missing/script"}, Interval: time.Minute, FailuresBeforeCritical: 2,
+				}}
 				l := open(t, newServers(), cfg)
 				l.state.UpdateCheck("disk", catalog.Passing, "fine")
 				tt.between(l, &cfg)

@@ -76,7 +76,8 @@ func (r *registrar) updateProxy(id string) {
 	case e.sidecar == nil:
 		r.proxy.Remove(id)
 	case e.from == fromAPI && r.cfg.refusesSocket(&e.base.Proxy): // it was saved under other settings
-		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; define its service in the agent's configuration files", zap.String("service", id))
+		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; "+
+			"define its service in the agent's configuration files", zap.String("service", id))
 		r.proxy.Remove(id)
 	default:
 		local, caller := *e.sidecar, r.callerOf(&e)

@@ -32,7 +32,8 @@ func TestSidecarLife(t *testing.T) {
 			}
 		}
 		def := func(name, user string) definition.Service {
-			s, err := definition.DecodeService(strings.NewReader(`{"Name":"` + name + `","Connect":{"User":"` + user + `","SidecarService":{"Check":{"TTL":"1h"}}}}`))
+			s, err := definition.DecodeService(strings.NewReader(`{"Name":"` + name +
+				`","Connect":{"User":"` + user + `","SidecarService":{"Check":{"TTL":"1h"}}}}`))
 			ok(err)
 			return *s
 		}
@@ -56,7 +57,8 @@ func TestSidecarLife(t *testing.T) {
 		}
 		l := open(def("b", ""))
 		ok(l.RegisterService(t.Context(), new(def("c", "")), RegisterOptions{}))
-		if l.Reload(&Set{Services: []definition.Service{def("b", ""), def("x", ""), def("y", "")}}) == nil || l.RegisterService(t.Context(), new(def("c", "root")), RegisterOptions{}) == nil {
+		if l.Reload(&Set{Services: []definition.Service{def("b", ""), def("x", ""), def("y", "")}}) == nil ||
+			l.RegisterService(t.Context(), new(def("c", "root")), RegisterOptions{}) == nil {
 			t.Error("a fourth sidecar, or a user over HTTP, was accepted")
 		}
 		ok(l.Reload(&Set{Services: []definition.Service{def("a", ""), def("b", "bob")}}))

@@ -191,12 +191,14 @@ func (s *state) has(c change) bool {
 		return false
 	}
 	e := s.services[c.service.service.ID]
-	if e == nil || e.from != c.from || e.token != c.service.token || e.refused || !e.base.SameContent(c.service.service) || !reflect.DeepEqual(e.sidecar, c.service.sidecar) {
+	if e == nil || e.from != c.from || e.token != c.service.token || e.refused ||
+		!e.base.SameContent(c.service.service) || !reflect.DeepEqual(e.sidecar, c.service.sidecar) {
 		return false
 	}
 	for _, p := range c.checks {
 		old := s.checks[p.id]
-		if old == nil || old.from != c.from || old.token != p.token || old.ofService != p.ofService || old.refused || !reflect.DeepEqual(old.def, p.def) {
+		if old == nil || old.from != c.from || old.token != p.token ||
+			old.ofService != p.ofService || old.refused || !reflect.DeepEqual(old.def, p.def) {
 			return false
 		}
 	}

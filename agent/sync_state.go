@@ -185,7 +185,8 @@ func (s *state) compareServices(services []*catalog.Service) {
 	remote := make(map[string]*catalog.Service, len(services))
 	for _, svc := range services {
 		remote[svc.ID] = svc
-		if _, ok := s.services[svc.ID]; !ok && (svc.ID != catalog.ServiceConsul || svc.EnableTagOverride) { // see Config.completeServerService
+		if _, ok := s.services[svc.ID]; !ok && (svc.ID != catalog.ServiceConsul || svc.EnableTagOverride) {
+			// see Config.completeServerService
 			if _, ok := s.goneServices[svc.ID]; !ok {
 				s.goneServices[svc.ID] = ""
 			}

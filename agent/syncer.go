@@ -37,7 +37,10 @@ type Syncer struct {
 }
 
 func newSyncer(cfg Config, deps Deps) *Syncer {
-	s := &Syncer{cfg: cfg, deps: deps, changes: make(chan struct{}, 1), now: make(chan struct{}, 1), asked: make(chan struct{}, 1), blocked: map[string]bool{}}
+	s := &Syncer{
+		cfg: cfg, deps: deps, changes: make(chan struct{}, 1), now: make(chan struct{}, 1),
+		asked: make(chan struct{}, 1), blocked: map[string]bool{},
+	}
 	s.passes.next = newPass()
 	s.state = newState(cfg.node(cfg.NodeMeta), cfg.CheckUpdateInterval, deps.Rand, s.changed)
 	s.state.tokens = deps.Tokens
@@ -92,7 +95,9 @@ func (s *Syncer) run(ctx context.Context) {
 			failures++
 			wait := s.backoff(failures)
 			if !errors.Is(err, fault.Denied) { // already logged
-				s.deps.Logger.Warn("Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"", zap.Duration("retry_in", wait), zap.Error(err))
+				s.deps.Logger.Warn(
+					"Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"",
+					zap.Duration("retry_in", wait), zap.Error(err))
 			}
 			due, ok := s.recover(ctx, full.C, wait, failures)
 			if !ok {

@@ -41,7 +41,8 @@ func TestSyncAtOnceAndTogether(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		want(t, "a check gone", s.take(), "4s deregister mem")
-		for message, n := range map[string]int{"Synced node info": 1, "Synced service": 2, "Synced check": 5, "Deregistered service": 1, "Deregistered check": 1} {
+		for message, n := range map[string]int{"Synced node info": 1, "Synced service": 2,
+			"Synced check": 5, "Deregistered service": 1, "Deregistered check": 1} {
 			if got := l.logged(message); got != n {
 				t.Errorf("%q is logged %d times, want %d", message, got, n)
 			}
@@ -75,7 +76,8 @@ func TestSyncRetries(t *testing.T) {
 		if len(calls) < 4 || len(calls) > 8 {
 			t.Errorf("%d calls in a minute without a leader: %q", len(calls), calls)
 		}
-		if n := l.logged("The servers did not accept a registration in time. It is kept at this agent and synchronised when they answer; until then requests do not wait for them"); n != 1 {
+		if n := l.logged("The servers did not accept a registration in time. " +
+			"It is kept at this agent and synchronised when they answer; until then requests do not wait for them"); n != 1 {
 			t.Errorf("%d warnings", n)
 		}
 		s.fail(nil)

@@ -77,7 +77,9 @@ func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *
 		if err != nil {
 			continue
 		}
-		s.deps.Logger.Warn("Deregistered a critical service from the catalog, because no token may update its checks. Register it again with a valid token",
+		s.deps.Logger.Warn(
+			"Deregistered a critical service from the catalog, because no token may update its checks. "+
+				"Register it again with a valid token",
 			zap.String("service", last[k].dropService), zap.Error(errs[i]))
 		s.markDone(p, jobs[i], s.state.resultsOnly(jobs[i]), &errs[i])
 	}
@@ -133,7 +135,9 @@ func (s *Syncer) send(ctx context.Context, jobs []*job, p *pass) []error {
 		s.singleUntil = time.Now().Add(singleSyncTime)
 		return s.sendSingly(ctx, jobs)
 	case err == nil && len(out.Results) != len(jobs):
-		err = fault.Newf(fault.Unavailable, "the server returned %d results for %d changes of services and checks; compare the versions of agent and server", len(out.Results), len(jobs))
+		err = fault.Newf(fault.Unavailable,
+			"the server returned %d results for %d changes of services and checks; compare the versions of agent and server",
+			len(out.Results), len(jobs))
 	}
 	if err != nil {
 		for i := range errs {
@@ -192,7 +196,9 @@ func (s *Syncer) change(j *job) rpc.SyncChange {
 		}}
 	}
 	return rpc.SyncChange{Deregister: &rpc.DeregisterRequest{
-		Target: s.target(j.token), Deregistration: catalog.Deregistration{Node: s.cfg.NodeName, ServiceID: j.dropService, CheckID: j.dropCheck},
+		Target: s.target(j.token), Deregistration: catalog.Deregistration{
+			Node: s.cfg.NodeName, ServiceID: j.dropService, CheckID: j.dropCheck,
+		},
 	}}
 }
 

@@ -181,7 +181,8 @@ func (t *ttlStates) run(ctx context.Context) {
 			ending = true
 		}
 		if failed := t.save(t.takeDue()); failed != nil {
-			t.reg.log.Error("Could not save the states of TTL checks; after a restart they may be critical until their next heartbeat. Check the disk of data_dir", zap.Error(failed))
+			t.reg.log.Error("Could not save the states of TTL checks; "+
+				"after a restart they may be critical until their next heartbeat. Check the disk of data_dir", zap.Error(failed))
 		}
 	}
 }

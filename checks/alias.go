@@ -32,7 +32,8 @@ func (r *Runner) follow(c *check) {
 			r.report(c, status, output)
 			continue
 		}
-		r.deps.Logger.Warn("could not read the service or node of an alias check; its status is unchanged until a retry succeeds", zap.String("check", c.id), zap.Error(err))
+		r.deps.Logger.Warn("could not read the service or node of an alias check; its status is unchanged until a retry succeeds",
+			zap.String("check", c.id), zap.Error(err))
 		pause := time.NewTimer(retry/2 + time.Duration(r.deps.Rand(int64(retry/2))))
 		select {
 		case <-pause.C:

@@ -190,7 +190,8 @@ func (e *engine) inspect(ctx context.Context, id string) (running bool, code int
 		return true, 0, nil
 	}
 	if out.ExitCode == nil {
-		return false, 0, fmt.Errorf("the Docker engine returned no exit code of the command with the exec ID %q: check the engine's log", id)
+		return false, 0,
+			fmt.Errorf("the Docker engine returned no exit code of the command with the exec ID %q: check the engine's log", id)
 	}
 	return false, *out.ExitCode, nil
 }
@@ -223,7 +224,9 @@ func demultiplex(dst io.Writer, src io.Reader) error {
 		case err != nil:
 			return fmt.Errorf("the Docker engine cut off the output of the check's command; see the engine's log: %w", err)
 		case head[0] > 2:
-			return fmt.Errorf("the Docker engine sent the command's output with the unknown frame type %d: check that DOCKER_HOST is a Docker engine", head[0])
+			return fmt.Errorf(
+				"the Docker engine sent the command's output with the unknown frame type %d: "+
+					"check that DOCKER_HOST is a Docker engine", head[0])
 		}
 		switch n, err := io.CopyN(dst, src, int64(binary.BigEndian.Uint32(head[4:]))); {
 		case errors.Is(err, io.EOF):
@@ -272,7 +275,9 @@ func dockerProbe(d *Definition, where Docker, timeout time.Duration, maxSize int
 		}
 		if left != "" {
 			if running, _, err := e.inspect(ctx, left); err == nil && running {
-				return catalog.Critical, fmt.Sprintf("The command of an earlier run, which exceeded the timeout of %s, is still running in container %s", timeout, d.DockerContainerID)
+				return catalog.Critical,
+					fmt.Sprintf("The command of an earlier run, which exceeded the timeout of %s, "+
+						"is still running in container %s", timeout, d.DockerContainerID)
 			}
 			left = ""
 		}

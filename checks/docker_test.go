@@ -163,7 +163,8 @@ func TestDockerProbe(t *testing.T) {
 		{"line", where, Definition{DockerContainerID: "web", Args: []string{"check && done"}}, "passing", "/bin/sh|-c|check && done"},
 		{"line of a shell", where, Definition{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check $X"}}, "passing", "/bin/bash|-c|check $X"},
 		{"one word", where, Definition{DockerContainerID: "web", Args: []string{"/check"}}, "passing", "err\n/check"},
-		{"words of a shell", where, Definition{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check", "it's"}}, "passing", `/bin/bash|-c|'check' 'it'\''s'`},
+		{"words of a shell", where, Definition{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check", "it's"}},
+			"passing", `/bin/bash|-c|'check' 'it'\''s'`},
 		{"long", where, Definition{DockerContainerID: "web", Args: []string{"long"}}, "passing", "Captured 512 of 100008 bytes"},
 		{"unknown container", where, Definition{DockerContainerID: "nope", Args: []string{"x"}}, "critical", "404 Not Found: No such container"},
 		{"paused", where, Definition{DockerContainerID: "paused", Args: []string{"x"}}, "critical", "is paused"},
@@ -174,7 +175,8 @@ func TestDockerProbe(t *testing.T) {
 		{"not multiplexed", where, Definition{DockerContainerID: "web", Args: []string{"raw"}}, "critical", "unknown frame type 112"},
 		{"no engine", missing, Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "could not connect"},
 		{"bad host", Docker{Host: "ssh://x"}, Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "unix:///PATH or tcp://HOST:PORT"},
-		{"no certificates", Docker{Host: "tcp://127.0.0.1:1", CertDir: t.TempDir()}, Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "ca.pem"},
+		{"no certificates", Docker{Host: "tcp://127.0.0.1:1", CertDir: t.TempDir()},
+			Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "ca.pem"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			status, output := probeDocker(t, tt.where, &tt.def)
@@ -193,7 +195,8 @@ func TestDockerTimeout(t *testing.T) {
 	f, where := newFakeEngine(t)
 	def := &Definition{DockerContainerID: "web", Args: []string{"hang"}, Interval: time.Second, Timeout: 100 * time.Millisecond}
 	run := dockerProbe(def, where, def.Timeout, 512)
-	for i, want := range []string{"Timed out (100ms) running check\n\nso far\n", "still running in container web", "still running in container web", "Timed out (100ms)"} {
+	for i, want := range []string{"Timed out (100ms) running check\n\nso far\n",
+		"still running in container web", "still running in container web", "Timed out (100ms)"} {
 		if i == 3 {
 			f.mu.Lock()
 			f.ended = true
@@ -228,7 +231,8 @@ func TestDockerOverTCP(t *testing.T) {
 		t.Fatal(err)
 	}
 	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]})
-	for name, data := range map[string][]byte{"ca.pem": certPEM, "cert.pem": certPEM, "key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})} {
+	for name, data := range map[string][]byte{"ca.pem": certPEM, "cert.pem": certPEM,
+		"key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -73,7 +73,8 @@ func redirects(d *Definition) func(*http.Request, []*http.Request) error {
 		case d.DisableRedirects:
 			return http.ErrUseLastResponse
 		case len(via) > maxRedirects: // via includes the original request
-			return fmt.Errorf("stopped after %d redirects of the check's URL: set it to the final address, or set disable_redirects", maxRedirects)
+			return fmt.Errorf(
+				"stopped after %d redirects of the check's URL: set it to the final address, or set disable_redirects", maxRedirects)
 		}
 		to := req.URL
 		upgrade := first.Scheme == "http" && to.Scheme == "https" && to.Hostname() == first.Hostname()

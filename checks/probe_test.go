@@ -212,7 +212,8 @@ func TestScriptProbe(t *testing.T) {
 		t.Errorf("missing program: %s %q", status, output)
 	}
 	status, output = probeOnce(t, &Definition{Args: []string{"/bin/sh", "-c", "i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done"}}, 100)
-	if status != catalog.Passing || len(output) > 100 || !strings.HasPrefix(output, "Captured 100 of 18890 bytes\n...\n") || !strings.HasSuffix(output, "line 1999\n") {
+	if status != catalog.Passing || len(output) > 100 ||
+		!strings.HasPrefix(output, "Captured 100 of 18890 bytes\n...\n") || !strings.HasSuffix(output, "line 1999\n") {
 		t.Errorf("long output: %s %q", status, output)
 	}
 }

@@ -21,7 +21,8 @@ const (
 )
 
 // ErrNoServiceManager is returned for os_service checks on machines without systemd.
-var ErrNoServiceManager = errors.New("not implemented: os_service checks need systemd, which is not running on this machine; use another kind of check")
+var ErrNoServiceManager = errors.New(
+	"not implemented: os_service checks need systemd, which is not running on this machine; use another kind of check")
 
 // Systemd configures how os_service checks query systemd. The zero value uses the defaults.
 type Systemd struct {

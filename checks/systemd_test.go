@@ -30,7 +30,8 @@ func TestOSServiceProbe(t *testing.T) {
 		status       catalog.Status
 		output       string
 	}{
-		{"running", `[ "$*" = "show --property=LoadState,ActiveState,SubState -- web" ] && ` + show("loaded", "active", "running"), "passing", `Service "web" is active (running)`},
+		{"running", `[ "$*" = "show --property=LoadState,ActiveState,SubState -- web" ] && ` +
+			show("loaded", "active", "running"), "passing", `Service "web" is active (running)`},
 		{"reloading", show("loaded", "reloading", "reload"), "passing", "reloading"},
 		{"stopped", show("loaded", "inactive", "dead"), "critical", `is inactive (dead)`},
 		{"failed", show("loaded", "failed", "failed"), "critical", "is failed"},

@@ -65,7 +65,8 @@ func TestTLSSettings(t *testing.T) {
 		"grpc": {GRPC: addr, GRPCUseTLS: true}, "h2ping": {H2PING: addr, H2PINGUseTLS: new(true)},
 	} {
 		def.TLSServerName = "name.example"
-		if status, output := probeOnce(t, &def, 4096); status != catalog.Critical || !strings.Contains(output, "certificate") && !strings.Contains(output, "x509") {
+		if status, output := probeOnce(t, &def, 4096); status != catalog.Critical ||
+			!strings.Contains(output, "certificate") && !strings.Contains(output, "x509") {
 			t.Errorf("%s with a certificate of a stranger: %s %q", kind, status, output)
 		}
 		def.TLSSkipVerify = true

@@ -96,7 +96,8 @@ func (d *Definition) validateKind() error {
 		for i, k := range kinds {
 			words[i] = string(k)
 		}
-		return fault.Newf(fault.Invalid, "a check can have only one kind, but this one is %s; define separate checks", strings.Join(words, " and "))
+		return fault.Newf(fault.Invalid, "a check can have only one kind, but this one is %s; define separate checks",
+			strings.Join(words, " and "))
 	}
 	return nil
 }

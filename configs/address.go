@@ -180,11 +180,15 @@ func (r *locator) pick(bind netip.Addr) netip.Addr {
 	}
 	switch len(found) {
 	case 0:
-		r.network("bind_addr", "No %s address found to advertise. Set bind_addr or advertise_addr to one of this machine's addresses: %s", kind, choices(r.local()))
+		r.network("bind_addr",
+			"No %s address found to advertise. Set bind_addr or advertise_addr to one of this machine's addresses: %s",
+			kind, choices(r.local()))
 	case 1:
 		return found[0].addr
 	default:
-		r.network("bind_addr", "Multiple %s addresses found. Please configure one with 'bind' and/or 'advertise' (keys bind_addr, advertise_addr): %s", kind, choices(found))
+		r.network("bind_addr",
+			"Multiple %s addresses found. Please configure one with 'bind' and/or 'advertise' (keys bind_addr, "+
+				"advertise_addr): %s", kind, choices(found))
 	}
 	return netip.Addr{}
 }
@@ -235,7 +239,8 @@ func (r *locator) addresses(p Ports) Addresses {
 	var unserved []string
 	a.HTTPS = withPort(r.orClient("addresses.https", f.Addresses.HTTPS, a.Client, &unserved), p.HTTPS)
 	for _, path := range unserved {
-		r.warnf("addresses.https", "addresses.https: the socket %s is not opened, because HTTPS needs an IP address: move it to addresses.http", path)
+		r.warnf("addresses.https",
+			"addresses.https: the socket %s is not opened, because HTTPS needs an IP address: move it to addresses.http", path)
 	}
 	r.listenable("addresses.dns", slices.Concat(a.DNS, a.DNSTLS))
 	r.listenable("addresses.http", a.HTTP)
@@ -449,7 +454,8 @@ type Ports struct {
 func (r *resolver) ports(server bool) Ports {
 	f := r.f.Ports
 	p := Ports{
-		DNS: value(f.DNS), DNSTLS: value(f.DNSTLS), HTTP: value(f.HTTP), HTTPS: value(f.HTTPS), GRPC: value(f.GRPC), GRPCTLS: value(f.GRPCTLS),
+		DNS: value(f.DNS), DNSTLS: value(f.DNSTLS), HTTP: value(f.HTTP),
+		HTTPS: value(f.HTTPS), GRPC: value(f.GRPC), GRPCTLS: value(f.GRPCTLS),
 		SerfLAN: value(f.SerfLAN), SerfWAN: value(f.SerfWAN), Server: value(f.Server),
 	}
 	for _, one := range []struct {

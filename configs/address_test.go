@@ -30,8 +30,11 @@ func TestAdvertise(t *testing.T) {
 	}{
 		{"the only private one", "", []string{"203.0.113.5", "192.168.1.2"}, "192.168.1.2", "192.168.1.2", ""},
 		{"shared address space", "", []string{"100.64.0.1"}, "100.64.0.1", "100.64.0.1", ""},
-		{"several private ones", "", []string{"10.0.0.5", "192.168.1.2"}, "", "", "Multiple private IPv4 addresses found. Please configure one with 'bind' and/or 'advertise' (keys bind_addr, advertise_addr): eth0 10.0.0.5, eth1 192.168.1.2"},
-		{"none", "", []string{"203.0.113.5"}, "", "", "No private IPv4 address found to advertise. Set bind_addr or advertise_addr to one of this machine's addresses: lo 127.0.0.1, eth0 203.0.113.5"},
+		{"several private ones", "", []string{"10.0.0.5", "192.168.1.2"}, "", "",
+			"Multiple private IPv4 addresses found. " +
+				"Please configure one with 'bind' and/or 'advertise' (keys bind_addr, advertise_addr): eth0 10.0.0.5, eth1 192.168.1.2"},
+		{"none", "", []string{"203.0.113.5"}, "", "",
+			"No private IPv4 address found to advertise. Set bind_addr or advertise_addr to one of this machine's addresses: lo 127.0.0.1, eth0 203.0.113.5"},
 		{"several, one chosen", "-advertise=192.168.1.2", []string{"10.0.0.5", "192.168.1.2"}, "192.168.1.2", "192.168.1.2", ""},
 		{"bind decides", "-bind=192.168.1.2", []string{"10.0.0.5", "192.168.1.2"}, "192.168.1.2", "192.168.1.2", ""},
 		{"wan of its own", "-bind=10.0.0.5 -advertise-wan=203.0.113.9", []string{"10.0.0.5"}, "10.0.0.5", "203.0.113.9", ""},

@@ -56,7 +56,8 @@ func (r *resolver) audit() Audit {
 			{"delivery_guarantee", or(sink.DeliveryGuarantee, "best-effort"), []string{"best-effort"}},
 		} {
 			if !slices.Contains(one.known, one.given) {
-				r.errorf(key+"."+one.key, "audit.sink %q: %s cannot be %q: use %s", name, one.key, one.given, strings.Join(one.known, " or "))
+				r.errorf(key+"."+one.key, "audit.sink %q: %s cannot be %q: use %s",
+					name, one.key, one.given, strings.Join(one.known, " or "))
 			}
 		}
 		out := AuditSink{
@@ -68,7 +69,8 @@ func (r *resolver) audit() Audit {
 		}
 		mode, err := strconv.ParseUint(or(sink.Mode, "0600"), 8, 32)
 		if err != nil || mode > 0o777 || mode&0o600 != 0o600 {
-			r.errorf(key+".mode", "audit.sink %q: mode %q is not an octal mode that lets the agent read and write, such as 0600", name, value(sink.Mode))
+			r.errorf(key+".mode", "audit.sink %q: mode %q is not an octal mode that lets the agent read and write, such as 0600",
+				name, value(sink.Mode))
 		}
 		out.Mode = uint32(mode)
 		if out.RotateDuration < 0 || out.RotateBytes < 0 || out.RotateMaxFiles < 0 {

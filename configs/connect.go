@@ -85,10 +85,13 @@ func (r *resolver) autoEncrypt(s *Settings) AutoEncrypt {
 	case a.TLS && s.Server.Enabled:
 		r.errorf("auto_encrypt.tls", "auto_encrypt.tls can only be used on a client.")
 	case a.TLS && !s.TLS.InternalRPC.hasAuthorities():
-		r.warnf("auto_encrypt.tls", "auto_encrypt.tls has no effect: the servers cannot be verified; set ca_file in tls.internal_rpc or tls.defaults")
+		r.warnf("auto_encrypt.tls",
+			"auto_encrypt.tls has no effect: the servers cannot be verified; set ca_file in tls.internal_rpc or tls.defaults")
 		a.TLS = false
 	case a.AllowTLS && s.TLS.InternalRPC.CertFile == "":
-		r.warnf("auto_encrypt.allow_tls", "auto_encrypt.allow_tls has no effect: this server has no certificate; set cert_file and key_file in tls.internal_rpc or tls.defaults")
+		r.warnf("auto_encrypt.allow_tls",
+			"auto_encrypt.allow_tls has no effect: this server has no certificate; "+
+				"set cert_file and key_file in tls.internal_rpc or tls.defaults")
 		a.AllowTLS = false
 	}
 	for _, name := range f.DNSSAN {

@@ -19,7 +19,8 @@ dns_config {
   }
 }`)
 	got := fmt.Sprint(s.DNS.Transfer)
-	if want := "{[192.0.2.0/24 2001:db8::1/128] [{second hmac-sha512 c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM=} {third hmac-sha256 c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM=}] [192.0.2.53:53 [2001:db8::53]:5353] third []}"; got != want {
+	if want := "{[192.0.2.0/24 2001:db8::1/128] [{second hmac-sha512 c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM=} {third hmac-sha256 " +
+		"c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM=}] [192.0.2.53:53 [2001:db8::53]:5353] third []}"; got != want {
 		t.Errorf("got %s", got)
 	}
 }

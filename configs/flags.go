@@ -48,7 +48,8 @@ func flagDefs() []flagDef {
 	return []flagDef{
 		{"advertise", "advertise_addr", textFlag, "Address to advertise to the other agents in the datacenter."},
 		{"advertise-wan", "advertise_addr_wan", textFlag, "Address to advertise to servers in other datacenters."},
-		{"allow-write-http-from", "http_config.allow_write_http_from", listFlag, "Network (CIDR) allowed to make HTTP write requests. May be repeated."},
+		{"allow-write-http-from", "http_config.allow_write_http_from", listFlag,
+			"Network (CIDR) allowed to make HTTP write requests. May be repeated."},
 		{"alt-domain", "alt_domain", textFlag, "Additional DNS domain to serve."},
 		{"auto-reload-config", "auto_reload_config", boolFlag, "Reload when a configuration file changes."},
 		{"bind", "bind_addr", textFlag, "Address to bind for traffic between agents."},
@@ -60,11 +61,13 @@ func flagDefs() []flagDef {
 		{"datacenter", "datacenter", textFlag, "Datacenter of the agent."},
 		{"dc", "datacenter", textFlag, "Deprecated alias for -datacenter."},
 		{"default-query-time", "default_query_time", textFlag, "How long a blocking query waits if the request has no wait parameter."},
-		{"disable-host-node-id", "disable_host_node_id", boolFlag, "Accepted for compatibility; the node ID is never derived from the host."},
+		{"disable-host-node-id", "disable_host_node_id", boolFlag,
+			"Accepted for compatibility; the node ID is never derived from the host."},
 		{"disable-keyring-file", "disable_keyring_file", boolFlag, "Keep gossip keys in memory only."},
 		{"dns-port", "ports.dns", intFlag, "DNS port."},
 		{"domain", "domain", textFlag, "DNS domain to serve."},
-		{"enable-local-script-checks", "enable_local_script_checks", boolFlag, "Allow script checks, but only those defined in configuration files."},
+		{"enable-local-script-checks", "enable_local_script_checks", boolFlag,
+			"Allow script checks, but only those defined in configuration files."},
 		{"enable-script-checks", "enable_script_checks", boolFlag, "Allow script checks, including those registered over HTTP."},
 		{"encrypt", "encrypt", textFlag, "Gossip encryption key, as printed by consul keygen."},
 		{"grpc-port", "ports.grpc", intFlag, "gRPC port. Accepted for compatibility; the port is not opened."},
@@ -91,13 +94,16 @@ func flagDefs() []flagDef {
 		{"read-replica", "read_replica", boolFlag, "Run this server as a non-voter."},
 		{"recursor", "recursors", listFlag, "Upstream DNS server for names outside the domain. May be repeated."},
 		{"rejoin", "rejoin_after_leave", boolFlag, "Rejoin the previous cluster at startup, even after a graceful leave."},
-		{"restore", "restore", textFlag, "Snapshot file (from consul snapshot save) to bootstrap a new cluster from. Never replaces existing data."},
+		{"restore", "restore", textFlag,
+			"Snapshot file (from consul snapshot save) to bootstrap a new cluster from. Never replaces existing data."},
 		{"retry-interval", "retry_interval", textFlag, "Maximum interval between join attempts."},
 		{"retry-interval-wan", "retry_interval_wan", textFlag, "Maximum interval between WAN join attempts."},
 		{"retry-join", "retry_join", listFlag, "Agent to join, retrying until a join succeeds. May be repeated."},
-		{"retry-join-wan", "retry_join_wan", listFlag, "Server in another datacenter to join, retrying until a join succeeds. May be repeated."},
+		{"retry-join-wan", "retry_join_wan", listFlag,
+			"Server in another datacenter to join, retrying until a join succeeds. May be repeated."},
 		{"retry-max", "retry_max", intFlag, "Give up joining after this many -retry-interval periods; 0 retries forever."},
-		{"retry-max-wan", "retry_max_wan", intFlag, "Give up joining the WAN pool after this many -retry-interval-wan periods; 0 retries forever."},
+		{"retry-max-wan", "retry_max_wan", intFlag,
+			"Give up joining the WAN pool after this many -retry-interval-wan periods; 0 retries forever."},
 		{"segment", "segment", textFlag, "Accepted for compatibility; has no effect."},
 		{"serf-lan-allowed-cidrs", "serf_lan_allowed_cidrs", listFlag, "Network (CIDR) allowed in the LAN pool. May be repeated."},
 		{"serf-lan-bind", "serf_lan", textFlag, "Address to bind for LAN gossip."},
@@ -164,7 +170,8 @@ func (in *Input) FlagSet() *flag.FlagSet {
 	}
 	fs.Func("config-file", "Configuration `file` in HCL or JSON. May be repeated.", path)
 	fs.Func("config-dir", "Directory of .hcl and .json files, which are loaded in lexical order. May be repeated.", path)
-	fs.StringVar(&in.Format, "config-format", in.Format, "Parse every configuration file as this format, whatever its extension: hcl or json.")
+	fs.StringVar(&in.Format, "config-format", in.Format,
+		"Parse every configuration file as this format, whatever its extension: hcl or json.")
 	fs.BoolVar(&in.Dev, "dev", in.Dev, "Run a single in-memory server for development. All state is lost on exit.")
 	fs.Func("hcl", "HCL `fragment`, merged after the files. May be repeated.", func(s string) error {
 		in.Fragments = append(in.Fragments, s)

@@ -31,7 +31,8 @@ func (r *resolver) followed(s *Settings) (out []bridge.Config) {
 			r.errorf(r.first(key, all), "%s: %q is not a valid datacenter name: use lowercase letters, digits, - and _", all, name)
 		}
 		if len(cfg.Addresses) == 0 {
-			r.errorf(at, "%s.consul is missing: list the HTTP API addresses of that datacenter's agents, such as [\"https://10.0.0.9:8501\"]", key)
+			r.errorf(at, "%s.consul is missing: list the HTTP API addresses of that datacenter's agents, "+
+				"such as [\"https://10.0.0.9:8501\"]", key)
 		}
 		if (cfg.CertFile == "") != (cfg.KeyFile == "") {
 			r.errorf(r.first(key+".cert_file", key+".key_file", at), "%s: set both cert_file and key_file", key)
@@ -74,6 +75,7 @@ func isOwnAPI(s *Settings, addr string) bool {
 	}
 	to, err := netip.ParseAddrPort(u.Host)
 	return err == nil && slices.ContainsFunc(slices.Concat(s.Addresses.HTTP, s.Addresses.HTTPS), func(own netip.AddrPort) bool {
-		return own == to || own.Port() == to.Port() && own.Addr().IsUnspecified() && (to.Addr().IsLoopback() || to.Addr() == s.Addresses.AdvertiseLAN)
+		return own == to || own.Port() == to.Port() && own.Addr().IsUnspecified() &&
+			(to.Addr().IsLoopback() || to.Addr() == s.Addresses.AdvertiseLAN)
 	})
 }

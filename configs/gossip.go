@@ -16,8 +16,10 @@ import (
 func (r *resolver) gossip() Gossip {
 	f := r.f
 	g := Gossip{
-		LAN: r.timing("gossip_lan", &f.GossipLAN), WAN: r.timing("gossip_wan", &f.GossipWAN), ReconnectWAN: value(f.ReconnectTimeoutWAN), RejoinAfterLeave: value(f.RejoinAfterLeave), ReconnectTimeout: value(f.ReconnectTimeout),
-		Key: value(f.EncryptKey), VerifyIncoming: value(f.EncryptVerifyIn), VerifyOutgoing: value(f.EncryptVerifyOut),
+		LAN: r.timing("gossip_lan", &f.GossipLAN), WAN: r.timing("gossip_wan", &f.GossipWAN),
+		ReconnectWAN: value(f.ReconnectTimeoutWAN), RejoinAfterLeave: value(f.RejoinAfterLeave),
+		ReconnectTimeout: value(f.ReconnectTimeout),
+		Key:              value(f.EncryptKey), VerifyIncoming: value(f.EncryptVerifyIn), VerifyOutgoing: value(f.EncryptVerifyOut),
 		NoKeyringFile: value(f.DisableKeyringFile), NoCoordinates: value(f.DisableCoordinates),
 		AdvertiseReconnect: value(f.AdvertiseReconnect),
 	}
@@ -80,12 +82,14 @@ func (r *resolver) timing(key string, f *gossipFile) GossipTiming {
 		GossipNodes: value(f.GossipNodes), GossipInterval: value(f.GossipInterval), ProbeInterval: value(f.ProbeInterval),
 		ProbeTimeout: value(f.ProbeTimeout), SuspicionMult: value(f.SuspicionMult), RetransmitMult: value(f.RetransmitMult),
 	}
-	for name, n := range map[string]int{"gossip_nodes": t.GossipNodes, "suspicion_mult": t.SuspicionMult, "retransmit_mult": t.RetransmitMult} {
+	for name, n := range map[string]int{"gossip_nodes": t.GossipNodes,
+		"suspicion_mult": t.SuspicionMult, "retransmit_mult": t.RetransmitMult} {
 		if n < 0 {
 			r.errorf(key+"."+name, "%s.%s cannot be negative", key, name)
 		}
 	}
-	for name, d := range map[string]time.Duration{"gossip_interval": t.GossipInterval, "probe_interval": t.ProbeInterval, "probe_timeout": t.ProbeTimeout} {
+	for name, d := range map[string]time.Duration{"gossip_interval": t.GossipInterval,
+		"probe_interval": t.ProbeInterval, "probe_timeout": t.ProbeTimeout} {
 		if d < 0 {
 			r.errorf(key+"."+name, "%s.%s cannot be negative", key, name)
 		}
@@ -94,8 +98,10 @@ func (r *resolver) timing(key string, f *gossipFile) GossipTiming {
 	if key == "gossip_wan" {
 		usual = gossip.DefaultWAN().Timers
 	}
-	if timeout, interval := cmp.Or(t.ProbeTimeout, usual.ProbeTimeout), cmp.Or(t.ProbeInterval, usual.ProbeInterval); timeout > interval && timeout > 0 && interval > 0 {
-		r.errorf(r.first(key+".probe_timeout", key+".probe_interval"), "%s.probe_timeout (%s) must not be longer than probe_interval (%s)", key, timeout, interval)
+	if timeout, interval := cmp.Or(t.ProbeTimeout, usual.ProbeTimeout),
+		cmp.Or(t.ProbeInterval, usual.ProbeInterval); timeout > interval && timeout > 0 && interval > 0 {
+		r.errorf(r.first(key+".probe_timeout", key+".probe_interval"),
+			"%s.probe_timeout (%s) must not be longer than probe_interval (%s)", key, timeout, interval)
 	}
 	return t
 }

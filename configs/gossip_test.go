@@ -75,9 +75,11 @@ func TestClusterMistakes(t *testing.T) {
 // restart.
 func TestClusterKeysNeedARestart(t *testing.T) {
 	old, _ := mustLoad(t, "-data-dir=d")
-	next, _ := mustLoad(t, "-data-dir=d", "-hcl", `acl { tokens { initial_management = "0b8f5d1e-6c1a-4f0e-9a55-3d2b7c9e4a10" } } session_ttl_min = "30s" advertise_reconnect_timeout = "1h" tls { enable_agent_tls_for_checks = true defaults { ca_path = "cas" } }`)
+	next, _ := mustLoad(t, "-data-dir=d", "-hcl",
+		`acl { tokens { initial_management = "0b8f5d1e-6c1a-4f0e-9a55-3d2b7c9e4a10" } } session_ttl_min = "30s" advertise_reconnect_timeout = "1h" tls { enable_agent_tls_for_checks = true defaults { ca_path = "cas" } }`)
 	_, restart := Diff(old, next)
-	if want := []string{"acl.tokens.initial_management", "advertise_reconnect_timeout", "session_ttl_min", "tls.enable_agent_tls_for_checks"}; !slices.Equal(restart, want) {
+	if want := []string{"acl.tokens.initial_management", "advertise_reconnect_timeout",
+		"session_ttl_min", "tls.enable_agent_tls_for_checks"}; !slices.Equal(restart, want) {
 		t.Errorf("%q, want %q", restart, want)
 	}
 }

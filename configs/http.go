@@ -23,7 +23,8 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	h.TranslateWANAddrs, h.EnableDebug = s.DNS.TranslateWANAddrs, value(f.EnableDebug)
 	h.ResponseHeaders, h.BlockEndpoints, h.MaxHeaderBytes = f.HTTP.ResponseHeaders, f.HTTP.BlockEndpoints, value(f.HTTP.MaxHeaderBytes)
 	h.NoCache, h.MaxConnsPerClient = !or(f.HTTP.UseCache, true), s.Limits.HTTPMaxConnsPerClient
-	h.DefaultQueryTime, h.MaxQueryTime, h.DiscoveryMaxStale = s.Operations.DefaultQueryTime, s.Operations.MaxQueryTime, value(f.DiscoveryMaxStale)
+	h.DefaultQueryTime, h.MaxQueryTime, h.DiscoveryMaxStale = s.Operations.DefaultQueryTime,
+		s.Operations.MaxQueryTime, value(f.DiscoveryMaxStale)
 	h.KVMaxValueSize, h.TxnMaxReqLen = int64(s.Limits.KVMaxValueSize), int64(s.Limits.TxnMaxReqLen)
 	h.ACLs, h.ACLDefaultPolicy, h.ACLDownPolicy = s.ACL.Enabled, "allow", s.ACL.DownPolicy
 	if s.ACL.Enabled {
@@ -40,7 +41,9 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	for _, name := range f.HTTP.AllowedHosts {
 		plain := strings.TrimPrefix(name, "*.")
 		if name != "*" && (plain == "" || strings.ContainsAny(plain, "*/:@ ")) {
-			r.errorf("http_config.allowed_hosts", "http_config.allowed_hosts: %q is not a valid host name: use a name without a port, such as consul.example.com or *.example.com", name)
+			r.errorf("http_config.allowed_hosts",
+				"http_config.allowed_hosts: %q is not a valid host name: "+
+					"use a name without a port, such as consul.example.com or *.example.com", name)
 			continue
 		}
 		h.AllowedHosts = append(h.AllowedHosts, strings.ToLower(strings.TrimSuffix(name, ".")))
@@ -58,12 +61,16 @@ func (r *resolver) webPages(h *httpapi.Config) {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(h.Pages.Dir, "index.html")); err != nil {
-		r.warnf("ui_config.dir", "ui_config.dir is ignored because %s has no index.html; serving the built-in web interface, which only needs ui_config.enabled = true", h.Pages.Dir)
+		r.warnf("ui_config.dir",
+			"ui_config.dir is ignored because %s has no index.html; "+
+				"serving the built-in web interface, which only needs ui_config.enabled = true", h.Pages.Dir)
 		h.Pages.Dir = ""
 		return
 	}
 	if _, named := r.where["ui_config.enabled"]; named && value(f.Enabled) {
-		r.errorf("ui_config.dir", "ui_config.enabled and ui_config.dir are mutually exclusive: to serve the web interface from the directory, remove ui_config.enabled")
+		r.errorf("ui_config.dir",
+			"ui_config.enabled and ui_config.dir are mutually exclusive: "+
+				"to serve the web interface from the directory, remove ui_config.enabled")
 	}
 }
 

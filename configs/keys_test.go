@@ -57,7 +57,9 @@ func TestKeys(t *testing.T) {
 		if !ok || def.usage == "" {
 			t.Errorf("flag -%s sets %s, which is not a key or has no usage text", def.name, def.key)
 		}
-		want := map[flagKind][]string{textFlag: {"string", "duration"}, intFlag: {"int"}, boolFlag: {"bool"}, listFlag: {"list of string"}, mapFlag: {"map of string"}}[def.kind]
+		want := map[flagKind][]string{
+			textFlag: {"string", "duration"}, intFlag: {"int"}, boolFlag: {"bool"}, listFlag: {"list of string"}, mapFlag: {"map of string"},
+		}[def.kind]
 		if !slices.Contains(want, k.Type) {
 			t.Errorf("flag -%s has another type than %s, the type of %s", def.name, k.Type, def.key)
 		}
@@ -146,7 +148,9 @@ func TestDiff(t *testing.T) {
 	}
 	changed, restart := Diff(old, load("-hcl", `log_level = "DEBUG" service { name = "b" } check { name = "c" ttl = "1s" } datacenter = "dc9" node_meta { a = "b" }
 dns_config { only_passing = true service_ttl { x = "1s" } } ports { dns = 2 } retry_join = ["x"] limits { http_max_conns_per_client = 1 }`))
-	if got := strings.Join(changed, " "); got != "checks datacenter dns_config.only_passing dns_config.service_ttl limits.http_max_conns_per_client log_level node_meta ports.dns retry_join services" {
+	if got := strings.Join(changed,
+		" "); got != "checks datacenter dns_config.only_passing dns_config.service_ttl limits.http_max_conns_per_client "+
+		"log_level node_meta ports.dns retry_join services" {
 		t.Errorf("changed %s", got)
 	}
 	if got := strings.Join(restart, " "); got != "datacenter ports.dns retry_join" {

@@ -68,7 +68,9 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	}
 	l.implied()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
-	r := &resolver{findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.Files, loc: &locator{findings: found, f: &l.merged, host: host}}
+	r := &resolver{
+		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.Files, loc: &locator{findings: found, f: &l.merged, host: host},
+	}
 	s := r.settings()
 	if err := r.err(); err != nil {
 		return nil, nil, fault.With(fault.Invalid, err)
@@ -141,7 +143,8 @@ func (l *loader) path(path string) {
 		}
 		format := l.format(full)
 		if format == "" || !info.Mode().IsRegular() {
-			l.warnings = append(l.warnings, fmt.Sprintf("skipping file %s, extension must be .hcl or .json, or config format must be set", full))
+			l.warnings = append(l.warnings,
+				fmt.Sprintf("skipping file %s, extension must be .hcl or .json, or config format must be set", full))
 			continue
 		}
 		l.file(full, format)

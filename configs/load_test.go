@@ -85,11 +85,14 @@ func TestDefaults(t *testing.T) {
 		},
 		Paths: Paths{DataDir: "d"},
 		Ports: Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
-		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100, RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,
-			Requests: RequestLimits{Mode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1}, KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10},
+		Limits: Limits{HTTPMaxConnsPerClient: 200, HTTPSHandshakeTimeout: 5 * time.Second, RPCMaxConnsPerClient: 100,
+			RPCHandshakeTimeout: 5 * time.Second, RPCClientTimeout: time.Minute, RPCRate: -1, RPCMaxBurst: 1000,
+			Requests:       RequestLimits{Mode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1},
+			KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10},
 		Connect: Connect{Enabled: true},
 		Operations: server.Config{
-			CA: authority.Config{Domain: "consul."}, Datacenter: "dc1", PrimaryDatacenter: "dc1", RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
+			CA: authority.Config{Domain: "consul."}, Datacenter: "dc1", PrimaryDatacenter: "dc1",
+			RPCHoldTimeout: 7 * time.Second, SessionTTLMin: 10 * time.Second,
 			SessionGrace:     10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
@@ -133,7 +136,8 @@ func TestDefaults(t *testing.T) {
 func TestDev(t *testing.T) {
 	s, warnings := mustLoad(t, "-dev", "-node=devn")
 	if !s.Dev || !s.Server.Enabled || s.Server.Bootstrap || s.Addresses.Bind.String() != "127.0.0.1" || s.Addresses.AdvertiseLAN.String() != "127.0.0.1" ||
-		s.Log.Level != "DEBUG" || !s.HTTP.EnableDebug || s.Paths.DataDir != "" || s.Raft.Multiplier != 1 || !s.Leaving.SkipOnInterrupt || s.Leaving.OnTerminate {
+		s.Log.Level != "DEBUG" || !s.HTTP.EnableDebug || s.Paths.DataDir != "" ||
+		s.Raft.Multiplier != 1 || !s.Leaving.SkipOnInterrupt || s.Leaving.OnTerminate {
 		t.Errorf("settings %+v", s)
 	}
 	if len(warnings) != 0 {
@@ -199,7 +203,8 @@ func TestTelemetryKeys(t *testing.T) {
 	}
 	for _, key := range []string{"statsd_address", "statsite_address", "dogstatsd_addr"} {
 		write(t, map[string]string{"bad.hcl": "data_dir = \"d\"\ntelemetry { " + key + " = \"host:port:x\" }"})
-		if _, _, err := Load([]string{"-config-file=bad.hcl"}, SystemHost()); err == nil || !strings.Contains(err.Error(), "bad.hcl:2:") || !strings.Contains(err.Error(), key) {
+		if _, _, err := Load([]string{"-config-file=bad.hcl"}, SystemHost()); err == nil ||
+			!strings.Contains(err.Error(), "bad.hcl:2:") || !strings.Contains(err.Error(), key) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
@@ -264,8 +269,13 @@ func TestErrors(t *testing.T) {
 		{"near key", "-config-file=place.json", []string{`place.json:1:26: invalid config key ports.htttp; nearest valid key is "http"`}},
 		{"syntax", "-config-file=syntax.json", []string{"failed to parse syntax.json: ", "syntax.json:1:11: unexpected end of JSON input"}},
 		{"value", "-config-file=val.json", []string{"val.json:1:17: bootstrap_expect cannot be -3. Must be greater than or equal to zero"}},
-		{"types", "-config-file=type.json", []string{"type.json: 2 errors occurred:", "type.json:1:13: 'data_dir' expected type 'string'", "type.json:1:24: 'server' expected type 'bool', got unconvertible type 'string', value: 'maybe'"}},
-		{"several files at once", "-config-dir=two -hcl nonsense=1", []string{"two/a.hcl:1:5: yes is not a value", `two/b.hcl:1:1: invalid config key sevrer; nearest valid key is "server"`, "two/b.hcl:2:15: 'ports.dns'", "failed to parse flags-0.hcl: 1 error occurred:\n\t* flags-0.hcl:1:1: invalid config key nonsense"}},
+		{"types", "-config-file=type.json",
+			[]string{"type.json: 2 errors occurred:", "type.json:1:13: 'data_dir' expected type 'string'",
+				"type.json:1:24: 'server' expected type 'bool', got unconvertible type 'string', value: 'maybe'"}},
+		{"several files at once", "-config-dir=two -hcl nonsense=1",
+			[]string{"two/a.hcl:1:5: yes is not a value",
+				`two/b.hcl:1:1: invalid config key sevrer; nearest valid key is "server"`, "two/b.hcl:2:15: 'ports.dns'",
+				"failed to parse flags-0.hcl: 1 error occurred:\n\t* flags-0.hcl:1:1: invalid config key nonsense"}},
 		{"unknown extension", "-config-file=conf.txt", []string{"file conf.txt has unknown extension; must be .hcl or .json, or config format must be set"}},
 		{"unknown extension with format", "-config-format=hcl -config-file=conf.txt", []string{"data_dir cannot be empty"}},
 		{"unknown format", "-config-format=yaml", []string{"-config-format must be either 'hcl' or 'json'"}},
@@ -276,14 +286,18 @@ func TestErrors(t *testing.T) {
 		{"unknown flag", "-nonsense", []string{"flag provided but not defined: -nonsense"}},
 		{"flag value", "-http-port=x", []string{`invalid value "x" for flag -http-port: the value must be an integer`}},
 		{"extra", "-data-dir=x extra", []string{"Unexpected extra arguments: [extra]"}},
-		{"bind", "-data-dir=x -bind=999.1.1.1", []string{`flag -bind: bind_addr: "999.1.1.1" is not an IP address; this machine has lo 127.0.0.1`, "eth0 10.0.0.5"}},
-		{"bind of no interface", "-data-dir=x -bind=10.9.9.9", []string{"no network interface on this machine has the address 10.9.9.9; it has lo 127.0.0.1, lo ::1, eth0 10.0.0.5"}},
+		{"bind", "-data-dir=x -bind=999.1.1.1",
+			[]string{`flag -bind: bind_addr: "999.1.1.1" is not an IP address; this machine has lo 127.0.0.1`, "eth0 10.0.0.5"}},
+		{"bind of no interface", "-data-dir=x -bind=10.9.9.9",
+			[]string{"no network interface on this machine has the address 10.9.9.9; it has lo 127.0.0.1, lo ::1, eth0 10.0.0.5"}},
 		{"advertise", "-data-dir=x -bind=127.0.0.1 -advertise=0.0.0.0", []string{"Advertise address cannot be 0.0.0.0, :: or [::]"}},
 		{"bootstrap without server", "-data-dir=x -bootstrap", []string{"'bootstrap = true' requires 'server = true'"}},
 		{"expect without server", "-data-dir=x -bootstrap-expect=3", []string{"'bootstrap_expect > 0' requires 'server = true'"}},
-		{"expect and bootstrap", "-data-dir=x -server -bootstrap -bootstrap-expect=3", []string{"'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"}},
+		{"expect and bootstrap", "-data-dir=x -server -bootstrap -bootstrap-expect=3",
+			[]string{"'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"}},
 		{"expect in dev", "-dev -bootstrap-expect=3", []string{"'bootstrap_expect > 0' not allowed in dev mode"}},
-		{"datacenter", "-data-dir=x -datacenter=bad!name", []string{`datacenter can only contain lowercase alphanumeric, - or _ characters. received: "bad!name"`}},
+		{"datacenter", "-data-dir=x -datacenter=bad!name",
+			[]string{`datacenter can only contain lowercase alphanumeric, - or _ characters. received: "bad!name"`}},
 		{"encrypt", "-data-dir=x -encrypt=short", []string{"encrypt has invalid key: illegal base64 data at input byte 4"}},
 		{"encrypt length", "-data-dir=x -encrypt=AAAA", []string{"encrypt has invalid key: it has 3 bytes"}},
 		{"log level", "-data-dir=x -log-level=shout", []string{"Invalid log level: shout. Valid log levels are: [TRACE DEBUG INFO WARN ERR ERROR]"}},
@@ -291,13 +305,19 @@ func TestErrors(t *testing.T) {
 		{"duration", "-data-dir=x -retry-interval=zz", []string{`flag -retry-interval: retry_interval: invalid duration: "zz": time: invalid duration "zz"`}},
 		{"raft protocol", "-data-dir=x -raft-protocol=99", []string{"raft_protocol version 99 is not supported by this version of Consul"}},
 		{"acl policy", "-config-file=acl.json", []string{`acl.json:1:39: acl.default_policy cannot be "maybe": use allow or deny`}},
-		{"check without interval", "-config-file=svc.json", []string{`svc.json:1:47: service "x": check "service:x": Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks`}},
+		{"check without interval", "-config-file=svc.json",
+			[]string{`svc.json:1:47: service "x": check "service:x": Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks`}},
 		{"same address twice", "-config-file=dup.json", []string{"HTTP address 127.0.0.1:28999 already configured for DNS"}},
-		{"unspecified clashes", "-data-dir=x -client=0.0.0.0 -bind=127.0.0.1 -server -http-port=8300", []string{"Server address 127.0.0.1:8300 already configured for HTTP"}},
-		{"port", "-data-dir=x -http-port=65536 -dns-port=-2", []string{"2 errors occurred:", "flag -http-port: ports.http: 65536 is not a port number", "ports.dns: -2 is not"}},
-		{"multiplier", `-data-dir=x -hcl performance{raft_multiplier=11}`, []string{"flags-0.hcl:1:13: performance.raft_multiplier cannot be 11. Must be between 1 and 10"}},
-		{"many at once", "-datacenter=A! -log-level=x -server -bootstrap-expect=-1", []string{"4 errors occurred:", "data_dir cannot be empty", "datacenter can only", "Invalid log level", "bootstrap_expect cannot be -1"}},
-		{"node meta", "-data-dir=x -node-meta=consul-x:1 -node-meta=a.b:1", []string{`Key prefix 'consul-' is reserved`, `pair ('a.b', '1'): Key contains invalid characters`}},
+		{"unspecified clashes", "-data-dir=x -client=0.0.0.0 -bind=127.0.0.1 -server -http-port=8300",
+			[]string{"Server address 127.0.0.1:8300 already configured for HTTP"}},
+		{"port", "-data-dir=x -http-port=65536 -dns-port=-2",
+			[]string{"2 errors occurred:", "flag -http-port: ports.http: 65536 is not a port number", "ports.dns: -2 is not"}},
+		{"multiplier", `-data-dir=x -hcl performance{raft_multiplier=11}`,
+			[]string{"flags-0.hcl:1:13: performance.raft_multiplier cannot be 11. Must be between 1 and 10"}},
+		{"many at once", "-datacenter=A! -log-level=x -server -bootstrap-expect=-1",
+			[]string{"4 errors occurred:", "data_dir cannot be empty", "datacenter can only", "Invalid log level", "bootstrap_expect cannot be -1"}},
+		{"node meta", "-data-dir=x -node-meta=consul-x:1 -node-meta=a.b:1",
+			[]string{`Key prefix 'consul-' is reserved`, `pair ('a.b', '1'): Key contains invalid characters`}},
 		{"domain", "-data-dir=x -domain=a..b", []string{`domain: "a..b" is not a DNS name`}},
 		{"query time", `-data-dir=x -default-query-time=20m`, []string{"default_query_time (20m0s) cannot be longer than max_query_time (10m0s)"}},
 	}
@@ -393,7 +413,9 @@ func TestTLSAndGossip(t *testing.T) {
   internal_rpc { cert_file = "rpc.pem" verify_server_hostname = true }
   https { verify_incoming = false tls_cipher_suites = "A, B" }
 } ports { https = 8501 } gossip_lan { probe_interval = "2s" } serf_lan_allowed_cidrs = ["10.0.0.0/8"] encrypt = "`+strings.Repeat("A", 43)+`="`)
-	rpc := TLSPart{CAFile: "ca.pem", CertFile: "rpc.pem", KeyFile: "k.pem", MinVersion: "TLSv1_3", VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true}
+	rpc := TLSPart{
+		CAFile: "ca.pem", CertFile: "rpc.pem", KeyFile: "k.pem", MinVersion: "TLSv1_3", VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true,
+	}
 	https := TLSPart{CAFile: "ca.pem", CertFile: "c.pem", KeyFile: "k.pem", MinVersion: "TLSv1_3", CipherSuites: []string{"A", "B"}, VerifyOutgoing: true}
 	if !reflect.DeepEqual(s.TLS.InternalRPC, rpc) || !reflect.DeepEqual(s.TLS.HTTPS, https) {
 		t.Errorf("tls %+v", s.TLS)

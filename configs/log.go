@@ -14,7 +14,8 @@ func (r *resolver) log() Log {
 		Syslog: value(f.EnableSyslog), SyslogFacility: strings.ToUpper(value(f.SyslogFacility)),
 	}
 	if !slices.Contains(syslogFacilities, l.SyslogFacility) {
-		r.errorf("syslog_facility", "syslog_facility: %q is not a facility. Valid facilities are: %s", value(f.SyslogFacility), strings.Join(syslogFacilities, " "))
+		r.errorf("syslog_facility", "syslog_facility: %q is not a facility. Valid facilities are: %s",
+			value(f.SyslogFacility), strings.Join(syslogFacilities, " "))
 	}
 	if l.Level == "" {
 		l.Level = "INFO"

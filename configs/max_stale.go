@@ -9,6 +9,7 @@ const unlimitedStale = 87600 * time.Hour
 func (r *resolver) maxStale(limit time.Duration) {
 	if limit > 0 && limit < unlimitedStale {
 		r.warnf("dns_config.max_stale", "dns_config.max_stale (%s) does not limit names of this datacenter during an outage: "+
-			"they keep their last known answer until a server with a leader is reachable again. It limits only names of other datacenters", limit)
+			"they keep their last known answer until a server with a leader is reachable again. "+
+			"It limits only names of other datacenters", limit)
 	}
 }

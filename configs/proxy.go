@@ -17,7 +17,9 @@ func (r *resolver) builtinProxy(s *Settings) {
 	if !value(f.Connect.BuiltinProxy) {
 		for _, svc := range s.Definitions.Services {
 			if svc.Connect.Unit+svc.Connect.User != "" {
-				r.warnf("connect.builtin_proxy", "service %q: connect.unit and connect.user have no effect without connect.builtin_proxy = true, unless \"consul connect proxy\" runs its sidecar", svc.Name)
+				r.warnf("connect.builtin_proxy",
+					"service %q: connect.unit and connect.user have no effect without connect.builtin_proxy = true, "+
+						"unless \"consul connect proxy\" runs its sidecar", svc.Name)
 			}
 		}
 		return

@@ -64,7 +64,8 @@ func (r *resolver) settings() *Settings {
 		DrainTime:       value(f.Performance.LeaveDrainTime),
 	}
 	s.Joining = Joining{
-		LAN: r.targets("retry_join", f.RetryJoin), WAN: r.targets("retry_join_wan", f.RetryJoinWAN), Interval: value(f.RetryInterval), IntervalWAN: value(f.RetryIntervalWAN),
+		LAN: r.targets("retry_join", f.RetryJoin), WAN: r.targets("retry_join_wan", f.RetryJoinWAN),
+		Interval: value(f.RetryInterval), IntervalWAN: value(f.RetryIntervalWAN),
 		Max: value(f.RetryMax), MaxWAN: value(f.RetryMaxWAN),
 	}
 	s.Gossip = r.gossip()
@@ -96,7 +97,10 @@ func (r *resolver) settings() *Settings {
 // server resolves the server and bootstrap settings, treating -bootstrap-expect=1 as -bootstrap.
 func (r *resolver) server() Server {
 	f := r.f
-	s := Server{Enabled: value(f.Server), Bootstrap: value(f.Bootstrap), BootstrapExpect: value(f.BootstrapExpect), ReadReplica: value(f.ReadReplica)}
+	s := Server{
+		Enabled: value(f.Server), Bootstrap: value(f.Bootstrap),
+		BootstrapExpect: value(f.BootstrapExpect), ReadReplica: value(f.ReadReplica),
+	}
 	expect := s.BootstrapExpect
 	switch {
 	case expect < 0:
@@ -116,7 +120,8 @@ func (r *resolver) server() Server {
 		r.warnf("", "bootstrap = true: do not enable unless necessary")
 	case expect == 1:
 		if len(f.RetryJoin) > 0 { // a single server needs no warning
-			r.warnf("", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; if retry_join names other servers, set bootstrap_expect to the number of servers")
+			r.warnf("", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; "+
+				"if retry_join names other servers, set bootstrap_expect to the number of servers")
 		}
 		s.Bootstrap, s.BootstrapExpect = true, 0
 	case expect == 2:
@@ -133,7 +138,8 @@ var nameFormat = regexp.MustCompile(`^[a-z0-9_-]+$`)
 func (r *resolver) node() Node {
 	f := r.f
 	n := Node{
-		ID: strings.ToLower(value(f.NodeID)), Meta: f.NodeMeta, Locality: f.Locality, DisableHostID: value(f.DisableHostNodeID), TranslateWANAddrs: value(f.TranslateWANAddrs),
+		ID: strings.ToLower(value(f.NodeID)), Meta: f.NodeMeta, Locality: f.Locality,
+		DisableHostID: value(f.DisableHostNodeID), TranslateWANAddrs: value(f.TranslateWANAddrs),
 		Datacenter: strings.ToLower(value(f.Datacenter)), PrimaryDatacenter: strings.ToLower(value(f.PrimaryDatacenter)),
 	}
 	n.Name = r.nodeName()
@@ -151,7 +157,8 @@ func (r *resolver) node() Node {
 		r.errorf("datacenter", "datacenter can only contain lowercase alphanumeric, - or _ characters. received: %q", n.Datacenter)
 	}
 	if n.PrimaryDatacenter != n.Datacenter && !nameFormat.MatchString(n.PrimaryDatacenter) {
-		r.errorf("primary_datacenter", "primary_datacenter can only contain lowercase alphanumeric, - or _ characters. received: %q", n.PrimaryDatacenter)
+		r.errorf("primary_datacenter",
+			"primary_datacenter can only contain lowercase alphanumeric, - or _ characters. received: %q", n.PrimaryDatacenter)
 	}
 	r.nodeMeta()
 	return n
@@ -286,10 +293,12 @@ func (r *resolver) agent(s *Settings) agent.Config {
 	c.NodeName, c.Datacenter, c.NodeMeta, c.Locality = s.Node.Name, s.Node.Datacenter, s.Node.Meta, s.Node.Locality
 	c.Address, c.TaggedAddresses = s.Addresses.AdvertiseLAN.String(), s.Addresses.tagged()
 	c.Version, c.DataDir = version.Version, s.Paths.DataDir
-	c.EnableScriptChecks, c.EnableLocalScriptChecks = value(f.EnableScriptChecks), value(f.EnableScriptChecks) || value(f.EnableLocalScriptChecks)
+	c.EnableScriptChecks, c.EnableLocalScriptChecks = value(f.EnableScriptChecks),
+		value(f.EnableScriptChecks) || value(f.EnableLocalScriptChecks)
 	c.CheckUpdateInterval, c.CheckOutputMaxSize = value(f.CheckUpdateInterval), value(f.CheckOutputMaxSize)
 	c.Set = agent.Set{
-		Services: s.Definitions.Services, Checks: s.Definitions.Checks, NodeMeta: s.Node.Meta, DiscardCheckOutput: value(f.DiscardCheckOutput),
+		Services: s.Definitions.Services, Checks: s.Definitions.Checks,
+		NodeMeta: s.Node.Meta, DiscardCheckOutput: value(f.DiscardCheckOutput),
 	}
 	if c.Set.NodeMeta == nil {
 		c.Set.NodeMeta = map[string]string{} // an empty map clears the metadata; nil would leave it unchanged

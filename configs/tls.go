@@ -18,7 +18,8 @@ func (r *resolver) tls() TLS {
 		t.InternalRPC.VerifyOutgoing = true // host name verification requires outgoing TLS
 	}
 	if p := t.InternalRPC; t.Checks && p.CertFile+p.CAFile+p.CAPath == "" {
-		r.warnf("", "enable_agent_tls_for_checks has no effect: this agent has neither a certificate nor a CA; set cert_file, key_file and ca_file in tls.defaults or tls.internal_rpc")
+		r.warnf("", "enable_agent_tls_for_checks has no effect: this agent has neither a certificate nor a CA; "+
+			"set cert_file, key_file and ca_file in tls.defaults or tls.internal_rpc")
 	}
 	return t
 }
@@ -45,11 +46,13 @@ func (r *resolver) tlsPart(key string, defaults, own *tlsPartFile) TLSPart {
 		VerifyServerHostname: value(own.VerifyServerHostname),
 	}
 	if old, ok := strings.CutPrefix(p.MinVersion, "tls1"); ok && len(old) == 1 && old >= "0" && old <= "3" {
-		r.warnf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"), "tls_min_version: %q is a deprecated name for TLSv1_%s; use the new name", p.MinVersion, old)
+		r.warnf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"),
+			"tls_min_version: %q is a deprecated name for TLSv1_%s; use the new name", p.MinVersion, old)
 		p.MinVersion = "TLSv1_" + old
 	}
 	if p.MinVersion != "" && !slices.Contains(tlsVersions(), p.MinVersion) {
-		r.errorf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"), "%s.tls_min_version cannot be %q: use %s", key, p.MinVersion, strings.Join(tlsVersions(), ", "))
+		r.errorf(r.first(key+".tls_min_version", "tls.defaults.tls_min_version"),
+			"%s.tls_min_version cannot be %q: use %s", key, p.MinVersion, strings.Join(tlsVersions(), ", "))
 	}
 	for suite := range strings.SplitSeq(text(func(f *tlsPartFile) *string { return f.TLSCipherSuites }), ",") {
 		if suite = strings.TrimSpace(suite); suite != "" {

@@ -32,13 +32,19 @@ func TestTolerated(t *testing.T) {
 		{`tls { defaults { verify_server_hostname = true } }`, "", func(s *Settings) bool {
 			return s.TLS.InternalRPC.VerifyServerHostname && s.TLS.InternalRPC.VerifyOutgoing && !s.TLS.HTTPS.VerifyServerHostname
 		}},
-		{`tls { defaults { verify_server_hostname = true } internal_rpc { verify_server_hostname = false } }`, "", func(s *Settings) bool { return !s.TLS.InternalRPC.VerifyServerHostname }},
-		{"log_level = \"WARN\"\nlog_level = \"DEBUG\"", `2:1: "log_level" is set twice, and this one counts; the first time at`, func(s *Settings) bool { return s.Log.Level == "DEBUG" }},
+		{`tls { defaults { verify_server_hostname = true } internal_rpc { verify_server_hostname = false } }`,
+			"", func(s *Settings) bool { return !s.TLS.InternalRPC.VerifyServerHostname }},
+		{"log_level = \"WARN\"\nlog_level = \"DEBUG\"", `2:1: "log_level" is set twice, and this one counts; the first time at`,
+			func(s *Settings) bool { return s.Log.Level == "DEBUG" }},
 		{"ports { http = 1 }\nports { http = 2 }", `2:9: "http" is set twice`, func(s *Settings) bool { return s.Ports.HTTP == 2 }},
-		{"node = \"a\"\nnode_name = \"b\"", `2:1: node_name is set twice, and this one counts; the first time, as node, at`, func(s *Settings) bool { return s.Node.Name == "b" }},
-		{"service { name = \"a\" Port = 1\nport = 2 }", `2:1: services.port is set twice`, func(s *Settings) bool { return s.Definitions.Services[0].Port == 2 }},
-		{`server = true bootstrap = true bootstrap_expect = 1`, "1:32: bootstrap_expect = 1 and bootstrap = true are equivalent", func(s *Settings) bool { return s.Server.Bootstrap && s.Server.BootstrapExpect == 0 }},
-		{`reconnect_timeout = "1h"`, "1:1: reconnect_timeout = 1h0m0s is too short: using the minimum of 8h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 8*time.Hour }},
+		{"node = \"a\"\nnode_name = \"b\"", `2:1: node_name is set twice, and this one counts; the first time, as node, at`,
+			func(s *Settings) bool { return s.Node.Name == "b" }},
+		{"service { name = \"a\" Port = 1\nport = 2 }", `2:1: services.port is set twice`,
+			func(s *Settings) bool { return s.Definitions.Services[0].Port == 2 }},
+		{`server = true bootstrap = true bootstrap_expect = 1`, "1:32: bootstrap_expect = 1 and bootstrap = true are equivalent",
+			func(s *Settings) bool { return s.Server.Bootstrap && s.Server.BootstrapExpect == 0 }},
+		{`reconnect_timeout = "1h"`, "1:1: reconnect_timeout = 1h0m0s is too short: using the minimum of 8h0m0s",
+			func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 8*time.Hour }},
 		{`reconnect_timeout_wan = "1h"`, "1:1: reconnect_timeout_wan = 1h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectWAN == 8*time.Hour }},
 		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: it configures a Consul Enterprise feature", nil},
 		{`disable_kv_key_validation = true`, "", nil},
@@ -48,18 +54,24 @@ func TestTolerated(t *testing.T) {
 		{`ports { grpc = -1 }`, "", nil},
 		{`disable_update_check = true`, "", nil},
 		{`node_name = "web1.example.com"`, "", nil},
-		{`reconnect_timeout = "" session_ttl_min = "" log_level = ""`, "", func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 72*time.Hour && s.Log.Level == "INFO" }},
+		{`reconnect_timeout = "" session_ttl_min = "" log_level = ""`, "", func(s *Settings) bool {
+			return s.Gossip.ReconnectTimeout == 72*time.Hour && s.Log.Level == "INFO"
+		}},
 		{`raft_protocol = 2`, "1:1: raft_protocol = 2 has no effect", func(s *Settings) bool { return s.Raft.Multiplier == 1 }},
 		{`raft_boltdb { no_freelist_sync = true }`, "1:1: raft_boltdb has no effect", nil},
 		{`partition = "default" segment = ""`, "", nil},
 		{`service { name = "a" check { script = "" ttl = "1s" } }`, "", nil},
 		{`use_streaming_backend = false`, "1:1: use_streaming_backend has no effect: servers always stream changes to agents", nil},
-		{`recursors = ["dns.example.com", "192.0.2.1"]`, "1:1: recursors: dns.example.com was resolved to 192.0.2.53, which is used until the next reload", func(s *Settings) bool {
-			return len(s.DNS.Recursion.Upstreams) == 2 && s.DNS.Recursion.Upstreams[0].String() == "192.0.2.53:53"
-		}},
-		{`recursors = ["nowhere.example:5353"]`, "1:1: recursors: nowhere.example:5353 is ignored because it could not be resolved: no such host", func(s *Settings) bool { return len(s.DNS.Recursion.Upstreams) == 0 }},
+		{`recursors = ["dns.example.com", "192.0.2.1"]`,
+			"1:1: recursors: dns.example.com was resolved to 192.0.2.53, which is used until the next reload", func(s *Settings) bool {
+				return len(s.DNS.Recursion.Upstreams) == 2 && s.DNS.Recursion.Upstreams[0].String() == "192.0.2.53:53"
+			}},
+		{`recursors = ["nowhere.example:5353"]`,
+			"1:1: recursors: nowhere.example:5353 is ignored because it could not be resolved: no such host",
+			func(s *Settings) bool { return len(s.DNS.Recursion.Upstreams) == 0 }},
 		{`auto_encrypt { tls = true }`, "1:16: auto_encrypt.tls has no effect", nil},
-		{`ui_dir = "/opt/consul/ui"`, "1:1: ui_config.dir is ignored because /opt/consul/ui has no index.html", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
+		{`ui_dir = "/opt/consul/ui"`, "1:1: ui_config.dir is ignored because /opt/consul/ui has no index.html",
+			func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
 		{`ui = true ui_dir = "/opt/consul/ui"`, "1:11: ui_config.dir is ignored", func(s *Settings) bool { return s.HTTP.UI && s.HTTP.Pages.Dir == "" }},
 		{`ui_dir = "ui"`, "ui_dir is a deprecated name for ui_config.dir", func(s *Settings) bool { return s.HTTP.Pages.Dir == "ui" }},
 		{`check { id = "c" ttl = "1s" }`, "", func(s *Settings) bool { return s.Definitions.Checks[0].Name == "c" }},
@@ -97,7 +109,8 @@ func TestRefusedWithPlace(t *testing.T) {
 		`check { ttl = "1s" }`:                                  "1:7: a check needs a name or an id",
 		`service { name = "a" id = "b\nc" }`:                    "Invalid service ID",
 	} {
-		if _, _, err := Load([]string{"-data-dir=x", "-hcl", src}, testHost()); err == nil || !strings.Contains(err.Error(), "flags-0.hcl:") || !strings.Contains(err.Error(), want) {
+		if _, _, err := Load([]string{"-data-dir=x", "-hcl", src}, testHost()); err == nil ||
+			!strings.Contains(err.Error(), "flags-0.hcl:") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", src, err, want)
 		}
 		if err := os.WriteFile("x.hcl", []byte("data_dir = \"x\"\n"+src), 0o600); err != nil {
@@ -112,10 +125,12 @@ func TestRefusedWithPlace(t *testing.T) {
 // TestJSONHints checks the hints for HCL or JavaScript syntax in a JSON file.
 func TestJSONHints(t *testing.T) {
 	for src, want := range map[string]string{
-		"{\n  // a comment\n  \"server\": true}":                          "x.json:2:3: invalid character '/' looking for beginning of object key string; JSON has no comments",
-		"{\"server\": true, # no\n}":                                      "JSON has no comments",
-		"{\"server\": true, /* no */ \"a\": 1}":                           "JSON has no comments",
-		"{\"server\": true,\n}":                                           "x.json:2:1: invalid character '}' looking for beginning of object key string; remove the comma before it",
+		"{\n  // a comment\n  \"server\": true}": "x.json:2:3: invalid character '/' looking for " +
+			"beginning of object key string; JSON has no comments",
+		"{\"server\": true, # no\n}":            "JSON has no comments",
+		"{\"server\": true, /* no */ \"a\": 1}": "JSON has no comments",
+		"{\"server\": true,\n}": "x.json:2:1: invalid character '}' looking for " +
+			"beginning of object key string; remove the comma before it",
 		`{"recursors": ["1.1.1.1",]}`:                                     "remove the comma before it",
 		`{"server" = true}`:                                               `JSON writes "key": value`,
 		"{\"server\": true\n\"ui\": true}":                                "a comma is missing before it",

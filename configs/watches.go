@@ -86,7 +86,9 @@ func watchOf(f *watchFile) (Watch, error) {
 		if f.HTTP.Timeout != nil {
 			timeout = *f.HTTP.Timeout
 		}
-		w.URL = &watch.URL{Path: f.HTTP.Path, Method: f.HTTP.Method, Header: f.HTTP.Header, Timeout: timeout, TLSSkipVerify: f.HTTP.TLSSkipVerify}
+		w.URL = &watch.URL{
+			Path: f.HTTP.Path, Method: f.HTTP.Method, Header: f.HTTP.Header, Timeout: timeout, TLSSkipVerify: f.HTTP.TLSSkipVerify,
+		}
 	case f.HandlerType != "" && f.HandlerType != "script":
 		return w, fmt.Errorf("the watch has an unknown handler_type %q: use script or http", f.HandlerType)
 	case f.HTTP != nil:

@@ -28,10 +28,12 @@ watch { type = "service" service = "web" tag = ["a", "b"] handler_type = "script
 	s, warnings := mustLoad(t, "-config-file=a.hcl", "-config-file=b.json")
 	want := []Watch{
 		{Query: watch.Query{Type: "key", Key: "foo"}, Args: []string{"/bin/handler", "-x"}},
-		{Query: watch.Query{Type: "service", Service: "web", Tags: []string{"a"}, PassingOnly: true, Datacenter: "dc2", Token: "t"}, Args: []string{"/bin/zsh", "-c", "echo changed"}},
+		{Query: watch.Query{Type: "service", Service: "web", Tags: []string{"a"}, PassingOnly: true,
+			Datacenter: "dc2", Token: "t"}, Args: []string{"/bin/zsh", "-c", "echo changed"}},
 		{Query: watch.Query{Type: "service", Service: "web", Tags: []string{"a", "b"}}, Args: []string{"h"}},
 		{Query: watch.Query{Type: "event", Name: "deploy"}, URL: &watch.URL{
-			Path: "https://localhost:8000/watch", Method: "PUT", Header: map[string][]string{"x-foo": {"bar", "baz"}}, Timeout: 3 * time.Second, TLSSkipVerify: true,
+			Path: "https://localhost:8000/watch", Method: "PUT",
+			Header: map[string][]string{"x-foo": {"bar", "baz"}}, Timeout: 3 * time.Second, TLSSkipVerify: true,
 		}},
 	}
 	if !reflect.DeepEqual(s.Definitions.Watches, want) {
@@ -48,7 +50,8 @@ watch { type = "service" service = "web" tag = ["a", "b"] handler_type = "script
 	if plain.RemoteExec {
 		t.Error("remote execution is on by default")
 	}
-	if changed, restart := Diff(s, plain); !slices.Contains(changed, "watches") || slices.Contains(restart, "watches") || !slices.Contains(restart, "disable_remote_exec") {
+	if changed, restart := Diff(s, plain); !slices.Contains(changed, "watches") ||
+		slices.Contains(restart, "watches") || !slices.Contains(restart, "disable_remote_exec") {
 		t.Errorf("changed %q, a restart for %q", changed, restart)
 	}
 }

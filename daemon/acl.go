@@ -37,17 +37,20 @@ func (d *Daemon) takeReset() uint64 {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			d.log.Error("could not read the file that allows another ACL bootstrap, so it is ignored; check its owner and permissions", zap.String("file", path), zap.Error(err))
+			d.log.Error("could not read the file that allows another ACL bootstrap, so it is ignored; "+
+				"check its owner and permissions", zap.String("file", path), zap.Error(err))
 		}
 		return 0
 	}
 	index, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64)
 	if err != nil {
-		d.log.Error("the file that allows another ACL bootstrap has no reset index; write the number from the refused bootstrap into it", zap.String("file", path))
+		d.log.Error("the file that allows another ACL bootstrap has no reset index; "+
+			"write the number from the refused bootstrap into it", zap.String("file", path))
 		return 0
 	}
 	if err := durable.Remove(path); err != nil {
-		d.log.Error("could not remove the file that allows another ACL bootstrap, so it is ignored; check its owner and permissions", zap.String("file", path), zap.Error(err))
+		d.log.Error("could not remove the file that allows another ACL bootstrap, so it is ignored; "+
+			"check its owner and permissions", zap.String("file", path), zap.Error(err))
 		return 0
 	}
 	return index

@@ -60,7 +60,8 @@ func (r *dryRun) report(ctx context.Context, accessor string, p acl.Permission) 
 	}
 	r.log.Warn("default_policy deny would refuse or filter this; give the caller a token with the permission", fields...)
 	if line == dryRunLines {
-		r.log.Warn("further callers that acl.default_policy deny would refuse are not logged in this minute; the metric " + metrics.ACLWouldDeny + " counts them")
+		r.log.Warn("further callers that acl.default_policy deny would refuse are not logged in this minute; the metric " +
+			metrics.ACLWouldDeny + " counts them")
 	}
 }
 

@@ -21,7 +21,8 @@ func (d *Daemon) duties() []acl.Duty {
 		all = append(all, acl.Duty{
 			What: "DNS", Kind: string(tokens.DNS), Secret: d.tokens.DNS(),
 			// Limiting the token to some names may be deliberate, so that sets Lacks but not Refused.
-			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName}, {Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
+			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName},
+				{Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
 	}
 	if s.Server.Enabled && s.Node.PrimaryDatacenter != s.Node.Datacenter {
@@ -29,7 +30,9 @@ func (d *Daemon) duties() []acl.Duty {
 		if s.ACL.TokenReplication {
 			need.Access = acl.Write
 		}
-		all = append(all, acl.Duty{What: "replication", Kind: string(tokens.Replication), Secret: d.tokens.Get(tokens.Replication), Needs: []acl.Permission{need}})
+		all = append(all, acl.Duty{
+			What: "replication", Kind: string(tokens.Replication), Secret: d.tokens.Get(tokens.Replication), Needs: []acl.Permission{need},
+		})
 	}
 	if secret := d.tokens.Default(); secret != "" {
 		all = append(all, acl.Duty{What: "requests without a token", Kind: string(tokens.Default), Secret: secret})

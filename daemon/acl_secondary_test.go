@@ -101,7 +101,8 @@ func TestACLLoginInSecondary(t *testing.T) {
 	first := login()
 	_, _, err = one.with(t, first.SecretID).Catalog().Nodes(nil)
 	refused(t, err, 403, "ACL not found")
-	if tokens, _, err := one.client.ACL().TokenList(nil); err != nil || slices.ContainsFunc(tokens, func(e *api.ACLTokenListEntry) bool { return e.AccessorID == first.AccessorID }) {
+	if tokens, _, err := one.client.ACL().TokenList(nil); err != nil ||
+		slices.ContainsFunc(tokens, func(e *api.ACLTokenListEntry) bool { return e.AccessorID == first.AccessorID }) {
 		t.Errorf("the primary has the token of a login in dc2: %v", err)
 	}
 
@@ -114,7 +115,8 @@ func TestACLLoginInSecondary(t *testing.T) {
 			t.Errorf("logout without the primary: %v", err)
 		}
 	}
-	if tokens, _, err := two.client.ACL().TokenList(nil); err != nil || slices.ContainsFunc(tokens, func(e *api.ACLTokenListEntry) bool { return e.AuthMethod != "" }) {
+	if tokens, _, err := two.client.ACL().TokenList(nil); err != nil ||
+		slices.ContainsFunc(tokens, func(e *api.ACLTokenListEntry) bool { return e.AuthMethod != "" }) {
 		t.Errorf("tokens are left after logouts: %v, %v", tokens, err)
 	}
 }

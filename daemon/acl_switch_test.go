@@ -54,7 +54,9 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	watch := fmt.Sprintf(`watches = [{ type = "service", service = "web", handler_type = "http", http_handler_config { path = %q } }]`, handler.URL)
 	server, reloadServer := launchWithFile(t, rootToken, withPolicy("allow"), "-dev", "-node=s")
 	register := func(node string) {
-		good(server.client.Catalog().Register(&api.CatalogRegistration{Node: node, Address: "10.0.0.1", Service: &api.AgentService{Service: "web", Port: 80}}, nil))(t)
+		good(server.client.Catalog().Register(&api.CatalogRegistration{
+			Node: node, Address: "10.0.0.1", Service: &api.AgentService{Service: "web", Port: 80},
+		}, nil))(t)
 	}
 	register("n1")
 	client, reloadClient := launchWithFile(t, rootToken, withPolicy("allow")+watch, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr)

@@ -66,7 +66,9 @@ func TestACLBootstrap(t *testing.T) {
 	n := launch(t, freeAddr(t), "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", denyAll)
 	n.await(t, "the refusal before the bootstrap", func() bool {
 		_, _, err := n.with(t, "root").ACL().TokenList(nil)
-		return err != nil && err.Error() == "Unexpected response code: 403 (ACL system must be bootstrapped before making any requests that require authorization: ACL not found)"
+		return err != nil &&
+			err.Error() == "Unexpected response code: 403 (ACL system must be bootstrapped before making any requests that "+
+				"require authorization: ACL not found)"
 	})
 	var first *api.ACLToken
 	n.await(t, "the bootstrap", func() (ok bool) {
@@ -131,7 +133,8 @@ func TestACLOfficialClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if x, _, err := c.TokenReadExpanded(token.AccessorID, nil); err != nil || len(x.ExpandedRoles) != 1 || len(x.ExpandedPolicies) != 2 || x.AgentACLDefaultPolicy != "deny" {
+	if x, _, err := c.TokenReadExpanded(token.AccessorID, nil); err != nil ||
+		len(x.ExpandedRoles) != 1 || len(x.ExpandedPolicies) != 2 || x.AgentACLDefaultPolicy != "deny" {
 		t.Errorf("%+v, %v", x, err)
 	}
 	other, _, err := c.TokenClone(token.AccessorID, "another", nil)

@@ -53,7 +53,8 @@ func registerRate(b *testing.B, addr string, writers int) float64 {
 			for i := range registrations {
 				id := fmt.Sprintf("s-%d-%d-%d", writers, w, i)
 				body := fmt.Sprintf(`{"Name":%q,"Port":80,"Check":{"TTL":"1h","Status":"passing"}}`, id)
-				req, err := http.NewRequestWithContext(b.Context(), http.MethodPut, "http://"+addr+":8500"+"/v1/agent/service/register", strings.NewReader(body))
+				req, err := http.NewRequestWithContext(b.Context(), http.MethodPut,
+					"http://"+addr+":8500"+"/v1/agent/service/register", strings.NewReader(body))
 				if err != nil {
 					b.Error(err)
 					return

@@ -116,7 +116,8 @@ func (b *bridges) set(next map[string]*source) {
 	}
 	for dc, old := range b.sources() {
 		s := next[dc]
-		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) { // TLS sources always restart: their files may have changed
+		if s != nil && reflect.DeepEqual(s.cfg, old.cfg) && s.cfg.TLS == (consulhttp.TLS{}) {
+			// TLS sources always restart: their files may have changed
 			next[dc] = old
 			continue
 		}
@@ -130,7 +131,8 @@ func (b *bridges) set(next map[string]*source) {
 			_ = old.memory.feed.Close() // never fails
 		}
 		if old.cfg.Publish && !b.closed {
-			b.d.log.Warn("a datacenter is no longer followed, but keeps the services that were published there: follow it with publish = false to remove them", zap.String("datacenter", dc))
+			b.d.log.Warn("a datacenter is no longer followed, but keeps the services that were published there: "+
+				"follow it with publish = false to remove them", zap.String("datacenter", dc))
 		}
 	}
 	for dc, s := range next {
@@ -174,7 +176,9 @@ func (b *bridges) adjust() {
 			s.bridge.Store(bridge.New(s.cfg, bridge.Deps{Own: own, Into: own, Transport: s.transport, Log: log}))
 			s.follow.start(b.term, s.bridge.Load().Follow)
 		default:
-			s.bridge.Store(bridge.New(s.cfg, bridge.Deps{Own: own, Into: s.memory, Transport: s.transport, Loaded: s.memory.dir.SetReady, Log: log}))
+			s.bridge.Store(bridge.New(s.cfg, bridge.Deps{
+				Own: own, Into: s.memory, Transport: s.transport, Loaded: s.memory.dir.SetReady, Log: log,
+			}))
 			s.memory.writer.Store(s.bridge.Load())
 			s.follow.start(b.life, s.bridge.Load().Follow)
 		}
@@ -185,9 +189,11 @@ func (b *bridges) adjust() {
 	if b.term != nil && !b.closed && b.sources()[b.d.settings.Node.Datacenter] == nil {
 		b.sweep.start(b.term, func(ctx context.Context) {
 			if found, err := bridge.Remove(ctx, own); err != nil && ctx.Err() == nil {
-				log.Error("could not remove the nodes of a datacenter that is no longer followed; \"consul reload\" tries again", zap.Error(err))
+				log.Error("could not remove the nodes of a datacenter that is no longer followed; \"consul reload\" tries again",
+					zap.Error(err))
 			} else if found {
-				log.Warn("removed the nodes of a followed datacenter, because this leader has no federation block for it; if that is a mistake, add it on all servers")
+				log.Warn("removed the nodes of a followed datacenter, because this leader has no federation block for it; " +
+					"if that is a mistake, add it on all servers")
 			}
 		})
 	}
@@ -253,7 +259,8 @@ func (b *bridges) status() (out []rpc.FollowedDatacenter) {
 			status = running.Status()
 		}
 		if all[dc].memory != nil && slices.Contains(b.d.pools.wanDatacenters(), dc) {
-			status.Problems = append(status.Problems, "the block hides a datacenter of the same name in the WAN pool: move the block to the servers of that datacenter")
+			status.Problems = append(status.Problems,
+				"the block hides a datacenter of the same name in the WAN pool: move the block to the servers of that datacenter")
 		}
 		out = append(out, status)
 	}

@@ -141,7 +141,10 @@ func TestRequestLimitsOfASource(t *testing.T) {
 		t.Fatal("no write was refused")
 	}
 	refused(t, err, http.StatusServiceUnavailable, tooManyAtLeader)
-	from := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, at string) (net.Conn, error) { return fromIP("127.202.0.1").Dial(ctx, at) }}}
+	from := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context,
+		_, at string) (net.Conn, error) {
+		return fromIP("127.202.0.1").Dial(ctx, at)
+	}}}
 	defer from.CloseIdleConnections()
 	other, err := api.NewClient(&api.Config{Address: server.addr + ":8500", HttpClient: from})
 	if err != nil {
@@ -305,14 +308,16 @@ func TestAuditEndToEnd(t *testing.T) {
 		return all, text
 	}
 	for key, want := range map[string][2]string{
-		"by-root": {root.AccessorID, "200"}, "by-reader": {reader.AccessorID, "403"}, "by-nobody": {"", "403"}, "by-anybody": {"00000000-0000-0000-0000-000000000002", "403"},
+		"by-root": {root.AccessorID, "200"}, "by-reader": {reader.AccessorID, "403"},
+		"by-nobody": {"", "403"}, "by-anybody": {"00000000-0000-0000-0000-000000000002", "403"},
 	} {
 		n.await(t, "the lines of "+key, func() bool {
 			var stages []string
 			all, _ := entries()
 			for _, e := range all {
 				p := e.Payload
-				if p.Request.Endpoint != "/v1/kv/"+key || p.Auth.Accessor != want[0] || p.Request.Operation != "PUT" || !strings.HasPrefix(p.Request.RemoteAddr, "127.") {
+				if p.Request.Endpoint != "/v1/kv/"+key || p.Auth.Accessor != want[0] ||
+					p.Request.Operation != "PUT" || !strings.HasPrefix(p.Request.RemoteAddr, "127.") {
 					continue
 				}
 				stages = append(stages, p.Stage+p.Response.Status)

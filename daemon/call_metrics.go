@@ -33,7 +33,10 @@ type clientMetrics struct {
 }
 
 func newClientMetrics(next rpc.Caller, r *metrics.Registry, server bool, datacenter string) *clientMetrics {
-	return &clientMetrics{Caller: next, r: r, server: server, datacenter: datacenter, remoteCalls: r.CounterSet(metrics.RPCCrossDC, "datacenter", maxDatacenterLabels)}
+	return &clientMetrics{
+		Caller: next, r: r, server: server, datacenter: datacenter,
+		remoteCalls: r.CounterSet(metrics.RPCCrossDC, "datacenter", maxDatacenterLabels),
+	}
 }
 
 // Call implements rpc.Caller.
@@ -139,12 +142,15 @@ var timed = sync.OnceValue(func() map[string]string {
 	return map[string]string{
 		rpc.CatalogRegister.Name: metrics.CatalogRegister, rpc.CatalogDeregister.Name: metrics.CatalogDeregister,
 		rpc.KeyApply.Name: metrics.KVApply, rpc.TxnApply.Name: metrics.TxnApply, rpc.TxnRead.Name: metrics.TxnRead,
-		rpc.SessionCreate.Name: metrics.SessionApply, rpc.SessionDestroy.Name: metrics.SessionApply, rpc.SessionRenew.Name: metrics.SessionRenew,
-		rpc.QueryApply.Name: metrics.QueryApply, rpc.QueryExplain.Name: metrics.QueryExplain,
+		rpc.SessionCreate.Name: metrics.SessionApply, rpc.SessionDestroy.Name: metrics.SessionApply,
+		rpc.SessionRenew.Name: metrics.SessionRenew,
+		rpc.QueryApply.Name:   metrics.QueryApply, rpc.QueryExplain.Name: metrics.QueryExplain,
 		rpc.QueryExecute.Name: metrics.QueryExecute, rpc.QueryExecuteRemote.Name: metrics.QueryExecuteRemote,
-		rpc.ACLResolve.Name: metrics.ACLResolve, rpc.ACLTokenSet.Name: metrics.ACLTokenUpsert, rpc.ACLTokenClone.Name: metrics.ACLTokenClone,
-		rpc.ACLTokenDelete.Name: metrics.ACLTokenDelete, rpc.ACLPolicySet.Name: metrics.ACLPolicyUpsert, rpc.ACLPolicyDelete.Name: metrics.ACLPolicyDelete,
-		rpc.ACLRoleSet.Name: metrics.ACLRoleUpsert, rpc.ACLRoleDelete.Name: metrics.ACLRoleDelete,
+		rpc.ACLResolve.Name: metrics.ACLResolve, rpc.ACLTokenSet.Name: metrics.ACLTokenUpsert,
+		rpc.ACLTokenClone.Name:  metrics.ACLTokenClone,
+		rpc.ACLTokenDelete.Name: metrics.ACLTokenDelete, rpc.ACLPolicySet.Name: metrics.ACLPolicyUpsert,
+		rpc.ACLPolicyDelete.Name: metrics.ACLPolicyDelete,
+		rpc.ACLRoleSet.Name:      metrics.ACLRoleUpsert, rpc.ACLRoleDelete.Name: metrics.ACLRoleDelete,
 		rpc.ACLMethodSet.Name: metrics.ACLMethodUpsert, rpc.ACLMethodDelete.Name: metrics.ACLMethodDelete,
 		rpc.ACLBindingSet.Name: metrics.ACLBindingUpsert, rpc.ACLBindingDelete.Name: metrics.ACLBindingDelete,
 		rpc.ACLLogin.Name: metrics.ACLLogin, rpc.ACLLogout.Name: metrics.ACLLogout,

@@ -45,7 +45,9 @@ func longAuthority(t *testing.T) (*tlsx.Authority, []byte) {
 func identity(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration) tls.Certificate {
 	t.Helper()
 	now := time.Now()
-	p, err := ca.Mint(tlsx.Request{Role: role, Datacenter: dc, Domain: "consul", IPs: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: now.Add(from), NotAfter: now.Add(to)})
+	p, err := ca.Mint(tlsx.Request{
+		Role: role, Datacenter: dc, Domain: "consul", IPs: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: now.Add(from), NotAfter: now.Add(to),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,14 +31,16 @@ func Check(s *configs.Settings) error {
 
 func checkDNSCertificate(s *configs.Settings) error {
 	if len(s.Addresses.DNSTLS) > 0 && s.TLS.HTTPS.CertFile == "" && !s.TLS.HTTPS.UseAutoCert {
-		return errors.New("ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
+		return errors.New(
+			"ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	return nil
 }
 
 func httpsWarnings(s *configs.Settings) []string {
 	if len(s.Addresses.HTTPS) > 0 && s.TLS.HTTPS.CertFile == "" && !s.TLS.HTTPS.UseAutoCert {
-		return []string{"ports.https is open but refuses every connection, because it has no certificate: set cert_file and key_file in tls.https or tls.defaults, and reload"}
+		return []string{"ports.https is open but refuses every connection, because it has no certificate: " +
+			"set cert_file and key_file in tls.https or tls.defaults, and reload"}
 	}
 	return nil
 }

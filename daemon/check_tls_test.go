@@ -31,7 +31,10 @@ func (d *mutualTLSService) last() string {
 }
 
 func newMutualTLSService(t *testing.T, own tls.Certificate, callers *x509.CertPool) *mutualTLSService {
-	d := &mutualTLSService{Server: httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "well") }))}
+	d := &mutualTLSService{Server: httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter,
+		_ *http.Request) {
+		_, _ = io.WriteString(w, "well")
+	}))}
 	d.EnableHTTP2 = true
 	d.Config.ErrorLog = log.New(io.Discard, "", 0) // drops the handshake errors of checks without a certificate
 	d.TLS = &tls.Config{

@@ -74,7 +74,8 @@ func TestLargePool(t *testing.T) {
 				printProgress(fmt.Sprintf("%d min of %v at 10 %% loss", m, *largeTime))
 			}
 		}
-		t.Logf("10 %% loss for %v: no live node turned critical; the leader's pool had another failed member in %d of %d samples", *largeTime, failed, int(*largeTime/time.Second))
+		t.Logf("10 %% loss for %v: no live node turned critical; the leader's pool had another failed member in %d of %d samples",
+			*largeTime, failed, int(*largeTime/time.Second))
 		second := l.kill(n / 3)
 		critical, everywhere = l.known(n/3, b, second, 2)
 		t.Logf("a failure at 10 %% loss was in the catalog after %v, and known to all members after %v", critical, everywhere)

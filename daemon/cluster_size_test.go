@@ -76,6 +76,7 @@ func TestLossKillsNobody(t *testing.T) {
 		if !c.await(15*time.Second, func() bool { return len(critical()) == 1 }) {
 			t.Error("the failure of a node was not detected within 15 s")
 		}
-		t.Logf("%d nodes: gossip had a failed member in %d of 6000 samples; a real failure was in the catalog after %v", *lossyNodes, suspected, time.Since(began))
+		t.Logf("%d nodes: gossip had a failed member in %d of 6000 samples; a real failure was in the catalog after %v",
+			*lossyNodes, suspected, time.Since(began))
 	})
 }

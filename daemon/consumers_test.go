@@ -204,7 +204,9 @@ func startWithServices(t *testing.T) *node {
 	n.external(t, "db-1", "db", api.HealthPassing)
 	if _, err := n.client.Catalog().Register(&api.CatalogRegistration{
 		Node: "app-1", SkipNodeUpdate: true,
-		Service: &api.AgentService{Kind: api.ServiceKindConnectProxy, Service: "web-proxy", Port: 81, Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "web"}},
+		Service: &api.AgentService{
+			Kind: api.ServiceKindConnectProxy, Service: "web-proxy", Port: 81, Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "web"},
+		},
 	}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +281,10 @@ func TestClientQueries(t *testing.T) {
 			v, i := listed(h.State(api.HealthAny, filter(`ServiceName == db`)))(t)
 			return checks(v), i
 		}, "db-1/db"},
-		{"health", func() ([]string, uint64) { v, i := listed(h.Service("web", "", false, nil))(t); return entries(v), i }, "app-1/web=passing app-2/web=critical"},
+		{"health", func() ([]string, uint64) {
+			v, i := listed(h.Service("web", "", false, nil))(t)
+			return entries(v), i
+		}, "app-1/web=passing app-2/web=critical"},
 		{"passing", func() ([]string, uint64) { v, i := listed(h.Service("web", "v1", true, nil))(t); return entries(v), i }, "app-1/web=passing"},
 		{"health by tags", func() ([]string, uint64) {
 			v, i := listed(h.ServiceMultipleTags("web", []string{"green", "v1"}, false, nil))(t)
@@ -289,7 +294,10 @@ func TestClientQueries(t *testing.T) {
 			v, i := listed(h.Service("web", "", false, filter(`Checks.Status == critical`)))(t)
 			return entries(v), i
 		}, "app-2/web=critical"},
-		{"health in the mesh", func() ([]string, uint64) { v, i := listed(h.Connect("web", "", true, nil))(t); return entries(v), i }, "app-1/web-proxy=passing"},
+		{"health in the mesh", func() ([]string, uint64) {
+			v, i := listed(h.Connect("web", "", true, nil))(t)
+			return entries(v), i
+		}, "app-1/web-proxy=passing"},
 		{"ingress", func() ([]string, uint64) { v, i := listed(h.Ingress("web", false, nil))(t); return entries(v), i }, ""},
 		{"gateway", func() ([]string, uint64) {
 			v, i := listed(c.GatewayServices("gw", nil))(t)
@@ -310,7 +318,8 @@ func TestClientCatalog(t *testing.T) {
 	if dcs := good(c.Datacenters())(t); !slices.Equal(dcs, []string{"dc1"}) {
 		t.Errorf("datacenters %v", dcs)
 	}
-	for _, q := range []*api.QueryOptions{{Near: "_agent"}, {AllowStale: true}, {RequireConsistent: true}, {UseCache: true, MaxAge: time.Minute}, {Datacenter: "dc1"}} {
+	for _, q := range []*api.QueryOptions{{Near: "_agent"}, {AllowStale: true},
+		{RequireConsistent: true}, {UseCache: true, MaxAge: time.Minute}, {Datacenter: "dc1"}} {
 		if got, _ := listed(h.Service("web", "", false, q))(t); len(got) != 2 {
 			t.Errorf("with %+v: %d instances", q, len(got))
 		}

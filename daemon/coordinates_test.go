@@ -62,7 +62,8 @@ func TestCoordinates(t *testing.T) {
 			t.Errorf("nodes near c2:%s", order)
 		}
 		dcs, err := rpc.Call(t.Context(), client, rpc.CoordinateDatacenters, &rpc.CoordinateDatacentersRequest{})
-		if got := fmt.Sprint(len(dcs.Datacenters), " ", dcs.Datacenters[0].Datacenter, " ", len(dcs.Datacenters[0].Coordinates)); err != nil || got != "1 dc1 2" {
+		if got := fmt.Sprint(len(dcs.Datacenters), " ", dcs.Datacenters[0].Datacenter,
+			" ", len(dcs.Datacenters[0].Coordinates)); err != nil || got != "1 dc1 2" {
 			t.Errorf("datacenters: %s, %v", got, err)
 		}
 	})

@@ -52,8 +52,12 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			if i == 0 {
 				expect = 3
 			}
-			here = append(here, start(spec{key: fmt.Sprintf("s%d", i+1), server: true, expect: expect, join: []string{"s1"}, flags: []string{"-datacenter=dc1"}}))
-			there = append(there, start(spec{key: fmt.Sprintf("t%d", i+1), server: true, expect: expect, join: []string{"t1"}, flags: []string{"-datacenter=dc2", "-retry-join-wan=s1"}}))
+			here = append(here, start(spec{
+				key: fmt.Sprintf("s%d", i+1), server: true, expect: expect, join: []string{"s1"}, flags: []string{"-datacenter=dc1"},
+			}))
+			there = append(there, start(spec{
+				key: fmt.Sprintf("t%d", i+1), server: true, expect: expect, join: []string{"t1"}, flags: []string{"-datacenter=dc2", "-retry-join-wan=s1"},
+			}))
 		}
 		for _, a := range here {
 			for _, b := range there {
@@ -64,7 +68,8 @@ func TestAgentsShareTheWAN(t *testing.T) {
 		change := func(n int) error {
 			i := n % sharedNames
 			_, err := rpc.Call(t.Context(), there[0].d.Caller(), rpc.CatalogRegister, &rpc.RegisterRequest{
-				Registration: catalog.Registration{Node: &catalog.Node{Name: "host", Address: "10.9.0.1"}, Service: &catalog.Service{Name: name(i), Port: 1 + n}},
+				Registration: catalog.Registration{Node: &catalog.Node{Name: "host", Address: "10.9.0.1"},
+					Service: &catalog.Service{Name: name(i), Port: 1 + n}},
 			})
 			return err
 		}

@@ -129,7 +129,8 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	if d.nodeID, err = loadNodeID(settings); err != nil {
 		return nil, fmt.Errorf("failed to setup node ID: %w", err)
 	}
-	if d.tokens, err = tokens.New(agentTokens(settings.ACL.Enabled, settings), settings.Paths.DataDir, settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
+	if d.tokens, err = tokens.New(agentTokens(settings.ACL.Enabled, settings), settings.Paths.DataDir,
+		settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
 		return nil, err
 	}
 	d.watcher = tokens.NewWatcher(d.tokens, d.askToken(), d.log)
@@ -253,7 +254,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.views.savedRights = d.loadRights(primary)
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers, Ping: d.ping,
-		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(), Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log, Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
+		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(),
+		Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log,
+		Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
 		return err
@@ -274,8 +277,10 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		}
 		pool := d.pools.LAN()
 		r := &leader.Reconciler{
-			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(), ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
-			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive, PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
+			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(),
+			ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
+			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive,
+			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
 			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 		}
 		r.Run(ctx)
@@ -325,17 +330,20 @@ func (d *Daemon) openClient(life context.Context) error {
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	way := d.callLimits.wrap(d.router, d.settings.Server.Enabled)
 	if d.views.names != nil {
-		way = cachedHealth{way, d.views.names, d.settings.Node.Datacenter, d.settings.HTTP.DefaultQueryTime, d.settings.HTTP.MaxQueryTime, func(token string) bool {
-			// The view is filtered by the DNS token, so only that token may use it.
-			return !d.settings.ACL.Enabled || token == d.tokens.DNS()
-		}}
+		way = cachedHealth{way, d.views.names, d.settings.Node.Datacenter,
+			d.settings.HTTP.DefaultQueryTime, d.settings.HTTP.MaxQueryTime, func(token string) bool {
+				// The view is filtered by the DNS token, so only that token may use it.
+				return !d.settings.ACL.Enabled || token == d.tokens.DNS()
+			}}
 	}
 	d.caller = newClientMetrics(way, d.opts.Metrics, d.settings.Server.Enabled, d.settings.Node.Datacenter)
 	if err := d.views.openQueries(ctx, d); err != nil {
 		return err
 	}
 	d.publish()
-	deps := agent.Deps{Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable, ClusterSize: d.pools.Size}
+	deps := agent.Deps{
+		Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable, ClusterSize: d.pools.Size,
+	}
 	if d.store != nil {
 		deps.HasLeader = func() bool { return d.store.LeaderID() != "" }
 		deps.Shown = d.store.WaitIndex
@@ -418,8 +426,10 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
-		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools.MemberList(), Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
-		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit, Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
+		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools.MemberList(),
+		Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
+		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit,
+		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
 	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
 		deps.DNS = dnsserver.NewDirect(d.dns)

@@ -18,8 +18,10 @@ const hidden = "hidden"
 
 // secretFields matches the names of setting, service, check and watch fields that may hold a secret.
 var (
-	secretFields = regexp.MustCompile(`^(.*Token|.*Secret|Key|Keys|Password|Header|Headers|AddHeaders|ResponseHeaders|Body|Args|InitialManagement|AgentRecovery)$`)
-	secretParts  = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`) // matches secrets in strings such as "provider=aws secret_access_key=..."
+	secretFields = regexp.MustCompile(
+		`^(.*Token|.*Secret|Key|Keys|Password|Header|Headers|AddHeaders|ResponseHeaders|Body|Args|InitialManagement|AgentRecovery)$`)
+	// matches secrets in strings such as "provider=aws secret_access_key=..."
+	secretParts = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`)
 )
 
 // debugConfig returns the DebugConfig section of /v1/agent/self, with secrets redacted. Each setting
@@ -52,11 +54,13 @@ func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 		"Bootstrap": s.Server.Bootstrap, "BootstrapExpect": s.Server.BootstrapExpect, "CheckUpdateInterval": s.Agent.CheckUpdateInterval,
 		"DNSAddrs": append(urls("tcp", a.DNS), urls("udp", a.DNS)...), "DNSPort": p.DNS, "DNSRecursors": s.DNS.Recursion.Upstreams,
 		"DataDir": s.Paths.DataDir, "Datacenter": s.Node.Datacenter, "DevMode": s.Dev, "EnableDebug": s.HTTP.EnableDebug,
-		"EncryptKey": hidden, "HTTPAddrs": urls("tcp", a.HTTP), "HTTPSAddrs": urls("tcp", a.HTTPS), "HTTPPort": p.HTTP, "HTTPSPort": p.HTTPS,
+		"EncryptKey": hidden, "HTTPAddrs": urls("tcp", a.HTTP),
+		"HTTPSAddrs": urls("tcp", a.HTTPS), "HTTPPort": p.HTTP, "HTTPSPort": p.HTTPS,
 		"GRPCPort": p.GRPC, "GRPCTLSPort": p.GRPCTLS, "LeaveDrainTime": s.Leaving.DrainTime, "LeaveOnTerm": s.Leaving.OnTerminate,
 		"SkipLeaveOnInt": s.Leaving.SkipOnInterrupt, "LogLevel": s.Log.Level,
 		"NodeID": nodeID, "NodeMeta": s.Node.Meta, "NodeName": s.Node.Name, "PrimaryDatacenter": s.Node.PrimaryDatacenter,
-		"RPCAdvertiseAddr": tcpAddr(a.AdvertiseLAN, p.Server), "RPCBindAddr": tcpAddr(a.Bind, p.Server), "RPCHoldTimeout": s.Operations.RPCHoldTimeout,
+		"RPCAdvertiseAddr": tcpAddr(a.AdvertiseLAN, p.Server),
+		"RPCBindAddr":      tcpAddr(a.Bind, p.Server), "RPCHoldTimeout": s.Operations.RPCHoldTimeout,
 		"RetryJoinLAN": s.Joining.LAN, "RetryJoinWAN": s.Joining.WAN,
 		"SerfAdvertiseAddrLAN": tcpAddr(a.AdvertiseLAN, p.SerfLAN), "SerfAdvertiseAddrWAN": tcpAddr(a.AdvertiseWAN, p.SerfWAN),
 		"SerfBindAddrLAN": "tcp://" + a.SerfLAN.String(), "SerfBindAddrWAN": "tcp://" + a.SerfWAN.String(),
@@ -64,7 +68,9 @@ func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 		"Services": s.Definitions.Services, "Checks": s.Definitions.Checks, "TranslateWANAddrs": s.Node.TranslateWANAddrs,
 	}
 	maps.Copy(known, olderNames(s))
-	known["TLS"] = map[string]any{"AutoTLS": s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS, "NodeName": s.Node.Name, "ServerMode": s.Server.Enabled}
+	known["TLS"] = map[string]any{
+		"AutoTLS": s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS, "NodeName": s.Node.Name, "ServerMode": s.Server.Enabled,
+	}
 	var addresses [][]byte // Consul shows them as lists of numbers
 	for _, ip := range s.AutoEncrypt.IPSAN {
 		addresses = append(addresses, ip)
@@ -83,14 +89,16 @@ func debugConfig(s *configs.Settings, nodeID string) map[string]any {
 func olderNames(s *configs.Settings) map[string]any {
 	a, o, soa := &s.Agent, &s.Operations, &s.DNS.SOA
 	return map[string]any{
-		"ChecksDiscardOutput": a.Set.DiscardCheckOutput, "ChecksOutputMaxSize": a.CheckOutputMaxSize, "ChecksUpdateInterval": a.CheckUpdateInterval,
-		"ChecksScriptsLocal": a.EnableLocalScriptChecks, "ChecksScriptsRemote": a.EnableScriptChecks,
+		"ChecksDiscardOutput": a.Set.DiscardCheckOutput, "ChecksOutputMaxSize": a.CheckOutputMaxSize,
+		"ChecksUpdateInterval": a.CheckUpdateInterval,
+		"ChecksScriptsLocal":   a.EnableLocalScriptChecks, "ChecksScriptsRemote": a.EnableScriptChecks,
 		"DNSAllowStale": true, "DNSNearestFirst": s.DNS.Sort == "near", "DNSRecursionAllow": s.DNS.Recursion.Allow,
 		"DNSRecursorTimeout": s.DNS.Recursion.Timeout, "DNSRecursorsRandom": s.DNS.Recursion.Strategy == "random",
 		"DNSSOAExpire": soa.Expire, "DNSSOAMinTTL": soa.MinTTL, "DNSSOARefresh": soa.Refresh, "DNSSOARetry": soa.Retry,
 		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir, "HTTPUIPath": s.HTTP.Pages.Path,
 		"QueriesDefaultTime": o.DefaultQueryTime, "QueriesMaxTime": o.MaxQueryTime, "QueriesDiscoveryMaxStale": s.HTTP.DiscoveryMaxStale,
-		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout, "ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,
+		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout,
+		"ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,
 		"ServerSessionGrace": o.SessionGrace,
 	}
 }

@@ -28,7 +28,8 @@ func (g *coordinateSource) Call(_ context.Context, _ string, _, out any) error {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	out.(*rpc.CoordinatesReply).Coordinates = []*catalog.NodeCoordinate{
-		{Node: "N1", Coord: at(0.3)}, {Node: "n2", Coord: at(0.1)}, {Node: "odd", Coord: &catalog.Coordinate{Vec: []float64{1}}}, {Node: "n3", Segment: "s", Coord: at(0)},
+		{Node: "N1", Coord: at(0.3)}, {Node: "n2", Coord: at(0.1)},
+		{Node: "odd", Coord: &catalog.Coordinate{Vec: []float64{1}}}, {Node: "n3", Segment: "s", Coord: at(0)},
 	}
 	return nil
 }

@@ -15,7 +15,8 @@ import (
 
 // unknownNames are forms of names that do not exist. The agent resolves each in a
 // different way.
-var unknownNames = []string{"%s.service.consul.", "%s.web.service.consul.", "_%s._tcp.service.consul.", "%s.node.consul.", "%s.query.consul.", "%s.service.dc9.consul.", "%s.addr.consul.", "%s.consul."}
+var unknownNames = []string{"%s.service.consul.", "%s.web.service.consul.", "_%s._tcp.service.consul.",
+	"%s.node.consul.", "%s.query.consul.", "%s.service.dc9.consul.", "%s.addr.consul.", "%s.consul."}
 
 // sendUnknownNames sends queries for random names that do not exist, rate of them a
 // second, until ctx ends.
@@ -51,7 +52,8 @@ func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, se
 		}
 		for ; n < int(time.Since(began).Seconds()*float64(rate)) && ctx.Err() == nil; n++ {
 			m := new(dns.Msg)
-			m.SetQuestion(fmt.Sprintf(unknownNames[n%len(unknownNames)], fmt.Sprintf("%x", rand.Uint64())), []uint16{dns.TypeA, dns.TypeSRV}[n/len(unknownNames)%2])
+			m.SetQuestion(fmt.Sprintf(unknownNames[n%len(unknownNames)], fmt.Sprintf("%x", rand.Uint64())),
+				[]uint16{dns.TypeA, dns.TypeSRV}[n/len(unknownNames)%2])
 			b, err := m.Pack()
 			if err != nil {
 				t.Error(err)

@@ -67,7 +67,8 @@ func bothNames(t *testing.T, test func(t *testing.T, dc string)) {
 func (n *labNode) ask(name string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
-	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"}, Execute: n.d.Execute, Datacenters: n.d.Datacenters}, n.d.Names(), func(int, func(i, j int)) {})
+	z := zone.New(zone.Options{Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"},
+		Execute: n.d.Execute, Datacenters: n.d.Datacenters}, n.d.Names(), func(int, func(i, j int)) {})
 	r := z.Answer(ctx, z.Parse(name+".consul."), dns.TypeA)
 	var out []string
 	for _, rr := range r.Answer {
@@ -221,7 +222,9 @@ func TestFollowedServiceMoves(t *testing.T) {
 		b.old.place("c", "10.3.0.1", "db", "passing") // the node has this name on both sides
 		b.want(time.Minute, "db.service.any", "10.3.0.1")
 		stop := b.always("both sides find db", func() bool {
-			return b.old.dig("db") != "" && !slices.ContainsFunc(b.running(false), func(n *labNode) bool { return !strings.HasPrefix(n.ask("db.service.any"), "10.") })
+			return b.old.dig("db") != "" && !slices.ContainsFunc(b.running(false), func(n *labNode) bool {
+				return !strings.HasPrefix(n.ask("db.service.any"), "10.")
+			})
 		})
 		defer stop()
 		const both = "10.2.0.9 10.3.0.1"
@@ -314,7 +317,8 @@ func TestFollowedMachineJoins(t *testing.T) {
 func TestFollowedReads(t *testing.T) {
 	bothNames(t, func(t *testing.T, dc string) {
 		const root = "8d1c1b0e-6f0a-4c3e-9a55-000000000001"
-		b := newBeside(t, dc, 1, fmt.Sprintf(`-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = %q, agent = %[1]q, dns = %[1]q } }`, root))
+		b := newBeside(t, dc, 1,
+			fmt.Sprintf(`-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = %q, agent = %[1]q, dns = %[1]q } }`, root))
 		health := func(token string, after uint64) *rpc.InstancesReply {
 			out, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.HealthService, &rpc.ServiceRequest{
 				ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: token}, MinIndex: after}, Service: "web",
@@ -333,7 +337,9 @@ func TestFollowedReads(t *testing.T) {
 			t.Errorf("an agent without a token gets %q", stranger.ask("web.service."+dc))
 		}
 		b.must(b.leave(stranger))
-		if _, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: root}}, Key: "k"}); errors.Is(err, fault.Invalid) != (dc == "old") {
+		if _, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.KeyGet,
+			&rpc.KeyGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: root}},
+				Key: "k"}); errors.Is(err, fault.Invalid) != (dc == "old") {
 			t.Errorf("reading a key: %v", err)
 		}
 		_, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.QueryApply, &rpc.QueryApplyRequest{
@@ -459,7 +465,8 @@ func TestFollowedBadInput(t *testing.T) {
 			before := b.leader().d.Store().State().OverviewIndex(nil)
 			time.Sleep(10 * time.Second)
 			b.old.locked(func() {
-				if pings := b.old.requests["/v1/status/leader"]; b.old.peak > 100 || b.old.peak < 80 || pings != 10 || before != b.leader().d.Store().State().OverviewIndex(nil) {
+				if pings := b.old.requests["/v1/status/leader"]; b.old.peak > 100 || b.old.peak < 80 ||
+					pings != 10 || before != b.leader().d.Store().State().OverviewIndex(nil) {
 					b.t.Errorf("%d blocking queries, %d pings in 10 s, or a write without a change", b.old.peak, pings)
 				}
 			})

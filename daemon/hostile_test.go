@@ -286,8 +286,9 @@ func TestHostile(t *testing.T) {
 	ca, caPEM := authority(t)
 	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	mint(t, dir, ca, tlsx.Server, "dc1", addr)
-	p := spawn(t, bin, addr, dir, "-hcl="+fmt.Sprintf(`log_level = "WARN" tls { defaults { ca_file = %q cert_file = %q key_file = %q } } ports { https = 8501 }`,
-		caFile, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
+	p := spawn(t, bin, addr, dir,
+		"-hcl="+fmt.Sprintf(`log_level = "WARN" tls { defaults { ca_file = %q cert_file = %q key_file = %q } } ports { https = 8501 }`,
+			caFile, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
 	s := &loadTest{t: t, p: p}
 	n, length := 1500, time.Second
 	if *hostileFull {

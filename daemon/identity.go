@@ -48,11 +48,13 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 		cfg.Dir = filepath.Join(s.Paths.DataDir, "certificates")
 	}
 	if a := s.AutoEncrypt; a.TLS {
-		cfg.Agent, cfg.DNSNames, cfg.IPs = s.Node.Name, append([]string{"localhost"}, a.DNSSAN...), append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, a.IPSAN...)
+		cfg.Agent, cfg.DNSNames, cfg.IPs = s.Node.Name, append([]string{"localhost"}, a.DNSSAN...),
+			append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, a.IPSAN...)
 	}
 	d.ownServers.Store(new([]federation.Server))
 	d.leaves = leaf.New(cfg, leaf.Deps{
-		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll}, AgentToken: d.tokens.Agent, Peers: d.otherServers, Log: d.log.Named("connect"),
+		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll},
+		AgentToken: d.tokens.Agent, Peers: d.otherServers, Log: d.log.Named("connect"),
 	})
 	d.onClose("certificates", d.leaves.Close)
 	d.opts.Metrics.OnCollect(d.certificateMetrics())

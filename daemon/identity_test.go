@@ -69,7 +69,9 @@ func TestLeavesOutliveServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		for _, key := range []string{"s1", "s2", "s3"} {
-			c.check(c.start(c.add(spec{key: key, server: true, expect: 3, join: []string{"s1"}, flags: []string{`-hcl=connect { ca_config { leaf_cert_ttl = "1h" } }`}})))
+			c.check(c.start(c.add(spec{
+				key: key, server: true, expect: 3, join: []string{"s1"}, flags: []string{`-hcl=connect { ca_config { leaf_cert_ttl = "1h" } }`},
+			})))
 		}
 		c1 := c.add(spec{key: "c1", join: []string{"s1"}})
 		c.check(c.start(c1))
@@ -201,7 +203,8 @@ func TestAutoEncrypt(t *testing.T) {
 		csr, _, err := ca.NewCSR(&x509.CertificateRequest{URIs: []*url.URL{web.ID.URI()}}, "ec", 256)
 		c.check(err)
 		stranger := enroll.Client{Servers: func() []string { return []string{addr} }, Dial: muxWith(nil).DialEnroll}
-		if _, err := rpc.Call(t.Context(), stranger, rpc.CASign, &rpc.CASignRequest{Target: rpc.Target{Token: secret}, CSR: csr, Now: time.Now()}); !errors.Is(err, fault.Denied) {
+		if _, err := rpc.Call(t.Context(), stranger, rpc.CASign,
+			&rpc.CASignRequest{Target: rpc.Target{Token: secret}, CSR: csr, Now: time.Now()}); !errors.Is(err, fault.Denied) {
 			t.Errorf("a service's leaf without a client certificate: %v", err)
 		}
 
@@ -228,7 +231,8 @@ func TestAutoEncrypt(t *testing.T) {
 // TestLeafRightsWithoutServers checks who gets a saved leaf from an agent that cannot look up tokens.
 func TestLeafRightsWithoutServers(t *testing.T) {
 	server := launchWithACLs(t, freeAddr(t), "-node=s")
-	web, other := server.newToken(t, "web", `service "web" { policy = "write" }`).SecretID, server.newToken(t, "db", `service "db" { policy = "write" }`).SecretID
+	web, other := server.newToken(t, "web", `service "web" { policy = "write" }`).SecretID,
+		server.newToken(t, "db", `service "db" { policy = "write" }`).SecretID
 	args := []string{"-node=c", "-data-dir=" + t.TempDir(), `-hcl=acl { enabled = true default_policy = "deny" } performance { rpc_hold_timeout = "300ms" }`}
 	gets := func(n *node, token string) bool {
 		_, _, err := n.client.Agent().ConnectCALeaf("web", &api.QueryOptions{Token: token})

@@ -64,10 +64,11 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
 		if d.store != nil {
-			note("this server stays in the raft configuration until the others remove it", d.store.Members().Leave(ctx, func(ctx context.Context) error {
-				_, err := rpc.Call(ctx, d.router, rpc.RaftLeave, &rpc.RaftPeerRequest{ID: d.nodeID})
-				return err
-			}))
+			note("this server stays in the raft configuration until the others remove it",
+				d.store.Members().Leave(ctx, func(ctx context.Context) error {
+					_, err := rpc.Call(ctx, d.router, rpc.RaftLeave, &rpc.RaftPeerRequest{ID: d.nodeID})
+					return err
+				}))
 		}
 		d.local.StopSync()
 		d.present.Store(false)

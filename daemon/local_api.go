@@ -26,7 +26,8 @@ func newLocalAPI(s *configs.Settings, deps httpapi.Deps, token func() string) (*
 		return nil, nil, err
 	}
 	client, err := api.NewClient(&api.Config{
-		Address: "agent.internal", Scheme: "http", Token: ownToken, HttpClient: &http.Client{Transport: localTransport{server.Handler(), token}},
+		Address: "agent.internal", Scheme: "http", Token: ownToken,
+		HttpClient: &http.Client{Transport: localTransport{server.Handler(), token}},
 	})
 	reload := func(next *configs.Settings) error {
 		cfg := localAPIConfig(next)

@@ -14,7 +14,8 @@ func TestLocality(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.client.Catalog().Register(&api.CatalogRegistration{Node: "far", Address: "192.0.2.1", Locality: &api.Locality{Zone: "z3"},
-		Service: &api.AgentService{Service: "far", Ports: api.ServicePorts{{Name: "http", Port: 8080, Default: true}}, Locality: &api.Locality{Region: "r4", Zone: "z4"}}}, nil); err != nil {
+		Service: &api.AgentService{Service: "far", Ports: api.ServicePorts{{Name: "http", Port: 8080, Default: true}},
+			Locality: &api.Locality{Region: "r4", Zone: "z4"}}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string][2]api.Locality{

@@ -87,7 +87,9 @@ func TestDNSMatrix(t *testing.T) {
 	m := newMatrix(t)
 	rows := m.readDNS()
 	for i, name := range marks {
-		ask(m, rpc.CatalogRegister, &rpc.RegisterRequest{Target: m.root(), Registration: catalog.Registration{Node: &catalog.Node{Name: name, Address: "10.9.0." + string(rune('1'+i))}}})
+		ask(m, rpc.CatalogRegister,
+			&rpc.RegisterRequest{Target: m.root(),
+				Registration: catalog.Registration{Node: &catalog.Node{Name: name, Address: "10.9.0." + string(rune('1'+i))}}})
 	}
 	token := m.newToken(t, "of-dns", "")
 	policy := &api.ACLPolicy{ID: token.Policies[0].ID, Name: "of-dns"}
@@ -131,7 +133,8 @@ func TestDNSMatrix(t *testing.T) {
 	})
 	t.Run("deleted token", func(t *testing.T) {
 		m.setDNSToken(t, token.SecretID)
-		m.show(t, policy, aclmatrix.Both([]aclmatrix.Right{{Resource: "service", Access: "read", Name: "*"}, {Resource: "node", Access: "read", Name: "*"}}).Rules, 0)
+		m.show(t, policy, aclmatrix.Both([]aclmatrix.Right{{Resource: "service", Access: "read", Name: "*"},
+			{Resource: "node", Access: "read", Name: "*"}}).Rules, 0)
 		if a := m.dig(t, "q.query.consul.", dns.TypeA); len(a.Answer) != 1 {
 			t.Fatal(a)
 		}

@@ -61,7 +61,8 @@ func readHTTPMatrix(t *testing.T) (rows []*httpRow) {
 		}
 		r.otherwise, codes, _ = strings.Cut(otherwise, " ")
 		r.without = statuses(t, codes)
-		if !slices.Contains([]string{"refused", "hidden", "masked", "asked", "-"}, r.otherwise) || (len(r.takes) == 0) != (r.otherwise == "-") || r.hides() && r.text == "" {
+		if !slices.Contains([]string{"refused", "hidden", "masked", "asked", "-"}, r.otherwise) ||
+			(len(r.takes) == 0) != (r.otherwise == "-") || r.hides() && r.text == "" {
 			t.Fatalf("line %d: %q", r.line, otherwise)
 		}
 		rows = append(rows, r)

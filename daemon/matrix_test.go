@@ -105,7 +105,8 @@ func (m *matrix) makeAccess() {
 	role := created(c.RoleCreate(&api.ACLRole{Name: "kept", Policies: []*api.ACLLink{{ID: policy.ID}}}, nil))(m.t)
 	token := created(c.TokenCreate(&api.ACLToken{Description: "kept", Policies: []*api.ACLLink{{ID: policy.ID}}}, nil))(m.t)
 	pem := strings.ReplaceAll(m.things["pem"], `\n`, "\n")
-	method := created(c.AuthMethodCreate(&api.ACLAuthMethod{Name: "kept", Type: "jwt", Config: map[string]any{"JWTValidationPubKeys": []string{pem}, "BoundIssuer": "i"}}, nil))(m.t)
+	method := created(c.AuthMethodCreate(&api.ACLAuthMethod{Name: "kept", Type: "jwt",
+		Config: map[string]any{"JWTValidationPubKeys": []string{pem}, "BoundIssuer": "i"}}, nil))(m.t)
 	rule := created(c.BindingRuleCreate(&api.ACLBindingRule{AuthMethod: method.Name, BindType: "service", BindName: "web"}, nil))(m.t)
 	var older struct{ ID string }
 	if _, err := m.client.Raw().Write("/v1/acl/create", map[string]string{"Name": "older"}, &older, nil); err != nil {
@@ -180,7 +181,10 @@ func (m *matrix) reset() {
 	}
 	for _, e := range []*configentry.Entry{
 		{Kind: "service-defaults", Name: "web", Body: configentry.Body{ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"}}},
-		{Kind: "service-intentions", Name: "web", Body: configentry.Body{ServiceIntentions: &configentry.ServiceIntentions{Sources: []*configentry.Source{{Name: "db", Action: "allow"}}}}},
+		{
+			Kind: "service-intentions", Name: "web",
+			Body: configentry.Body{ServiceIntentions: &configentry.ServiceIntentions{Sources: []*configentry.Source{{Name: "db", Action: "allow"}}}},
+		},
 		{Kind: "proxy-defaults", Name: "global", Body: configentry.Body{ProxyDefaults: &configentry.ProxyDefaults{}}},
 		{Kind: "terminating-gateway", Name: "gate", Body: configentry.Body{TerminatingGateway: &configentry.TerminatingGateway{}}},
 	} {
@@ -221,7 +225,8 @@ func (m *matrix) resetAgent() {
 		}
 	}
 	if ttl, there := m.Local().Check("node-ttl"); !there || ttl.ServiceID != "" {
-		if err := m.client.Agent().CheckRegister(&api.AgentCheckRegistration{Name: "node-ttl", AgentServiceCheck: api.AgentServiceCheck{TTL: "1h", Status: api.HealthPassing}}); err != nil {
+		if err := m.client.Agent().CheckRegister(&api.AgentCheckRegistration{Name: "node-ttl",
+			AgentServiceCheck: api.AgentServiceCheck{TTL: "1h", Status: api.HealthPassing}}); err != nil {
 			m.t.Fatal(err)
 		}
 	}

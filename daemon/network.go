@@ -108,7 +108,8 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	s := d.settings
 	var err error
 	d.router, err = federation.New(federation.Config{
-		Datacenter: s.Node.Datacenter, NodeID: d.nodeID, NodeName: s.Node.Name, HoldTimeout: s.Operations.RPCHoldTimeout, CallTimeout: s.Limits.RPCClientTimeout,
+		Datacenter: s.Node.Datacenter, NodeID: d.nodeID, NodeName: s.Node.Name,
+		HoldTimeout: s.Operations.RPCHoldTimeout, CallTimeout: s.Limits.RPCClientTimeout,
 		Heartbeat: heartbeat(local != nil),
 	}, deps)
 	if err != nil {
@@ -128,7 +129,9 @@ func (d *Daemon) permitCall(c net.Conn, operation string) error {
 		return nil
 	}
 	if err := d.mux.RequireServer(c); err != nil {
-		return fault.Newf(fault.Denied, "%s needs the certificate of a server of this datacenter; create one with \"consul tls cert create -server\": %w", operation, err)
+		return fault.Newf(fault.Denied,
+			"%s needs the certificate of a server of this datacenter; create one with \"consul tls cert create -server\": %w",
+			operation, err)
 	}
 	return nil
 }
@@ -144,7 +147,8 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	}
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
-		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.connectionLost, MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
+		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.connectionLost,
+		MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -52,7 +52,9 @@ func loadNodeID(s *configs.Settings) (string, error) {
 		err = durable.WriteFile(path+sumSuffix, []byte(idSum(id)+"\n"))
 	}
 	if err != nil {
-		return "", fmt.Errorf("could not write to the data directory %s (data_dir); it must belong to user %d, whom this agent runs as: %w", dir, os.Getuid(), err)
+		return "", fmt.Errorf(
+			"could not write to the data directory %s (data_dir); it must belong to user %d, whom this agent runs as: %w",
+			dir, os.Getuid(), err)
 	}
 	return id, nil
 }
@@ -76,15 +78,19 @@ func readNodeID(path string) (string, error) {
 	}
 	id := strings.ToLower(strings.TrimSpace(string(text)))
 	if _, err := uuid.ParseUUID(id); err != nil {
-		return "", fmt.Errorf("the file %s has no UUID in it (%w): write this node's ID into it, set node_id, or, on a client, remove the file to give the node a new ID", path, err)
+		return "", fmt.Errorf(
+			"the file %s has no UUID in it (%w): "+
+				"write this node's ID into it, set node_id, or, on a client, remove the file to give the node a new ID", path, err)
 	}
 	switch sum, err := os.ReadFile(path + sumSuffix); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return "", err
 	case strings.TrimSpace(string(sum)) != idSum(id):
-		return "", fmt.Errorf("the file %s holds another node ID than was written there: put the right one back (the other servers know it: consul operator raft list-peers), "+
-			"set node_id, or, if the change was meant, remove %s", path, path+sumSuffix)
+		return "", fmt.Errorf(
+			"the file %s holds another node ID than was written there: put the right one back (the other servers know it: "+
+				"consul operator raft list-peers), "+
+				"set node_id, or, if the change was meant, remove %s", path, path+sumSuffix)
 	}
 	return id, nil
 }

@@ -81,7 +81,10 @@ type pools struct {
 
 // newPools creates an agent's gossip pools. Call Open to start them.
 func newPools(s *configs.Settings, nodeID string, deps poolDeps) *pools {
-	p := &pools{cfg: s, nodeID: nodeID, deps: deps, log: deps.Logger, changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {}}
+	p := &pools{
+		cfg: s, nodeID: nodeID, deps: deps, log: deps.Logger,
+		changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {},
+	}
 	p.events = events.NewRing(s.Node.Name, deps.Services)
 	p.contacts, p.newContact = map[string]*contact{}, make(chan struct{}, 1)
 	p.saved = savedDatacenters(s, nodeID)
@@ -169,7 +172,8 @@ func (p *pools) announceCluster(ctx context.Context, pool *lan.Pool) {
 	for ctx.Err() == nil {
 		if id := p.deps.ClusterID(); id != "" {
 			if err := pool.SetCluster(id); err != nil {
-				p.log.Warn("could not announce the ID of the raft cluster to the other servers; restart this server if new ones do not join", zap.Error(err))
+				p.log.Warn("could not announce the ID of the raft cluster to the other servers; "+
+					"restart this server if new ones do not join", zap.Error(err))
 			}
 			return
 		}
@@ -298,7 +302,8 @@ func (p *pools) Others() int {
 
 // Alone reports whether no other agent is known to be alive, in any datacenter.
 func (p *pools) Alone() bool {
-	return p.Others() == 0 && !p.hasOtherServer() && !slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
+	return p.Others() == 0 && !p.hasOtherServer() &&
+		!slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
 }
 
 // newPools creates d's gossip pools. Their callbacks refer to components that are created later.

@@ -94,7 +94,8 @@ func newClusterChooser(dataDir string, log *zap.Logger) *clusterChooser {
 		err = json.Unmarshal(data, &c.current)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("could not read which raft cluster this agent uses; it chooses the largest one in the gossip pool", zap.String("file", c.path), zap.Error(err))
+		log.Warn("could not read which raft cluster this agent uses; it chooses the largest one in the gossip pool",
+			zap.String("file", c.path), zap.Error(err))
 	}
 	return c
 }
@@ -116,7 +117,8 @@ func (c *clusterChooser) choose(servers []lan.Server) string {
 	if c.path != "" && !reflect.DeepEqual(was, c.current) {
 		data, _ := json.Marshal(c.current) // strings cannot fail
 		if err := durable.WriteFile(c.path, data); err != nil {
-			c.log.Warn("could not save which raft cluster this agent uses; it chooses again at its next start", zap.String("file", c.path), zap.Error(err))
+			c.log.Warn("could not save which raft cluster this agent uses; it chooses again at its next start",
+				zap.String("file", c.path), zap.Error(err))
 		}
 	}
 	return c.current.ID

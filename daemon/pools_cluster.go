@@ -53,7 +53,8 @@ func (c clusterView) Candidates() []store.Candidate {
 	out := make([]store.Candidate, 0, len(servers))
 	for _, sv := range servers {
 		out = append(out, store.Candidate{
-			ID: sv.ID, Name: sv.Name, Address: sv.Addr.String(), Expect: sv.Expect, Version: sv.Build, Status: sv.Status.String(), ClusterID: sv.Cluster, NonVoter: sv.NonVoter,
+			ID: sv.ID, Name: sv.Name, Address: sv.Addr.String(), Expect: sv.Expect, Version: sv.Build,
+			Status: sv.Status.String(), ClusterID: sv.Cluster, NonVoter: sv.NonVoter,
 			Level: uint16(min(max(sv.Level, 0), math.MaxUint16)), Restore: sv.Restore,
 		})
 	}
@@ -78,7 +79,9 @@ func (c clusterView) Members() []leader.Member {
 			lm.Status = leader.Left
 		}
 		if sv := m.Server; sv != nil {
-			lm.Server = &leader.ServerInfo{Port: int(sv.Addr.Port()), NonVoter: sv.NonVoter, Version: versionOf(sv.Build), Cluster: sv.Cluster}
+			lm.Server = &leader.ServerInfo{
+				Port: int(sv.Addr.Port()), NonVoter: sv.NonVoter, Version: versionOf(sv.Build), Cluster: sv.Cluster,
+			}
 		}
 		out = append(out, lm)
 	}
@@ -154,7 +157,8 @@ func (p *pools) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (c clusterView) Forget(sv store.Candidate) {
 	if pool := c.p.lan.Load(); pool != nil {
 		if err := pool.ForceLeave(sv.Name, false); err != nil {
-			c.p.log.Warn("could not remove a dead server from the gossip pool; use consul force-leave", zap.String("server", sv.Name), zap.Error(err))
+			c.p.log.Warn("could not remove a dead server from the gossip pool; use consul force-leave",
+				zap.String("server", sv.Name), zap.Error(err))
 		}
 	}
 }

@@ -27,7 +27,8 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 	cfg := lan.DefaultConfig()
 	cfg.Identity = lan.Identity{
 		Name: s.Node.Name, ID: nodeID, Datacenter: s.Node.Datacenter, Build: version.Build(),
-		Server: s.Server.Enabled, ServerPort: s.Ports.Server, Bootstrap: s.Server.Bootstrap, Expect: s.Server.BootstrapExpect, Restore: s.Raft.Restore != "",
+		Server: s.Server.Enabled, ServerPort: s.Ports.Server, Bootstrap: s.Server.Bootstrap,
+		Expect: s.Server.BootstrapExpect, Restore: s.Raft.Restore != "",
 		ReadReplica: s.Server.ReadReplica, Reconnect: s.Gossip.AdvertiseReconnect, Extra: map[string]string{lan.TagPings: "1"},
 	}
 	if s.Server.Enabled {

@@ -183,9 +183,10 @@ func (d *Daemon) serverAnswers(ctx context.Context, sv lan.Server, routed bool) 
 	defer cancel()
 	caller := d.router.To(sv.ID)
 	if !routed {
-		conn, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr.String(), Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return d.mux.DialCallsIn(ctx, sv.Datacenter, addr)
-		}})
+		conn, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr.String(),
+			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+				return d.mux.DialCallsIn(ctx, sv.Datacenter, addr)
+			}})
 		if err != nil {
 			return false
 		}

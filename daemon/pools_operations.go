@@ -30,7 +30,8 @@ func (o poolOperations) Keyring(ctx context.Context, in *rpc.KeyringRequest) []r
 		}
 	}
 	op := map[rpc.KeyringOp]gossip.KeyOp{
-		rpc.KeyringList: gossip.ListKeys, rpc.KeyringInstall: gossip.InstallKey, rpc.KeyringUse: gossip.UseKey, rpc.KeyringRemove: gossip.RemoveKey,
+		rpc.KeyringList: gossip.ListKeys, rpc.KeyringInstall: gossip.InstallKey,
+		rpc.KeyringUse: gossip.UseKey, rpc.KeyringRemove: gossip.RemoveKey,
 	}[in.Op]
 	var out []rpc.KeyringPool
 	ask := func(pool keyed, isWAN bool) {

@@ -41,7 +41,8 @@ func (p *pools) loadContacts() {
 	}
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			p.log.Warn("could not read the servers from before the restart; this agent finds them by gossip", zap.String("file", p.file.path), zap.Error(err))
+			p.log.Warn("could not read the servers from before the restart; this agent finds them by gossip",
+				zap.String("file", p.file.path), zap.Error(err))
 		}
 		return
 	}
@@ -79,7 +80,8 @@ func (p *pools) saveServers(servers []lan.Server) {
 	}
 	p.file.saved = data
 	if err := durable.WriteFile(p.file.path, data); err != nil {
-		p.log.Warn("could not save the list of servers; after a restart this agent finds them by gossip", zap.String("file", p.file.path), zap.Error(err))
+		p.log.Warn("could not save the list of servers; after a restart this agent finds them by gossip",
+			zap.String("file", p.file.path), zap.Error(err))
 	}
 }
 

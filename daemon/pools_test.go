@@ -144,7 +144,8 @@ func TestTwoServers(t *testing.T) {
 		synctest.Wait()
 		first := all[0]
 		if first.Size() != 2 || first.Others() != 1 || first.Alone() || found.Load() != 2 || told.Load() != 2 {
-			t.Errorf("%d members, %d others, alone %t, NewServer called %d times, %d servers in Servers", first.Size(), first.Others(), first.Alone(), found.Load(), told.Load())
+			t.Errorf("%d members, %d others, alone %t, NewServer called %d times, %d servers in Servers",
+				first.Size(), first.Others(), first.Alone(), found.Load(), told.Load())
 		}
 		if at, ok := first.Cluster().Address(nodeID(1)); !ok || at != "10.0.0.2:8300" {
 			t.Errorf("the other server is at %q", at)

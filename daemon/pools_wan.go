@@ -72,7 +72,8 @@ func (p *pools) runWAN(ctx context.Context, pool *wan.Pool) {
 		case <-tick.C:
 			p.refresh()
 		case err := <-pool.GaveUp():
-			p.deps.Tell.GaveUp(fmt.Errorf("gave up joining the other datacenters, because as many attempts failed as retry_max_wan allows: %w", err))
+			p.deps.Tell.GaveUp(fmt.Errorf(
+				"gave up joining the other datacenters, because as many attempts failed as retry_max_wan allows: %w", err))
 		case <-ctx.Done():
 			return
 		}
@@ -110,7 +111,8 @@ func (p *pools) remoteServers() (out []federation.Server) {
 		return nil
 	}
 	for _, m := range pool.Members() {
-		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) && sv.Datacenter != p.cfg.Node.Datacenter {
+		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) &&
+			sv.Datacenter != p.cfg.Node.Datacenter {
 			out = append(out, federation.Server{
 				ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter, RTT: pool.RTT(m.Name),
 				Failed: m.Status == gossip.StatusFailed,

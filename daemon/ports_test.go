@@ -11,7 +11,8 @@ import (
 // TestNamedPorts checks that named ports are stored and returned however the service
 // was registered, and that DNS answers with the default port.
 func TestNamedPorts(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev", "-hcl", `service { name = "file" ports = [{ name = "metrics" port = 9090 }, { name = "http" port = 8080 default = true }] }`)
+	n := start(t, freeAddr(t), "-dev", "-hcl",
+		`service { name = "file" ports = [{ name = "metrics" port = 9090 }, { name = "http" port = 8080 default = true }] }`)
 	want := api.ServicePorts{{Name: "metrics", Port: 9090}, {Name: "http", Port: 8080, Default: true}}
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "http", Ports: want}); err != nil {
 		t.Fatal(err)
@@ -58,7 +59,9 @@ func TestNamedPorts(t *testing.T) {
 	wrong := api.ServicePorts{{Name: "a", Port: 1}, {Name: "b", Port: 2}}
 	const why = "one of the Ports must be marked as Default"
 	refused(t, n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "wrong", Ports: wrong}), 400, why)
-	_, err = n.client.Catalog().Register(&api.CatalogRegistration{Node: "far", Address: "192.0.2.1", Service: &api.AgentService{Service: "wrong", Ports: wrong}}, nil)
+	_, err = n.client.Catalog().Register(&api.CatalogRegistration{
+		Node: "far", Address: "192.0.2.1", Service: &api.AgentService{Service: "wrong", Ports: wrong},
+	}, nil)
 	refused(t, err, 500, why)
 	if ok, out := txn(api.AgentService{ID: "wrong", Service: "wrong", Ports: wrong}); ok || len(out.Errors) != 1 {
 		t.Errorf("a transaction accepted ports without a default: %+v", out)

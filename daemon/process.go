@@ -59,7 +59,8 @@ func (p process) stats() map[string]map[string]string {
 			"prerelease": version.Prerelease, "revision": version.Revision,
 			"version": version.Version, "version_metadata": "",
 		},
-		"consul": {"server": strconv.FormatBool(s.Server.Enabled), "acl": map[bool]string{true: "enabled", false: "disabled"}[s.ACL.Enabled]},
+		"consul": {"server": strconv.FormatBool(s.Server.Enabled),
+			"acl": map[bool]string{true: "enabled", false: "disabled"}[s.ACL.Enabled]},
 		"runtime": {
 			"os": runtime.GOOS, "arch": runtime.GOARCH, "version": runtime.Version(),
 			"max_procs": strconv.Itoa(runtime.GOMAXPROCS(0)), "goroutines": strconv.Itoa(runtime.NumGoroutine()),

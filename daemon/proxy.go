@@ -27,10 +27,13 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 		Names: d.views.all, Leaves: d.leaves, Caller: d.caller, Node: s.Node.Name,
 		Datacenters: func() []string { return append(d.views.all.Mirrored(), d.pools.Datacenters()...) },
 		Default: func() intention.Default {
-			return intention.Default{Policy: s.Operations.DefaultIntention, ACLAllow: d.latest.Load().HTTP.ACLDefaultPolicy != intention.Deny}
+			return intention.Default{Policy: s.Operations.DefaultIntention,
+				ACLAllow: d.latest.Load().HTTP.ACLDefaultPolicy != intention.Deny}
 		},
 	}
-	d.proxy = proxy.New(*s.Connect.Proxy, proxy.Deps{Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics})
+	d.proxy = proxy.New(*s.Connect.Proxy, proxy.Deps{
+		Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
+	})
 	d.views.all.OnChange(func(_ string, changed view.Subject) {
 		if changed.IsPolicy() {
 			d.proxy.PolicyChanged()

@@ -41,7 +41,8 @@ func TestProxyFollowsDefaults(t *testing.T) {
 		expect := func(want string) (hash string, index uint64) {
 			t.Helper()
 			info, errAgent := c1.d.Local().Service("p")
-			node, errCatalog := rpc.Call(t.Context(), s1.d.Caller(), rpc.CatalogNode, &rpc.NodeRequest{Node: c1.d.Local().Node().Name, ReadOptions: rpc.ReadOptions{Target: root}})
+			node, errCatalog := rpc.Call(t.Context(), s1.d.Caller(), rpc.CatalogNode,
+				&rpc.NodeRequest{Node: c1.d.Local().Node().Name, ReadOptions: rpc.ReadOptions{Target: root}})
 			c.check(errAgent, errCatalog)
 			for where, p := range map[string]catalog.Proxy{"agent": catalog.Proxy(*info.Proxy), "catalog": node.Services[0].Proxy} {
 				if got := fmt.Sprint(p.Config, catalog.Objects(p.Upstreams)[0].Child("Config")); got != want {

@@ -45,7 +45,10 @@ func (q queries) source(datacenter, service string) prepared.Source {
 	views := &q.d.views
 	st, err := views.source.State(ctx, datacenter)
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.d.settings.Node.Datacenter)
-	s := prepared.Source{Current: err == nil && !st.Stale, Far: remote || views.far(), Local: !remote && q.d.srv != nil && !q.asksPrimary(), Version: st.Session}
+	s := prepared.Source{
+		Current: err == nil && !st.Stale, Far: remote || views.far(),
+		Local: !remote && q.d.srv != nil && !q.asksPrimary(), Version: st.Session,
+	}
 	if service == "" {
 		return s
 	}
@@ -69,7 +72,8 @@ func (q queries) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64
 	}
 	in := &rpc.QueryExecuteRequest{
 		ReadOptions: rpc.ReadOptions{
-			Target: rpc.Target{Datacenter: ask.Datacenter, Token: q.d.tokens.DNS()}, Consistency: rpc.Stale, MinIndex: after, MaxWait: followWait,
+			Target:      rpc.Target{Datacenter: ask.Datacenter, Token: q.d.tokens.DNS()},
+			Consistency: rpc.Stale, MinIndex: after, MaxWait: followWait,
 		},
 		Query:  ask.Name,
 		Origin: rpc.QueryOrigin{Node: q.d.settings.Node.Name},

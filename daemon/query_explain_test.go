@@ -27,7 +27,8 @@ func TestQueryExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, reasons := range map[string][]string{
-		"q":     {"true it is healthy", "has OnlyPassing", "is critical", `false it has the tag "b"`, `false it does not have the tag "a"`, "Instances in dc1: 5"},
+		"q": {"true it is healthy", "has OnlyPassing", "is critical", `false it has the tag "b"`,
+			`false it does not have the tag "a"`, "Instances in dc1: 5"},
 		"other": {"no prepared query"},
 	} {
 		var e dnsserver.Explanation

@@ -16,7 +16,8 @@ import (
 
 func (p process) Reload(ctx context.Context) (httpapi.Reloaded, error) {
 	if p.d.opts.Reload == nil {
-		return httpapi.Reloaded{}, fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded: restart it instead")
+		return httpapi.Reloaded{},
+			fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded: restart it instead")
 	}
 	before := p.d.latest.Load()
 	if err := p.d.opts.Reload(ctx); err != nil {
@@ -120,7 +121,9 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	switch pool := d.pools.LAN(); {
 	case pool == nil:
 	case pool.Keys() == 0: // the verify settings have no effect without a gossip key
-		changed = slices.DeleteFunc(changed, func(key string) bool { return key == "encrypt_verify_incoming" || key == "encrypt_verify_outgoing" })
+		changed = slices.DeleteFunc(changed, func(key string) bool {
+			return key == "encrypt_verify_incoming" || key == "encrypt_verify_outgoing"
+		})
 	case pool.EncryptsWith(next.Gossip.Key): // "consul keyring" has already activated the configured key
 		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "encrypt" })
 	}

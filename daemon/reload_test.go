@@ -100,7 +100,8 @@ func TestReloadGossipEncryption(t *testing.T) {
 			t.Errorf("/v1/agent/self does not show verify = %v: %v", verify, err)
 		}
 	}
-	if err := operator.KeyringRemove(old, nil); err == nil || !strings.Contains(err.Error(), "not removed") || !strings.Contains(err.Error(), "force-leave plain") {
+	if err := operator.KeyringRemove(old, nil); err == nil ||
+		!strings.Contains(err.Error(), "not removed") || !strings.Contains(err.Error(), "force-leave plain") {
 		t.Errorf("removing the old key: %v", err)
 	}
 }

@@ -50,7 +50,8 @@ func (d *Daemon) loadRights(primary *acl.Resolver) *savedRights {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.file = rightsFile{}
-		d.log.Warn("could not read the saved rights of the DNS token; DNS waits for the primary datacenter", zap.String("file", s.path), zap.Error(err))
+		d.log.Warn("could not read the saved rights of the DNS token; DNS waits for the primary datacenter",
+			zap.String("file", s.path), zap.Error(err))
 	}
 	return s
 }

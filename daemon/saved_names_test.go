@@ -20,7 +20,8 @@ func TestSavedNamesSurviveAReload(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		c.check(c1.d.Local().RegisterService(t.Context(), &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}, agent.RegisterOptions{}))
 		knows := func(when string) {
-			for _, name := range []string{"db", catalog.Endpoints.Of("db"), catalog.Policy.Of("db"), catalog.Policy.Of(catalog.AllServices), catalog.Owner.Of("240.0.0.1")} {
+			for _, name := range []string{"db", catalog.Endpoints.Of("db"), catalog.Policy.Of("db"),
+				catalog.Policy.Of(catalog.AllServices), catalog.Owner.Of("240.0.0.1")} {
 				if svc, _, err := c1.d.Names().Service(t.Context(), "", name); svc == nil {
 					t.Errorf("%q is missing %s: %v", name, when, err)
 				}

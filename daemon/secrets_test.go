@@ -107,14 +107,16 @@ audit {
 		}
 		ask(http.MethodPut, "/v1/catalog/register", token, `{"Node": 7}`)
 		ask(http.MethodPut, "/v1/agent/token/default", token, `{"Token": "`+secret(11)+`"`)
-		ask(http.MethodPut, "/v1/connect/ca/configuration", token, `{"Provider": "vault", "Config": {"Address": "http://`+addr+`:1", "RootPKIPath": "a", "IntermediatePKIPath": "b", "Token": "`+secret(14)+`"}}`)
+		ask(http.MethodPut, "/v1/connect/ca/configuration", token,
+			`{"Provider": "vault", "Config": {"Address": "http://`+addr+`:1", "RootPKIPath": "a", "IntermediatePKIPath": "b", "Token": "`+secret(14)+`"}}`)
 		ask(http.MethodPut, "/v1/agent/reload", token, "")
 	}
 	ask(http.MethodPut, "/v1/agent/token/default", management, `{"Token": "`+secret(12)+`"}`)
 	ask(http.MethodPut, "/v1/acl/login", "", `{"AuthMethod": "none", "BearerToken": "`+secret(13)+`"}`)
 
 	bundle := filepath.Join(dir, "bundle")
-	cmd := exec.CommandContext(t.Context(), bin, "debug", "-http-addr="+addr+":8500", "-duration=11s", "-interval=6s", "-capture=agent", "-capture=host", "-capture=members", "-capture=metrics", "-capture=logs", "-output="+bundle)
+	cmd := exec.CommandContext(t.Context(), bin, "debug", "-http-addr="+addr+":8500", "-duration=11s", "-interval=6s",
+		"-capture=agent", "-capture=host", "-capture=members", "-capture=metrics", "-capture=logs", "-output="+bundle)
 	cmd.Env = append(os.Environ(), "CONSUL_HTTP_TOKEN="+management)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

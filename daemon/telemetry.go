@@ -51,7 +51,9 @@ func (d *Daemon) openTelemetry(ctx, life context.Context) error {
 		var errs []error
 		for _, c := range list {
 			if err := c.Try(ctx); err != nil {
-				errs = append(errs, fmt.Errorf("telemetry: %s at %s cannot be reached: %w. With retry_failed_connection = true the agent starts all the same", c.Protocol, c.Addr, err))
+				errs = append(errs,
+					fmt.Errorf("telemetry: %s at %s cannot be reached: %w. "+
+						"With retry_failed_connection = true the agent starts all the same", c.Protocol, c.Addr, err))
 			}
 		}
 		if err := errors.Join(errs...); err != nil {
@@ -78,7 +80,8 @@ func publishHost(r *metrics.Registry, dataDir string) {
 		root := os.DirFS("/")
 		m := machine.Read(root, dataDir)
 		for name, key := range map[string]string{
-			metrics.HostMemoryTotal: "total", metrics.HostMemoryAvailable: "available", metrics.HostMemoryFree: "free", metrics.HostMemoryUsed: "used",
+			metrics.HostMemoryTotal: "total", metrics.HostMemoryAvailable: "available",
+			metrics.HostMemoryFree: "free", metrics.HostMemoryUsed: "used",
 		} {
 			if v, ok := m.Memory[key].(uint64); ok {
 				r.Gauge(name).Set(float64(v))

@@ -51,8 +51,10 @@ func TestTelemetry(t *testing.T) {
 		`consul_runtime_num_goroutines \d+`, `consul_server_isLeader 1`, `consul_members_servers\{datacenter="dc1"\} 1`,
 		`consul_state_nodes\{datacenter="dc1"\} 1`, `consul_state_services\{datacenter="dc1"\} 2`, `consul_state_service_instances\{datacenter="dc1"\} 2`,
 		`consul_dns_domain_query_count\{type="A"\} [1-9]`, `consul_dns_responses\{rcode="NOERROR"\} [1-9]`,
-		`consul_api_http_count\{method="PUT",path="v1.agent.service.register"\} 1`, `consul_api_http\{method="GET",path="v1.health.service._",quantile="0.5"\} \d`,
-		`consul_raft_peers 1`, `consul_server_leader_known 1`, `consul_raft_applied_index [1-9]`, `consul_autopilot_failure_tolerance 0`, `consul_state_kv_entries\{datacenter="dc1"\} 0`,
+		`consul_api_http_count\{method="PUT",path="v1.agent.service.register"\} 1`,
+		`consul_api_http\{method="GET",path="v1.health.service._",quantile="0.5"\} \d`,
+		`consul_raft_peers 1`, `consul_server_leader_known 1`, `consul_raft_applied_index [1-9]`,
+		`consul_autopilot_failure_tolerance 0`, `consul_state_kv_entries\{datacenter="dc1"\} 0`,
 		`consul_rpc_server_call_count\{method="Catalog.Register",request_type="write",rpc_type="internal",errored="false",leader="true"\} [1-9]`, `process_open_fds [1-9]`,
 		`consul_catalog_register_count [1-9]`, `consul_health_service_query\{service="web"\} 1`, `consul_version\{version="[^"]+",pre_release="[^"]*"\} 1`,
 	}
@@ -131,9 +133,13 @@ func TestCollectors(t *testing.T) {
 		next func() (string, error)
 		want []string
 	}{
-		"statsd":    {packets(statsd), []string{`consul\.` + h + `\.members\.servers\.dc1:1\|g`, `consul\.` + h + `\.host\.memory\.total:\d+\|g`, `consul\.api\.http\.PUT\.v1\.agent\.service\.register:[0-9.]+\|ms`}},
-		"statsite":  {streams, []string{`consul\.` + h + `\.members\.servers\.dc1:1\|g`}},
-		"dogstatsd": {packets(dog), []string{`consul\.members\.servers:1\|g\|#env:test,datacenter:dc1`, `consul\.api\.http:[0-9.]+\|ms\|#env:test,method:PUT,path:v1\.agent\.service\.register`}},
+		"statsd": {packets(statsd),
+			[]string{`consul\.` + h + `\.members\.servers\.dc1:1\|g`, `consul\.` + h + `\.host\.memory\.total:\d+\|g`,
+				`consul\.api\.http\.PUT\.v1\.agent\.service\.register:[0-9.]+\|ms`}},
+		"statsite": {streams, []string{`consul\.` + h + `\.members\.servers\.dc1:1\|g`}},
+		"dogstatsd": {packets(dog),
+			[]string{`consul\.members\.servers:1\|g\|#env:test,datacenter:dc1`,
+				`consul\.api\.http:[0-9.]+\|ms\|#env:test,method:PUT,path:v1\.agent\.service\.register`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := ""

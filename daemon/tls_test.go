@@ -108,7 +108,8 @@ internal_rpc { verify_server_hostname = true } } ports { https = 8501 }`, caFile
 	})
 
 	plainAddr := freeAddr(t)
-	plain := launchPlain(t, plainAddr, "-node=plain", "-data-dir="+filepath.Join(dir, "p"), "-retry-join="+addr, "-hcl=performance { rpc_hold_timeout = \"1s\" }")
+	plain := launchPlain(t, plainAddr, "-node=plain", "-data-dir="+filepath.Join(dir, "p"),
+		"-retry-join="+addr, "-hcl=performance { rpc_hold_timeout = \"1s\" }")
 	plain.await(t, "the plain agent in the pool", func() bool {
 		m, err := plain.client.Agent().Members(false)
 		return err == nil && len(m) == 3

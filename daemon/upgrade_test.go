@@ -31,7 +31,8 @@ type upgradeCluster struct {
 
 func (u *upgradeCluster) start(i int, newer bool) {
 	u.t.Helper()
-	args := []string{"-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-log-level=info", "-hcl=raft_snapshot_threshold = 100 raft_snapshot_interval = \"5s\" raft_trailing_logs = 100"}
+	args := []string{"-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-log-level=info",
+		"-hcl=raft_snapshot_threshold = 100 raft_snapshot_interval = \"5s\" raft_trailing_logs = 100"}
 	for j, addr := range u.addrs {
 		if j != i {
 			args = append(args, "-retry-join="+addr)
@@ -88,7 +89,9 @@ func TestRollingUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &upgradeCluster{t: t, bins: map[bool]string{false: old, true: build(t)}, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3)}
+	u := &upgradeCluster{
+		t: t, bins: map[bool]string{false: old, true: build(t)}, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
+	}
 	for range u.servers {
 		u.addrs = append(u.addrs, freeAddr(t))
 	}

@@ -116,7 +116,10 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 	if err != nil {
 		return err
 	}
-	deps := view.MirrorDeps{Source: viewSource{d.router, &v.bridges}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused()}
+	deps := view.MirrorDeps{
+		Source: viewSource{d.router, &v.bridges}, Budget: view.NewBudget(view.DefaultBudgetConfig()),
+		Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused(),
+	}
 	deps.Replaced = func() { d.local.SyncNow() }
 	if disk != nil {
 		deps.Saved = disk
@@ -173,7 +176,8 @@ func (v *views) openRemote(ctx context.Context, d *Daemon, own datacenters.Own, 
 		},
 	}
 	deps := datacenters.Deps{
-		Own: own, Source: viewSource{d.router, &v.bridges}, Budget: budget, Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
+		Own: own, Source: viewSource{d.router, &v.bridges}, Budget: budget,
+		Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
 		Refused: d.dnsRefused(),
 	}
 	if !server {

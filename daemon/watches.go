@@ -160,7 +160,8 @@ func (w *watches) follow(ctx context.Context, one configs.Watch) {
 			switch {
 			case ctx.Err() != nil: // stopped
 			case err != nil:
-				log.Error("Failed to run watch handler; it runs again at the next change", zap.Error(err), zap.String("output", out.String()))
+				log.Error("Failed to run watch handler; it runs again at the next change",
+					zap.Error(err), zap.String("output", out.String()))
 			default:
 				log.Debug("Watch handler output", zap.String("output", out.String()))
 			}

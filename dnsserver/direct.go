@@ -27,7 +27,9 @@ func (d Direct) Message(query []byte, from netip.Addr) (reply []byte, ttl uint32
 	defer s.queries.Done()
 	out := s.largeBufs.Get().(*[]byte)
 	defer s.largeBufs.Put(out)
-	reply = bytes.Clone(s.observe(s.respond, true, query, *out, client{addr: from.Unmap(), protocol: observe.HTTPS, tcp: true, encrypted: true}))
+	reply = bytes.Clone(s.observe(s.respond, true, query, *out, client{
+		addr: from.Unmap(), protocol: observe.HTTPS, tcp: true, encrypted: true,
+	}))
 	var m dns.Msg
 	if reply == nil || m.Unpack(reply) != nil {
 		return reply, 0

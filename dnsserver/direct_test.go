@@ -186,7 +186,8 @@ func TestExplain(t *testing.T) {
 	}
 	e := explain("blue.web.service.consul", "a")
 	v := verdicts(e)
-	if v["n1"] != "given" || !strings.Contains(v["n2"], `tag "blue"`) || !strings.Contains(v["n3"], `"c-n3" is critical`) || !strings.Contains(v["n4"], "no record of this type") {
+	if v["n1"] != "given" || !strings.Contains(v["n2"], `tag "blue"`) ||
+		!strings.Contains(v["n3"], `"c-n3" is critical`) || !strings.Contains(v["n4"], "no record of this type") {
 		t.Error(v)
 	}
 	if e.Kind != "service" || e.Label != "web" || e.Tag != "blue" || e.Datacenter != "dc1" || e.By != "zone" || e.Status != "NOERROR" ||

@@ -136,7 +136,8 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 
 // traceQuery adds the result of a prepared query to out. The whole argument is the untruncated
 // form of the reply r.
-func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
+func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16,
+	from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
 	res, err := z.Prepared(ctx, name, from)
 	instances, datacenter := res.Instances, catalog.Fold(res.Datacenter)
 	out.Targets = res.Reasons
@@ -160,6 +161,7 @@ func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16,
 // ExplainedOf converts i to an ExplainedInstance, leaving Given and Reason unset.
 func ExplainedOf(i *catalog.Instance) ExplainedInstance {
 	return ExplainedInstance{
-		Node: i.Node.Name, ID: i.Service.ID, Address: cmp.Or(i.Service.Address, i.Node.Address), Port: i.Service.Port, Status: string(i.Status()),
+		Node: i.Node.Name, ID: i.Service.ID, Address: cmp.Or(i.Service.Address, i.Node.Address),
+		Port: i.Service.Port, Status: string(i.Status()),
 	}
 }

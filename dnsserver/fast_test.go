@@ -95,7 +95,9 @@ func shapes(r *rand.Rand) catalog.Batch {
 		case 2:
 			n.Address = fmt.Sprintf("h%d.example.com", i)
 		case 3:
-			n.Meta = map[string]string{"os": "linux", "rack": fmt.Sprint(r.IntN(9)), "rfc1035-note": "with a text that is long enough to matter where there is little room"}
+			n.Meta = map[string]string{
+				"os": "linux", "rack": fmt.Sprint(r.IntN(9)), "rfc1035-note": "with a text that is long enough to matter where there is little room",
+			}
 		}
 		nodes = append(nodes, n)
 		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: n})
@@ -131,7 +133,9 @@ func shapes(r *rand.Rand) catalog.Batch {
 			}
 			inst := &catalog.Instance{Node: node, Service: s}
 			if kind == 5 || r.IntN(8) == 0 {
-				inst.Checks = []*catalog.Check{{Node: node.Name, CheckID: "c", Status: []catalog.Status{catalog.Passing, catalog.Warning, catalog.Critical}[r.IntN(3)]}}
+				inst.Checks = []*catalog.Check{{
+					Node: node.Name, CheckID: "c", Status: []catalog.Status{catalog.Passing, catalog.Warning, catalog.Critical}[r.IntN(3)],
+				}}
 			}
 			b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: inst})
 		}
@@ -160,7 +164,8 @@ var shapeNames = []string{"web", "db", "cache", "Queue", "many", "a-very-long-na
 
 // shapeForms are the forms of names around the label before the keyword.
 var shapeForms = []string{"%s.service.consul.", "%s.service.dc1.consul.", "%s.service.dc1.dc.consul.", "%s.SERVICE.Consul.", "blue.%s.service.consul.",
-	"v1.2.%s.service.consul.", "_%s._tcp.service.consul.", "_%s._blue.service.dc1.consul.", "_%s._tcp.consul.", "%s.node.consul.", "web0 on node0._%s._tcp.consul.",
+	"v1.2.%s.service.consul.", "_%s._tcp.service.consul.", "_%s._blue.service.dc1.consul.",
+	"_%s._tcp.consul.", "%s.node.consul.", "web0 on node0._%s._tcp.consul.",
 	"_8001._https.%s.service.consul.", "_services._dns-sd._udp.%s", "_%s._udp.consul.", "%s.node.dc1.consul.",
 	"%s.service.alt.example.", "%s.service.dc2.consul.", "%s.service.any.consul.", "%s.service.all.consul.", "%s.query.consul.", "%s.addr.consul.",
 	"%s.consul.", "%s.10.in-addr.arpa.", "%s.service.service.consul.", "%s.connect.consul.", "%s"}
@@ -168,7 +173,8 @@ var shapeForms = []string{"%s.service.consul.", "%s.service.dc1.consul.", "%s.se
 var shapeWords = append([]string{"node1", "Node-3.rack", "node7", "nosuch", "0a000001", "1.0.0", "ns", "consul.", "service.consul.", "dc1.consul.",
 	"service.dc1.consul.", "_tcp.consul.", "x.y", "service", "_x", "node.service", "dc.service"}, shapeNames...)
 
-var shapeTypes = []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypeTXT, dns.TypeSOA, dns.TypePTR, dns.TypeCNAME, dns.TypeMX, dns.TypeAXFR, dns.TypeHTTPS, dns.TypeSVCB, 9999}
+var shapeTypes = []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypeTXT, dns.TypeSOA,
+	dns.TypePTR, dns.TypeCNAME, dns.TypeMX, dns.TypeAXFR, dns.TypeHTTPS, dns.TypeSVCB, 9999}
 
 func shapeConfig(r *rand.Rand, addr string) Config {
 	cfg := DefaultConfig()
@@ -223,7 +229,9 @@ func TestPathsAgree(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		dir := manyShapes(r)
-		s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{Source: view.NewLocal("dc1", dir), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned})
+		s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
+			Source: view.NewLocal("dc1", dir), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

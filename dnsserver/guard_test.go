@@ -58,7 +58,8 @@ func TestAmplification(t *testing.T) {
 			}
 			first := asked(t, s, client{addr: far}, name, half)
 			cookie := cookieIn(first)
-			if !first.Truncated || len(first.Answer) == 0 || len(first.Answer) >= 100 || first.Len() > 1232 || len(cookie) != 2*limit.CookieLen || cookie[:16] != half {
+			if !first.Truncated || len(first.Answer) == 0 || len(first.Answer) >= 100 ||
+				first.Len() > 1232 || len(cookie) != 2*limit.CookieLen || cookie[:16] != half {
 				t.Fatalf("%s, a stranger: %d records, TC %v, cookie %q", name, len(first.Answer), first.Truncated, cookie)
 			}
 			for what, c := range map[string]struct {

@@ -52,7 +52,8 @@ func (s *Server) Stats() Stats {
 	c := &s.count
 	st := Stats{
 		UDP: c.udp.Load(), TCP: c.tcp.Load(), Ignored: c.ignored.Load(), Dropped: c.dropped.Load(),
-		RefusedConns: c.refusedConns.Load(), Panics: c.panics.Load(), Stale: c.stale.Load(), Truncated: c.truncated.Load(), Limited: c.limited.Load(), UnknownRefused: c.unknownRefused.Load(),
+		RefusedConns: c.refusedConns.Load(), Panics: c.panics.Load(), Stale: c.stale.Load(),
+		Truncated: c.truncated.Load(), Limited: c.limited.Load(), UnknownRefused: c.unknownRefused.Load(),
 		Recursion: s.recursor.Stats(),
 	}
 	for i := range st.Rcodes {
@@ -69,7 +70,8 @@ func (c *counters) rcode(code int) {
 
 // timedTypes lists the query types that get their own timer. The rest share the "other" timer.
 var timedTypes = [...]uint16{
-	dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypePTR, dns.TypeTXT, dns.TypeCNAME, dns.TypeNS, dns.TypeSOA, dns.TypeMX, dns.TypeHTTPS,
+	dns.TypeA, dns.TypeAAAA, dns.TypeSRV, dns.TypeANY, dns.TypePTR, dns.TypeTXT,
+	dns.TypeCNAME, dns.TypeNS, dns.TypeSOA, dns.TypeMX, dns.TypeHTTPS,
 }
 
 // timers measure how long answers take. The zero value does nothing.

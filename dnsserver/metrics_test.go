@@ -30,7 +30,8 @@ func TestMetrics(t *testing.T) {
 	got := string(r.PrometheusText())
 	for _, want := range []string{
 		`consul_dns_domain_query_count{type="A"} 3`, `consul_dns_domain_query_count{type="SRV"} 1`, `consul_dns_domain_query_count{type="other"} 100`,
-		"consul_dns_ptr_query_count 1", `consul_dns_responses{rcode="NXDOMAIN"} `, `consul_dns_responses{rcode="NOERROR"} `, "consul_dns_stale_queries 0", "consul_dns_dropped 0",
+		"consul_dns_ptr_query_count 1", `consul_dns_responses{rcode="NXDOMAIN"} `,
+		`consul_dns_responses{rcode="NOERROR"} `, "consul_dns_stale_queries 0", "consul_dns_dropped 0",
 	} {
 		if !strings.Contains(got, "\n"+want) {
 			t.Errorf("no %q in\n%s", want, got)

@@ -184,7 +184,9 @@ func TestPathsAgreeFollowing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			all := places{"dc1": newPlace(r), "dc2": newPlace(r)}
-			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned})
+			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
+				Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,8 @@ func (s *Server) openObserver(cfg *Config) (*observe.Observer, error) {
 // report passes a query and its reply to the observer.
 func report(o *observe.Observer, w observe.Outputs, query, reply []byte, from client, queryTime time.Time) {
 	o.Record(w, &observe.Exchange{
-		From: netip.AddrPortFrom(from.addr, from.port), Protocol: cmp.Or(from.protocol, observe.UDP), QueryTime: queryTime, ReplyTime: time.Now(), Query: query, Reply: reply,
+		From: netip.AddrPortFrom(from.addr, from.port), Protocol: cmp.Or(from.protocol, observe.UDP),
+		QueryTime: queryTime, ReplyTime: time.Now(), Query: query, Reply: reply,
 	})
 }
 

@@ -206,18 +206,21 @@ func TestObserved(t *testing.T) {
 	}
 	var want []string
 	for _, door := range []string{"udp", "tcp"} {
-		want = append(want, door+" web.service.consul. NOERROR 3", door+" web.service.consul. NOERROR 3", door+" nosuch.service.consul. NXDOMAIN 0", door+" WEB.service.any.consul. NOERROR 3")
+		want = append(want, door+" web.service.consul. NOERROR 3", door+" web.service.consul. NOERROR 3",
+			door+" nosuch.service.consul. NXDOMAIN 0", door+" WEB.service.any.consul. NOERROR 3")
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	top := NewDirect(s).Top(1)
-	if top.Questions != 10 || len(top.Names) != 1 || top.Names[0].Name != "web.service.consul." || top.Names[0].Questions != 4 || top.Names[0].Status != "NOERROR" {
+	if top.Questions != 10 || len(top.Names) != 1 || top.Names[0].Name != "web.service.consul." ||
+		top.Names[0].Questions != 4 || top.Names[0].Status != "NOERROR" {
 		t.Errorf("%+v", top)
 	}
 	text := string(reg.PrometheusText())
 	for _, line := range []string{
-		"\nconsul_dns_data_age_seconds{datacenter=\"dc1\"} 0\n", "consul_dns_latency_seconds_bucket{path=\"fast\",le=\"+Inf\"}", "consul_dns_latency_seconds_count{path=\"full\"}",
+		"\nconsul_dns_data_age_seconds{datacenter=\"dc1\"} 0\n",
+		"consul_dns_latency_seconds_bucket{path=\"fast\",le=\"+Inf\"}", "consul_dns_latency_seconds_count{path=\"full\"}",
 		"consul_dns_responses{rcode=\"NXDOMAIN\"} 4\n",
 	} {
 		if !strings.Contains(text, line) {

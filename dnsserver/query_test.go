@@ -20,22 +20,25 @@ import (
 func TestQuery(t *testing.T) {
 	var asked zone.PreparedQuery
 	var left time.Duration
-	s, err := New(DefaultConfig(), Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a zone.PreparedQuery) (zone.Result, error) {
-		asked = a
-		deadline, _ := ctx.Deadline()
-		left = time.Until(deadline)
-		if a.Name != "web" {
-			return zone.Result{}, fault.Newf(fault.NotFound, "Query not found")
-		}
-		return zone.Result{Service: "web", Datacenter: "dc1", Instances: []*catalog.Instance{
-			{Node: &catalog.Node{Name: "n", Address: "10.1.2.3"}, Service: &catalog.Service{Name: "web"}}}}, nil
-	}})
+	s, err := New(DefaultConfig(),
+		Deps{Source: webSource(1), Logger: zaptest.NewLogger(t), Execute: func(ctx context.Context, a zone.PreparedQuery) (zone.Result, error) {
+			asked = a
+			deadline, _ := ctx.Deadline()
+			left = time.Until(deadline)
+			if a.Name != "web" {
+				return zone.Result{}, fault.Newf(fault.NotFound, "Query not found")
+			}
+			return zone.Result{Service: "web", Datacenter: "dc1", Instances: []*catalog.Instance{
+				{Node: &catalog.Node{Name: "n", Address: "10.1.2.3"}, Service: &catalog.Service{Name: "web"}}}}, nil
+		}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	subnet := func(m *dns.Msg, family uint16, bits uint8, addr string) {
 		m.SetEdns0(1232, false)
-		m.IsEdns0().Option = append(m.IsEdns0().Option, &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: family, SourceNetmask: bits, Address: net.ParseIP(addr)})
+		m.IsEdns0().Option = append(m.IsEdns0().Option, &dns.EDNS0_SUBNET{
+			Code: dns.EDNS0SUBNET, Family: family, SourceNetmask: bits, Address: net.ParseIP(addr),
+		})
 	}
 	for _, tt := range []struct {
 		name   string

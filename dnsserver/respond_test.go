@@ -48,7 +48,8 @@ func webSource(n int) *testSource {
 	d := view.NewDirectory()
 	b := catalog.Batch{Index: 7, Reset: true}
 	for i := range n {
-		node := &catalog.Node{Name: "node-" + string(rune('a'+i%26)) + string(rune('a'+i/26)), Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}).String()}
+		node := &catalog.Node{Name: "node-" + string(rune('a'+i%26)) + string(rune('a'+i/26)),
+			Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}).String()}
 		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: node},
 			catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node,
 				Service: &catalog.Service{ID: "web", Name: "web", Port: 8000 + i, Weights: catalog.DefaultWeights}}})

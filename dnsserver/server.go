@@ -118,7 +118,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		return nil, err
 	}
 	if len(cfg.TLSAddrs) > 0 && deps.TLS == nil {
-		return nil, fault.Newf(fault.Invalid, "ports.dns_tls is set, but there is no TLS certificate for it: set cert_file and key_file in tls.https or tls.defaults")
+		return nil, fault.Newf(fault.Invalid,
+			"ports.dns_tls is set, but there is no TLS certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	s := &Server{
 		deps:     deps,
@@ -203,7 +204,9 @@ func (s *Server) Open(ctx context.Context) error {
 // limited wraps l with the configured connection limits. At the limit, a new connection evicts
 // an idle one.
 func (s *Server) limited(l net.Listener, cfg *Config) net.Listener {
-	limits := connlimit.Limits{Total: connlimit.FileShare(connParts, cfg.Limits.TCPConns), PerAddress: cfg.Limits.TCPConnsPerAddr, Replace: true}
+	limits := connlimit.Limits{
+		Total: connlimit.FileShare(connParts, cfg.Limits.TCPConns), PerAddress: cfg.Limits.TCPConnsPerAddr, Replace: true,
+	}
 	return connlimit.Limit(l, limits, func(netip.Addr) { s.count.refusedConns.Add(1) })
 }
 

@@ -35,7 +35,8 @@ func TestTokenIsNotValid(t *testing.T) {
 	}{
 		{"all may be seen", view.Filter{Rules: "all"}, nil, []int{dns.RcodeSuccess, dns.RcodeNameError, dns.RcodeSuccess, dns.RcodeSuccess}, 0, ""},
 		{"the token is deleted", view.Filter{}, fmt.Errorf("%w: its name", view.ErrNoToken), []int{2, 2, 2, 2}, dns.ExtendedErrorCodeProhibited, "its name"},
-		{"the rules hide all", view.Filter{Rules: "none", Service: func(string) bool { return false }, Node: func(string) bool { return false }}, nil, []int{3, 3, 3, 3}, 0, ""},
+		{"the rules hide all",
+			view.Filter{Rules: "none", Service: func(string) bool { return false }, Node: func(string) bool { return false }}, nil, []int{3, 3, 3, 3}, 0, ""},
 		{"nobody can tell", view.Filter{}, view.ErrNoRights, []int{2, 2, 2, 2}, dns.ExtendedErrorCodeNotReady, ""},
 	} {
 		src.Local.SetFilter(step.filter, step.err)

@@ -84,7 +84,8 @@ func packSigned(r *dns.Msg, signer *transfer.Signer, opt *dns.OPT, from client) 
 
 func countTransfers(r *metrics.Registry, c transfer.Counts) {
 	for outcome, n := range map[string]uint64{
-		"full": c.Full, "incremental": c.Incremental, "refused": c.Refused, "broken": c.Broken, "told": c.Notified, "untold": c.NotifyFailed,
+		"full": c.Full, "incremental": c.Incremental, "refused": c.Refused,
+		"broken": c.Broken, "told": c.Notified, "untold": c.NotifyFailed,
 	} {
 		if n > 0 {
 			r.Counter(metrics.DNSTransfers, metrics.Label{Name: "outcome", Value: outcome}).Reach(n)

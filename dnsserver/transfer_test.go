@@ -23,7 +23,8 @@ func giving(t *testing.T, keys ...transfer.Key) *Server {
 	t.Helper()
 	d := view.NewDirectory()
 	n := &catalog.Node{Name: "n1", Address: "10.0.0.1"}
-	whole := []catalog.Change{{Op: catalog.NodeSet, Node: n}, {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}}}}
+	whole := []catalog.Change{{Op: catalog.NodeSet, Node: n},
+		{Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}}}}
 	d.Apply(catalog.Batch{Index: 7, Reset: true, Changes: whole})
 	d.SetReady()
 	tr, err := transfer.New(transfer.Deps{

@@ -76,7 +76,8 @@ func (s *Server) answerUDP(w *udpQuery) {
 	release := s.queue.Acquire()
 	defer release()
 	out := s.bufs.Get().(*[]byte)
-	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out, client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: release}); len(resp) > 0 {
+	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out,
+		client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: release}); len(resp) > 0 {
 		// A write error is ignored: the client retries.
 		_ = w.c.Write(resp, &w.local, w.from)
 	}

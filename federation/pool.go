@@ -34,9 +34,10 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 		}
 		p.drop(sv.ID, true)
 	}
-	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, WAN: sv.Datacenter != p.own, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-		return p.dial(ctx, sv)
-	}})
+	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, WAN: sv.Datacenter != p.own,
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			return p.dial(ctx, sv)
+		}})
 	if err != nil {
 		return nil, fault.With(fault.Unavailable, err)
 	}

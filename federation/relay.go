@@ -43,7 +43,8 @@ func (h relay) forward(ctx context.Context, id, method string, in, out any) erro
 	if !ok {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	h.r.deps.Logger.Debug("a call is handed on to the leader", zap.String("method", method), zap.String("leader", leader.Name), zap.Int("hop", remote.Hop(ctx)))
+	h.r.deps.Logger.Debug("a call is handed on to the leader", zap.String("method", method),
+		zap.String("leader", leader.Name), zap.Int("hop", remote.Hop(ctx)))
 	c, err := h.r.pool.get(leader)
 	if err != nil {
 		return err

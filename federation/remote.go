@@ -192,7 +192,8 @@ func (r *relayHistory) markWorking(dc, id string) {
 // forwardRemote forwards a call from another agent to a remote datacenter. It does not wait for
 // a leader there, and leaves the caller time for a second attempt.
 func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out any) error {
-	r.deps.Logger.Debug("forwarding a call to another datacenter", zap.String("method", method), zap.String("datacenter", dc), zap.Int("hop", remote.Hop(ctx)))
+	r.deps.Logger.Debug("forwarding a call to another datacenter", zap.String("method", method),
+		zap.String("datacenter", dc), zap.Int("hop", remote.Hop(ctx)))
 	t := newTask(r.deps.Contract[method], method, in, out, 0)
 	t.remote = true
 	if deadline, ok := ctx.Deadline(); ok && !t.blocking {

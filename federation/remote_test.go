@@ -77,7 +77,9 @@ func newUnjoined(t *testing.T, dcs ...string) *datacenters {
 			s.router = e.routerIn(t, dc, s.id, s.host, farServer{s})
 			e.openIn(t, s)
 			e.servers = append(e.servers, s)
-			byDC[dc] = append(byDC[dc], federation.Server{ID: s.id, Name: s.id, Addr: ip + ":8300", Datacenter: dc, RTT: time.Duration(10+20*i) * time.Millisecond})
+			byDC[dc] = append(byDC[dc], federation.Server{
+				ID: s.id, Name: s.id, Addr: ip + ":8300", Datacenter: dc, RTT: time.Duration(10+20*i) * time.Millisecond,
+			})
 		}
 	}
 	e.client = e.routerIn(t, dcs[0], "client", e.net.Host("10.1.1.1"), nil)
@@ -151,7 +153,8 @@ func TestRemote(t *testing.T) {
 				t.Errorf("%s asks the nearest: %+v, %v", name, out, err)
 			}
 			start := time.Now()
-			if _, err := getIn(t.Context(), from, "dc9", rpc.Default); !errors.Is(err, fault.NoRoute) || err.Error() != "No path to datacenter" || time.Since(start) > 0 {
+			if _, err := getIn(t.Context(), from, "dc9", rpc.Default); !errors.Is(err, fault.NoRoute) ||
+				err.Error() != "No path to datacenter" || time.Since(start) > 0 {
 				t.Errorf("%s: %v after %v", name, err, time.Since(start))
 			}
 		}
@@ -182,7 +185,8 @@ func TestRemoteSilent(t *testing.T) {
 		time.Sleep(3 * time.Second) // a probe ends its priority if the last call has not
 		for range 20 {
 			start := time.Now()
-			if out, err := getIn(t.Context(), from, "dc2", rpc.Stale); err != nil || out.By == near.id && time.Since(start) > 0 || time.Since(start) > 1100*time.Millisecond {
+			if out, err := getIn(t.Context(), from, "dc2", rpc.Stale); err != nil ||
+				out.By == near.id && time.Since(start) > 0 || time.Since(start) > 1100*time.Millisecond {
 				t.Fatalf("%+v, %v after %v", out, err, time.Since(start))
 			}
 			time.Sleep(100 * time.Millisecond)

@@ -62,36 +62,45 @@ func both(steps ...func(*testing.T, *cluster)) func(*testing.T, *cluster) {
 
 func scenarios() map[string]scenario {
 	return map[string]scenario{
-		"client, all well":              {call: doPut, by: "id-0", done: 1},
-		"leader, all well":              {via: server0, call: doPut, by: "id-0", done: 1},
-		"follower, all well":            {via: server1, call: doPut, by: "id-0", done: 1},
-		"final errors come back":        {call: doGet(&query{Key: "bad"}), kind: fault.Invalid, text: "no such key"},
-		"another datacenter":            {call: doGet(&query{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "zz"}}}), kind: fault.NoRoute, text: "No path to datacenter"},
-		"the own datacenter by name":    {call: doGet(&query{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc1"}}}), by: "id-0"},
-		"no leader, from the client":    {before: loseLeader, call: doPut, kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
-		"no leader, from a server":      {before: loseLeader, via: server1, call: doPut, kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
-		"no leader, read":               {before: loseLeader, call: doGet(&query{}), kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
-		"no leader, stale read, server": {before: loseLeader, via: server1, call: doGet(&query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}}), by: "id-1"},
+		"client, all well":       {call: doPut, by: "id-0", done: 1},
+		"leader, all well":       {via: server0, call: doPut, by: "id-0", done: 1},
+		"follower, all well":     {via: server1, call: doPut, by: "id-0", done: 1},
+		"final errors come back": {call: doGet(&query{Key: "bad"}), kind: fault.Invalid, text: "no such key"},
+		"another datacenter": {
+			call: doGet(&query{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "zz"}}}), kind: fault.NoRoute, text: "No path to datacenter",
+		},
+		"the own datacenter by name": {call: doGet(&query{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc1"}}}), by: "id-0"},
+		"no leader, from the client": {before: loseLeader, call: doPut, kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
+		"no leader, from a server":   {before: loseLeader, via: server1, call: doPut, kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
+		"no leader, read":            {before: loseLeader, call: doGet(&query{}), kind: fault.NoLeader, text: "No cluster leader", atMost: hold},
+		"no leader, stale read, server": {
+			before: loseLeader, via: server1, call: doGet(&query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}}), by: "id-1",
+		},
 		"election, from the client": {
 			before: loseLeader, during: after(1300*time.Millisecond, electSecond), call: doPut, by: "id-1", done: 1, atMost: 1500 * time.Millisecond,
 		},
 		"election, from a server": {
-			before: loseLeader, during: after(1300*time.Millisecond, electSecond), via: server0, call: doAdd, by: "id-1", done: 1, atMost: 1400 * time.Millisecond,
+			before: loseLeader, during: after(1300*time.Millisecond, electSecond),
+			via: server0, call: doAdd, by: "id-1", done: 1, atMost: 1400 * time.Millisecond,
 		},
 		"leader killed, from the client": {
-			before: killFirst, during: both(after(time.Second, loseLeader), after(500*time.Millisecond, electSecond)), call: doAdd, by: "id-1", done: 1, atMost: 1700 * time.Millisecond,
+			before: killFirst, during: both(after(time.Second, loseLeader), after(500*time.Millisecond, electSecond)),
+			call: doAdd, by: "id-1", done: 1, atMost: 1700 * time.Millisecond,
 		},
 		"leader killed, from a follower": {
-			before: killFirst, during: both(after(time.Second, loseLeader), after(500*time.Millisecond, electSecond)), via: server1, call: doPut, by: "id-1", done: 1, atMost: 1600 * time.Millisecond,
+			before: killFirst, during: both(after(time.Second, loseLeader), after(500*time.Millisecond, electSecond)),
+			via: server1, call: doPut, by: "id-1", done: 1, atMost: 1600 * time.Millisecond,
 		},
 		"leader gives no answers, idempotent": {
-			before: noAnswers, during: after(1500*time.Millisecond, electSecond), via: server1, call: doPut, by: "id-1", atMost: 1700 * time.Millisecond, done: -1,
+			before: noAnswers, during: after(1500*time.Millisecond, electSecond), via: server1,
+			call: doPut, by: "id-1", atMost: 1700 * time.Millisecond, done: -1,
 		},
 		"leader gives no answers, client, idempotent": {
 			before: noAnswers, during: after(1500*time.Millisecond, electSecond), call: doPut, by: "id-1", atMost: 2200 * time.Millisecond, done: -1,
 		},
 		"not idempotent, killed on the way": {
-			before: noAnswers, during: both(after(500*time.Millisecond, killFirst), electSecond), via: server1, call: doAdd, kind: fault.Unknown, done: 1, atMost: time.Second,
+			before: noAnswers, during: both(after(500*time.Millisecond, killFirst), electSecond),
+			via: server1, call: doAdd, kind: fault.Unknown, done: 1, atMost: time.Second,
 		},
 		"not idempotent, no answer": {
 			before: noAnswers, via: server1, call: doAdd, kind: fault.Unknown, done: 1, atMost: hold,
@@ -248,7 +257,9 @@ func TestLone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := &server{id: "me"}
 		local.follow("")
-		r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: "me", HoldTimeout: hold}, federation.Deps{Local: local, Contract: contract(), Logger: zaptest.NewLogger(t)})
+		r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: "me", HoldTimeout: hold}, federation.Deps{
+			Local: local, Contract: contract(), Logger: zaptest.NewLogger(t),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -465,7 +476,8 @@ func TestSeveralSilentServers(t *testing.T) {
 				c.net.Isolate(addr(i))
 			}
 			start := time.Now()
-			if _, err := rpc.Call(t.Context(), c.client, get, &query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}}); err != nil || time.Since(start) > 1100*time.Millisecond {
+			if _, err := rpc.Call(t.Context(), c.client, get,
+				&query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}}); err != nil || time.Since(start) > 1100*time.Millisecond {
 				t.Errorf("%v after %v", err, time.Since(start))
 			}
 		})

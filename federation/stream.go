@@ -98,7 +98,9 @@ func (r *Router) openStream(ctx context.Context, w route, name string) (rpc.Stre
 		}
 		return nil, err
 	}
-	tracked := &trackedStream{Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name, took: time.Since(began)}
+	tracked := &trackedStream{
+		Stream: stream, ctx: ctx, cancel: cancel, r: r, route: w, dc: rpc.DatacenterFrom(ctx), name: name, took: time.Since(began),
+	}
 	if name == rpc.ViewFollow.Name {
 		tracked.ended = w.set.subscribed(w.server.ID)
 	}
@@ -129,7 +131,9 @@ func (r *Router) streamAt(ctx context.Context, sv Server, name string) (rpc.Stre
 	return c.Stream(ctx, name)
 }
 
-var errTooLate = fault.Newf(fault.Unavailable, "a server did not accept this agent's subscription or snapshot transfer in time; it may be overloaded or cut off: check it with \"consul doctor\"")
+var errTooLate = fault.Newf(fault.Unavailable,
+	"a server did not accept this agent's subscription or snapshot transfer in time; it may be overloaded or cut off: "+
+		"check it with \"consul doctor\"")
 
 // trackedStream reports stream failures to the Router, so that it prefers other servers next time.
 type trackedStream struct {

@@ -137,7 +137,9 @@ func ValidName(name string) error {
 	case len(name) > maxName:
 		return fault.Newf(fault.Invalid, "the node name %.20q... has %d characters; the maximum is %d", name, len(name), maxName)
 	case !validName.MatchString(name):
-		return fault.Newf(fault.Invalid, "the node name %q has a space, a quote, a slash or another character that names cannot have; letters, digits and '-' are best", name)
+		return fault.Newf(fault.Invalid,
+			"the node name %q has a space, a quote, a slash or another character that names cannot have; "+
+				"letters, digits and '-' are best", name)
 	}
 	return nil
 }
@@ -172,7 +174,8 @@ func (c Config) Validate() error {
 	}
 	wrong(t.ProbeTimeout > t.ProbeInterval, "probe timeout %v is longer than the probe interval %v", t.ProbeTimeout, t.ProbeInterval)
 	wrong(t.SuspicionMult < 1 || t.SuspicionMaxMult < 1, "the suspicion multipliers must be at least 1")
-	wrong(t.GossipNodes < 1 || t.RetransmitMult < 1 || t.AwarenessMax < 1, "gossip nodes, retransmit and awareness multipliers must be at least 1")
+	wrong(t.GossipNodes < 1 || t.RetransmitMult < 1 || t.AwarenessMax < 1,
+		"gossip nodes, retransmit and awareness multipliers must be at least 1")
 	_, err := parseKeys(c.Encryption.Keys)
 	return errors.Join(append(errs, err)...)
 }

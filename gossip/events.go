@@ -70,7 +70,10 @@ type queue struct {
 }
 
 func newQueue() *queue {
-	return &queue{pending: map[string]Event{}, max: maxPending, wake: make(chan struct{}, 1), out: make(chan Event), serf: make(chan serf.Event, serfBuffer)}
+	return &queue{
+		pending: map[string]Event{}, max: maxPending, wake: make(chan struct{}, 1),
+		out: make(chan Event), serf: make(chan serf.Event, serfBuffer),
+	}
 }
 
 // put adds an event. It never blocks.

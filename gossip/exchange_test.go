@@ -82,7 +82,8 @@ func newCrowd(tb testing.TB, host *memnet.Host, n int) *crowd {
 			tb.Fatal(err)
 		}
 		// Without protocol 5, packets have no checksum.
-		c.state = append(c.state, encodeValue(tb, nodeState{fmt.Sprintf("node-%05d", i), at.Addr().AsSlice(), at.Port(), meta, 1, 0, []uint8{1, 4, 2, 2, 5, 4}})...)
+		c.state = append(c.state,
+			encodeValue(tb, nodeState{fmt.Sprintf("node-%05d", i), at.Addr().AsSlice(), at.Port(), meta, 1, 0, []uint8{1, 4, 2, 2, 5, 4}})...)
 	}
 	go c.answerPackets()
 	go c.answerStreams(encodeExchange(tb, exchangeHeader{}))
@@ -230,7 +231,8 @@ func TestExchangeInterval(t *testing.T) {
 			before := c.datagrams.Swap(0)
 			<-time.After(time.Minute)
 			idle := c.datagrams.Load()
-			t.Logf("%d members: %d KiB of heap, %d packets sent a minute, and %d more after the join", n, (liveHeap()-alone)>>10, idle, before-int64(float64(idle)*(9+span.Minutes())))
+			t.Logf("%d members: %d KiB of heap, %d packets sent a minute, and %d more after the join",
+				n, (liveHeap()-alone)>>10, idle, before-int64(float64(idle)*(9+span.Minutes())))
 			streams, bytes = c.exchanges.Load()-streams, c.received.Load()-bytes
 			if got := count(p, StatusAlive); got != n || streams == 0 {
 				t.Errorf("%d of %d members are alive after %d exchanges", got, n, streams)

@@ -154,15 +154,21 @@ func ParseServer(m Member) (ServerMember, error) {
 		return ServerMember{}, fault.Newf(NotServer, "gossip member %q is not a server", m.Name)
 	}
 	s := ServerMember{
-		ID: m.ID, Name: m.Name, Datacenter: m.Tags["dc"], Segment: m.Tags["segment"], Build: m.Tags["build"], Status: m.Status, Cluster: m.Tags["cluster"],
-		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1", NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
+		ID: m.ID, Name: m.Name, Datacenter: m.Tags["dc"], Segment: m.Tags["segment"],
+		Build: m.Tags["build"], Status: m.Status, Cluster: m.Tags["cluster"],
+		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1",
+		NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
 	}
 	if !validID.MatchString(s.ID) || !validDC.MatchString(s.Datacenter) || len(s.Datacenter) > maxDatacenter || !m.Addr.IsValid() {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid node ID, datacenter or address in its gossip tags, so it is ignored: check its node_id, datacenter and advertise_addr", m.Name)
+		return ServerMember{},
+			fault.Newf(fault.Invalid,
+				"server %q has no valid node ID, datacenter or address in its gossip tags, so it is ignored: "+
+					"check its node_id, datacenter and advertise_addr", m.Name)
 	}
 	port, err := number(m.Tags, "port", 1, 65535)
 	if err != nil || port == 0 {
-		return ServerMember{}, fault.Newf(fault.Invalid, "server %q has no valid port in its gossip tags, so it is ignored: check its ports.server", m.Name)
+		return ServerMember{},
+			fault.Newf(fault.Invalid, "server %q has no valid port in its gossip tags, so it is ignored: check its ports.server", m.Name)
 	}
 	s.Addr = netip.AddrPortFrom(m.Addr, uint16(port))
 	var errs [4]error
@@ -172,7 +178,9 @@ func ParseServer(m Member) (ServerMember, error) {
 	if text, ok := m.Tags["wan_join_addr"]; ok {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return ServerMember{}, fault.Newf(fault.Invalid, "server %q: wan_join_addr %.100q is not an IP address: check its advertise_addr_wan", m.Name, text)
+			return ServerMember{},
+				fault.Newf(fault.Invalid,
+					"server %q: wan_join_addr %.100q is not an IP address: check its advertise_addr_wan", m.Name, text)
 		}
 		s.WAN = netip.AddrPortFrom(addr, uint16(wan))
 	}
@@ -193,7 +201,9 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < low || n > high {
-		return 0, fmt.Errorf("the member's gossip tag %s has the invalid value %.20q; valid are %d to %d: compare the versions of both agents", name, text, low, high)
+		return 0, fmt.Errorf(
+			"the member's gossip tag %s has the invalid value %.20q; valid are %d to %d: compare the versions of both agents",
+			name, text, low, high)
 	}
 	return n, nil
 }
@@ -201,10 +211,14 @@ func number(tags map[string]string, name string, low, high int) (int, error) {
 // Check returns an error unless m has valid tags and is in this agent's datacenter and segment.
 func (i Identity) Check(m Member) error {
 	if dc := m.Tags["dc"]; !strings.EqualFold(dc, i.Datacenter) {
-		return fault.Newf(fault.Denied, "Member '%s' part of wrong datacenter '%.64s'; this agent is of '%s': correct datacenter or retry_join", m.Name, dc, i.Datacenter)
+		return fault.Newf(fault.Denied,
+			"Member '%s' part of wrong datacenter '%.64s'; this agent is of '%s': correct datacenter or retry_join",
+			m.Name, dc, i.Datacenter)
 	}
 	if segment := m.Tags["segment"]; segment != i.Segment {
-		return fault.Newf(fault.Denied, "Member '%s' part of wrong segment '%.64s' (expected '%s'): check that retry_join names agents of this cluster only", m.Name, segment, i.Segment)
+		return fault.Newf(fault.Denied,
+			"Member '%s' part of wrong segment '%.64s' (expected '%s'): check that retry_join names agents of this cluster only",
+			m.Name, segment, i.Segment)
 	}
 	if !validID.MatchString(m.ID) {
 		return fault.Newf(fault.Denied, "Member '%s' has no node ID, so it may not join the gossip pool: check its node_id", m.Name)
@@ -216,7 +230,8 @@ func (i Identity) Check(m Member) error {
 		_, err := ParseServer(m)
 		return err
 	}
-	return fault.Newf(fault.Denied, "Member '%s' is neither server nor client, so it may not join the gossip pool: check which program runs at its address", m.Name)
+	return fault.Newf(fault.Denied,
+		"Member '%s' is neither server nor client, so it may not join the gossip pool: check which program runs at its address", m.Name)
 }
 
 // ReadAgent parses the tags of a member.

@@ -95,7 +95,8 @@ func TestCheck(t *testing.T) {
 	}{
 		"server": {nil, true}, "client": {map[string]string{"role": "node"}, true}, "case": {map[string]string{"dc": "DC1"}, true},
 		"dc": {map[string]string{"dc": "dc2"}, false}, "segment": {map[string]string{"segment": "x"}, false},
-		"role": {map[string]string{"role": "king"}, false}, "id": {map[string]string{"role": "node", "id": "x"}, false}, "port": {map[string]string{"port": ""}, false},
+		"role": {map[string]string{"role": "king"}, false},
+		"id":   {map[string]string{"role": "node", "id": "x"}, false}, "port": {map[string]string{"port": ""}, false},
 	} {
 		tags := id.Tags()
 		maps.Copy(tags, c.change)

@@ -115,7 +115,8 @@ func (j *Joiner) Run(ctx context.Context) {
 			return
 		}
 		if err != nil && j.exhausted() {
-			j.gaveUp <- fault.Newf(fault.Unavailable, "no agent of retry_join could be joined for %v (retry_max %d times retry_interval %v): %w",
+			j.gaveUp <- fault.Newf(fault.Unavailable,
+				"no agent of retry_join could be joined for %v (retry_max %d times retry_interval %v): %w",
 				time.Since(j.began).Round(time.Second), j.Max, j.Every, err)
 			return
 		}
@@ -201,7 +202,8 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	}
 	if now := time.Now(); now.Sub(j.warned) >= warnPause {
 		j.warned = now
-		j.log.Warn("Join cluster failed, will retry", zap.String("cluster", j.Kind), zap.Duration("retry_interval", j.Every), zap.Error(err))
+		j.log.Warn("Join cluster failed, will retry", zap.String("cluster", j.Kind),
+			zap.Duration("retry_interval", j.Every), zap.Error(err))
 	}
 	return err
 }

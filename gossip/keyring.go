@@ -72,7 +72,9 @@ func ReadKeyring(path string) ([][]byte, error) {
 	}
 	keys, err := decodeKeyring(data)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "keyring file %s cannot be used: %w; restore it from another agent of the pool, or remove it and start with -encrypt and the pool's key", path, err)
+		return nil, fault.Newf(fault.Invalid,
+			"keyring file %s cannot be used: %w; "+
+				"restore it from another agent of the pool, or remove it and start with -encrypt and the pool's key", path, err)
 	}
 	return keys, nil
 }
@@ -123,7 +125,10 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 	k := &keyring{path: cfg.KeyringFile}
 	if cfg.InMemory && k.path != "" {
 		if _, err := os.Stat(k.path); err == nil && len(wanted) == 0 {
-			return nil, fault.Newf(fault.Invalid, "this agent's gossip was encrypted: %s has its keys, but disable_keyring_file says not to use it and no key is configured; set encrypt, or remove the file to gossip in plain text", k.path)
+			return nil, fault.Newf(fault.Invalid,
+				"this agent's gossip was encrypted: "+
+					"%s has its keys, but disable_keyring_file says not to use it and no key is configured; "+
+					"set encrypt, or remove the file to gossip in plain text", k.path)
 		}
 		k.path = ""
 	}
@@ -144,9 +149,11 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 			switch {
 			case k.configured == nil || bytes.Equal(k.configured, stored[0]):
 			case k.fallback() != nil:
-				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; it is tried if no agent can be joined with the keys of the file", zap.String("file", k.path))
+				log.Warn("the configured gossip key is not in use, because the keyring file takes precedence; "+
+					"it is tried if no agent can be joined with the keys of the file", zap.String("file", k.path))
 			default:
-				log.Warn("the configured gossip key is not in use, because the keyring file has replaced it; set encrypt to the key that \"consul keyring -list-primary\" shows in the pool. "+
+				log.Warn("the configured gossip key is not in use, because the keyring file has replaced it; "+
+					"set encrypt to the key that \"consul keyring -list-primary\" shows in the pool. "+
 					"If encrypt has that key already, stop this agent, delete the file and start it", zap.String("file", k.path))
 			}
 		}
@@ -180,7 +187,9 @@ func (k *keyring) read() ([][]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("could not read the checksum of the gossip keyring file: %w", err)
 	case strings.TrimSpace(string(sum)) != keySum(keys):
-		return nil, fault.Newf(fault.Invalid, "keyring file %s was changed or damaged since this agent wrote it; restore it from another agent of the pool, or, if the change was intended, remove %s", k.path, k.path+sumSuffix)
+		return nil, fault.Newf(fault.Invalid,
+			"keyring file %s was changed or damaged since this agent wrote it; "+
+				"restore it from another agent of the pool, or, if the change was intended, remove %s", k.path, k.path+sumSuffix)
 	}
 	k.kept = keys
 	return keys, nil

@@ -129,7 +129,8 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 	if len(members) == 0 {
 		return nil, nil
 	}
-	return members, fault.Newf(fault.Conflict, "the gossip key was not removed, because some members may lack the new primary key: check with \"consul keyring -list-primary\"")
+	return members, fault.Newf(fault.Conflict,
+		"the gossip key was not removed, because some members may lack the new primary key: check with \"consul keyring -list-primary\"")
 }
 
 func (r *KeyResult) add(a serf.NodeResponse) {

@@ -51,7 +51,8 @@ type memberFilter struct {
 
 func newMemberFilter(cfg Config, check func(Member) error, log *zap.Logger) *memberFilter {
 	return &memberFilter{
-		name: cfg.Name, id: cfg.NodeID, max: cfg.MaxMembers, check: check, log: log, reannounce: make(chan struct{}, 1), pace: &pace{timers: cfg.Timers},
+		name: cfg.Name, id: cfg.NodeID, max: cfg.MaxMembers, check: check, log: log,
+		reannounce: make(chan struct{}, 1), pace: &pace{timers: cfg.Timers},
 		byName: map[string]*record{}, byID: map[string]string{}, logged: map[string]time.Time{},
 	}
 }
@@ -90,13 +91,17 @@ func (f *memberFilter) NotifyAlive(n *memberlist.Node) error {
 		return nil
 	}
 	if old == nil && len(f.byName) >= f.max {
-		return fault.Newf(fault.RateLimited, "the gossip pool has %d members, which is the limit; put further machines into another datacenter", f.max)
+		return fault.Newf(fault.RateLimited,
+			"the gossip pool has %d members, which is the limit; put further machines into another datacenter", f.max)
 	}
 	if old != nil && old.id == m.ID && start < old.start && old.addr != addr {
-		return fault.Newf(fault.Conflict, "ignored a gossip message about member %s at %s, which is older than its move to %s", n.Name, addr, old.addr)
+		return fault.Newf(fault.Conflict,
+			"ignored a gossip message about member %s at %s, which is older than its move to %s", n.Name, addr, old.addr)
 	}
 	if other := f.byName[f.byID[m.ID]]; other != nil && f.byID[m.ID] != n.Name && other.status == StatusAlive && other.addr != addr {
-		err := fault.Newf(fault.Conflict, "member %q at %s has the node ID %s of member %q at %s; each node needs its own (remove the file node-id from the newer one's data directory)",
+		err := fault.Newf(fault.Conflict,
+			"member %q at %s has the node ID %s of member %q at %s; "+
+				"each node needs its own (remove the file node-id from the newer one's data directory)",
 			n.Name, addr, m.ID, f.byID[m.ID], other.addr)
 		f.logRejection(m, err)
 		return err
@@ -130,7 +135,8 @@ func (f *memberFilter) inspect(n *memberlist.Node) (Member, int64, error) {
 	m := fromNode(n, tags)
 	switch {
 	case tags == nil || m.ID == "":
-		return m, 0, fault.Newf(fault.Invalid, "member %q at %s has no node ID in its tags, so it is refused: check its node_id", n.Name, m.AddrPort())
+		return m, 0, fault.Newf(fault.Invalid,
+			"member %q at %s has no node ID in its tags, so it is refused: check its node_id", n.Name, m.AddrPort())
 	case !m.Addr.IsValid() || m.Addr.IsUnspecified() || m.Addr.IsMulticast() || m.Port == 0:
 		return m, 0, fault.Newf(fault.Invalid, "member %q has no usable address: set its advertise_addr", n.Name)
 	}
@@ -159,7 +165,9 @@ func (f *memberFilter) NotifyMerge(nodes []*memberlist.Node) error {
 			return err
 		}
 		if n.Name != f.name && m.ID == f.id {
-			return fault.Newf(fault.Conflict, "member %q at %s has this node's ID %s; each node needs its own (remove the file node-id from the newer one's data directory)",
+			return fault.Newf(fault.Conflict,
+				"member %q at %s has this node's ID %s; "+
+					"each node needs its own (remove the file node-id from the newer one's data directory)",
 				n.Name, m.AddrPort(), m.ID)
 		}
 	}
@@ -206,7 +214,8 @@ func conflict(name, id string, at netip.AddrPort, m Member) error {
 		where = at.String()
 	}
 	return fault.Newf(fault.Conflict,
-		"name conflict: %q is the node ID %s at %s, and the node ID %s at %s claims it too; names must be unique: give one of them another node_name",
+		"name conflict: %q is the node ID %s at %s, and the node ID %s at %s claims it too; names must be unique: "+
+			"give one of them another node_name",
 		name, id, where, m.ID, m.AddrPort())
 }
 

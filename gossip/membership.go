@@ -113,7 +113,8 @@ func (p *prober) reachable(ctx context.Context, addrs []string, within time.Dura
 }
 
 // closedByPeer lists the likely reasons why the other agent closed the connection during a join.
-const closedByPeer = "the other agent closed the connection: the port belongs to another pool or protocol, the gossip keys differ, or the agent was refused; see the other agent's log"
+const closedByPeer = "the other agent closed the connection: " +
+	"the port belongs to another pool or protocol, the gossip keys differ, or the agent was refused; see the other agent's log"
 
 // joinError annotates a serf join error with its likely cause.
 func joinError(err error) error {
@@ -122,8 +123,9 @@ func joinError(err error) error {
 	}
 	text := err.Error()
 	for _, c := range []struct{ sign, means string }{
-		{"No installed keys could decrypt", "the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt); " +
-			`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it`},
+		{"No installed keys could decrypt",
+			"the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt); " +
+				`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it`},
 		{"encryption is configured but remote state is not encrypted", "this agent has a gossip key (-encrypt) and the other has none"},
 		{"remote state is encrypted and encryption is not configured", "the other agent has a gossip key (-encrypt) and this one has none"},
 		{"EOF", closedByPeer},

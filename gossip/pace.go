@@ -88,12 +88,14 @@ func findTimers(ml *memberlist.Memberlist) (t libraryTimers, err error) {
 	incarnation, members := v.FieldByName("incarnation"), v.FieldByName("numNodes")
 	for _, number := range []reflect.Value{incarnation, members} {
 		if !number.IsValid() || number.Type() != reflect.TypeFor[atomic.Uint32]() {
-			return t, errors.New("bug: gossip cannot slow down while idle, because this version of memberlist has other counters; please report this")
+			return t, errors.New(
+				"bug: gossip cannot slow down while idle, because this version of memberlist has other counters; please report this")
 		}
 	}
 	if !tickers.IsValid() || tickers.Type() != reflect.TypeFor[[]*time.Ticker]() || tickers.Len() != 2 ||
 		!queue.IsValid() || queue.Type() != reflect.TypeFor[*memberlist.TransmitLimitedQueue]() {
-		return t, errors.New("bug: gossip cannot slow down while idle, because this version of memberlist has other timers; please report this")
+		return t, errors.New(
+			"bug: gossip cannot slow down while idle, because this version of memberlist has other timers; please report this")
 	}
 	t.probe = (*time.Ticker)(tickers.Index(0).UnsafePointer())
 	t.gossip = (*time.Ticker)(tickers.Index(1).UnsafePointer())

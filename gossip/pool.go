@@ -147,7 +147,9 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	// serf.Create has set its own delegates. Replacing them is safe, because no message can arrive
 	// before transport.start.
 	conf.MemberlistConfig.Conflict = p.filter
-	conf.MemberlistConfig.Delegate = &messageFilter{Delegate: conf.MemberlistConfig.Delegate, members: p.filter, prober: p.prober, queried: p.queried}
+	conf.MemberlistConfig.Delegate = &messageFilter{
+		Delegate: conf.MemberlistConfig.Delegate, members: p.filter, prober: p.prober, queried: p.queried,
+	}
 	p.prober.ping = func(name string, at netip.AddrPort) (time.Duration, error) {
 		return ml.Ping(name, net.UDPAddrFromAddrPort(at))
 	}
@@ -191,7 +193,8 @@ func (p *Pool) serfConfig() *serf.Config {
 	conf.NodeName, conf.Logger, conf.MemberlistConfig, conf.EventCh = p.cfg.Name, logger, ml, p.queue.serf
 	conf.Tags = p.tagsWithStart(0)
 	conf.SnapshotPath, conf.RejoinAfterLeave = p.cfg.SnapshotPath, p.cfg.RejoinAfterLeave
-	conf.ReconnectInterval, conf.ReconnectTimeout, conf.TombstoneTimeout = t.ReconnectInterval, p.cfg.ReconnectTimeout, p.cfg.TombstoneTimeout
+	conf.ReconnectInterval, conf.ReconnectTimeout, conf.TombstoneTimeout = t.ReconnectInterval,
+		p.cfg.ReconnectTimeout, p.cfg.TombstoneTimeout
 	conf.ReconnectTimeoutOverride = reconnectTimeouts{}
 	conf.RecentIntentTimeout, conf.MinQueueDepth = intentTimeout, minQueueDepth
 	conf.LeavePropagateDelay, conf.BroadcastTimeout = t.LeavePropagateDelay, t.BroadcastTimeout
@@ -265,7 +268,8 @@ func (p *Pool) handleEvents() {
 
 func (p *Pool) saveKeys() {
 	if err := p.keys.save(); err != nil {
-		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart: check the file's disk and permissions", zap.String("file", p.keys.path), zap.Error(err))
+		p.log.Error("could not save the gossip keys; this agent may not rejoin after a restart: "+
+			"check the file's disk and permissions", zap.String("file", p.keys.path), zap.Error(err))
 	}
 }
 
@@ -330,7 +334,8 @@ func (p *Pool) reannounce() {
 	if known := p.filter.latest(); known >= p.tags.start() {
 		p.filter.pace.messagePending()
 		if err := p.serf.SetTags(p.tagsWithStart(known)); err != nil {
-			p.log.Warn("serf: could not announce this node's start time; members may keep its old address: restart this agent if \"consul members\" still shows that address", zap.Error(err))
+			p.log.Warn("serf: could not announce this node's start time; members may keep its old address: "+
+				"restart this agent if \"consul members\" still shows that address", zap.Error(err))
 		}
 	}
 	var peers []string

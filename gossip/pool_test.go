@@ -92,7 +92,9 @@ func isLeader(tags map[string]string) bool { return tags["role"] == "leader" }
 func (l *lab) make(cfg Config) *Pool {
 	l.t.Helper()
 	core, seen := observer.New(zap.InfoLevel)
-	p, err := New(cfg, Deps{Logger: zap.New(core), Check: checkDC, Network: mutableHost{l.net.Host(cfg.Bind.Addr().String()), &l.dropPackets}, ReceivesReports: isLeader})
+	p, err := New(cfg, Deps{
+		Logger: zap.New(core), Check: checkDC, Network: mutableHost{l.net.Host(cfg.Bind.Addr().String()), &l.dropPackets}, ReceivesReports: isLeader,
+	})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -480,7 +482,8 @@ func TestNameConflict(t *testing.T) {
 		cfg.Name = "n1"
 		p := l.open(cfg)
 		_, err := p.Join(t.Context(), []string{pools[0].Advertised().String()}, true)
-		if !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), id(1)) || !strings.Contains(err.Error(), id(7)) || !strings.Contains(err.Error(), ip(1)) {
+		if !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), id(1)) ||
+			!strings.Contains(err.Error(), id(7)) || !strings.Contains(err.Error(), ip(1)) {
 			t.Errorf("join with a taken name: %v", err)
 		}
 		time.Sleep(time.Minute)

@@ -39,7 +39,9 @@ func TestReconnectTag(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.close(pools[1:]...)
-		l.await(30*time.Second, "all failed but the one that left", func() bool { return count(pools[0], StatusFailed) == 5 && status(pools[0], "n5") == StatusLeft })
+		l.await(30*time.Second, "all failed but the one that left", func() bool {
+			return count(pools[0], StatusFailed) == 5 && status(pools[0], "n5") == StatusLeft
+		})
 		events := collect(pools[0])
 		there := func(want ...string) {
 			t.Helper()

@@ -89,12 +89,14 @@ func (r Resolver) all(ctx context.Context, items []string) ([]netip.AddrPort, er
 
 func (r Resolver) one(ctx context.Context, item string) ([]netip.AddrPort, error) {
 	if cloudjoin.Is(item) { // a request must not make the agent use its credentials
-		return nil, fault.Newf(fault.Invalid, "%s: cloud providers can only be named in retry_join and retry_join_wan", cloudjoin.Describe(item))
+		return nil, fault.Newf(fault.Invalid,
+			"%s: cloud providers can only be named in retry_join and retry_join_wan", cloudjoin.Describe(item))
 	}
 	names := []string{item}
 	if strings.Contains(item, "{{") {
 		if r.Expand == nil {
-			return nil, fault.Newf(fault.Invalid, "templates such as %.40q cannot be used as this address to join: write HOST or HOST:PORT", item)
+			return nil, fault.Newf(fault.Invalid,
+				"templates such as %.40q cannot be used as this address to join: write HOST or HOST:PORT", item)
 		}
 		text, err := r.Expand(item)
 		if err != nil {

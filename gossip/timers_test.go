@@ -67,7 +67,8 @@ func TestTimers(t *testing.T) {
 	for _, times := range [][]time.Duration{found, first, all} {
 		slices.Sort(times)
 	}
-	t.Logf("5 members, one killed, 20 rounds: unresponsive to the leader after median %v worst %v; first reported after median %v worst %v; by all after median %v worst %v",
+	t.Logf("5 members, one killed, 20 rounds: unresponsive to the leader after median %v worst %v; "+
+		"first reported after median %v worst %v; by all after median %v worst %v",
 		found[10], found[19], first[10], first[19], all[10], all[19])
 	if found[10] > 2*time.Second || found[0] < time.Second || first[10] > 3*time.Second || all[10] > 3*time.Second {
 		t.Error("a failure is detected too late, or impossibly early")

@@ -77,7 +77,8 @@ func newTransport(ctx context.Context, network Network, cfg Config) (*transport,
 	}
 	bound, err := netip.ParseAddrPort(t.listener.Addr().String())
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("could not determine the address of the gossip listener: %w", err), t.listener.Close(), t.packets.Close())
+		return nil, errors.Join(fmt.Errorf("could not determine the address of the gossip listener: %w", err),
+			t.listener.Close(), t.packets.Close())
 	}
 	addr, port := cfg.Advertise.Addr(), cfg.Advertise.Port()
 	if !addr.IsValid() {
@@ -99,14 +100,16 @@ func (t *transport) bind(ctx context.Context, at netip.AddrPort) error {
 	for range bindTries {
 		l, err := t.network.Listen(ctx, at.String())
 		if err != nil {
-			return fault.With(fault.Unavailable, fmt.Errorf("could not listen for gossip streams on %s (ports.serf_lan, ports.serf_wan): %w", at, err))
+			return fault.With(fault.Unavailable,
+				fmt.Errorf("could not listen for gossip streams on %s (ports.serf_lan, ports.serf_wan): %w", at, err))
 		}
 		p, err := t.network.ListenPacket(ctx, l.Addr().String())
 		if err == nil {
 			t.listener, t.packets = l, p
 			return nil
 		}
-		last = errors.Join(fault.With(fault.Unavailable, fmt.Errorf("could not listen for gossip packets on %s (ports.serf_lan, ports.serf_wan): %w", l.Addr(), err)), l.Close())
+		last = errors.Join(fault.With(fault.Unavailable,
+			fmt.Errorf("could not listen for gossip packets on %s (ports.serf_lan, ports.serf_wan): %w", l.Addr(), err)), l.Close())
 		if at.Port() != 0 {
 			break
 		}

@@ -220,7 +220,8 @@ func TestRequestsAreLoggedWithoutTokens(t *testing.T) {
 		t.Errorf("logged %q", urls)
 	}
 	const secret = "aaaaaaaa-1111-2222-3333-444444444444"
-	for _, path := range []string{"token/" + secret, "token/" + secret + "/clone", "policy/" + secret, "role/" + secret, "binding-rule/" + secret, "info/" + secret} {
+	for _, path := range []string{"token/" + secret, "token/" + secret + "/clone",
+		"policy/" + secret, "role/" + secret, "binding-rule/" + secret, "info/" + secret} {
 		do(s, "GET", "/v1/acl/"+path, "")
 		do(s, "DELETE", "/v1/acl/"+path, "")
 	}

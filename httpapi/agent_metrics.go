@@ -31,7 +31,8 @@ func wantsPrometheus(r *http.Request) bool {
 	if format := r.URL.Query().Get("format"); format != "" {
 		return format == "prometheus"
 	}
-	for _, accepted := range []string{"application/openmetrics-text", "application/vnd.google.protobuf", "prometheus/telemetry", "version=0.0.4"} {
+	for _, accepted := range []string{"application/openmetrics-text",
+		"application/vnd.google.protobuf", "prometheus/telemetry", "version=0.0.4"} {
 		if strings.Contains(r.Header.Get("Accept"), accepted) {
 			return true
 		}

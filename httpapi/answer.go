@@ -23,7 +23,8 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if len(text) > maxErrorText {
 		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
 	}
-	if status == http.StatusInternalServerError && r.Context().Err() == nil { // don't log errors caused by a client disconnect or by shutdown
+	if status == http.StatusInternalServerError && r.Context().Err() == nil {
+		// don't log errors caused by a client disconnect or by shutdown
 		s.log.Error("Request error", zap.String("method", r.Method), zap.String("url", audit.Path(r.URL.Path, edge.Token(r))),
 			zap.String("from", r.RemoteAddr), zap.String("error", audit.Text(r.URL.Path, text)))
 	}

@@ -65,7 +65,8 @@ func (l bodyLimit) exceeded(size int64) error {
 		about = fmt.Sprintf("(%d bytes)", size)
 	}
 	return edge.Failed(http.StatusRequestEntityTooLarge, fmt.Sprintf(
-		"Request body%s too large, max size: %d bytes. See https://developer.hashicorp.com/docs/agent/config/config-files#%s.", about, l.bytes, l.setting))
+		"Request body%s too large, max size: %d bytes. See https://developer.hashicorp.com/docs/agent/config/config-files#%s.",
+		about, l.bytes, l.setting))
 }
 
 // read buffers the entire request body, so that a truncated, slow or oversized body is rejected

@@ -74,11 +74,13 @@ func TestBodiesThatDoNotCome(t *testing.T) {
 		{"too slow", putKey + "9\r\n\r\n", []string{"a", "b", "c", "d"}, bodyTimeout / 5, false, 400, "Request decode failed: read pipe: i/o timeout", false},
 		{"never", putKey + "9\r\n\r\n", nil, 0, false, 400, "Request decode failed: read pipe: i/o timeout", false},
 		{"ends early", putKey + "9\r\n\r\n", []string{"abcd"}, 0, true, 0, "", false},
-		{"chunks that end early", "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n", []string{"4\r\nabcd\r\n"}, 0, true, 0, "", false},
+		{"chunks that end early", "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n",
+			[]string{"4\r\nabcd\r\n"}, 0, true, 0, "", false},
 		{"broken chunks", "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n", []string{"zz\r\n"}, 0, false, 400,
 			"Request decode failed: invalid byte in chunk length", false},
 		{"said to be too large", putKey + "10485760\r\n\r\n", nil, 0, false, 413, "Request body(10485760 bytes) too large, max size: 524288 bytes.", false},
-		{"packed", "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Encoding: gzip\r\nContent-Length: 4\r\n\r\n", nil, 0, false, 400, "Content-Encoding", false},
+		{"packed", "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Encoding: gzip\r\nContent-Length: 4\r\n\r\n",
+			nil, 0, false, 400, "Content-Encoding", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -26,7 +26,8 @@ type hostNames struct {
 func (n *hostNames) Check(r *http.Request) error {
 	if overTCP(r) && !n.knowsHost(r.Host) {
 		return edge.Failed(http.StatusForbidden, fmt.Sprintf(
-			"The name %q is not one of this agent's (http_config.allowed_hosts). Ask by IP address, by a name under the agent's domain, or add the name to http_config { allowed_hosts = [...] }.",
+			"The name %q is not one of this agent's (http_config.allowed_hosts). "+
+				"Ask by IP address, by a name under the agent's domain, or add the name to http_config { allowed_hosts = [...] }.",
 			shortened(r.Host)))
 	}
 	switch r.Method {
@@ -41,7 +42,8 @@ func (n *hostNames) Check(r *http.Request) error {
 	for _, origin := range r.Header.Values("Origin") {
 		if !n.ownOrigin(origin, r.Host) {
 			return edge.Failed(http.StatusForbidden, fmt.Sprintf(
-				"Writes out of another site are refused (Origin: %s). Where this agent stands behind that name, add it to http_config { allowed_hosts = [...] }.", shortened(origin)))
+				"Writes out of another site are refused (Origin: %s). "+
+					"Where this agent stands behind that name, add it to http_config { allowed_hosts = [...] }.", shortened(origin)))
 		}
 	}
 	return nil

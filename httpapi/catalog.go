@@ -91,7 +91,9 @@ func (s catalogAPI) deregister(_ http.ResponseWriter, r *http.Request) (any, err
 	if body.Datacenter != "" {
 		t.Datacenter = body.Datacenter
 	}
-	in := &rpc.DeregisterRequest{Target: t, Deregistration: catalog.Deregistration{Node: body.Node, ServiceID: body.ServiceID, CheckID: body.CheckID}}
+	in := &rpc.DeregisterRequest{Target: t, Deregistration: catalog.Deregistration{
+		Node: body.Node, ServiceID: body.ServiceID, CheckID: body.CheckID,
+	}}
 	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogDeregister, in); err != nil {
 		return nil, edge.Remote(err)
 	}
@@ -209,7 +211,8 @@ func (s catalogAPI) readNode(w http.ResponseWriter, r *http.Request) (*rpc.NodeR
 	if err != nil {
 		return nil, err
 	}
-	return edge.Read(w, r, s.deps.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: opts, Node: name, Central: r.URL.Query().Has(mergeCentral)},
+	return edge.Read(w, r, s.deps.Caller, rpc.CatalogNode,
+		&rpc.NodeRequest{ReadOptions: opts, Node: name, Central: r.URL.Query().Has(mergeCentral)},
 		func(o *rpc.NodeReply) *rpc.ReadMeta { return &o.ReadMeta })
 }
 

@@ -71,7 +71,8 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 		return nil, err
 	}
 	if opts.Filter != "" {
-		return nil, edge.Failed(http.StatusInternalServerError, "Failed to create boolean expression evaluator: config entries cannot be filtered")
+		return nil, edge.Failed(http.StatusInternalServerError,
+			"Failed to create boolean expression evaluator: config entries cannot be filtered")
 	}
 	if !both {
 		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind}, meta)

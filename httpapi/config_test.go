@@ -43,12 +43,14 @@ func TestRequests(t *testing.T) {
 		status             int
 		text               string
 	}{
-		"write":            {"PUT", "/v1/config?cas=7&dc=dc2", `{"Kind":"service-defaults","Name":"web"}`, nil, 200, `true`},
-		"unknown field":    {"PUT", "/v1/config", `{"Kind":"service-defaults","Name":"web","Bogus":1}`, nil, 400, "Request decoding failed: 1 error occurred:\n\t* invalid config key \"Bogus\"\n\n"},
-		"cut short":        {"PUT", "/v1/config", `{`, nil, 400, "Request decoding failed: unexpected EOF"},
-		"a bad cas":        {"PUT", "/v1/config?cas=x", `{"Kind":"mesh"}`, nil, 500, `strconv.ParseUint: parsing "x": invalid syntax`},
-		"refused":          {"PUT", "/v1/config", `{"Kind":"mesh"}`, fault.Newf(fault.Invalid, "no"), 500, "no"},
-		"one":              {"GET", "/v1/config/service-defaults/web", "", nil, 200, `{"Expose":{},"Kind":"service-defaults","MeshGateway":{},"Name":"web","Protocol":"http","TransparentProxy":{},"CreateIndex":0,"ModifyIndex":0}`},
+		"write": {"PUT", "/v1/config?cas=7&dc=dc2", `{"Kind":"service-defaults","Name":"web"}`, nil, 200, `true`},
+		"unknown field": {"PUT", "/v1/config", `{"Kind":"service-defaults","Name":"web","Bogus":1}`,
+			nil, 400, "Request decoding failed: 1 error occurred:\n\t* invalid config key \"Bogus\"\n\n"},
+		"cut short": {"PUT", "/v1/config", `{`, nil, 400, "Request decoding failed: unexpected EOF"},
+		"a bad cas": {"PUT", "/v1/config?cas=x", `{"Kind":"mesh"}`, nil, 500, `strconv.ParseUint: parsing "x": invalid syntax`},
+		"refused":   {"PUT", "/v1/config", `{"Kind":"mesh"}`, fault.Newf(fault.Invalid, "no"), 500, "no"},
+		"one": {"GET", "/v1/config/service-defaults/web", "", nil, 200,
+			`{"Expose":{},"Kind":"service-defaults","MeshGateway":{},"Name":"web","Protocol":"http","TransparentProxy":{},"CreateIndex":0,"ModifyIndex":0}`},
 		"none":             {"GET", "/v1/config/service-defaults/web", "", fault.Newf(fault.NotFound, "not there"), 404, "not there"},
 		"delete":           {"DELETE", "/v1/config/mesh/mesh", "", nil, 200, `{}`},
 		"delete with cas":  {"DELETE", "/v1/config/mesh/mesh?cas=3", "", nil, 200, `true`},

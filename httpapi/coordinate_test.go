@@ -40,7 +40,9 @@ func TestCoordinateAnswers(t *testing.T) {
 		status                     int
 		text, index                string
 	}{
-		{"datacenters", "GET", "/v1/coordinate/datacenters", "", 200, `[{"Datacenter":"dc1","AreaID":"wan","Coordinates":[{"Node":"n1","Segment":"",` + where + `}]},{"Datacenter":"dc2","AreaID":"wan","Coordinates":[]}]`, ""},
+		{"datacenters", "GET", "/v1/coordinate/datacenters", "", 200,
+			`[{"Datacenter":"dc1","AreaID":"wan","Coordinates":[{"Node":"n1","Segment":"",` +
+				where + `}]},{"Datacenter":"dc2","AreaID":"wan","Coordinates":[]}]`, ""},
 		{"nodes", "GET", "/v1/coordinate/nodes", "", 200, both, "7"},
 		{"nodes in a segment", "GET", "/v1/coordinate/nodes?segment=x", "", 200, `[{"Node":"n1","Segment":"x",` + where + `}]`, "7"},
 		{"nodes in no segment", "GET", "/v1/coordinate/nodes?segment=", "", 200, `[{"Node":"n1","Segment":"",` + where + `}]`, "7"},
@@ -74,7 +76,8 @@ func TestCoordinateAnswers(t *testing.T) {
 
 func TestCoordinateUpdateBody(t *testing.T) {
 	c := placing()
-	do(newTestServer(t, c, nil), "PUT", "/v1/coordinate/update?dc=dc2&token=s", `{"Node":"n1","Segment":"x","Coord":{"Vec":[1,2],"Error":3,"Adjustment":4,"Height":5}}`)
+	do(newTestServer(t, c, nil), "PUT", "/v1/coordinate/update?dc=dc2&token=s",
+		`{"Node":"n1","Segment":"x","Coord":{"Vec":[1,2],"Error":3,"Adjustment":4,"Height":5}}`)
 	in, ok := c.last.(*rpc.CoordinateUpdateRequest)
 	if !ok || in.Datacenter != "dc2" || in.Token != "s" || in.Node != "n1" || in.Segment != "x" ||
 		!in.Coord.Same(&catalog.Coordinate{Vec: []float64{1, 2}, Error: 3, Adjustment: 4, Height: 5}) {

@@ -44,7 +44,8 @@ func (s operatorAPI) primaryStatus(_ http.ResponseWriter, r *http.Request) (any,
 
 // federationStatus serves GET /v1/operator/federation.
 func (s operatorAPI) federationStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
-	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.FederationStatus,
+		&rpc.FederationStatusRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
 	if err != nil {
 		return nil, err
 	}

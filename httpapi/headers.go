@@ -36,7 +36,8 @@ func (h *largeHeaders) Hold(r *http.Request) (release func(), err error) {
 	all := h.held.Add(int64(size))
 	release = func() { h.held.Add(-int64(size)) }
 	if all > MaxHeaders {
-		return release, fault.Newf(fault.RateLimited, "too many requests with large headers at once at this agent's HTTP API; try again later")
+		return release, fault.Newf(fault.RateLimited,
+			"too many requests with large headers at once at this agent's HTTP API; try again later")
 	}
 	return release, nil
 }

@@ -97,7 +97,9 @@ func (a inventoryHandlers) services(w http.ResponseWriter, r *http.Request) (any
 		for _, svc := range i.Services {
 			one := byName[svc.Name]
 			if one == nil {
-				one = &serviceSummary{Kind: svc.Kind, Name: svc.Name, Datacenter: i.Datacenter, Tags: []string{}, ExternalSources: []string{}}
+				one = &serviceSummary{
+					Kind: svc.Kind, Name: svc.Name, Datacenter: i.Datacenter, Tags: []string{}, ExternalSources: []string{},
+				}
 				byName[svc.Name] = one
 			}
 			one.InstanceCount++

@@ -33,7 +33,9 @@ func (s catalogAPI) assignVirtual(_ http.ResponseWriter, r *http.Request) (any, 
 	if err := edge.Decode(r, &in); err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), s.Caller, rpc.CatalogAssignVirtual, &rpc.AssignVirtualRequest{Target: edge.Target(r), Service: in.Service, Addresses: in.ManualVIPs})
+	out, err := rpc.Call(r.Context(), s.Caller, rpc.CatalogAssignVirtual, &rpc.AssignVirtualRequest{
+		Target: edge.Target(r), Service: in.Service, Addresses: in.ManualVIPs,
+	})
 	if err != nil {
 		return nil, edge.Remote(err)
 	}

@@ -97,8 +97,9 @@ func (s operatorAPI) setAutopilot(r *http.Request) (any, error) {
 	}
 	in := &rpc.AutopilotSetRequest{Target: edge.Target(r), Config: catalog.Autopilot{
 		CleanupDeadServers: body.CleanupDeadServers, LastContactThreshold: time.Duration(body.LastContactThreshold),
-		MaxTrailingLogs: body.MaxTrailingLogs, MinQuorum: body.MinQuorum, ServerStabilizationTime: time.Duration(body.ServerStabilizationTime),
-		RedundancyZoneTag: body.RedundancyZoneTag, DisableUpgradeMigration: body.DisableUpgradeMigration,
+		MaxTrailingLogs: body.MaxTrailingLogs, MinQuorum: body.MinQuorum,
+		ServerStabilizationTime: time.Duration(body.ServerStabilizationTime),
+		RedundancyZoneTag:       body.RedundancyZoneTag, DisableUpgradeMigration: body.DisableUpgradeMigration,
 		UpgradeVersionTag: body.UpgradeVersionTag,
 	}}
 	if q := r.URL.Query(); q.Has("cas") {

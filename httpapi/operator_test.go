@@ -68,7 +68,8 @@ func TestMembersAndJoin(t *testing.T) {
 			t.Errorf("%s: %q, want %q", target, got, want)
 		}
 	}
-	for target, wan := range map[string]bool{"/v1/agent/join/10.0.0.1:8301": false, "/v1/agent/join/10.0.0.1:8301?wan=1": true, "/v1/agent/join/10.0.0.1:8301?wan": true} {
+	for target, wan := range map[string]bool{"/v1/agent/join/10.0.0.1:8301": false,
+		"/v1/agent/join/10.0.0.1:8301?wan=1": true, "/v1/agent/join/10.0.0.1:8301?wan": true} {
 		r := do(s, "PUT", target, "")
 		if r.StatusCode != 200 || len(pool.joined) != 1 || pool.joined[0] != "10.0.0.1:8301" || pool.wan != wan {
 			t.Errorf("%s: %d, joined %q, wan %v", target, r.StatusCode, pool.joined, pool.wan)
@@ -106,16 +107,18 @@ func TestOperatorRequests(t *testing.T) {
 		{"GET", "/v1/operator/autopilot/configuration?stale", "", &rpc.AutopilotRequest{ReadOptions: stale}},
 		{"GET", "/v1/operator/autopilot/health?stale", "", &rpc.AutopilotRequest{ReadOptions: stale}},
 		{"GET", "/v1/operator/autopilot/state?stale", "", &rpc.AutopilotRequest{ReadOptions: stale}},
-		{"PUT", "/v1/operator/autopilot/configuration?cas=7", `{"MaxTrailingLogs":9,"LastContactThreshold":"1s","ServerStabilizationTime":null}`, &rpc.AutopilotSetRequest{
-			Target: to, CAS: true, Config: catalog.Autopilot{
-				CleanupDeadServers: true, MaxTrailingLogs: 9, LastContactThreshold: time.Second,
-				ServerStabilizationTime: 10 * time.Second, ModifyIndex: 7,
-			}}},
-		{"PUT", "/v1/operator/autopilot/configuration?", `{"CleanupDeadServers":false,"MinQuorum":3,"ServerStabilizationTime":5,"RedundancyZoneTag":"z","DisableUpgradeMigration":true,"UpgradeVersionTag":"v","ModifyIndex":4}`, &rpc.AutopilotSetRequest{
-			Target: to, Config: catalog.Autopilot{
-				MaxTrailingLogs: 250, MinQuorum: 3, LastContactThreshold: 200 * time.Millisecond, ServerStabilizationTime: 5,
-				RedundancyZoneTag: "z", DisableUpgradeMigration: true, UpgradeVersionTag: "v",
-			}}},
+		{"PUT", "/v1/operator/autopilot/configuration?cas=7",
+			`{"MaxTrailingLogs":9,"LastContactThreshold":"1s","ServerStabilizationTime":null}`, &rpc.AutopilotSetRequest{
+				Target: to, CAS: true, Config: catalog.Autopilot{
+					CleanupDeadServers: true, MaxTrailingLogs: 9, LastContactThreshold: time.Second,
+					ServerStabilizationTime: 10 * time.Second, ModifyIndex: 7,
+				}}},
+		{"PUT", "/v1/operator/autopilot/configuration?",
+			`{"CleanupDeadServers":false,"MinQuorum":3,"ServerStabilizationTime":5,"RedundancyZoneTag":"z","DisableUpgradeMigration":true,"UpgradeVersionTag":"v","ModifyIndex":4}`, &rpc.AutopilotSetRequest{
+				Target: to, Config: catalog.Autopilot{
+					MaxTrailingLogs: 250, MinQuorum: 3, LastContactThreshold: 200 * time.Millisecond, ServerStabilizationTime: 5,
+					RedundancyZoneTag: "z", DisableUpgradeMigration: true, UpgradeVersionTag: "v",
+				}}},
 		{"GET", "/v1/operator/usage?global&stale", "", &rpc.UsageRequest{ReadOptions: stale, Global: true}},
 		{"GET", "/v1/operator/keyring?relay-factor=5&local-only", "", &rpc.KeyringRequest{Target: to, Op: rpc.KeyringList, RelayFactor: 5, LocalOnly: true}},
 		{"POST", "/v1/operator/keyring?", `{"Key":"k"}`, &rpc.KeyringRequest{Target: to, Op: rpc.KeyringInstall, Key: "k"}},
@@ -140,8 +143,10 @@ func TestOperatorRefuses(t *testing.T) {
 		{"PUT", "/v1/operator/autopilot/configuration?cas", `{}`, `Error parsing cas value: `},
 		{"PUT", "/v1/operator/autopilot/configuration", `{`, "Error parsing autopilot config: unexpected EOF"},
 		{"PUT", "/v1/operator/autopilot/configuration", `{"LastContactThreshold":"soon"}`, `Error parsing autopilot config: time: invalid duration "soon"`},
-		{"PUT", "/v1/operator/autopilot/configuration", `{"LastContactThreshold":"-1s"}`, `Error parsing autopilot config: LastContactThreshold and ServerStabilizationTime must not be negative`},
-		{"PUT", "/v1/operator/autopilot/configuration", `{"LastContactThreshold":[1]}`, `Error parsing autopilot config: LastContactThreshold and ServerStabilizationTime must be durations such as`},
+		{"PUT", "/v1/operator/autopilot/configuration", `{"LastContactThreshold":"-1s"}`,
+			`Error parsing autopilot config: LastContactThreshold and ServerStabilizationTime must not be negative`},
+		{"PUT", "/v1/operator/autopilot/configuration", `{"LastContactThreshold":[1]}`,
+			`Error parsing autopilot config: LastContactThreshold and ServerStabilizationTime must be durations such as`},
 		{"PUT", "/v1/operator/autopilot/configuration", `{"MinQuorum":-1}`, `Error parsing autopilot config: json: cannot unmarshal number -1`},
 		{"GET", "/v1/operator/keyring?relay-factor=6", "", "Error parsing relay factor"},
 		{"GET", "/v1/operator/keyring?relay-factor=-1", "", "Error parsing relay factor"},
@@ -162,10 +167,14 @@ func TestOperatorRefuses(t *testing.T) {
 
 func TestKeyring(t *testing.T) {
 	s := newTestServer(t, filled(rpc.KeyringReply{Pools: []rpc.KeyringPool{
-		{WAN: true, Datacenter: "dc1", Error: "1/1 nodes reported failure", Messages: map[string]string{"node-a.dc1": "Keyring is empty (encryption not enabled)"}},
+		{
+			WAN: true, Datacenter: "dc1", Error: "1/1 nodes reported failure",
+			Messages: map[string]string{"node-a.dc1": "Keyring is empty (encryption not enabled)"},
+		},
 		{Datacenter: "dc1", Error: "1/1 nodes reported failure", Messages: map[string]string{"node-a": "Keyring is empty (encryption not enabled)"}},
 	}}), nil)
-	const want = "4 errors occurred:\n\t* WAN error: 1/1 nodes reported failure\n\t* node-a.dc1: Keyring is empty (encryption not enabled)\n\t* dc1 (LAN) error: 1/1 nodes reported failure\n\t* node-a: Keyring is empty (encryption not enabled)\n\n"
+	const want = "4 errors occurred:\n\t* WAN error: 1/1 nodes reported failure\n\t* node-a.dc1: " +
+		"Keyring is empty (encryption not enabled)\n\t* dc1 (LAN) error: 1/1 nodes reported failure\n\t* node-a: Keyring is empty (encryption not enabled)\n\n"
 	if r := do(s, "GET", "/v1/operator/keyring", ""); r.StatusCode != 500 || text(t, r) != want {
 		t.Errorf("no encryption: %d", r.StatusCode)
 	}
@@ -211,28 +220,43 @@ func TestOperatorAnswers(t *testing.T) {
 		if (status == 200) != healthy || (status == 429) == healthy || h.Healthy != healthy || h.FailureTolerance != 1 || len(h.Servers) != 1 {
 			t.Fatalf("%d %+v", status, h)
 		}
-		if x := h.Servers[0]; x.ID != "i" || x.SerfStatus != "alive" || x.LastContact.Duration() != 3*time.Millisecond || !x.Leader || !x.Voter || x.LastIndex != 9 || !x.StableSince.Equal(server.StableSince) {
+		if x := h.Servers[0]; x.ID != "i" || x.SerfStatus != "alive" || x.LastContact.Duration() != 3*time.Millisecond ||
+			!x.Leader || !x.Voter || x.LastIndex != 9 || !x.StableSince.Equal(server.StableSince) {
 			t.Errorf("%+v", x)
 		}
 	}
-	s := newTestServer(t, filled(rpc.AutopilotStateReply{Healthy: true, FailureTolerance: 1, Leader: "i", Voters: []string{"i"}, Servers: map[string]rpc.AutopilotServer{"i": server}}), nil)
+	s := newTestServer(t, filled(rpc.AutopilotStateReply{
+		Healthy: true, FailureTolerance: 1, Leader: "i", Voters: []string{"i"}, Servers: map[string]rpc.AutopilotServer{"i": server},
+	}), nil)
 	var st api.AutopilotState
 	decoded(s, "/v1/operator/autopilot/state", &st)
-	if st.Leader != "i" || st.Servers["i"].Status != api.AutopilotServerLeader || st.Servers["i"].NodeType != api.AutopilotTypeVoter || st.Servers["i"].Meta["k"] != "v" || st.Servers["i"].NodeStatus != "alive" {
+	if st.Leader != "i" || st.Servers["i"].Status != api.AutopilotServerLeader ||
+		st.Servers["i"].NodeType != api.AutopilotTypeVoter || st.Servers["i"].Meta["k"] != "v" || st.Servers["i"].NodeStatus != "alive" {
 		t.Errorf("%+v", st)
 	}
-	s = newTestServer(t, filled(catalog.Autopilot{CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250, ServerStabilizationTime: 10 * time.Second, CreateIndex: 4, ModifyIndex: 5}), nil)
+	s = newTestServer(t, filled(catalog.Autopilot{
+		CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250,
+		ServerStabilizationTime: 10 * time.Second, CreateIndex: 4, ModifyIndex: 5,
+	}), nil)
 	var conf api.AutopilotConfiguration
 	decoded(s, "/v1/operator/autopilot/configuration", &conf)
 	if conf.LastContactThreshold.String() != "200ms" || conf.ServerStabilizationTime.String() != "10s" || conf.ModifyIndex != 5 || !conf.CleanupDeadServers {
 		t.Errorf("%+v", conf)
 	}
-	s = newTestServer(t, filled(rpc.RaftConfigurationReply{Index: 3, Servers: []*rpc.RaftServer{{ID: "i", Node: "n", Address: "a:1", Leader: true, ProtocolVersion: "3", Voter: true, LastIndex: 8}}}), nil)
-	if got := text(t, do(s, "GET", "/v1/operator/raft/configuration", "")); got != `{"Servers":[{"ID":"i","Node":"n","Address":"a:1","Leader":true,"ProtocolVersion":"3","Voter":true,"LastIndex":8}],"Index":3}` {
+	s = newTestServer(t, filled(rpc.RaftConfigurationReply{Index: 3, Servers: []*rpc.RaftServer{{
+		ID: "i", Node: "n", Address: "a:1", Leader: true, ProtocolVersion: "3", Voter: true, LastIndex: 8,
+	}}}), nil)
+	if got := text(t, do(s, "GET", "/v1/operator/raft/configuration",
+		"")); got != `{"Servers":[{"ID":"i","Node":"n","Address":"a:1","Leader":true,"ProtocolVersion":"3","Voter":true,"LastIndex":8}],"Index":3}` {
 		t.Error(got)
 	}
-	s = newTestServer(t, filled(rpc.RaftCompareReply{Index: 3, Same: true, Agreed: "ab", Servers: []rpc.RaftState{{ID: "i", Node: "n", Voter: true, RaftSumReply: rpc.RaftSumReply{Known: true, Sum: "ab", Version: "v"}}}}), nil)
-	if got := text(t, do(s, "PUT", "/v1/operator/raft/compare", "")); got != `{"Index":3,"Same":true,"Agreed":"ab","Servers":[{"ID":"i","Node":"n","Voter":true,"Leader":false,"Hash":"ab","Tables":null,"Version":"v"}]}` {
+	s = newTestServer(t, filled(rpc.RaftCompareReply{
+		Index: 3, Same: true, Agreed: "ab", Servers: []rpc.RaftState{{
+			ID: "i", Node: "n", Voter: true, RaftSumReply: rpc.RaftSumReply{Known: true, Sum: "ab", Version: "v"},
+		}},
+	}), nil)
+	if got := text(t, do(s, "PUT", "/v1/operator/raft/compare",
+		"")); got != `{"Index":3,"Same":true,"Agreed":"ab","Servers":[{"ID":"i","Node":"n","Voter":true,"Leader":false,"Hash":"ab","Tables":null,"Version":"v"}]}` {
 		t.Error(got)
 	}
 	s = newTestServer(t, filled(rpc.AutopilotSetReply{}), nil)

@@ -98,7 +98,8 @@ func TestQueryMissingText(t *testing.T) {
 func TestQueryRequest(t *testing.T) {
 	caller := &fakeCaller{answer: queryCaller}
 	s := newTestServer(t, caller, nil)
-	do(s, "GET", "/v1/query/Web-Q/execute?limit=3&connect=true&near=_ip&dc=dc2&stale&index=9", "", "X-Consul-Token", "secret", "X-Forwarded-For", "192.0.2.7, 10.0.0.1")
+	do(s, "GET", "/v1/query/Web-Q/execute?limit=3&connect=true&near=_ip&dc=dc2&stale&index=9",
+		"", "X-Consul-Token", "secret", "X-Forwarded-For", "192.0.2.7, 10.0.0.1")
 	in := caller.last.(*rpc.QueryExecuteRequest)
 	if in.Query != "Web-Q" || in.Limit != 3 || !in.Connect || in.Near != "_ip" || in.Datacenter != "dc2" || in.Consistency != rpc.Stale ||
 		in.Token != "secret" || in.MinIndex != 0 || in.Origin != (rpc.QueryOrigin{Node: "me", IP: "192.0.2.7"}) || in.Brief {

@@ -21,7 +21,9 @@ const (
 )
 
 func connLimits(cfg *Config) connlimit.Limits {
-	return connlimit.Limits{Total: connlimit.FileShare(connParts, maxConns), PerAddress: cfg.MaxConnsPerClient, Replace: true, WaitingBytes: MaxWaiting}
+	return connlimit.Limits{
+		Total: connlimit.FileShare(connParts, maxConns), PerAddress: cfg.MaxConnsPerClient, Replace: true, WaitingBytes: MaxWaiting,
+	}
 }
 
 const (
@@ -39,7 +41,9 @@ type lingeringConns struct{ count atomic.Int64 }
 // is plaintext, so TLS clients cannot read it.
 func (s *Server) refuse(c net.Conn, from netip.Addr) {
 	if s.refusalLog.allow(time.Now()) {
-		s.log.Warn("refused an HTTP connection, because its client has reached limits.http_max_conns_per_client, or all clients together the agent's limit of open files; close idle connections or raise these limits", zap.Stringer("from", from))
+		s.log.Warn("refused an HTTP connection, because its client has reached limits.http_max_conns_per_client, "+
+			"or all clients together the agent's limit of open files; close idle connections or raise these limits",
+			zap.Stringer("from", from))
 	}
 	if s.lingering.count.Add(1) > maxLingering {
 		s.lingering.count.Add(-1)

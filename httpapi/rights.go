@@ -28,7 +28,8 @@ func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if question.Stale {
 		opts.Consistency, opts.MaxStale = rpc.Stale, 0
 	}
-	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.ACLLacks, &rpc.ACLLacksRequest{ReadOptions: opts, Permissions: question.Permissions})
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.ACLLacks,
+		&rpc.ACLLacksRequest{ReadOptions: opts, Permissions: question.Permissions})
 	switch {
 	case errors.Is(err, fault.Invalid), errors.Is(err, fault.NotFound): // NotFound means that an older server lacks this RPC
 		return nil, err

@@ -96,7 +96,9 @@ func (s *Server) routes() []edge.Route {
 		edge.GetPut(snapshotPath, snp.serve),
 		edge.Get("/v1/status/leader", sts.leader),
 		edge.Get("/v1/status/peers", sts.peers),
-	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base), connect.Routes(s.Base, s.deps.Connect, grd.operatorRead), intentions.Routes(s.Base), inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
+	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base),
+		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead), intentions.Routes(s.Base),
+		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS))
 }
 
 // Routes returns all routes, including the debug endpoints and the web UI.

@@ -136,7 +136,8 @@ func (s *Server) Open(ctx context.Context) error {
 		}
 		s.wg.Go(func() {
 			if err := on.Serve(limited); !errors.Is(err, http.ErrServerClosed) {
-				s.log.Error("this agent no longer accepts HTTP requests at an address, because its listener failed; restart the agent", zap.Stringer("address", l.Addr()), zap.Error(err))
+				s.log.Error("this agent no longer accepts HTTP requests at an address, because its listener failed; "+
+					"restart the agent", zap.Stringer("address", l.Addr()), zap.Error(err))
 			}
 		})
 	}
@@ -151,10 +152,11 @@ func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.D
 		ReadHeaderTimeout: begin,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    cmp.Or(s.config().MaxHeaderBytes, maxHeader),
-		ErrorLog:          log.New(connlimit.LimitWriter(logx.Std(s.log).Writer(), connlimit.NewRate(connErrorRate, connErrorBurst)), "", 0),
-		ConnState:         s.track,
-		ConnContext:       s.withConn,
-		BaseContext:       func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
+		ErrorLog: log.New(connlimit.LimitWriter(logx.Std(s.log).Writer(),
+			connlimit.NewRate(connErrorRate, connErrorBurst)), "", 0),
+		ConnState:   s.track,
+		ConnContext: s.withConn,
+		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
 }
 

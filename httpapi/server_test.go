@@ -80,9 +80,12 @@ func TestStrangersPages(t *testing.T) {
 		{"tcp", "GET /v1/nope HTTP/1.1\r\nHost: evil.example\r\n\r\n", 403, "http_config.allowed_hosts"},
 		{"tcp", "GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n", 403, "http_config.allowed_hosts"},
 		{"tcp", "GET http://evil.example/v1/catalog/nodes HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", 403, "http_config.allowed_hosts"},
-		{"tcp", "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nOrigin: https://evil.example\r\nContent-Type: text/plain\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}", 403, "Origin: https://evil.example"},
-		{"tcp", "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nSec-Fetch-Site: cross-site\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}", 403, "cross-site"},
-		{"unix", "PUT /v1/catalog/register HTTP/1.1\r\nHost: any.name\r\nSec-Fetch-Site: cross-site\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}", 403, "cross-site"},
+		{"tcp", "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nOrigin: https://evil.example\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}", 403, "Origin: https://evil.example"},
+		{"tcp", "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nSec-Fetch-Site: cross-site\r\nContent-Length: " +
+			"12\r\n\r\n{\"Node\":\"n\"}", 403, "cross-site"},
+		{"unix", "PUT /v1/catalog/register HTTP/1.1\r\nHost: any.name\r\nSec-Fetch-Site: cross-site\r\nContent-Length: " +
+			"12\r\n\r\n{\"Node\":\"n\"}", 403, "cross-site"},
 	} {
 		at := addr
 		if tt.network == "unix" {
@@ -99,7 +102,8 @@ func TestStrangersPages(t *testing.T) {
 		{"tcp", addr, "GET /v1/catalog/nodes HTTP/1.1\r\nHost: consul.service.consul:8500\r\nOrigin: https://evil.example\r\n\r\n"},
 		{"tcp", addr, "GET /v1/catalog/nodes HTTP/1.0\r\n\r\n"},
 		{"unix", socket, "GET /v1/catalog/nodes HTTP/1.1\r\nHost: any.name.at.all\r\n\r\n"},
-		{"tcp", addr, "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nOrigin: http://127.0.0.1\r\nContent-Type: text/plain\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}"},
+		{"tcp", addr, "PUT /v1/catalog/register HTTP/1.1\r\nHost: 127.0.0.1\r\nOrigin: http://127.0.0.1\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}"},
 	} {
 		if status, text := raw(t, ok.network, ok.addr, ok.request); status != 200 {
 			t.Errorf("%q: %d %s", ok.request, status, text)
@@ -242,7 +246,8 @@ func TestSource(t *testing.T) {
 		return nil
 	}}
 	_, addr := listening(t, f, nil)
-	if status, _ := raw(t, "tcp", addr, "GET /v1/status/leader HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"); status != 200 || got != netip.MustParseAddr("127.0.0.1") {
+	if status, _ := raw(t, "tcp", addr,
+		"GET /v1/status/leader HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"); status != 200 || got != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("%d from %v", status, got)
 	}
 }

@@ -76,7 +76,8 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 		case err == io.EOF: // a wrapped EOF reports a truncated archive
 			return edge.Sent{}, nil
 		case err != nil:
-			s.log.Error("could not send a complete snapshot to a client, which must request it again", zap.String("from", r.RemoteAddr), zap.Error(err))
+			s.log.Error("could not send a complete snapshot to a client, which must request it again",
+				zap.String("from", r.RemoteAddr), zap.Error(err))
 			panic(http.ErrAbortHandler)
 		}
 	}

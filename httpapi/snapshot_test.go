@@ -75,7 +75,8 @@ func TestSave(t *testing.T) {
 	if f.ask.Consistency != rpc.Stale || f.ask.Datacenter != "dc2" || f.ask.Token != "secret" {
 		t.Errorf("asked %+v", f.ask)
 	}
-	if r := do(withSnapshots(t, &fakeSnapshots{err: fault.Newf(fault.NoLeader, "No cluster leader")}), "GET", "/v1/snapshot", ""); r.StatusCode != 500 || text(t, r) != "No cluster leader" {
+	if r := do(withSnapshots(t, &fakeSnapshots{err: fault.Newf(fault.NoLeader, "No cluster leader")}),
+		"GET", "/v1/snapshot", ""); r.StatusCode != 500 || text(t, r) != "No cluster leader" {
 		t.Errorf("without a leader: %d", r.StatusCode)
 	}
 	if r := do(newTestServer(t, &fakeCaller{}, nil), "GET", "/v1/snapshot", ""); r.StatusCode != 501 {

@@ -47,7 +47,8 @@ func (k *Socket) clear() error {
 		return err
 	}
 	if info.Mode()&fs.ModeSocket == 0 {
-		return fmt.Errorf("cannot create the socket %s: a file that is not a socket exists there; remove it, or choose another path", k.Path)
+		return fmt.Errorf(
+			"cannot create the socket %s: a file that is not a socket exists there; remove it, or choose another path", k.Path)
 	}
 	c, err := net.Dial("unix", k.Path)
 	if err == nil {

@@ -36,7 +36,9 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	}
 	var err error
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(),
-		gossip.Deps{Logger: deps.Logger, Check: cfg.Identity.Check, Network: deps.Network, ReceivesReports: isServer, Unsynced: deps.Unsynced},
+		gossip.Deps{
+			Logger: deps.Logger, Check: cfg.Identity.Check, Network: deps.Network, ReceivesReports: isServer, Unsynced: deps.Unsynced,
+		},
 		gossip.Resolver{Port: port, Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
 			Kind: "LAN", Self: cfg.Identity.Name, Names: cfg.RetryJoin, Every: cfg.RetryInterval, Max: cfg.RetryMax,

@@ -59,7 +59,8 @@ func TestBooted(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), bootTime)
 	defer cancel()
-	out, runErr := exec.CommandContext(ctx, "systemd-nspawn", "--quiet", "--private-network", "--register=no", "--keep-unit", "-D", *bootDir, "--boot").CombinedOutput()
+	out, runErr := exec.CommandContext(ctx, "systemd-nspawn", "--quiet", "--private-network",
+		"--register=no", "--keep-unit", "-D", *bootDir, "--boot").CombinedOutput()
 	steps, err := os.ReadFile(filepath.Join(*bootDir, "probe-steps"))
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skipf("NOT TESTED under a booted systemd, which does not get up here: %v\n%s", runErr, out)

@@ -102,7 +102,8 @@ func TestDebian(t *testing.T) {
 	in(t, "consul", "validate", "/etc/consul.d")
 	verify(t)
 
-	t.Log("The service is run by its ExecStart, under the unit's user, capabilities and directories, with a socket for its notices; TestBooted has systemd do it.")
+	t.Log("The service is run by its ExecStart, under the unit's user, capabilities and directories, " +
+		"with a socket for its notices; TestBooted has systemd do it.")
 	first := start(t)
 	answers(t)
 	id := in(t, "cat", "/var/lib/consul/node-id")
@@ -199,7 +200,8 @@ func start(t *testing.T) *service {
 	}
 	capability := strings.ToLower(strings.TrimPrefix(get("AmbientCapabilities"), "CAP_"))
 	args := append([]string{*rootDir, "setpriv", "--reuid", get("User"), "--regid", get("Group"), "--clear-groups", "--no-new-privs",
-		"--inh-caps", "-all,+" + capability, "--ambient-caps", "-all,+" + capability, "--bounding-set", "-all,+" + capability}, strings.Fields(get("ExecStart"))...)
+		"--inh-caps", "-all,+" + capability, "--ambient-caps", "-all,+" + capability, "--bounding-set", "-all,+" + capability},
+		strings.Fields(get("ExecStart"))...)
 	s.cmd = exec.Command("chroot", args...)
 	s.cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET=/run/consul-notify"}
 	file, err := os.Create(s.log)

@@ -150,7 +150,8 @@ func (r *ACLTokenListRequest) Wants(t *acl.Token) bool {
 	}
 	return !(r.Global && t.Local) && named(r.Policy, t.Policies) && named(r.Role, t.Roles) &&
 		(r.AuthMethod == "" || t.AuthMethod == r.AuthMethod) &&
-		(r.ServiceName == "" || slices.ContainsFunc(t.ServiceIdentities, func(s acl.ServiceIdentity) bool { return s.ServiceName == r.ServiceName }))
+		(r.ServiceName == "" ||
+			slices.ContainsFunc(t.ServiceIdentities, func(s acl.ServiceIdentity) bool { return s.ServiceName == r.ServiceName }))
 }
 
 // ACLTokensReply lists tokens, sorted by accessor ID.

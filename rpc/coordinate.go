@@ -7,7 +7,8 @@ var (
 	CoordinateUpdate      = Method[CoordinateUpdateRequest, Empty]{Name: "Coordinate.Update", Idempotent: true}
 	CoordinateNodes       = Method[CoordinateNodesRequest, CoordinatesReply]{Name: "Coordinate.Nodes", Idempotent: true}
 	CoordinateNode        = Method[CoordinateNodeRequest, CoordinatesReply]{Name: "Coordinate.Node", Idempotent: true}
-	CoordinateDatacenters = Method[CoordinateDatacentersRequest, CoordinateDatacentersReply]{Name: "Coordinate.Datacenters", Idempotent: true}
+	CoordinateDatacenters = Method[CoordinateDatacentersRequest, CoordinateDatacentersReply]{Name: "Coordinate.Datacenters",
+		Idempotent: true}
 )
 
 // CoordinateUpdateRequest reports a node's network coordinate. The leader batches updates and

@@ -116,7 +116,8 @@ func demo(t *testing.T, binary string) {
 			continue
 		}
 		tried++
-		if out, err := exec.CommandContext(t.Context(), "bash", "-c", line).CombinedOutput(); err != nil || strings.HasPrefix(line, "dig") && !regexp.MustCompile(`127\.0\.[12]\.100|client\.node`).Match(out) {
+		if out, err := exec.CommandContext(t.Context(), "bash", "-c", line).CombinedOutput(); err != nil ||
+			strings.HasPrefix(line, "dig") && !regexp.MustCompile(`127\.0\.[12]\.100|client\.node`).Match(out) {
 			t.Errorf("%s: %v\n%s", line, err, out)
 		}
 	}
@@ -173,7 +174,9 @@ func composed(t *testing.T) map[string][]string {
 // address in the place of its container's.
 func compose(t *testing.T, binary string) {
 	commands := composed(t)
-	addresses := map[string]string{"server-1": "127.0.3.1", "server-2": "127.0.3.2", "server-3": "127.0.3.3", "client-1": "127.0.3.11", "client-2": "127.0.3.12"}
+	addresses := map[string]string{
+		"server-1": "127.0.3.1", "server-2": "127.0.3.2", "server-3": "127.0.3.3", "client-1": "127.0.3.11", "client-2": "127.0.3.12",
+	}
 	if len(commands) != len(addresses) {
 		t.Fatalf("%d services: %v", len(commands), commands)
 	}

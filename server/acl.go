@@ -87,12 +87,14 @@ func (s aclOps) permitted(_ context.Context, in *rpc.ACLPermittedRequest) (*rpc.
 
 // forwardToPrimary forwards a write to the primary datacenter. It returns false if the local
 // datacenter is the primary, in which case the caller must perform the write.
-func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps, w *rpc.ACLWrite, m rpc.Method[Req, Resp], in *Req) (*Resp, bool, error) {
+func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps,
+	w *rpc.ACLWrite, m rpc.Method[Req, Resp], in *Req) (*Resp, bool, error) {
 	switch {
 	case s.primary() == s.cfg.Datacenter:
 		return nil, false, nil
 	case w.Forwarded:
-		return nil, true, fault.Newf(fault.Invalid, "ACLs of datacenter %q are stored in %q: set the same primary_datacenter on all servers", s.cfg.Datacenter, s.primary())
+		return nil, true, fault.Newf(fault.Invalid,
+			"ACLs of datacenter %q are stored in %q: set the same primary_datacenter on all servers", s.cfg.Datacenter, s.primary())
 	case s.deps.Remote == nil:
 		return nil, true, fault.Newf(fault.NoRoute, "No path to datacenter")
 	}
@@ -130,7 +132,8 @@ func (s aclOps) applyACLs(ctx context.Context, c *fsm.ChangeACL) error {
 }
 
 // readACLs runs a read of the ACL tables after checking for acl:read.
-func (s aclOps) readACLs(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
+func (s aclOps) readACLs(ctx context.Context, opts *rpc.ReadOptions,
+	meta *rpc.ReadMeta, run func(ws memdb.WatchSet) (uint64, error)) error {
 	if !s.cfg.ACL.Enabled {
 		return fault.Newf(fault.Denied, aclDisabled)
 	}

@@ -48,7 +48,8 @@ func (m *matrix) reset(t *testing.T) {
 	do0(t, m, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(), Service: web(), Checks: []*catalog.Check{
 		{CheckID: "nc", Name: "nc", Status: catalog.Passing}, {CheckID: "sc", Name: "sc", ServiceID: "web1", Status: catalog.Passing},
 	}}})
-	if err := store.UpdateCoordinates(t.Context(), m.st, []catalog.NodeCoordinate{{Node: "n1", Coord: &catalog.Coordinate{Vec: make([]float64, 8), Error: 1.5}}}); err != nil {
+	if err := store.UpdateCoordinates(t.Context(), m.st,
+		[]catalog.NodeCoordinate{{Node: "n1", Coord: &catalog.Coordinate{Vec: make([]float64, 8), Error: 1.5}}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range []string{"k/a", "k/b"} {
@@ -66,7 +67,8 @@ func (m *matrix) reset(t *testing.T) {
 			do0(t, m, rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: q})
 		}
 	}
-	for _, e := range []*configentry.Entry{confEntry("service-defaults", "web"), confEntry("service-intentions", "web"), confEntry("terminating-gateway", "gate"), confEntry("proxy-defaults", "global")} {
+	for _, e := range []*configentry.Entry{confEntry("service-defaults", "web"), confEntry("service-intentions", "web"),
+		confEntry("terminating-gateway", "gate"), confEntry("proxy-defaults", "global")} {
 		do0(t, m, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e})
 	}
 	m.clean = m.st.State().Index()
@@ -117,7 +119,8 @@ func look[Req, Resp any](op rpc.Method[Req, Resp], in func(m *matrix, secret str
 
 func (m *matrix) calls() map[string]call {
 	all := map[string]call{}
-	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(), queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), aclCalls(), streamCalls()} {
+	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(),
+		queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), aclCalls(), streamCalls()} {
 		for name, c := range some {
 			all[name] = c
 		}
@@ -170,16 +173,20 @@ func catalogCalls() map[string]call {
 		"Catalog.Register changed node":     reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: moved}}),
 		"Catalog.Register service":          reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(), Service: web()}}),
 		"Catalog.Register node and service": reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n9(), Service: web()}}),
-		"Catalog.Register other's ID":       reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(), Service: &catalog.Service{ID: "web1", Name: "db"}}}),
-		"Catalog.Register node check":       reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(), Checks: []*catalog.Check{{CheckID: "nc2"}}}}),
-		"Catalog.Register service check":    reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(), Checks: []*catalog.Check{{CheckID: "sc2", ServiceID: "web1"}}}}),
-		"Catalog.Deregister node":           dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1"}}),
-		"Catalog.Deregister service":        dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "N1", ServiceID: "web1"}}),
-		"Catalog.Deregister service check":  dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", CheckID: "sc"}}),
-		"Catalog.Deregister node check":     dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", CheckID: "nc"}}),
-		"Catalog.Deregister nothing":        dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", ServiceID: "none"}}),
+		"Catalog.Register other's ID": reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(),
+			Service: &catalog.Service{ID: "web1", Name: "db"}}}),
+		"Catalog.Register node check": reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(),
+			Checks: []*catalog.Check{{CheckID: "nc2"}}}}),
+		"Catalog.Register service check": reg(rpc.RegisterRequest{Registration: catalog.Registration{Node: n1(),
+			Checks: []*catalog.Check{{CheckID: "sc2", ServiceID: "web1"}}}}),
+		"Catalog.Deregister node":          dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1"}}),
+		"Catalog.Deregister service":       dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "N1", ServiceID: "web1"}}),
+		"Catalog.Deregister service check": dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", CheckID: "sc"}}),
+		"Catalog.Deregister node check":    dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", CheckID: "nc"}}),
+		"Catalog.Deregister nothing":       dereg(rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1", ServiceID: "none"}}),
 		"Catalog.Sync registration": synced(func(by rpc.Target) rpc.SyncChange {
-			return rpc.SyncChange{Register: &rpc.RegisterRequest{Target: by, Registration: catalog.Registration{Node: n1(), SkipNodeUpdate: true, Service: web()}}}
+			return rpc.SyncChange{Register: &rpc.RegisterRequest{Target: by,
+				Registration: catalog.Registration{Node: n1(), SkipNodeUpdate: true, Service: web()}}}
 		}),
 		"Catalog.Sync deregistration": synced(func(by rpc.Target) rpc.SyncChange {
 			return rpc.SyncChange{Deregister: &rpc.DeregisterRequest{Target: by, Deregistration: catalog.Deregistration{Node: "n1", CheckID: "sc"}}}
@@ -464,8 +471,9 @@ func operatorCalls() map[string]call {
 		}),
 		"Operator.RaftRemovePeer":     plain(rpc.RaftRemovePeer, nobody),
 		"Operator.RaftTransferLeader": plain(rpc.RaftTransferLeader, nobody),
-		"Operator.RaftCompare":        plain(rpc.RaftCompare, func(_ *matrix, s string) *rpc.RaftCompareRequest { return &rpc.RaftCompareRequest{Target: by(s)} }),
-		"Operator.AutopilotGet":       plain(rpc.AutopilotGet, pilot),
+		"Operator.RaftCompare": plain(rpc.RaftCompare,
+			func(_ *matrix, s string) *rpc.RaftCompareRequest { return &rpc.RaftCompareRequest{Target: by(s)} }),
+		"Operator.AutopilotGet": plain(rpc.AutopilotGet, pilot),
 		"Operator.AutopilotSet": plain(rpc.AutopilotSet, func(m *matrix, s string) *rpc.AutopilotSetRequest {
 			return &rpc.AutopilotSetRequest{Target: by(s), Config: m.st.Autopilot().Config()}
 		}),
@@ -592,7 +600,8 @@ func streamCalls() map[string]call {
 			return false, converse(m, rpc.SnapshotSave.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)})
 		},
 		"Snapshot.Restore": func(m *matrix, s string) (bool, error) {
-			return false, converse(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)}, &rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: []byte("no archive"), End: true}})
+			return false, converse(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)},
+				&rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: []byte("no archive"), End: true}})
 		},
 		"View.Follow service": follow(view.Subject{Kind: view.KindService, Name: "web"}),
 		"View.Follow node":    follow(view.Subject{Kind: view.KindNode, Name: "n1"}),

@@ -30,7 +30,9 @@ func pageCalls() map[string]call {
 		"Catalog.Summary nodes":     rows(summary.Nodes, "n1", 0),
 		"Key.Find search":           find(),
 		"Key.Find keys":             find("k/a"),
-		"Status.Primary":            plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest { return &rpc.PrimaryRequest{ReadOptions: asking(s)} }),
+		"Status.Primary": plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest {
+			return &rpc.PrimaryRequest{ReadOptions: asking(s)}
+		}),
 	}
 	for kind, is := range map[history.Kind]func(*history.Change) bool{
 		history.Node:     func(c *history.Change) bool { return c.Node == "n1" },

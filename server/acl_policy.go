@@ -45,13 +45,16 @@ func (s aclOps) preparePolicy(p *acl.Policy) error {
 	case p.Name == "":
 		return fault.Newf(fault.Invalid, "Invalid Policy: no Name is set")
 	case !policyName.MatchString(p.Name):
-		return fault.Newf(fault.Invalid, "Invalid Policy: invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed")
+		return fault.Newf(fault.Invalid,
+			"Invalid Policy: invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed")
 	case p.ID != "" && old == nil:
 		return fault.Newf(fault.Invalid, "cannot find policy %s to update: \"consul acl policy list\" shows the IDs", p.ID)
 	case strings.HasPrefix(p.Name, "builtin/") && (old == nil || old.Name != p.Name):
-		return fault.Newf(fault.Invalid, "Invalid Policy: names that begin with \"builtin/\" are reserved for builtin policies; choose another")
+		return fault.Newf(fault.Invalid,
+			"Invalid Policy: names that begin with \"builtin/\" are reserved for builtin policies; choose another")
 	case acl.IsBuiltin(p.ID) && (p.Rules != old.Rules || len(p.Datacenters) > 0):
-		return fault.Newf(fault.Invalid, "Changing the Rules or Datacenters of the builtin %s policy is not permitted: create a policy of your own", old.Name)
+		return fault.Newf(fault.Invalid,
+			"Changing the Rules or Datacenters of the builtin %s policy is not permitted: create a policy of your own", old.Name)
 	}
 	if other := now.PolicyNamed(p.Name); other != nil && !strings.EqualFold(other.ID, p.ID) {
 		return fault.Newf(fault.Conflict, "Invalid Policy: A Policy with Name %q already exists", p.Name)
@@ -128,7 +131,8 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 	now := s.store.State().ACLs(nil)
 	written := now.FindRole(r.ID)
 	if written == nil {
-		return nil, fault.Newf(fault.Unknown, "the ACL role %s was written, but another request has deleted it since: create it again if it is needed", r.ID)
+		return nil, fault.Newf(fault.Unknown,
+			"the ACL role %s was written, but another request has deleted it since: create it again if it is needed", r.ID)
 	}
 	shown := *written
 	shown.Policies = policyLinks(written.Policies, now)

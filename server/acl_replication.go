@@ -55,14 +55,17 @@ func (s *Server) ReplicateACL(ctx context.Context) {
 	defer s.aclReplication.update(func(r *rpc.ACLReplicationReply) { r.Running = false })
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf("ACL policies", a.pullPolicies, func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedIndex }))
+		s.replicate(ctx, s.aclReplicationOf("ACL policies", a.pullPolicies,
+			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedIndex }))
 	})
 	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf("ACL roles", a.pullRoles, func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedRoleIndex }))
+		s.replicate(ctx, s.aclReplicationOf("ACL roles", a.pullRoles,
+			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedRoleIndex }))
 	})
 	if s.cfg.ACL.TokenReplication {
 		wg.Go(func() {
-			s.replicate(ctx, s.aclReplicationOf("ACL tokens", a.pullTokens, func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedTokenIndex }))
+			s.replicate(ctx, s.aclReplicationOf("ACL tokens", a.pullTokens,
+				func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedTokenIndex }))
 		})
 	}
 	wg.Wait()
@@ -70,7 +73,8 @@ func (s *Server) ReplicateACL(ctx context.Context) {
 
 // aclReplicationOf wraps pull in a replication that records its progress and errors for
 // rpc.ACLReplication.
-func (s *Server) aclReplicationOf(name string, pull func(context.Context, uint64) (uint64, error), index func(*rpc.ACLReplicationReply) *uint64) replication {
+func (s *Server) aclReplicationOf(name string, pull func(context.Context, uint64) (uint64, error),
+	index func(*rpc.ACLReplicationReply) *uint64) replication {
 	return replication{name, func(ctx context.Context, from uint64) (uint64, error) {
 		at, err := pull(ctx, from)
 		s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
@@ -101,7 +105,8 @@ const replicationBatch = 100
 
 // writeReplicas applies replicated changes in batches. Deletions go first, so that their names
 // can be reused.
-func writeReplicas[T any](ctx context.Context, s aclReplicator, put []T, gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
+func writeReplicas[T any](ctx context.Context, s aclReplicator, put []T,
+	gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
 	for part := range slices.Chunk(gone, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
 		into(c, nil, part)
@@ -133,7 +138,8 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 	put, gone := diff(have, out.Policies, func(p *acl.Policy) string { return p.ID },
 		func(a, b *acl.Policy) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(p *acl.Policy) string { return p.ID }, func(p *acl.Policy) *string { return &p.Name },
-		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c }) // clearing the hash forces another copy if replication is interrupted here
+		// clearing the hash forces another copy if replication is interrupted here
+		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c })
 	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Policy, gone []string) {
 		c.Policies, c.DeletePolicies = put, gone
 	})
@@ -169,7 +175,8 @@ func (s aclReplicator) pullTokens(ctx context.Context, index uint64) (uint64, er
 	}
 	want := global(out.Tokens)
 	if slices.ContainsFunc(want, func(t *acl.Token) bool { return t.SecretID == hiddenSecret }) {
-		return 0, fault.Newf(fault.Denied, "the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
+		return 0, fault.Newf(fault.Denied,
+			"the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
 	}
 	_, have := s.acls().Tokens()
 	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },

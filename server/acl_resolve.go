@@ -49,7 +49,9 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 // depends on rules alone and does not reveal which names exist.
 func (s aclOps) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacksReply, error) {
 	if len(in.Permissions) > acl.MaxQuestion || slices.ContainsFunc(in.Permissions, func(p acl.Permission) bool { return !p.Valid() }) {
-		return nil, fault.Newf(fault.Invalid, "the query for a token's missing ACL permissions must list at most %d, each with a known resource, access and scope", acl.MaxQuestion)
+		return nil, fault.Newf(fault.Invalid,
+			"the query for a token's missing ACL permissions must list at most %d, each with a known resource, access and scope",
+			acl.MaxQuestion)
 	}
 	out := new(rpc.ACLLacksReply)
 	err := s.Server.read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {

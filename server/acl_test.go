@@ -206,7 +206,8 @@ func TestTokenRules(t *testing.T) {
 	}
 	changed := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Update: true,
 		Set: acl.Token{AccessorID: made.AccessorID, Description: "e", Local: true}}).Token
-	if changed.SecretID != made.SecretID || changed.Description != "e" || len(changed.Policies) != 0 || changed.CreateIndex != made.CreateIndex || changed.ExpirationTime == nil {
+	if changed.SecretID != made.SecretID || changed.Description != "e" || len(changed.Policies) != 0 ||
+		changed.CreateIndex != made.CreateIndex || changed.ExpirationTime == nil {
 		t.Errorf("changed: %+v", changed)
 	}
 	twin := do(t, s, rpc.ACLTokenClone, &rpc.ACLTokenCloneRequest{ACLWrite: writing(master), Accessor: made.AccessorID, Description: "twin"}).Token
@@ -256,9 +257,12 @@ func TestPoliciesAndRoles(t *testing.T) {
 		}
 	}
 	do(t, s, rpc.ACLPermitted, &rpc.ACLPermittedRequest{Target: by(token.SecretID), Resource: acl.Key, Name: "x", Access: acl.Read})
-	denied(t, s, rpc.ACLPermitted, &rpc.ACLPermittedRequest{Target: by(token.SecretID), Resource: acl.Service, Name: "db", Access: acl.Write}, fault.Denied, `lacks permission 'service:write' on "db"`)
+	denied(t, s, rpc.ACLPermitted,
+		&rpc.ACLPermittedRequest{Target: by(token.SecretID), Resource: acl.Service, Name: "db", Access: acl.Write},
+		fault.Denied, `lacks permission 'service:write' on "db"`)
 	do(t, s, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: writing(master), ID: r.ID})
-	denied(t, s, rpc.ACLPermitted, &rpc.ACLPermittedRequest{Target: by(token.SecretID), Resource: acl.Key, Name: "x", Access: acl.Read}, fault.Denied, "key:read")
+	denied(t, s, rpc.ACLPermitted,
+		&rpc.ACLPermittedRequest{Target: by(token.SecretID), Resource: acl.Key, Name: "x", Access: acl.Read}, fault.Denied, "key:read")
 	denied(t, s, rpc.ACLRoleDelete, &rpc.ACLDeleteRequest{ACLWrite: writing(master), ID: r.ID}, fault.NotFound, "Cannot find role to delete")
 }
 
@@ -307,7 +311,8 @@ func TestACLsOfPrimary(t *testing.T) {
 	})
 	s.BootstrapACL(t.Context())
 	p := policy(t, s, "p", "")
-	if do(t, primary, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: asking(master), ID: p.ID}).Policy == nil || st.State().ACLs(nil).FindPolicy(p.ID) != nil {
+	if do(t, primary, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: asking(master), ID: p.ID}).Policy == nil ||
+		st.State().ACLs(nil).FindPolicy(p.ID) != nil {
 		t.Error("the policy was written in the wrong datacenter")
 	}
 	denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: by(master), Forwarded: true}}, fault.Invalid, "primary_datacenter")

@@ -235,7 +235,8 @@ func (s aclOps) deleteToken(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc
 	case old == nil:
 		return nil, fault.Newf(fault.NotFound, "Cannot find token to delete")
 	case old.SecretID == in.Token:
-		return nil, fault.Newf(fault.Invalid, "Deletion of the request's authorization token is not permitted: send the request with another token")
+		return nil, fault.Newf(fault.Invalid,
+			"Deletion of the request's authorization token is not permitted: send the request with another token")
 	}
 	return new(rpc.Empty), s.applyACLs(ctx, &fsm.ChangeACL{DeleteTokens: []string{old.AccessorID}})
 }
@@ -245,7 +246,9 @@ func (s aclOps) tokenReply(accessor string) (*rpc.ACLTokenReply, error) {
 	now := s.store.State().ACLs(nil)
 	t := now.Token(accessor)
 	if t == nil {
-		return nil, fault.Newf(fault.Unknown, "the ACL token with AccessorID %s was written, but another request has deleted it since: create it again if it is needed", accessor)
+		return nil, fault.Newf(fault.Unknown,
+			"the ACL token with AccessorID %s was written, but another request has deleted it since: "+
+				"create it again if it is needed", accessor)
 	}
 	return &rpc.ACLTokenReply{Token: withLinkNames(t, now)}, nil
 }
@@ -357,7 +360,8 @@ func (s aclOps) tokens(ctx context.Context, in *rpc.ACLTokenListRequest) (*rpc.A
 
 // resolveLinks validates a token's or role's grants and fills in the ID and name of each linked
 // policy and role.
-func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy, now state.ACLs) error {
+func resolveLinks(policies, roles *[]acl.Link, services []acl.ServiceIdentity,
+	nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy, now state.ACLs) error {
 	var all []acl.Link
 	for _, l := range *policies {
 		p := now.FindPolicy(l.ID)

@@ -54,14 +54,18 @@ func (o *loginOps) prepareMethod(m *acl.AuthMethod, update bool) error {
 	}
 	switch {
 	case old != nil && m.Type != old.Type:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: changing the type is not permitted: it is %q; create a new auth method", old.Type)
+		return fault.Newf(fault.Invalid,
+			"Invalid Auth Method: changing the type is not permitted: it is %q; create a new auth method", old.Type)
 	case update && old == nil:
 		return fault.Newf(fault.NotFound, "Requested auth method does not exist: ACL not found")
 	case m.Type == acl.MethodJWT, m.Type == acl.MethodKubernetes:
 	case m.Type == acl.MethodAWS:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: type \"aws-iam\" is not part of this version: use \"jwt\" or \"kubernetes\" with the tokens of service accounts")
+		return fault.Newf(fault.Invalid,
+			"Invalid Auth Method: type \"aws-iam\" is not part of this version: "+
+				"use \"jwt\" or \"kubernetes\" with the tokens of service accounts")
 	case m.Type == acl.MethodOIDC:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: type \"oidc\" is not part of the free product: use \"jwt\" with the ID tokens of the same provider")
+		return fault.Newf(fault.Invalid,
+			"Invalid Auth Method: type \"oidc\" is not part of the free product: use \"jwt\" with the ID tokens of the same provider")
 	default:
 		return fault.Newf(fault.Invalid, "Invalid Auth Method: Type should be one of: [aws-iam jwt kubernetes]")
 	}

@@ -123,13 +123,17 @@ func (s caOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rp
 // from the WAN pool. NotFound is tolerated, since the pool drops dead datacenters on its own long
 // before the CA does.
 func (s caOps) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
-	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff || s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
+	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) || s.cfg.MeshOff ||
+		s.store.CA() == nil || s.deps.Remote == nil || in.Name == s.primary() {
 		return fromPool
 	}
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.CAForget, &rpc.ForgetDatacenterRequest{Target: rpc.Target{Datacenter: s.primary(), Token: in.Token}, Name: in.Name})
+	out, err := rpc.Call(ctx, s.deps.Remote, rpc.CAForget,
+		&rpc.ForgetDatacenterRequest{Target: rpc.Target{Datacenter: s.primary(), Token: in.Token}, Name: in.Name})
 	switch {
 	case err != nil:
-		return fmt.Errorf("datacenter %q is not in the WAN pool now, but the certificate authority in %s may still keep roots for it; repeat the command there: %v", in.Name, s.primary(), err)
+		return fmt.Errorf(
+			"datacenter %q is not in the WAN pool now, but the certificate authority in %s may still keep roots for it; "+
+				"repeat the command there: %v", in.Name, s.primary(), err)
 	case out.Known:
 		return nil
 	}

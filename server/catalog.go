@@ -177,7 +177,8 @@ func (s catalogOps) service(ctx context.Context, in *rpc.ServiceRequest) (*rpc.I
 }
 
 // selectInstances returns the instances that match a request's node metadata, tags and filter.
-func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags []string, f *filter.Filter[*catalog.ServiceNode]) ([]*catalog.Instance, error) {
+func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags []string,
+	f *filter.Filter[*catalog.ServiceNode]) ([]*catalog.Instance, error) {
 	var kept []*catalog.Instance
 	for _, i := range instances {
 		if !hasMeta(i.Node.Meta, opts.NodeMeta) || !hasTags(i, tags) {

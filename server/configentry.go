@@ -34,7 +34,9 @@ func (s *Server) primary() string {
 // datacenter.
 func (s *Server) checkForward(forwarded bool) error {
 	if forwarded {
-		return fault.Newf(fault.Invalid, "config entries of datacenter %q are stored in %q: set the same primary_datacenter on all servers", s.cfg.Datacenter, s.primary())
+		return fault.Newf(fault.Invalid,
+			"config entries of datacenter %q are stored in %q: set the same primary_datacenter on all servers",
+			s.cfg.Datacenter, s.primary())
 	}
 	if s.deps.Remote == nil {
 		return fault.Newf(fault.NoRoute, "No path to datacenter")
@@ -128,7 +130,9 @@ func (s configOps) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.Co
 		out.Entries, err = filter.Slice(wanted, out.Entries)
 		if in.Kind == "" && v.Removed {
 			// Fail rather than return a partial list: replication would delete the hidden entries.
-			return 0, fault.Newf(fault.Denied, "Permission denied: the token may not see all config entries; it needs service:read and intentions:read for all services, mesh:read and operator:read")
+			return 0, fault.Newf(fault.Denied,
+				"Permission denied: the token may not see all config entries; "+
+					"it needs service:read and intentions:read for all services, mesh:read and operator:read")
 		}
 		return index, err
 	})

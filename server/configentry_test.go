@@ -122,7 +122,8 @@ func TestConfigReplication(t *testing.T) {
 			return err
 		}
 		// Written through the secondary, applied in the primary, and replicated back.
-		for _, text := range []string{`{"Kind":"service-defaults","Name":"web","Protocol":"http"}`, `{"Kind":"service-router","Name":"web"}`, `{"Kind":"mesh"}`} {
+		for _, text := range []string{`{"Kind":"service-defaults","Name":"web","Protocol":"http"}`,
+			`{"Kind":"service-router","Name":"web"}`, `{"Kind":"mesh"}`} {
 			if err := apply(&rpc.ConfigApplyRequest{Put: entry(t, text)}); err != nil {
 				t.Fatal(err)
 			}
@@ -153,7 +154,8 @@ func TestConfigReplication(t *testing.T) {
 		if got := names(t, copied, ""); got != "service-defaults/web service-router/web" {
 			t.Errorf("after the cut it has %s", got)
 		}
-		if c := copied.Replications(); len(c) != 1 || c[0].What != "config entries" || !c[0].Current || c[0].Error != "" || c[0].Index == 0 || c[0].Lag(time.Now()) > time.Second {
+		if c := copied.Replications(); len(c) != 1 || c[0].What != "config entries" || !c[0].Current ||
+			c[0].Error != "" || c[0].Index == 0 || c[0].Lag(time.Now()) > time.Second {
 			t.Errorf("up to date it says %+v", c)
 		}
 		time.Sleep(time.Hour) // nothing is new
@@ -184,7 +186,8 @@ func TestConfigBootstrap(t *testing.T) {
 	s, _ := openAs(t, true, time.Second, func(c *server.Config, _ *server.Deps) {
 		c.ConfigEntries = []*configentry.Entry{first, bad, second}
 	})
-	if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)}); err != nil {
+	if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply,
+		&rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)}); err != nil {
 		t.Fatal(err)
 	}
 	s.BootstrapConfig(t.Context())

@@ -90,7 +90,8 @@ func (s *Server) WriteCoordinates(ctx context.Context) {
 func (s *Server) flushCoordinates(ctx context.Context) error {
 	updates, dropped := s.coordinates.take()
 	if dropped > 0 {
-		s.deps.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again", zap.Int("number_discarded", dropped))
+		s.deps.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again",
+			zap.Int("number_discarded", dropped))
 	}
 	// Skip unchanged coordinates: most nodes do not move.
 	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool { return coordinateUnchanged(s.store.State(), c) })
@@ -118,7 +119,8 @@ func (s coordinateOps) update(ctx context.Context, in *rpc.CoordinateUpdateReque
 		return nil, err
 	}
 	if len(in.Segment) > maxSegment || strings.ContainsRune(in.Segment, 0) {
-		return nil, fault.Newf(fault.Invalid, "invalid network segment %q: the coordinate's Segment can have at most %d bytes, and no NUL", in.Segment, maxSegment)
+		return nil, fault.Newf(fault.Invalid,
+			"invalid network segment %q: the coordinate's Segment can have at most %d bytes, and no NUL", in.Segment, maxSegment)
 	}
 	if err := s.AuthorizeWrite(ctx, in.Target, acl.Node, authz.CanonicalNode(s.store.State(), in.Node)); err != nil {
 		return nil, err
@@ -156,7 +158,8 @@ func (s coordinateOps) node(ctx context.Context, in *rpc.CoordinateNodeRequest) 
 	})
 }
 
-func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions, run func(memdb.WatchSet, *authz.Filter) (uint64, []*catalog.NodeCoordinate, error)) (*rpc.CoordinatesReply, error) {
+func (s coordinateOps) list(ctx context.Context, opts *rpc.ReadOptions,
+	run func(memdb.WatchSet, *authz.Filter) (uint64, []*catalog.NodeCoordinate, error)) (*rpc.CoordinatesReply, error) {
 	out := new(rpc.CoordinatesReply)
 	err := s.read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, all, err := run(ws, v)

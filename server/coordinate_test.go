@@ -25,7 +25,9 @@ func at(x float64) *catalog.Coordinate {
 
 func node(t *testing.T, s *server.Server, name string, checks ...*catalog.Check) {
 	t.Helper()
-	in := &rpc.RegisterRequest{Registration: catalog.Registration{Node: &catalog.Node{Name: name, Address: "10.0.0.1"}, Service: &catalog.Service{Name: "web"}, Checks: checks}}
+	in := &rpc.RegisterRequest{Registration: catalog.Registration{
+		Node: &catalog.Node{Name: name, Address: "10.0.0.1"}, Service: &catalog.Service{Name: "web"}, Checks: checks,
+	}}
 	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, in); err != nil {
 		t.Fatal(err)
 	}
@@ -126,10 +128,12 @@ func TestCoordinateRefusals(t *testing.T) {
 		in   rpc.CoordinateUpdateRequest
 		want fault.Kind
 	}{
-		"no coordinate":      {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1"}}, fault.Invalid},
-		"not a number":       {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: bad}}, fault.Invalid},
-		"long segment":       {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Segment: strings.Repeat("s", 64), Coord: at(1)}}, fault.Invalid},
-		"another datacenter": {rpc.CoordinateUpdateRequest{Target: rpc.Target{Datacenter: "zz"}, NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: at(1)}}, fault.NoRoute},
+		"no coordinate": {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1"}}, fault.Invalid},
+		"not a number":  {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: bad}}, fault.Invalid},
+		"long segment": {rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1",
+			Segment: strings.Repeat("s", 64), Coord: at(1)}}, fault.Invalid},
+		"another datacenter": {rpc.CoordinateUpdateRequest{Target: rpc.Target{Datacenter: "zz"},
+			NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: at(1)}}, fault.NoRoute},
 	} {
 		if _, err := rpc.Call(t.Context(), s, rpc.CoordinateUpdate, &tt.in); !errors.Is(err, tt.want) {
 			t.Errorf("%s: %v, want the kind %q", name, err, tt.want)

@@ -52,11 +52,16 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 	case name == rpc.PoolKeyring.Name, name == rpc.OperatorUsage.Name:
 		return nil // these calls fan out to every datacenter, and a followed one has nothing to add
 	case s.handlers[name] == nil:
-		return fault.Newf(fault.Invalid, "datacenter %s is a followed cluster of Consul, of which only catalog and health can be read here: send this request to one of its agents", dc)
+		return fault.Newf(fault.Invalid,
+			"datacenter %s is a followed cluster of Consul, of which only catalog and health can be read here: "+
+				"send this request to one of its agents", dc)
 	case read != nil && read.Consistency == rpc.Consistent:
-		return fault.Newf(fault.Invalid, "datacenter %s is a followed cluster of Consul, whose copy cannot answer ?consistent: leave it out, or ask one of its agents", dc)
+		return fault.Newf(fault.Invalid,
+			"datacenter %s is a followed cluster of Consul, whose copy cannot answer ?consistent: "+
+				"leave it out, or ask one of its agents", dc)
 	case !s.followed.Loaded():
-		return fault.Newf(fault.Unavailable, "this server has not read the followed datacenter %s yet: see \"consul federation status\"", dc)
+		return fault.Newf(fault.Unavailable,
+			"this server has not read the followed datacenter %s yet: see \"consul federation status\"", dc)
 	}
 	return s.Server.Call(ctx, name, in, out)
 }

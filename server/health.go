@@ -77,7 +77,8 @@ func (s healthOps) state(ctx context.Context, in *rpc.StateRequest) (*rpc.Checks
 }
 
 // list performs a read that returns checks.
-func (s healthOps) list(ctx context.Context, opts *rpc.ReadOptions, run func(memdb.WatchSet) (uint64, []*catalog.Check)) (*rpc.ChecksReply, error) {
+func (s healthOps) list(ctx context.Context, opts *rpc.ReadOptions,
+	run func(memdb.WatchSet) (uint64, []*catalog.Check)) (*rpc.ChecksReply, error) {
 	f, err := filter.New[*catalog.Check](opts.Filter)
 	if err != nil {
 		return nil, err

@@ -97,7 +97,8 @@ func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, 
 		_, all := s.all(nil)
 		at := slices.IndexFunc(all, func(o *intention.Intention) bool { return o.ID == i.ID })
 		if at < 0 || i.ID == "" {
-			return nil, fault.Newf(fault.NotFound, "Cannot modify non-existent intention: %q; \"consul intention list\" shows the IDs", i.ID)
+			return nil, fault.Newf(fault.NotFound,
+				"Cannot modify non-existent intention: %q; \"consul intention list\" shows the IDs", i.ID)
 		}
 		destination = all[at].DestinationName
 	}
@@ -161,7 +162,8 @@ func (s intentionOps) get(ctx context.Context, in *rpc.IntentionGetRequest) (*rp
 			if in.ID != "" {
 				return i.ID == in.ID
 			}
-			return i.SourcePeer == in.Peer && catalog.EqualFold(i.SourceName, in.Source) && catalog.EqualFold(i.DestinationName, in.Destination)
+			return i.SourcePeer == in.Peer && catalog.EqualFold(i.SourceName, in.Source) &&
+				catalog.EqualFold(i.DestinationName, in.Destination)
 		})
 		switch {
 		case at < 0:
@@ -219,7 +221,8 @@ func (s intentionOps) check(ctx context.Context, in *rpc.IntentionCheckRequest) 
 			return 0, err
 		}
 		index, list := s.to(ws, in.Destination)
-		out.Decision = intention.Decide(list, in.Source, in.Destination, intention.Default{Policy: s.cfg.DefaultIntention, ACLAllow: v.DefaultAllow()})
+		out.Decision = intention.Decide(list, in.Source, in.Destination,
+			intention.Default{Policy: s.cfg.DefaultIntention, ACLAllow: v.DefaultAllow()})
 		if !v.MayRead(acl.Intention, in.Destination) {
 			out.Decision.Intentions = nil
 		}

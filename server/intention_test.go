@@ -63,7 +63,8 @@ func TestIntentionsAgree(t *testing.T) {
 				}
 				actions[source+" => "+destination] = action
 				sources = append(sources, strings.NewReplacer(`"peer"`, `"web","Peer":"p"`,
-					`"Action":"layer 7"`, `"Permissions":[{"Action":"allow","HTTP":{"PathPrefix":"/"}}]`).Replace(fmt.Sprintf(`{"Name":%q,"Action":%q}`, source, action)))
+					`"Action":"layer 7"`,
+					`"Permissions":[{"Action":"allow","HTTP":{"PathPrefix":"/"}}]`).Replace(fmt.Sprintf(`{"Name":%q,"Action":%q}`, source, action)))
 			}
 			in := &rpc.ConfigApplyRequest{Kind: configentry.KindServiceIntentions, Name: destination}
 			if len(sources) > 0 {
@@ -89,7 +90,8 @@ func TestIntentionsAgree(t *testing.T) {
 		_, explained := run(discover.Commands(), "explain")
 		word := map[bool]string{true: "Allowed", false: "Denied"}[want]
 		if auth.Authorized != want || (code == 0) != want || checked != word+"\n" || !strings.HasPrefix(explained, word+": web => db\nReason: "+why) {
-			t.Fatalf("%v, defaults %q and %q: want %s by %s\nauthorize: %+v\ncheck: %d %sexplain: %s", actions, cfg.DefaultIntention, cfg.ACLDefaultPolicy, word, why, auth, code, checked, explained)
+			t.Fatalf("%v, defaults %q and %q: want %s by %s\nauthorize: %+v\ncheck: %d %sexplain: %s", actions,
+				cfg.DefaultIntention, cfg.ACLDefaultPolicy, word, why, auth, code, checked, explained)
 		}
 	}
 }
@@ -103,7 +105,8 @@ func TestIntentionEdits(t *testing.T) {
 	var wg sync.WaitGroup
 	for n := range 20 {
 		wg.Go(func() {
-			if err := edit(intention.Create, intention.Intention{SourceName: fmt.Sprint("s", n), DestinationName: "db", Action: "deny", Meta: map[string]string{"k": "v"}}); err != nil {
+			if err := edit(intention.Create,
+				intention.Intention{SourceName: fmt.Sprint("s", n), DestinationName: "db", Action: "deny", Meta: map[string]string{"k": "v"}}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -149,7 +152,9 @@ func intentionCalls() map[string]call {
 	}
 	return map[string]call{
 		"Intention.Apply put": plain(rpc.IntentionApply, func(_ *matrix, s string) *rpc.IntentionApplyRequest {
-			return &rpc.IntentionApplyRequest{Target: by(s), Op: intention.Put, Intention: intention.Intention{SourceName: "db", DestinationName: "web", Action: "deny"}}
+			return &rpc.IntentionApplyRequest{
+				Target: by(s), Op: intention.Put, Intention: intention.Intention{SourceName: "db", DestinationName: "web", Action: "deny"},
+			}
 		}),
 		"Intention.Get exact": plain(rpc.IntentionGet, func(_ *matrix, s string) *rpc.IntentionGetRequest {
 			return &rpc.IntentionGetRequest{ReadOptions: asking(s), Source: "db", Destination: "web"}
@@ -158,8 +163,9 @@ func intentionCalls() map[string]call {
 			return &rpc.AssignVirtualRequest{Target: by(s), Service: "web"}
 		}),
 		"Catalog.Register proxy": plain(rpc.CatalogRegister, func(_ *matrix, s string) *rpc.RegisterRequest {
-			return &rpc.RegisterRequest{Target: by(s), Registration: catalog.Registration{Node: &catalog.Node{Name: "n1", Address: "10.0.0.1"}, SkipNodeUpdate: true,
-				Service: &catalog.Service{ID: "web1", Name: "web", Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "db"}}}}
+			return &rpc.RegisterRequest{Target: by(s),
+				Registration: catalog.Registration{Node: &catalog.Node{Name: "n1", Address: "10.0.0.1"}, SkipNodeUpdate: true,
+					Service: &catalog.Service{ID: "web1", Name: "web", Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "db"}}}}
 		}),
 		"Intention.List all": list(), "Intention.List match": list("web"),
 		"Intention.Check pair": plain(rpc.IntentionCheck, func(_ *matrix, s string) *rpc.IntentionCheckRequest {

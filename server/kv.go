@@ -163,7 +163,8 @@ func (s txnOps) read(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply
 	}
 	for i := range in.Ops {
 		if in.Ops[i].Changes() {
-			return nil, fault.Newf(fault.Invalid, "operation %d of the transaction is a write, which a read-only transaction may not contain", i)
+			return nil, fault.Newf(fault.Invalid,
+				"operation %d of the transaction is a write, which a read-only transaction may not contain", i)
 		}
 	}
 	in.MinIndex = 0 // transactions never block

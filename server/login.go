@@ -100,10 +100,12 @@ func loginDescription(meta map[string]string) (string, error) {
 	}
 	for k, v := range meta {
 		if len(k) > maxMetaKey {
-			return "", fault.Newf(fault.Invalid, "the key %.40q in the Meta of the login has %d bytes; the maximum is %d", k, len(k), maxMetaKey)
+			return "", fault.Newf(fault.Invalid,
+				"the key %.40q in the Meta of the login has %d bytes; the maximum is %d", k, len(k), maxMetaKey)
 		}
 		if len(v) > maxMetaValue {
-			return "", fault.Newf(fault.Invalid, "the value of %q in the Meta of the login has %d bytes; the maximum is %d", k, len(v), maxMetaValue)
+			return "", fault.Newf(fault.Invalid,
+				"the value of %q in the Meta of the login has %d bytes; the maximum is %d", k, len(v), maxMetaValue)
 		}
 	}
 	shown, err := json.Marshal(meta)

@@ -138,13 +138,15 @@ func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindRe
 		}
 		out.Keys, out.Matches = nil, 0
 		for _, e := range entries {
-			if in.Locked && e.Session == "" || !strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
+			if in.Locked && e.Session == "" ||
+				!strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
 				continue
 			}
 			out.Matches++
 			if out.Matches <= rpc.MaxListed {
 				out.Keys = append(out.Keys, rpc.KeyPreview{
-					Key: e.Key, Session: e.Session, Beginning: e.Value[:min(len(e.Value), previewBytes)], Size: len(e.Value), ModifyIndex: e.ModifyIndex,
+					Key: e.Key, Session: e.Session, Beginning: e.Value[:min(len(e.Value), previewBytes)],
+					Size: len(e.Value), ModifyIndex: e.ModifyIndex,
 				})
 			}
 		}

@@ -91,7 +91,9 @@ func (s queryOps) checkSession(q *query.Query) error {
 		return nil
 	}
 	if _, session := s.store.State().Sessions().Get(nil, q.Session); session == nil {
-		return fault.Newf(fault.Invalid, "raft apply failed: invalid session %q: the prepared query's Session does not exist; create a new one, or leave it out", q.Session)
+		return fault.Newf(fault.Invalid,
+			"raft apply failed: invalid session %q: the prepared query's Session does not exist; "+
+				"create a new one, or leave it out", q.Session)
 	}
 	return nil
 }
@@ -237,7 +239,8 @@ func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest)
 
 // readLocal stores the matching local instances that v may read in the reply and returns their
 // raft index.
-func (s queryOps) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply, q *query.Query, connect bool, limit int, near string) uint64 {
+func (s queryOps) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply,
+	q *query.Query, connect bool, limit int, near string) uint64 {
 	index, instances := s.catalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.cfg.Datacenter
 	instances = authz.Readable(v, instances, v.Instance)

@@ -79,7 +79,8 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 		}
 	}
 	if c.Err != nil && !in.Brief {
-		return fault.Newf(fault.NoRoute, "No path to datacenter %s: the prepared query has no instance elsewhere: %s", out.Unknown[0], c.Err)
+		return fault.Newf(fault.NoRoute,
+			"No path to datacenter %s: the prepared query has no instance elsewhere: %s", out.Unknown[0], c.Err)
 	}
 	return nil
 }

@@ -125,9 +125,10 @@ func TestQueryLife(t *testing.T) {
 		in   *rpc.QueryApplyRequest
 		want string
 	}{
-		"nothing":          {&rpc.QueryApplyRequest{}, "Must provide query"},
-		"an ID of its own": {&rpc.QueryApplyRequest{Query: &query.Query{ID: "x", Service: query.Service{Service: "x"}}}, "ID must be empty when creating a new prepared query"},
-		"no service":       {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query"},
+		"nothing": {&rpc.QueryApplyRequest{}, "Must provide query"},
+		"an ID of its own": {&rpc.QueryApplyRequest{Query: &query.Query{ID: "x", Service: query.Service{Service: "x"}}},
+			"ID must be empty when creating a new prepared query"},
+		"no service": {&rpc.QueryApplyRequest{Query: &query.Query{}}, "Must provide a Service name to query"},
 		"template": {&rpc.QueryApplyRequest{Query: &query.Query{Template: query.Template{Type: "magic"}, Service: query.Service{Service: "x"}}},
 			"raft apply failed: failed compiling template: Bad Template.Type 'magic'"},
 		"name": {&rpc.QueryApplyRequest{Query: &query.Query{Name: "Renamed", Service: query.Service{Service: "x"}}},
@@ -177,12 +178,14 @@ func TestQueryExecute(t *testing.T) {
 		"near, and the first only": {in: rpc.QueryExecuteRequest{Query: "near", Limit: 1}, want: "n2", sorted: true},
 		"near nobody":              {in: rpc.QueryExecuteRequest{Query: "any", ReadOptions: rpc.ReadOptions{Near: "n9"}}, want: "n1 n2"},
 		"near an address":          {in: rpc.QueryExecuteRequest{Query: "near-ip", Origin: rpc.QueryOrigin{IP: "10.0.0.2"}}, want: "n2 n1", sorted: true},
-		"near a mapped address":    {in: rpc.QueryExecuteRequest{Query: "near-ip", Origin: rpc.QueryOrigin{IP: "::ffff:10.0.0.2"}}, want: "n2 n1", sorted: true},
-		"near a strange address":   {in: rpc.QueryExecuteRequest{Query: "near-ip", Origin: rpc.QueryOrigin{IP: "10.9.9.9"}}, want: "n1 n2"},
-		"near the agent":           {in: rpc.QueryExecuteRequest{Query: "near-agent", Origin: rpc.QueryOrigin{Node: "n2"}}, want: "n2 n1", sorted: true},
-		"template":                 {in: rpc.QueryExecuteRequest{Query: "tag-b"}, want: "n2"},
-		"template by ID":           {in: rpc.QueryExecuteRequest{Query: id}, err: "prepared query templates can only be resolved up by name, not by ID"},
-		"unknown":                  {in: rpc.QueryExecuteRequest{Query: "nope"}, err: "Query not found"},
+		"near a mapped address": {
+			in: rpc.QueryExecuteRequest{Query: "near-ip", Origin: rpc.QueryOrigin{IP: "::ffff:10.0.0.2"}}, want: "n2 n1", sorted: true,
+		},
+		"near a strange address": {in: rpc.QueryExecuteRequest{Query: "near-ip", Origin: rpc.QueryOrigin{IP: "10.9.9.9"}}, want: "n1 n2"},
+		"near the agent":         {in: rpc.QueryExecuteRequest{Query: "near-agent", Origin: rpc.QueryOrigin{Node: "n2"}}, want: "n2 n1", sorted: true},
+		"template":               {in: rpc.QueryExecuteRequest{Query: "tag-b"}, want: "n2"},
+		"template by ID":         {in: rpc.QueryExecuteRequest{Query: id}, err: "prepared query templates can only be resolved up by name, not by ID"},
+		"unknown":                {in: rpc.QueryExecuteRequest{Query: "nope"}, err: "Query not found"},
 	} {
 		out, err := rpc.Call(ctx, s, rpc.QueryExecute, &tt.in)
 		if tt.err != "" {
@@ -206,7 +209,8 @@ func TestQueryExecute(t *testing.T) {
 		}
 	}
 	short, err := rpc.Call(ctx, s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: "near", Brief: true})
-	if err != nil || nodeNames(short.Instances) != "n2 n1" || short.Instances[0].Status() != catalog.Warning || short.Instances[1].Status() != catalog.Passing ||
+	if err != nil || nodeNames(short.Instances) != "n2 n1" ||
+		short.Instances[0].Status() != catalog.Warning || short.Instances[1].Status() != catalog.Passing ||
 		len(short.Instances[0].Checks) != 1 || short.Instances[0].Checks[0].CheckID != "" {
 		t.Errorf("brief: %+v, %v", short, err)
 	}

@@ -66,7 +66,9 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		index = 0                       // the primary may return with lower indexes, and the next request must not wait for this one
 		stopped := s.source.isStopped() // the source logs that
 		if failures == 0 && !stopped {
-			log.Warn("replication from the primary datacenter failed; retrying, and this datacenter uses its last copy meanwhile. If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
+			log.Warn("replication from the primary datacenter failed; "+
+				"retrying, and this datacenter uses its last copy meanwhile. "+
+				"If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
 		}
 		failures++
 		current = false
@@ -161,7 +163,8 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 		case err == nil:
 			left = left[1:]
 		case errors.Is(err, fault.Invalid):
-			s.deps.Log.Error("skipped a config entry of config_entries.bootstrap: it conflicts with the existing ones; correct it and use \"consul config write\"",
+			s.deps.Log.Error("skipped a config entry of config_entries.bootstrap: it conflicts with the existing ones; "+
+				"correct it and use \"consul config write\"",
 				zap.String("kind", e.Kind), zap.String("name", e.Name), zap.Error(err))
 			left = left[1:]
 		default:

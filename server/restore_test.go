@@ -32,7 +32,9 @@ func TestNoStaleReadsBeforeRestore(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("restore %v: %v", restore, err)
 		}
-		_, err = rpc.Call(t.Context(), s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: "q", Brief: true, ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
+		_, err = rpc.Call(t.Context(), s, rpc.QueryExecute, &rpc.QueryExecuteRequest{
+			Query: "q", Brief: true, ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale},
+		})
 		if !errors.Is(err, fault.NoLeader) { // even before the server has heard of the archive
 			t.Errorf("restore %v, for DNS: %v", restore, err)
 		}

@@ -237,7 +237,8 @@ func (s *Server) LeaderID() string { return s.store.LeaderID() }
 
 // read is like watch, but also gives the callback a Filter for the request's token. A blocking
 // query returns early if the token's permissions change, because its result may then differ.
-func (s *Server) read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
+func (s *Server) read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta,
+	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
 	var rights *string // fingerprint of the token's rules when the read began
 	var changed uint64 // state index at which a change to the rules was observed
 	return s.watch(ctx, opts, meta, func(ws memdb.WatchSet) (uint64, error) {

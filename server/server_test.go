@@ -82,13 +82,15 @@ func TestOperations(t *testing.T) {
 		err  error
 		want fault.Kind
 	}{
-		"another datacenter": {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "zz"}}}, new(rpc.NodesReply)), fault.NoRoute},
-		"unknown operation":  {s.Call(ctx, "No.Such", &rpc.Empty{}, &rpc.Empty{}), fault.NotFound},
-		"wrong request":      {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.Empty{}, new(rpc.NodesReply)), fault.Invalid},
-		"wrong reply":        {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.NodesRequest{}, &rpc.Empty{}), fault.Invalid},
-		"bad filter":         {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Filter: "zz"}}, new(rpc.NodesReply)), fault.Invalid},
-		"port out of range":  {s.Call(ctx, rpc.CatalogRegister.Name, register("high", 70000), new(rpc.Empty)), fault.Invalid},
-		"no node":            {s.Call(ctx, rpc.CatalogRegister.Name, &rpc.RegisterRequest{}, new(rpc.Empty)), fault.Invalid},
+		"another datacenter": {s.Call(ctx, rpc.CatalogNodes.Name,
+			&rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "zz"}}}, new(rpc.NodesReply)), fault.NoRoute},
+		"unknown operation": {s.Call(ctx, "No.Such", &rpc.Empty{}, &rpc.Empty{}), fault.NotFound},
+		"wrong request":     {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.Empty{}, new(rpc.NodesReply)), fault.Invalid},
+		"wrong reply":       {s.Call(ctx, rpc.CatalogNodes.Name, &rpc.NodesRequest{}, &rpc.Empty{}), fault.Invalid},
+		"bad filter": {s.Call(ctx, rpc.CatalogNodes.Name,
+			&rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Filter: "zz"}}, new(rpc.NodesReply)), fault.Invalid},
+		"port out of range": {s.Call(ctx, rpc.CatalogRegister.Name, register("high", 70000), new(rpc.Empty)), fault.Invalid},
+		"no node":           {s.Call(ctx, rpc.CatalogRegister.Name, &rpc.RegisterRequest{}, new(rpc.Empty)), fault.Invalid},
 	} {
 		if !errors.Is(tt.err, tt.want) {
 			t.Errorf("%s: %v, want the kind %q", name, tt.err, tt.want)

@@ -16,7 +16,8 @@ func (s catalogOps) sync(ctx context.Context, in *rpc.SyncRequest) (*rpc.SyncRep
 		return nil, err
 	}
 	if len(in.Changes) > rpc.MaxSyncChanges {
-		return nil, fault.Newf(fault.Invalid, "the request has %d changes of services and checks; the maximum is %d", len(in.Changes), rpc.MaxSyncChanges)
+		return nil, fault.Newf(fault.Invalid, "the request has %d changes of services and checks; the maximum is %d",
+			len(in.Changes), rpc.MaxSyncChanges)
 	}
 	if !s.store.IsLeader() {
 		return nil, s.notLeader()

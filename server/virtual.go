@@ -61,7 +61,8 @@ func (s *Server) EnableVirtual(ctx context.Context) {
 		}
 		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, upgradePause) && !logged {
 			logged = true
-			s.deps.Log.Warn("could not assign virtual addresses to the services of the mesh; retrying, and built-in proxies refuse connections meanwhile", zap.Error(err))
+			s.deps.Log.Warn("could not assign virtual addresses to the services of the mesh; "+
+				"retrying, and built-in proxies refuse connections meanwhile", zap.Error(err))
 		}
 	}
 }
@@ -74,7 +75,8 @@ func (s catalogOps) assignVirtual(ctx context.Context, in *rpc.AssignVirtualRequ
 		return nil, err
 	}
 	if len(in.Addresses) > maxManual {
-		return nil, fault.Newf(fault.Invalid, "a service can have at most %d manual virtual addresses, not %d", maxManual, len(in.Addresses))
+		return nil, fault.Newf(fault.Invalid,
+			"a service can have at most %d manual virtual addresses, not %d", maxManual, len(in.Addresses))
 	}
 	for _, text := range in.Addresses {
 		if a, err := netip.ParseAddr(text); err != nil || !a.Is4() {

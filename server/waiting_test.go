@@ -57,7 +57,8 @@ func TestRightsWakeQueries(t *testing.T) {
 		s, _ := openWithACLs(t, func(*server.Config) {})
 		p := policy(t, s, "mine", `key_prefix "a/" { policy = "read" }`)
 		others := policy(t, s, "others", `key_prefix "a/" { policy = "read" }`)
-		token := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "mine"}}}}).Token.SecretID
+		token := do(t, s, rpc.ACLTokenSet,
+			&rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: acl.Token{Policies: []acl.Link{{Name: "mine"}}}}).Token.SecretID
 		for _, key := range []string{"a/1", "b/1"} {
 			do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{Target: by(master), KeyOp: kv.KeyOp{Verb: kv.Set, Key: key}})
 		}

@@ -57,7 +57,8 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 		return nil, 0, fault.With(fault.Invalid, err)
 	}
 	if len(left) > 0 {
-		s.logger.Warn("left fields out of a write, because some servers run a version that does not know them; repeat the write after the upgrade",
+		s.logger.Warn("left fields out of a write, because some servers run a version that does not know them; "+
+			"repeat the write after the upgrade",
 			zap.Strings("fields", left))
 	}
 	cmd, err := s.fsm.Encode(t, body, shared)
@@ -143,7 +144,8 @@ func (s *Store) classify(err error) error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return s.notLeader()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fault.Newf(fault.Unavailable, "the write was refused, because too many others wait for the raft log; try again later: %w", err)
+		return fault.Newf(fault.Unavailable,
+			"the write was refused, because too many others wait for the raft log; try again later: %w", err)
 	case fault.Of(err) != "":
 		return err
 	default:

@@ -67,7 +67,8 @@ func snapshot(ctx context.Context, s *Store) (meta *raft.SnapshotMeta, content i
 		return nil, nil, err
 	}
 	if len(list) == 0 {
-		return nil, nil, fault.Newf(fault.Unavailable, "could not take a snapshot: this server has stored nothing yet; try again when the cluster has a leader")
+		return nil, nil, fault.Newf(fault.Unavailable,
+			"could not take a snapshot: this server has stored nothing yet; try again when the cluster has a leader")
 	}
 	return n.snapshots.Open(list[0].ID)
 }

@@ -111,7 +111,8 @@ func TestRestoreRefuses(t *testing.T) {
 		var saved bytes.Buffer
 		save(t, s, &saved)
 		want := dump(s.State())
-		if err := s.Restore(t.Context(), strings.NewReader("rubbish")); err == nil || err.Error() != "failed to decompress snapshot: unexpected EOF" || !errors.Is(err, fault.Invalid) {
+		if err := s.Restore(t.Context(), strings.NewReader("rubbish")); err == nil ||
+			err.Error() != "failed to decompress snapshot: unexpected EOF" || !errors.Is(err, fault.Invalid) {
 			t.Errorf("rubbish: %v", err)
 		}
 		r := rand.New(rand.NewPCG(3, 4))

@@ -49,7 +49,8 @@ func newAutopilot(s *Store) *Autopilot { return &Autopilot{s: s} }
 func (a *Autopilot) Run(ctx context.Context) {
 	n := a.s.node.Load()
 	p := &delegate{s: a.s}
-	ap := autopilot.New(autopilotRaft{n.Raft, a.s}, p, autopilot.WithLogger(logx.HCLog(a.s.logger)), autopilot.WithPromoter(&promoter{p: p}),
+	ap := autopilot.New(autopilotRaft{n.Raft, a.s}, p,
+		autopilot.WithLogger(logx.HCLog(a.s.logger)), autopilot.WithPromoter(&promoter{p: p}),
 		autopilot.WithUpdateInterval(autopilotUpdate), autopilot.WithReconcileInterval(autopilotReconcile))
 	a.mu.Lock()
 	a.ap = ap
@@ -233,7 +234,8 @@ func (p *delegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 }
 
 // FetchServerStats implements autopilot.ApplicationIntegration.
-func (p *delegate) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
+func (p *delegate) FetchServerStats(ctx context.Context,
+	servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	var (
 		mu    sync.Mutex
 		wg    sync.WaitGroup
@@ -276,7 +278,8 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 		ctx, cancel := context.WithTimeout(p.s.ctx, enqueueTimeout)
 		defer cancel()
 		if err := p.s.Members().RemoveServer(ctx, string(sv.ID)); err != nil {
-			p.s.logger.Warn("autopilot could not remove a failed server from raft; retrying. If it persists, use \"consul operator raft remove-peer\"", zap.String("server", sv.Name), zap.Error(err))
+			p.s.logger.Warn("autopilot could not remove a failed server from raft; retrying. "+
+				"If it persists, use \"consul operator raft remove-peer\"", zap.String("server", sv.Name), zap.Error(err))
 			return
 		}
 		p.s.logger.Info("autopilot removed a failed server from raft", zap.String("server", sv.Name), zap.String("id", string(sv.ID)))
@@ -303,7 +306,8 @@ func (r *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, st *auto
 }
 
 // FilterFailedServerRemovals implements autopilot.Promoter.
-func (r *promoter) FilterFailedServerRemovals(_ *autopilot.Config, st *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
+func (r *promoter) FilterFailedServerRemovals(_ *autopilot.Config,
+	st *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
 	spare := max(len(st.Voters)-r.p.minVoters(), 0)
 	out := *f
 	out.StaleVoters = f.StaleVoters[:min(spare, len(f.StaleVoters))]

@@ -153,11 +153,14 @@ func (f *Bootstrapper) isUnused(n *node) (bool, error) {
 // Answer handles a pledge request from a server that is trying to bootstrap a cluster.
 func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
 	if in.Pledge != nil && len(in.Pledge.Set) > maxBootstrapServers {
-		return nil, fault.Newf(fault.Invalid, "%d servers cannot bootstrap a cluster: at most %d are allowed; lower bootstrap_expect", len(in.Pledge.Set), maxBootstrapServers)
+		return nil, fault.Newf(fault.Invalid,
+			"%d servers cannot bootstrap a cluster: at most %d are allowed; lower bootstrap_expect",
+			len(in.Pledge.Set), maxBootstrapServers)
 	}
 	n := f.s.node.Load()
 	if n == nil {
-		return nil, fault.Newf(fault.Unavailable, "this server cannot take part in a bootstrap, because its raft is not running yet; the servers try again")
+		return nil, fault.Newf(fault.Unavailable,
+			"this server cannot take part in a bootstrap, because its raft is not running yet; the servers try again")
 	}
 	if err := f.acquire(ctx); err != nil {
 		return nil, err
@@ -168,7 +171,8 @@ func (f *Bootstrapper) Answer(ctx context.Context, in *rpc.PledgeRequest) (*rpc.
 		return nil, err
 	}
 	if sum := f.seedSum(); free && sum != "" && sum != in.Archive {
-		return &rpc.PledgeReply{Promised: f.promise.Promised, Reason: "it restores another archive: give -restore to one server only, or the same file to all"}, nil
+		return &rpc.PledgeReply{Promised: f.promise.Promised,
+			Reason: "it restores another archive: give -restore to one server only, or the same file to all"}, nil
 	}
 	next, reply := f.promise.answer(in, free)
 	if reply.Granted {
@@ -202,7 +206,9 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 		}
 		defer f.release()
 		if n.LastIndex() == 0 && !f.promise.mayVote(candidate) {
-			call.Respond(nil, fmt.Errorf("refused to vote for server %s: this server's raft log is empty, and it has not agreed to bootstrap a cluster with that one", candidate))
+			call.Respond(nil, fmt.Errorf(
+				"refused to vote for server %s: this server's raft log is empty, "+
+					"and it has not agreed to bootstrap a cluster with that one", candidate))
 			return
 		}
 		answer := make(chan raft.RPCResponse, 1)

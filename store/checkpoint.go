@@ -63,6 +63,7 @@ func (s *Store) refetchState(index uint64) error {
 		}
 		return err
 	}
-	s.logger.Info("discarded this server's state, which differed from the majority's; this server copies the state from the others", zap.Uint64("index", index))
+	s.logger.Info("discarded this server's state, which differed from the majority's; "+
+		"this server copies the state from the others", zap.Uint64("index", index))
 	return nil
 }

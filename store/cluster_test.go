@@ -187,7 +187,9 @@ func (l *lab) seen(from string) []Candidate {
 	defer l.mu.Unlock()
 	var out []Candidate
 	for _, n := range l.nodes {
-		c := Candidate{ID: n.id, Name: n.id, Address: n.addr, Expect: n.cfg.Expect, Status: "failed", Version: "1", Level: CommandLevel, Restore: n.cfg.Restore != ""}
+		c := Candidate{
+			ID: n.id, Name: n.id, Address: n.addr, Expect: n.cfg.Expect, Status: "failed", Version: "1", Level: CommandLevel, Restore: n.cfg.Restore != "",
+		}
 		if n.store != nil && (n.id == from || !n.cut && !l.nodes[from].cut) {
 			c.Status, c.ClusterID = "alive", n.store.ClusterID()
 		}

@@ -15,7 +15,8 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 	}
 	done, ok := r.(bool)
 	if !ok {
-		return false, fault.Newf(fault.Unknown, "bug: the write of a config entry returned %T instead of true or false; please report this", r)
+		return false, fault.Newf(fault.Unknown,
+			"bug: the write of a config entry returned %T instead of true or false; please report this", r)
 	}
 	return done, nil
 }

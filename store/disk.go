@@ -57,7 +57,8 @@ func (d *disk) open(ctx context.Context) (r replayed, err error) {
 	}
 	d.mark = m
 	if d.log, err = disklog.OpenLog(disklog.Config{
-		Dir: filepath.Join(d.dir, "wal"), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate, Logger: d.logger, Run: d.run, Faults: d.faults, Metrics: d.metrics, Truncated: d.truncated,
+		Dir: filepath.Join(d.dir, "wal"), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate,
+		Logger: d.logger, Run: d.run, Faults: d.faults, Metrics: d.metrics, Truncated: d.truncated,
 	}); err != nil {
 		d.log = nil
 		return r, errors.Join(err, m.Close())
@@ -105,9 +106,12 @@ func (d *disk) checkMember(r replayed, own raft.ServerAddress) error {
 		another = only.Address == own
 	}
 	if len(r.config.Servers) == 1 && another {
-		return fmt.Errorf("the raft log in %s belongs to server %s, but this server is %s: give the node its old ID back (node-id file or node_id), or move the raft directory away",
+		return fmt.Errorf(
+			"the raft log in %s belongs to server %s, but this server is %s: "+
+				"give the node its old ID back (node-id file or node_id), or move the raft directory away",
 			d.dir, only.ID, d.nodeID)
 	}
-	d.logger.Info("this server has left its cluster or was removed from it; it waits until the leader adds it again", zap.Any("servers", r.config.Servers))
+	d.logger.Info("this server has left its cluster or was removed from it; it waits until the leader adds it again",
+		zap.Any("servers", r.config.Servers))
 	return nil
 }

@@ -10,7 +10,8 @@ func (s *Store) warnDropped(first, last uint64) {
 	if s.node.Load() == nil {
 		return // raft is not running: a recovery is rereading its own snapshot
 	}
-	s.logger.Warn("this server drops committed log entries that its leader does not have: the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",
+	s.logger.Warn("this server drops committed log entries that its leader does not have: "+
+		"the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",
 		zap.Uint64("first", first), zap.Uint64("last", last))
 }
 

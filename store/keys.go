@@ -18,7 +18,8 @@ func (s *Store) ChangeKey(ctx context.Context, op *kv.KeyOp) (done bool, err err
 	}
 	done, ok := v.(bool)
 	if !ok {
-		return false, fault.Newf(fault.Unknown, "bug: the write of key %q returned %T instead of true or false; please report this", op.Key, v)
+		return false, fault.Newf(fault.Unknown,
+			"bug: the write of key %q returned %T instead of true or false; please report this", op.Key, v)
 	}
 	return done, nil
 }

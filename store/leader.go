@@ -122,7 +122,8 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 			update()
 		case o := <-observed:
 			if o, ok := o.Data.(raft.LeaderObservation); ok && o.LeaderID != "" {
-				l.s.logger.Info("New leader elected", zap.String("payload", string(o.LeaderID)), zap.String("address", string(o.LeaderAddr)))
+				l.s.logger.Info("New leader elected", zap.String("payload", string(o.LeaderID)),
+					zap.String("address", string(o.LeaderAddr)))
 			}
 		case <-gone:
 			return
@@ -159,7 +160,8 @@ func (l *leadership) serve(ctx context.Context) {
 // writes. ok is false if leadership is lost first.
 func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	warn := time.AfterFunc(barrierWarning, func() {
-		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied; check its disk and its connections to the other servers", zap.Duration("for", barrierWarning))
+		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied; "+
+			"check its disk and its connections to the other servers", zap.Duration("for", barrierWarning))
 	})
 	defer warn.Stop()
 	n := l.s.node.Load()
@@ -225,9 +227,11 @@ func (s *Store) Ready(ctx context.Context) error {
 		case <-ctx.Done():
 			return fault.Newf(fault.Unavailable, "this server has not caught up with the cluster yet: %w", context.Cause(ctx))
 		case <-s.ctx.Done():
-			return fault.Newf(fault.Unavailable, "this server has not caught up with the cluster yet, and is shutting down; use another server")
+			return fault.Newf(fault.Unavailable,
+				"this server has not caught up with the cluster yet, and is shutting down; use another server")
 		case <-tick.C:
-			if n := s.node.Load(); n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower && n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
+			if n := s.node.Load(); n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower &&
+				n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
 				s.leadership.once.Do(func() { close(s.leadership.caughtUp) })
 			}
 		}
@@ -367,7 +371,8 @@ func (r *rounds) join(ctx context.Context, s *Store) error {
 	case <-s.ctx.Done():
 		return fault.Newf(fault.Unavailable, "this server is shutting down and cannot answer a consistent read; use another server")
 	case <-ctx.Done():
-		return fault.Newf(fault.Unavailable, "no majority of the servers confirmed in time that this one is the leader: %w", context.Cause(ctx))
+		return fault.Newf(fault.Unavailable,
+			"no majority of the servers confirmed in time that this one is the leader: %w", context.Cause(ctx))
 	}
 }
 
@@ -407,7 +412,8 @@ func (s *Store) confirmLeadership() error {
 		return s.notLeader()
 	}
 	if !s.fsm.Wait(s.nonCommands.LastCommand(committed), s.ctx.Done(), s.gate.Shutting()) {
-		return fault.Newf(fault.Unavailable, "this server is shutting down or its disk has failed, so it cannot answer a consistent read; use another server")
+		return fault.Newf(fault.Unavailable,
+			"this server is shutting down or its disk has failed, so it cannot answer a consistent read; use another server")
 	}
 	return nil
 }

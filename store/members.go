@@ -91,7 +91,8 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 		if string(sv.ID) != id {
 			if string(sv.Address) == addr && string(sv.ID) != m.s.cfg.NodeID && m.isGone(string(sv.ID)) {
 				// The machine was reinstalled, and raft refuses a second server with the same address.
-				m.s.logger.Info("removing a server from raft because another one has its address now", zap.String("id", string(sv.ID)), zap.String("address", addr), zap.String("new", id))
+				m.s.logger.Info("removing a server from raft because another one has its address now",
+					zap.String("id", string(sv.ID)), zap.String("address", addr), zap.String("new", id))
 				if err := m.awaitChange(ctx, n.RemoveServer(sv.ID, 0, 0)); err != nil {
 					return err
 				}
@@ -123,7 +124,8 @@ func (m Members) checkForeign(ctx context.Context, id string) error {
 	case err != nil:
 		return fault.Newf(fault.Unavailable, "could not ask server %s which raft cluster it belongs to: %w", id, err)
 	case m.s.isForeign(r.ClusterID):
-		return fault.Newf(fault.Conflict, "server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
+		return fault.Newf(fault.Conflict,
+			"server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
 	}
 	return nil
 }
@@ -250,7 +252,9 @@ func (m Members) awaitTransfer(ctx context.Context, n *node, f raft.Future) erro
 		case <-ctx.Done():
 			return fault.Newf(fault.Unknown, "leadership was handed over, but there is no new leader yet: %w", context.Cause(ctx))
 		case <-m.s.ctx.Done():
-			return fault.Newf(fault.Unavailable, "this server is shutting down during the transfer of leadership; \"consul operator raft list-peers\" on another server shows the leader")
+			return fault.Newf(fault.Unavailable,
+				"this server is shutting down during the transfer of leadership; "+
+					"\"consul operator raft list-peers\" on another server shows the leader")
 		}
 	}
 }
@@ -280,7 +284,9 @@ func (m Members) Stats() (*rpc.RaftStatsReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &rpc.RaftStatsReply{LastContact: m.s.LastContact(), LastIndex: n.LastIndex(), LastTerm: lastTerm(n), ClusterID: m.s.bootstrapper.ClusterID()}
+	out := &rpc.RaftStatsReply{
+		LastContact: m.s.LastContact(), LastIndex: n.LastIndex(), LastTerm: lastTerm(n), ClusterID: m.s.bootstrapper.ClusterID(),
+	}
 	if n.LastContact().IsZero() && !m.s.IsLeader() {
 		out.LastContact = -1
 	}
@@ -317,5 +323,6 @@ func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term u
 	}
 	n := s.node.Load()
 	return n != nil && n.State() == raft.Leader && n.CurrentTerm() == term &&
-		slices.ContainsFunc(n.GetConfiguration().Configuration().Servers, func(sv raft.Server) bool { return sv.ID == id && sv.Address == addr })
+		slices.ContainsFunc(n.GetConfiguration().Configuration().Servers,
+			func(sv raft.Server) bool { return sv.ID == id && sv.Address == addr })
 }

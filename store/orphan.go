@@ -34,7 +34,8 @@ func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 	defer tick.Stop()
 	for n.LastIndex() == 1 && n.CommitIndex() == 0 {
 		if other := f.rivalCluster(ctx, n); other != "" {
-			f.s.logger.Warn("the other servers have bootstrapped another cluster while this server was cut off; it discards its own empty one and joins them", zap.String("cluster", other))
+			f.s.logger.Warn("the other servers have bootstrapped another cluster while this server was cut off; "+
+				"it discards its own empty one and joins them", zap.String("cluster", other))
 			if err := f.reset(ctx, n, on); err != nil && ctx.Err() == nil {
 				f.s.fail(fmt.Errorf("could not discard the cluster that this server has bootstrapped alone: %w", err))
 			}

@@ -71,7 +71,8 @@ func (d *disk) recoverPeers(f raftDeps, known replayed) (replayed, error) {
 	if known.last == 0 {
 		return known, fmt.Errorf("%s: this server has no data to recover: delete the file, and the server joins the others", path)
 	}
-	d.logger.Warn("found peers.json, recovering the raft configuration from it", zap.String("file", path), zap.Any("servers", config.Servers))
+	d.logger.Warn("found peers.json, recovering the raft configuration from it",
+		zap.String("file", path), zap.Any("servers", config.Servers))
 	if err := raft.RecoverCluster(f.rc, d.fsm, f.logs, f.stable, f.snaps, f.transport, config); err != nil {
 		return known, fmt.Errorf("could not recover the raft configuration from %s: %w", path, err)
 	}
@@ -125,7 +126,8 @@ func parsePeers(raw []byte, known raft.Configuration, self raft.Server) (raft.Co
 				}
 			}
 			if id == "" {
-				return c, fmt.Errorf(`the ID of the server with address %s is unknown: replace the address by {"id": ..., "address": %q}`, a, a)
+				return c, fmt.Errorf(
+					`the ID of the server with address %s is unknown: replace the address by {"id": ..., "address": %q}`, a, a)
 			}
 			peers = append(peers, Peer{ID: id, Address: a})
 		}
@@ -222,7 +224,10 @@ func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
 	for _, c := range s.deps.pool() {
 		names[raft.ServerID(c.ID)] = c.Name
 	}
-	now := savedMembers{Self: s.cfg.NodeID, ClusterID: cmp.Or(s.ClusterID(), last.ClusterID), Servers: f.Configuration().Servers, Names: map[raft.ServerID]string{}}
+	now := savedMembers{
+		Self: s.cfg.NodeID, ClusterID: cmp.Or(s.ClusterID(), last.ClusterID),
+		Servers: f.Configuration().Servers, Names: map[raft.ServerID]string{},
+	}
 	for _, sv := range now.Servers {
 		now.Names[sv.ID] = cmp.Or(names[sv.ID], last.Names[sv.ID])
 	}
@@ -230,7 +235,8 @@ func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
 		return last
 	}
 	if err := disklog.WriteSealed(filepath.Join(s.disk.dir, membersFile), membersMagic, now); err != nil {
-		s.logger.Warn("could not save the list of servers that a recovery from lost quorum starts from; retrying. Check the disk of data_dir", zap.String("directory", s.disk.dir), zap.Error(err))
+		s.logger.Warn("could not save the list of servers that a recovery from lost quorum starts from; retrying. "+
+			"Check the disk of data_dir", zap.String("directory", s.disk.dir), zap.Error(err))
 		return last
 	}
 	return now

@@ -63,7 +63,10 @@ func (v promise) answer(in *rpc.PledgeRequest, free bool) (promise, rpc.PledgeRe
 	case !free:
 		return v, rpc.PledgeReply{Taken: true, Promised: v.Promised, Reason: "it belongs to a cluster already"}
 	case in.Ballot.Less(v.Promised):
-		return v, rpc.PledgeReply{Promised: v.Promised, Pledge: v.Pledge, Reason: fmt.Sprintf("it has promised round %d of server %s", v.Promised.Round, v.Promised.By)}
+		return v, rpc.PledgeReply{
+			Promised: v.Promised, Pledge: v.Pledge,
+			Reason: fmt.Sprintf("it has promised round %d of server %s", v.Promised.Round, v.Promised.By),
+		}
 	case in.Pledge == nil:
 		// Include any earlier pledge, which the coordinator must take into account.
 		next := promise{Promised: in.Ballot, Pledge: v.Pledge}
@@ -154,7 +157,9 @@ func checkPromises(p plan, promises map[string]rpc.PledgeReply) (ok bool, why st
 			}
 		}
 		if majority := len(r.Pledge.Set)/2 + 1; len(r.Pledge.Set)-free >= majority {
-			return false, fmt.Sprintf("server %s is pledged to bootstrap cluster %s with servers that are missing: start them or, if they are lost, delete the file raft/pledge on every server and restart", id, r.Pledge.ClusterID)
+			return false, fmt.Sprintf(
+				"server %s is pledged to bootstrap cluster %s with servers that are missing: "+
+					"start them or, if they are lost, delete the file raft/pledge on every server and restart", id, r.Pledge.ClusterID)
 		}
 	}
 	return true, ""

@@ -23,7 +23,9 @@ type bootstrapModel struct {
 }
 
 func newFounders(expect int, ids ...string) *bootstrapModel {
-	f := &bootstrapModel{vows: map[string]promise{}, voted: map[string]bool{}, booted: map[string]rpc.Pledge{}, votes: map[string]map[string]bool{}, expect: expect}
+	f := &bootstrapModel{
+		vows: map[string]promise{}, voted: map[string]bool{}, booted: map[string]rpc.Pledge{}, votes: map[string]map[string]bool{}, expect: expect,
+	}
 	for _, id := range ids {
 		f.vows[id] = promise{}
 	}
@@ -225,8 +227,10 @@ func TestPlot(t *testing.T) {
 		{"too few", "a", three[:2], "", "2 of 3 expected servers have been found"},
 		{"not itself there", "x", three, "", "3 of 3 expected servers have been found"},
 		{"twice in the pool", "a", append(three[:2:2], three[1]), "", "2 of 3 expected servers have been found"},
-		{"a cluster is there", "a", append([]Candidate{{ID: "z", Name: "z", Status: "alive", ClusterID: "C"}}, three...), "", "server z belongs to cluster C, whose leader will add this server"},
-		{"another expectation", "a", append([]Candidate{{ID: "z", Name: "z", Status: "alive", Expect: 5}}, three...), "", "server z has bootstrap_expect = 5, this server 3: make them equal"},
+		{"a cluster is there", "a", append([]Candidate{{ID: "z", Name: "z", Status: "alive", ClusterID: "C"}}, three...),
+			"", "server z belongs to cluster C, whose leader will add this server"},
+		{"another expectation", "a", append([]Candidate{{ID: "z", Name: "z", Status: "alive", Expect: 5}}, three...),
+			"", "server z has bootstrap_expect = 5, this server 3: make them equal"},
 		{"a failed one does not count", "a", append([]Candidate{{ID: "0", Name: "0", Status: "failed", Expect: 3}}, three...), "a b c", ""},
 	} {
 		p, why := planBootstrap(tt.self, 3, tt.seen)

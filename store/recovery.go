@@ -55,7 +55,9 @@ func OpenRecovery(dataDir string) (*Recovery, error) {
 func (r *Recovery) readMembers() error {
 	var m savedMembers
 	if err := disklog.ReadSealed(filepath.Join(r.dir, membersFile), membersMagic, &m); err != nil {
-		return fmt.Errorf("could not read the list of servers: %w. If this server was part of a cluster, start and stop it once, which writes the list again", err)
+		return fmt.Errorf(
+			"could not read the list of servers: %w. "+
+				"If this server was part of a cluster, start and stop it once, which writes the list again", err)
 	}
 	if r.Self = m.Self; r.Self == "" { // written by a release without this field
 		id, err := os.ReadFile(filepath.Join(filepath.Dir(r.dir), "node-id"))
@@ -65,7 +67,9 @@ func (r *Recovery) readMembers() error {
 		r.Self = strings.TrimSpace(string(id))
 	}
 	for _, sv := range m.Servers {
-		r.Servers = append(r.Servers, Peer{ID: string(sv.ID), Name: m.Names[sv.ID], Address: string(sv.Address), NonVoter: sv.Suffrage != raft.Voter})
+		r.Servers = append(r.Servers, Peer{
+			ID: string(sv.ID), Name: m.Names[sv.ID], Address: string(sv.Address), NonVoter: sv.Suffrage != raft.Voter,
+		})
 	}
 	return nil
 }

@@ -45,7 +45,8 @@ func TestLeftServersJoinAgain(t *testing.T) {
 		{"follower of two", []string{"a", "b"}, func(_ string, others []string) []string { return others }, nil},
 		{"leader of two", []string{"a", "b"}, func(leader string, _ []string) []string { return []string{leader} }, nil},
 		{"all, one after the other", []string{"a", "b", "c"}, func(leader string, others []string) []string { return append(others, leader) }, nil},
-		{"all, and back in the reverse order", []string{"a", "b", "c"}, func(leader string, others []string) []string { return append([]string{leader}, others...) }, slices.Reverse[[]string]},
+		{"all, and back in the reverse order", []string{"a", "b", "c"},
+			func(leader string, others []string) []string { return append([]string{leader}, others...) }, slices.Reverse[[]string]},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -40,7 +40,8 @@ func (s *Store) repair(f raftDeps, damage error) error {
 	if known && m.others(s.cfg.NodeID) == 0 || !known && s.cfg.Expect <= 1 {
 		return damage
 	}
-	s.logger.Error("the raft data of this server are damaged. It gives up its vote, deletes them and copies the state from the other servers", zap.Error(damage))
+	s.logger.Error("the raft data of this server are damaged. "+
+		"It gives up its vote, deletes them and copies the state from the other servers", zap.Error(damage))
 	s.tasks.run(func() {
 		if err := s.refetch(f, m.ClusterID); err != nil && s.ctx.Err() == nil {
 			s.fail(errors.Join(damage, err))
@@ -62,7 +63,8 @@ func (m savedMembers) others(self string) int {
 
 func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.disk.closeLog(); err != nil {
-		s.logger.Warn("could not close the damaged raft log; the repair goes on and deletes it", zap.String("directory", s.disk.dir), zap.Error(err))
+		s.logger.Warn("could not close the damaged raft log; the repair goes on and deletes it",
+			zap.String("directory", s.disk.dir), zap.Error(err))
 	}
 	if err := s.resignVote(cluster, "this server's data are damaged"); err != nil {
 		return err
@@ -105,7 +107,9 @@ func (s *Store) resignVote(cluster, what string) error {
 			if err == nil {
 				why = out.Reason
 			}
-			s.logger.Warn(what+". It waits for the leader to take its vote. If there is no leader, start the other servers; if they are lost, restore the raft directory from a backup",
+			s.logger.Warn(what+
+				". It waits for the leader to take its vote. If there is no leader, start the other servers; "+
+				"if they are lost, restore the raft directory from a backup",
 				zap.String("directory", dir), zap.String("reason", why), zap.Error(err))
 		}
 		select {
@@ -188,7 +192,9 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 		return refuse("the damaged server belonged to cluster %s, but this is cluster %s", in.ClusterID, id)
 	}
 	if in.ID == m.s.cfg.NodeID {
-		return nil, fault.Newf(fault.Conflict, "server %s leads the cluster, but another server with the same ID asks to give up its vote: two servers must not share a node ID", in.ID)
+		return nil, fault.Newf(fault.Conflict,
+			"server %s leads the cluster, but another server with the same ID asks to give up its vote: "+
+				"two servers must not share a node ID", in.ID)
 	}
 	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == in.ID && sv.Suffrage == raft.Voter }) {
 		return &rpc.RaftDemoteReply{Granted: true}, nil // not a voter, so there is nothing to demote

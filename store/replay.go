@@ -37,9 +37,11 @@ func (d *disk) replay(ctx context.Context, known bool) (replayed, error) {
 	m := d.mark.Get()
 	switch {
 	case m.Acked > last:
-		return r, &disklog.Damage{Path: d.log.SegmentOf(m.Acked), What: fmt.Sprintf("entries up to %d were stored, but the log now ends at %d", m.Acked, last)}
+		return r, &disklog.Damage{Path: d.log.SegmentOf(m.Acked),
+			What: fmt.Sprintf("entries up to %d were stored, but the log now ends at %d", m.Acked, last)}
 	case !known && last > 0:
-		d.logger.Warn("the file with the highest stored log index was missing and is created again; entries lost at the end of the log would go unnoticed this time",
+		d.logger.Warn("the file with the highest stored log index was missing and is created again; "+
+			"entries lost at the end of the log would go unnoticed this time",
 			zap.String("file", d.mark.Path()), zap.Uint64("index", last))
 	}
 	defer d.delayGC(last-first, d.snaps.Newest())()
@@ -125,7 +127,8 @@ func (d *disk) readLog(ctx context.Context, first, last, snapIndex uint64, r *re
 		},
 		Visit: func(e *raft.Log) error {
 			if e.Term < term {
-				return d.log.DamageAt(e.Index, fmt.Sprintf("its term, %d, is lower than the term of an earlier entry, %d", e.Term, term), nil)
+				return d.log.DamageAt(e.Index,
+					fmt.Sprintf("its term, %d, is lower than the term of an earlier entry, %d", e.Term, term), nil)
 			}
 			term = e.Term
 			d.log.NonCommands().Add(e)
@@ -166,7 +169,8 @@ func (d *disk) delayGC(entries uint64, snapshot int64) (end func()) {
 	if snapshot > longSnapshot { // about half of what is read becomes garbage
 		size = min(max(size, snapshot), maxGCDelayBytes)
 	}
-	if entries < gcDelayEntries && snapshot <= longSnapshot || debug.SetMemoryLimit(-1) < 8*size { // not worthwhile, or GOMEMLIMIT is too low
+	if entries < gcDelayEntries && snapshot <= longSnapshot || debug.SetMemoryLimit(-1) < 8*size {
+		// not worthwhile, or GOMEMLIMIT is too low
 		return func() {}
 	}
 	block := make([]byte, size)

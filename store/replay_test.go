@@ -58,7 +58,9 @@ func TestTenThousandEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := disklog.OpenLog(disklog.Config{Dir: filepath.Join(dir, "raft", "wal"), SegmentSize: 1 << 20, Mark: m, Gate: disklog.NewGate(zap.NewNop()), Logger: zap.NewNop()})
+	l, err := disklog.OpenLog(disklog.Config{
+		Dir: filepath.Join(dir, "raft", "wal"), SegmentSize: 1 << 20, Mark: m, Gate: disklog.NewGate(zap.NewNop()), Logger: zap.NewNop(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

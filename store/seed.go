@@ -116,7 +116,8 @@ func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.
 	select {
 	case a := <-answer:
 		if err = a.Error; err == nil && !a.Response.(*raft.InstallSnapshotResponse).Success {
-			err = errors.New("a running cluster contacted this server during -restore: remove the setting, and use \"consul snapshot restore\" to replace that cluster's data")
+			err = errors.New("a running cluster contacted this server during -restore: " +
+				"remove the setting, and use \"consul snapshot restore\" to replace that cluster's data")
 		}
 	case <-s.stopped:
 		err = raft.ErrRaftShutdown
@@ -124,6 +125,7 @@ func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.
 	if err != nil {
 		return fmt.Errorf("could not restore %s: %w", s.cfg.Restore, err)
 	}
-	s.logger.Info("restored the archive into a new cluster", zap.String("file", s.cfg.Restore), zap.Uint64("index", from.index), zap.String("cluster", clusterID))
+	s.logger.Info("restored the archive into a new cluster", zap.String("file", s.cfg.Restore),
+		zap.Uint64("index", from.index), zap.String("cluster", clusterID))
 	return nil
 }

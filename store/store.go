@@ -176,7 +176,11 @@ func (s *Store) Open(ctx context.Context) (err error) {
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
 		return s.start(f, replayed{})
 	}
-	s.disk = &disk{dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state, logger: s.logger, gate: s.gate, run: s.tasks.run, closing: s.ctx.Done(), faults: s.cfg.faults, metrics: s.deps.Metrics, truncated: s.onTruncated}
+	s.disk = &disk{
+		dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state,
+		logger: s.logger, gate: s.gate, run: s.tasks.run, closing: s.ctx.Done(),
+		faults: s.cfg.faults, metrics: s.deps.Metrics, truncated: s.onTruncated,
+	}
 	known, err := s.disk.open(ctx)
 	if err == nil {
 		err = s.bootstrapper.load(s.disk.dir)
@@ -200,7 +204,8 @@ func (s *Store) Open(ctx context.Context) (err error) {
 // newGuard wraps Deps.Transport in the guarded transport that raft uses.
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
-		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address, Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
+		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
+		Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
 		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted,
 	})
 }
@@ -345,11 +350,13 @@ func (s *Store) await(ctx context.Context, f raft.Future) error {
 	case err := <-done:
 		return err
 	case <-s.stopped:
-		return fault.Newf(fault.Unknown, "this server is shutting down before raft has confirmed the operation; check its result on another server")
+		return fault.Newf(fault.Unknown,
+			"this server is shutting down before raft has confirmed the operation; check its result on another server")
 	case <-s.gate.Shutting():
 		return fault.With(fault.Unknown, disklog.ErrGateShut)
 	case <-ctx.Done():
-		return fault.Newf(fault.Unknown, "raft did not answer in time, so the result of the operation is unknown; check the servers with \"consul doctor\": %w", context.Cause(ctx))
+		return fault.Newf(fault.Unknown,
+			"raft did not answer in time, so the result of the operation is unknown; check the servers with \"consul doctor\": %w", context.Cause(ctx))
 	}
 }
 

@@ -305,7 +305,9 @@ func TestFirstStartCutShort(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			l, err := disklog.OpenLog(disklog.Config{Dir: filepath.Join(dir, "wal"), SegmentSize: 1 << 20, Mark: m, Gate: disklog.NewGate(zap.NewNop()), Logger: zap.NewNop()})
+			l, err := disklog.OpenLog(disklog.Config{
+				Dir: filepath.Join(dir, "wal"), SegmentSize: 1 << 20, Mark: m, Gate: disklog.NewGate(zap.NewNop()), Logger: zap.NewNop(),
+			})
 			if err != nil {
 				return err
 			}

@@ -177,7 +177,8 @@ func weighService(s *catalog.Service) int {
 	for k, a := range s.TaggedAddresses {
 		n += sizeEntry + len(k) + len(a.Address)
 	}
-	return n + weighAny(s.Proxy.Config) + weighAny(s.Proxy.Upstreams) + weighAny(map[string]any(s.Proxy.MeshGateway)) + weighAny(map[string]any(s.Proxy.Expose))
+	return n + weighAny(s.Proxy.Config) + weighAny(s.Proxy.Upstreams) +
+		weighAny(map[string]any(s.Proxy.MeshGateway)) + weighAny(map[string]any(s.Proxy.Expose))
 }
 
 func weighCheck(c *catalog.Check) int {

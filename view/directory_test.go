@@ -103,7 +103,8 @@ func TestApply(t *testing.T) {
 			{Index: 4, Changes: []catalog.Change{set("a", "2", "web", "")}},
 		}, "web@5: a/1"},
 		{"a reset voids what was", batches{
-			{Index: 5, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "1", "web", "192.0.2.1"), set("n1", "2", "db", "")}},
+			{Index: 5, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"),
+				set("n1", "1", "web", "192.0.2.1"), set("n1", "2", "db", "")}},
 			{Index: 3, Reset: true, Changes: []catalog.Change{setNode("n2", "10.0.0.1"), set("n2", "1", "web", "")}},
 		}, "addr 10.0.0.1: n2\nnode n2=10.0.0.1\nweb@3: n2/1"},
 		{"a node that goes takes its instances", batches{
@@ -115,10 +116,12 @@ func TestApply(t *testing.T) {
 			{Index: 2, Changes: []catalog.Change{setNode("n1", "::ffff:10.0.0.2"), setNode("n3", "2001:db8::1")}},
 		}, "addr 10.0.0.1: n2\naddr 10.0.0.2: n1\naddr 2001:db8::1: n3\nnode n1=::ffff:10.0.0.2\nnode n2=10.0.0.1\nnode n3=2001:db8::1"},
 		{"twice in one batch, the last counts", batches{
-			{Index: 1, Changes: []catalog.Change{setNode("n", "10.0.0.1"), setNode("n", "10.0.0.2"), set("n", "1", "a", ""), set("n", "1", "b", "192.0.2.1"), set("n", "2", "b", ""), gone("n", "2")}},
+			{Index: 1, Changes: []catalog.Change{setNode("n", "10.0.0.1"), setNode("n", "10.0.0.2"),
+				set("n", "1", "a", ""), set("n", "1", "b", "192.0.2.1"), set("n", "2", "b", ""), gone("n", "2")}},
 		}, "addr 10.0.0.2: n\naddr 192.0.2.1: b/1\nb@1: n/1\nnode n=10.0.0.2"},
 		{"changes without their values are nothing", batches{
-			{Index: 1, Changes: []catalog.Change{{Op: catalog.NodeSet}, {Op: catalog.InstanceSet, Instance: &catalog.Instance{}}, {Op: catalog.InstanceGone}, {Op: 99}}},
+			{Index: 1, Changes: []catalog.Change{{Op: catalog.NodeSet},
+				{Op: catalog.InstanceSet, Instance: &catalog.Instance{}}, {Op: catalog.InstanceGone}, {Op: 99}}},
 		}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

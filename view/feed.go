@@ -217,7 +217,8 @@ func (f *Feed) touchNode(t *touched, c catalog.Change) {
 func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
 	s := Subject{KindService, catalog.Fold(i.Service.Name)}
 	f.note(t, s)
-	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) { // an instance's old and new versions usually map to the same member
+	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) {
+		// an instance's old and new versions usually map to the same member
 		t.members = append(t.members, m)
 	}
 	if name := endpointsOf(i); name != "" {
@@ -353,7 +354,9 @@ func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error)
 	}
 	if len(f.sessions) >= f.cfg.Sessions {
 		const after = 5 * time.Second // sessions are long-lived, so retrying sooner is unlikely to help
-		return nil, &LaterError{fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; add a server with read_replica = true", len(f.sessions)), after}
+		return nil, &LaterError{fault.Newf(fault.RateLimited,
+			"this server sends catalog updates to %d subscribers, which is its limit; add a server with read_replica = true",
+			len(f.sessions)), after}
 	}
 	f.sessions[s] = struct{}{}
 	return s, nil

@@ -71,7 +71,10 @@ func (s *feedSession) Send(a Ask) error {
 	if len(s.subscriptions) >= f.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &feedSubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret, filter: filter, sum: a.Sum}
+	sub := &feedSubscription{
+		subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole},
+		session:      s, secret: a.Secret, filter: filter, sum: a.Sum,
+	}
 	s.subscriptions[a.Subject] = sub
 	if f.subscriptions[a.Subject] == nil {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
@@ -214,7 +217,8 @@ func (s *feedSession) retry(now time.Time) {
 			s.markChanged(sub)
 		case !now.Before(sub.deadline):
 			s.drop(sub)
-			s.ends = append(s.ends, Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable}) // bounded by len(s.waiting), so skip the maxEnds check
+			// bounded by len(s.waiting), so skip the maxEnds check
+			s.ends = append(s.ends, Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable})
 		}
 	}
 	if len(s.waiting) == 0 {
@@ -334,7 +338,8 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 // all changes since then.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With ACL filtering, the old content may omit names that have since become readable.
-	return s.feed.deps.FilterFor == nil && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
+	return s.feed.deps.FilterFor == nil && !sub.whole && sub.from.Cluster != "" &&
+		sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
 }
 
 // hasSum reports whether a subscriber has sent the fingerprint of content from this epoch.

@@ -199,7 +199,8 @@ func TestFeedLimits(t *testing.T) {
 		if e, _ := ses.Recv(); e.End != view.EndLimit || e.Subject != svc("web") || e.Seq != 7 {
 			t.Errorf("got %+v", e)
 		}
-		for _, bad := range []view.Subject{{}, {Kind: 9, Name: "x"}, {Kind: view.KindService}, {Kind: view.KindIndex, Name: "x"}, {Kind: view.KindAddress, Name: "x"}, svc("Web"), svc(strings.Repeat("x", 2000))} {
+		for _, bad := range []view.Subject{{}, {Kind: 9, Name: "x"}, {Kind: view.KindService}, {Kind: view.KindIndex, Name: "x"},
+			{Kind: view.KindAddress, Name: "x"}, svc("Web"), svc(strings.Repeat("x", 2000))} {
 			if err := ses.Send(view.Ask{Subject: bad}); err == nil {
 				t.Errorf("%+v can be followed", bad)
 			}

@@ -181,7 +181,8 @@ func TestRightsChange(t *testing.T) {
 // cached answers invalid.
 func TestFilteredLocal(t *testing.T) {
 	dir := view.NewDirectory()
-	dir.Apply(catalog.Batch{Index: 5, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "web1", "web", ""), set("n2", "web2", "web", "")}})
+	dir.Apply(catalog.Batch{Index: 5,
+		Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "web1", "web", ""), set("n2", "web2", "web", "")}})
 	dir.SetReady()
 	l := view.NewLocal("dc1", dir).Filtered()
 	count := func() (int, uint64, error) {
@@ -191,7 +192,8 @@ func TestFilteredLocal(t *testing.T) {
 		}
 		return len(svc.Instances), st.Session, err
 	}
-	if _, session, err := count(); !errors.Is(err, view.ErrNoRights) || session != 0 || l.Validity("").Session != 0 || l.Lacks("", view.KindService, []byte("none")) {
+	if _, session, err := count(); !errors.Is(err, view.ErrNoRights) || session != 0 ||
+		l.Validity("").Session != 0 || l.Lacks("", view.KindService, []byte("none")) {
 		t.Errorf("before anything is known: session %d, %v", session, err)
 	}
 	r := &rights{names: map[string]string{"web": "web n1", "all": "all", "none": "x"}}

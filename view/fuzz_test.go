@@ -24,9 +24,10 @@ func (nobody) Session(context.Context, string) (Session, error) {
 func FuzzEvent(f *testing.F) {
 	for _, e := range []Event{
 		{Heartbeat: true, Token: Token{"c1", 1, 5}},
-		{Subject: Subject{KindService, "web"}, Seq: 1, Token: Token{"c1", 1, 5}, Reset: true, Changes: []catalog.Change{{Op: catalog.InstanceSet, Instance: &catalog.Instance{
-			Node: &catalog.Node{Name: "a"}, Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{{Status: catalog.Warning}},
-		}}}},
+		{Subject: Subject{KindService, "web"}, Seq: 1, Token: Token{"c1", 1, 5}, Reset: true,
+			Changes: []catalog.Change{{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+				Node: &catalog.Node{Name: "a"}, Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{{Status: catalog.Warning}},
+			}}}},
 		{Subject: Subject{KindService, "web"}, Seq: 1, End: EndLimit},
 		{Subject: Subject{Kind: KindIndex}, Seq: 2, Token: Token{"c1", 1, 5}, Reset: true, Added: []uint64{1, 2}},
 		{Subject: Subject{KindAddress, "192.0.2.1"}, Seq: 3, Token: Token{"c1", 1, 5}, Reset: true},

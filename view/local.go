@@ -16,7 +16,8 @@ import (
 var ErrNotReady = fault.Newf(fault.Unavailable, "the catalog of this datacenter has not been loaded yet; try again shortly")
 
 // ErrNoRights is returned while the permissions of the agent's DNS token are unknown.
-var ErrNoRights = fault.Newf(fault.Unavailable, "the rights of this agent's DNS token are not known yet; DNS answers resume when a server has resolved the token")
+var ErrNoRights = fault.Newf(fault.Unavailable,
+	"the rights of this agent's DNS token are not known yet; DNS answers resume when a server has resolved the token")
 
 // State describes how up to date an answer is.
 type State struct {
@@ -131,7 +132,8 @@ func (l *Local) State(_ context.Context, datacenter string) (State, error) {
 
 func (l *Local) state(datacenter string, session uint64) (State, error) {
 	if !l.own(datacenter) {
-		return State{}, fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
+		return State{}, fault.Newf(fault.NotFound,
+			"no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 	}
 	st := State{Index: l.dir.Index(), Age: l.age(), From: "the own state of this server"}
 	if st.Stale = st.Age > l.staleAfter; !st.Stale {

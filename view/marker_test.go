@@ -24,7 +24,8 @@ func many(t *testing.T, s *server, n int) (instances func() map[int]int, names f
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { ses.Close() })
-		for _, a := range []view.Ask{{Subject: view.Subject{Kind: view.KindIndex}, Seq: 1}, {Subject: view.Subject{Kind: view.KindService, Name: "web"}, Seq: 2}} {
+		for _, a := range []view.Ask{{Subject: view.Subject{Kind: view.KindIndex}, Seq: 1},
+			{Subject: view.Subject{Kind: view.KindService, Name: "web"}, Seq: 2}} {
 			if err := ses.Send(a); err != nil {
 				t.Fatal(err)
 			}

@@ -10,7 +10,8 @@ func TestFilterOfDerivedNames(t *testing.T) {
 	dir, b := NewDirectory(), catalog.Batch{Index: 1}
 	policy, all, owner, endpoints := catalog.Policy.Of("db"), catalog.Policy.Of("*"), catalog.Owner.Of("240.0.0.1"), catalog.Endpoints.Of("db")
 	for name, service := range map[string]string{policy: "db", all: "*", owner: "db", endpoints: "db"} {
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.ResolverSet, Resolver: &catalog.Resolver{Service: name, Mesh: &catalog.Mesh{Service: service}}})
+		b.Changes = append(b.Changes,
+			catalog.Change{Op: catalog.ResolverSet, Resolver: &catalog.Resolver{Service: name, Mesh: &catalog.Mesh{Service: service}}})
 	}
 	b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
 		Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{ID: "p", Name: "p", Proxy: catalog.Proxy{DestinationServiceName: "DB"}},
@@ -18,7 +19,8 @@ func TestFilterOfDerivedNames(t *testing.T) {
 	dir.Apply(b)
 	but := func(hidden string) func(string) bool { return func(name string) bool { return name != hidden } }
 	see := func(f Filter, name string) *Service { return f.service(dir.Service(name)) }
-	noIntentions, noService, noProxy := Filter{Intentions: but("db"), DefaultDeny: true}, Filter{Service: but("db"), Node: but("")}, Filter{Service: but("p"), Node: but("")}
+	noIntentions, noService, noProxy := Filter{Intentions: but("db"), DefaultDeny: true},
+		Filter{Service: but("db"), Node: but("")}, Filter{Service: but("p"), Node: but("")}
 	for what, holds := range map[string]bool{
 		"intentions need their right":          see(noIntentions, policy) == nil && see(Filter{}, policy) != nil,
 		"instances do not":                     len(see(noIntentions, endpoints).Instances) == 1,

@@ -220,7 +220,8 @@ type entry struct {
 
 // NewMirror returns an empty Mirror. Call Open to connect it.
 func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
-	if cfg.Datacenter == "" || cfg.Wait <= 0 || cfg.Heartbeat <= 0 || cfg.StaleAfter <= 0 || cfg.Idle <= 0 || cfg.Pending <= 0 || cfg.RetryMax <= 0 || cfg.Connect <= 0 {
+	if cfg.Datacenter == "" || cfg.Wait <= 0 || cfg.Heartbeat <= 0 || cfg.StaleAfter <= 0 ||
+		cfg.Idle <= 0 || cfg.Pending <= 0 || cfg.RetryMax <= 0 || cfg.Connect <= 0 {
 		return nil, fault.Newf(fault.Invalid, "bug: view.Mirror needs a datacenter and positive limits: %+v", cfg)
 	}
 	if deps.Source == nil || deps.Budget == nil || deps.Logger == nil {

@@ -17,7 +17,8 @@ import (
 // the last known answer.
 func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if !s.valid() || s == probeSubject() {
-		return nil, fault.Newf(fault.NotFound, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
+		return nil, fault.Newf(fault.NotFound,
+			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	hash := s.hash()
 	m.mu.Lock()
@@ -82,7 +83,8 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 	}
 	s := Subject{KindService, catalog.Fold(name)}
 	if !s.valid() {
-		return nil, State{}, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
+		return nil, State{},
+			fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,7 +117,8 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 func (m *Mirror) Pin(name string) (unpin func(), err error) {
 	s := Subject{KindService, catalog.Fold(name)}
 	if !s.valid() {
-		return nil, fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
+		return nil, fault.Newf(fault.Invalid,
+			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,7 +139,8 @@ func (m *Mirror) Pin(name string) (unpin func(), err error) {
 func (m *Mirror) Forget() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	gone := fault.Newf(fault.NotFound, "datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", m.cfg.Datacenter)
+	gone := fault.Newf(fault.NotFound,
+		"datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", m.cfg.Datacenter)
 	for _, e := range m.entries {
 		m.remove(e, gone)
 	}
@@ -370,7 +374,8 @@ func (m *Mirror) replaceable(now time.Time) func(*entry) bool {
 func (m *Mirror) warnLimit() {
 	if now := time.Now(); m.warned.IsZero() || now.Sub(m.warned) >= m.cfg.Idle {
 		m.warned = now
-		m.deps.Logger.Warn("more DNS names are in use than this agent can subscribe to; queries for the others go to a server and are slower",
+		m.deps.Logger.Warn(
+			"more DNS names are in use than this agent can subscribe to; queries for the others go to a server and are slower",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Int("followed", m.deps.Budget.cfg.Subscriptions))
 	}
 }

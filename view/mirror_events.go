@@ -86,7 +86,8 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	old := en.value.Load()
 	if old == nil && whole.Token.before(m.floor) || old != nil && whole.Token.before(old.resume()) {
 		m.stats.Dropped++
-		return nil, fault.Newf(fault.Unavailable, "the server has an older state of %s than this agent, which tries another server", e.Subject)
+		return nil, fault.Newf(fault.Unavailable,
+			"the server has an older state of %s than this agent, which tries another server", e.Subject)
 	}
 	m.floor.raise(whole.Token)
 	if m.index.refused { // the token is valid now
@@ -181,7 +182,8 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 			e.wake()
 			break
 		}
-		m.remove(e, fault.Newf(fault.Unavailable, "the server accepts no more catalog subscriptions of this agent; try the query again later"))
+		m.remove(e, fault.Newf(fault.Unavailable,
+			"the server accepts no more catalog subscriptions of this agent; try the query again later"))
 	default:
 		if why.Refused != "" { // the fault is the server's, so the known names stay
 			m.unserved = m.refused(e.subject, why.Refused)
@@ -218,7 +220,8 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		return nil, nil
 	}
 	if en.weight += weight; en.weight > limit {
-		return nil, fault.Newf(fault.Invalid, "%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
+		return nil, fault.Newf(fault.Invalid,
+			"%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
 	}
 	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
 	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)
@@ -254,12 +257,14 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 	x := &m.index
 	if x.absent != nil && e.Token.before(x.absent.resume()) {
 		m.stats.Dropped++
-		return fault.Newf(fault.Unavailable, "the server has an older list of service and node names than this agent, which tries another server")
+		return fault.Newf(fault.Unavailable,
+			"the server has an older list of service and node names than this agent, which tries another server")
 	}
 	if e.Reset {
 		x.hashes = newNameSet()
 	} else if x.absent == nil {
-		return fault.Newf(fault.Invalid, "the server sent changes to the list of service and node names before the list; this agent connects again")
+		return fault.Newf(fault.Invalid,
+			"the server sent changes to the list of service and node names before the list; this agent connects again")
 	}
 	for _, h := range e.Added {
 		x.hashes.add(h)

@@ -99,7 +99,8 @@ func TestNewClusterLacksToken(t *testing.T) {
 		m := newMirror(t, net, func(c *view.MirrorConfig, _ *view.MirrorDeps) { c.Secret = "dns" })
 		say(m, t, "db")
 		r := &rights{names: map[string]string{}}
-		unformed := view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{LeaderAge: func() time.Duration { return time.Hour }, FilterFor: r.judge}, view.NewDirectory())
+		unformed := view.NewFeed(view.DefaultFeedConfig(),
+			view.FeedDeps{LeaderAge: func() time.Duration { return time.Hour }, FilterFor: r.judge}, view.NewDirectory())
 		net.replace(&server{feed: unformed})
 		want(t, "at a server without a cluster", say(m, t, "db"), "db: a/d stale")
 

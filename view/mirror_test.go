@@ -458,9 +458,11 @@ func TestMirrorDenied(t *testing.T) {
 // nothing.
 func TestMirrorBadEvents(t *testing.T) {
 	for name, bad := range map[string]catalog.Change{
-		"no instance":     {Op: catalog.InstanceSet},
-		"half of one":     {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node("a", "")}},
-		"no check":        {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node("a", ""), Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{nil}}},
+		"no instance": {Op: catalog.InstanceSet},
+		"half of one": {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node("a", "")}},
+		"no check": {Op: catalog.InstanceSet, Instance: &catalog.Instance{
+			Node: node("a", ""), Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{nil},
+		}},
 		"another service": set("a", "x", "other", ""),
 		"a node":          setNode("web", ""),
 		"what is that":    {Op: 77},

@@ -8,11 +8,14 @@ import (
 
 // ErrNoToken is returned for every name if the agent's DNS token is invalid. (With a valid token,
 // unreadable names simply appear not to exist.) It matches ErrNoRights under errors.Is.
-var ErrNoToken = refusal("the token for DNS queries (acl.tokens.dns, else acl.tokens.default) is not valid: it was deleted, has expired or was never created")
+var ErrNoToken = refusal(
+	"the token for DNS queries (acl.tokens.dns, else acl.tokens.default) is not valid: it was deleted, has expired or was never created")
 
 // ErrOtherToken is returned for names in a remote datacenter if the servers subscribe to them
 // with a different ACL token than the agent's. It matches ErrNoRights under errors.Is.
-var ErrOtherToken = refusal("the servers subscribe to this datacenter's names with another token: set the same acl.tokens.dns on all agents, or run consul acl agent-token at each")
+var ErrOtherToken = refusal(
+	"the servers subscribe to this datacenter's names with another token: " +
+		"set the same acl.tokens.dns on all agents, or run consul acl agent-token at each")
 
 // Refused reports whether err means that the servers rejected the agent's ACL token.
 func Refused(err error) bool { return errors.Is(err, ErrNoToken) || errors.Is(err, ErrOtherToken) }
@@ -34,7 +37,8 @@ func (m *Mirror) refused(s Subject, why string) error {
 	case RefusedOther:
 		err = ErrOtherToken
 	default:
-		return fault.Newf(fault.Denied, "the token does not permit reading %s of datacenter %s: give the agent's DNS token read permission on it", s, m.cfg.Datacenter)
+		return fault.Newf(fault.Denied,
+			"the token does not permit reading %s of datacenter %s: give the agent's DNS token read permission on it", s, m.cfg.Datacenter)
 	}
 	if m.deps.Refused != nil {
 		return m.deps.Refused(m.cfg.Datacenter, err)

@@ -93,7 +93,8 @@ func (m *Mirror) handleReach(e Event) error {
 	if e.End == EndUnavailable {
 		if now := time.Now(); now.Sub(r.left) > leaveAgain {
 			r.left = now
-			return fault.Newf(fault.Unavailable, "the server has not reached index %d of the raft log in time; this agent tries another server", r.asked)
+			return fault.Newf(fault.Unavailable,
+				"the server has not reached index %d of the raft log in time; this agent tries another server", r.asked)
 		}
 	} else { // count a refusal (denied, limit) as reached too, since no answer will follow
 		r.reached = max(r.reached, r.asked)

@@ -80,7 +80,8 @@ func (o *outbox[T]) unmark(t T) {
 // session should be closed.
 func (o *outbox[T]) end(e Event) error {
 	if len(o.ends) >= maxEnds {
-		return fault.Newf(fault.RateLimited, "an agent's session was ended: it has too many refused catalog subscriptions, and does not read the replies")
+		return fault.Newf(fault.RateLimited,
+			"an agent's session was ended: it has too many refused catalog subscriptions, and does not read the replies")
 	}
 	o.ends = append(o.ends, e)
 	o.wake()

@@ -19,7 +19,8 @@ func NewRelay(m *Mirror, cfg FeedConfig) *Relay { return &Relay{m, cfg} }
 
 // errNotDirect prevents loops: two relays that subscribe to each other would get no
 // changes.
-var errNotDirect = fault.Newf(fault.Unavailable, "this server cannot pass on catalog updates of the remote datacenter, because it is not connected to it; use another server")
+var errNotDirect = fault.Newf(fault.Unavailable,
+	"this server cannot pass on catalog updates of the remote datacenter, because it is not connected to it; use another server")
 
 // Session opens a session with a blocking Recv. If direct is set, the session lasts only while
 // the mirror is connected directly to the remote datacenter rather than through another relay.
@@ -53,7 +54,8 @@ func (r *Relay) subscribe(ctx context.Context, direct bool, wake func()) (*relay
 	case direct && (session == nil || !session.direct):
 		return nil, errNotDirect
 	case len(m.relaySessions) >= r.cfg.Sessions:
-		return nil, fault.Newf(fault.RateLimited, "this server sends catalog updates to %d subscribers, which is its limit; use another server", len(m.relaySessions))
+		return nil, fault.Newf(fault.RateLimited,
+			"this server sends catalog updates to %d subscribers, which is its limit; use another server", len(m.relaySessions))
 	}
 	m.relaySessions[s] = struct{}{}
 	return s, nil

@@ -55,7 +55,9 @@ func (s *relaySession) Send(a Ask) error {
 	if len(s.subscriptions) >= s.cfg.Subjects {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
-	sub := &relaySubscription{subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret}
+	sub := &relaySubscription{
+		subscription: subscription{subject: a.Subject, seq: a.Seq, from: a.From, whole: a.Whole}, session: s, secret: a.Secret,
+	}
 	if a.Subject.Kind == KindIndex {
 		if !m.index.entry.subscribed.Load() {
 			return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
@@ -64,7 +66,8 @@ func (s *relaySession) Send(a Ask) error {
 		e, err := m.want(a.Subject)
 		if err == nil && !e.reserved {
 			m.settle(e)
-			err = fault.Newf(fault.RateLimited, "this server has no subscriptions left for services and nodes of other datacenters; use another server")
+			err = fault.Newf(fault.RateLimited,
+				"this server has no subscriptions left for services and nodes of other datacenters; use another server")
 		}
 		if err != nil {
 			return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
@@ -156,7 +159,8 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	}
 	if now.After(sub.deadline) {
 		s.drop(sub)
-		_ = s.end(Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable}) // if the outbox is full, the missing heartbeats end the session
+		// if the outbox is full, the missing heartbeats end the session
+		_ = s.end(Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable})
 		return nil
 	}
 	return nil

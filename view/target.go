@@ -28,7 +28,8 @@ func (st State) Target(err error) steer.Target {
 }
 
 // ErrJoining is the error for a datacenter that may exist, while the servers have not joined the WAN pool yet.
-var ErrJoining = fault.Newf(fault.Unavailable, "the servers have not reached an address of retry_join_wan yet, and do not know the other datacenters")
+var ErrJoining = fault.Newf(fault.Unavailable,
+	"the servers have not reached an address of retry_join_wan yet, and do not know the other datacenters")
 
 // Unlisted is a steer.Lookup that returns one unknown target for all datacenters that ErrJoining hides.
 func Unlisted(context.Context) steer.Target {

@@ -43,7 +43,10 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	if deps.OwnServers == nil {
 		deps.OwnServers = func() []gossip.ServerMember { return nil }
 	}
-	p := &Pool{cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath), events: make(chan gossip.Event), nudge: make(chan struct{}, 1)}
+	p := &Pool{
+		cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath),
+		events: make(chan gossip.Event), nudge: make(chan struct{}, 1),
+	}
 	p.known, p.resync, p.joined = newKnownServers(cfg), make(chan struct{}, 1), make(chan bool, maxKnown)
 	var err error
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(),
@@ -65,7 +68,8 @@ func (p *Pool) Open(ctx context.Context) error {
 		return err
 	}
 	if err := p.known.load(); err != nil {
-		p.deps.Logger.Warn("the saved servers of the other datacenters are ignored; use \"consul join -wan\" if a datacenter is not found again",
+		p.deps.Logger.Warn(
+			"the saved servers of the other datacenters are ignored; use \"consul join -wan\" if a datacenter is not found again",
 			zap.Error(err))
 	}
 	if err := p.AgentPool.Open(ctx); err != nil {
@@ -91,7 +95,8 @@ func (p *Pool) check(m gossip.Member) error {
 		return fault.Newf(fault.Denied, "Member '%s' must have a name that ends in its datacenter, '.%s'", m.Name, s.Datacenter)
 	}
 	if !p.removed.admits(s.Datacenter) {
-		return fault.Newf(fault.Denied, "Member '%s' is of datacenter '%s', which was removed; use \"consul join -wan\" to add it again", m.Name, s.Datacenter)
+		return fault.Newf(fault.Denied,
+			"Member '%s' is of datacenter '%s', which was removed; use \"consul join -wan\" to add it again", m.Name, s.Datacenter)
 	}
 	return nil
 }
@@ -146,7 +151,9 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 // broadcast gossips all known datacenter removals and readmissions to the other servers.
 func (p *Pool) broadcast() {
 	if err := p.send(p.removed.all()); err != nil {
-		p.deps.Logger.Warn("could not send the list of removed datacenters to the other servers; repeat \"consul federation forget\" if they still list one", zap.Error(err))
+		p.deps.Logger.Warn(
+			"could not send the list of removed datacenters to the other servers; "+
+				"repeat \"consul federation forget\" if they still list one", zap.Error(err))
 	}
 }
 
@@ -176,7 +183,9 @@ func (p *Pool) receive(payload []byte) {
 	}
 	fresh, err := p.removed.merge(marks, p.cfg.Identity.Datacenter)
 	if err != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
+		p.deps.Logger.Error(
+			"could not save the list of removed datacenters; they may be listed again after a restart: "+
+				"check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 	}
 	for _, dc := range fresh {
 		if !p.isAlive(dc) {
@@ -185,9 +194,13 @@ func (p *Pool) receive(payload []byte) {
 		}
 		// The datacenter rejoined before this message arrived. Never remove a datacenter that has live
 		// servers.
-		p.deps.Logger.Warn("a removed datacenter has live servers again and stays in the WAN pool; to remove it, stop them and repeat \"consul federation forget\"", zap.String("datacenter", dc))
+		p.deps.Logger.Warn(
+			"a removed datacenter has live servers again and stays in the WAN pool; "+
+				"to remove it, stop them and repeat \"consul federation forget\"", zap.String("datacenter", dc))
 		if err := p.removed.set(dc, false); err != nil {
-			p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
+			p.deps.Logger.Error(
+				"could not save the list of removed datacenters; they may be listed again after a restart: "+
+					"check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(err))
 		}
 		p.broadcast()
 	}
@@ -208,7 +221,8 @@ func (p *Pool) expel(dc string) {
 		}
 		p.deps.Logger.Info("removing a server of a removed datacenter from the WAN pool", zap.String("server", m.Name))
 		if err := p.AgentPool.ForceLeave(m.Name, true); err != nil {
-			p.deps.Logger.Warn("could not remove a server from the WAN pool; use consul force-leave -wan", zap.String("server", m.Name), zap.Error(err))
+			p.deps.Logger.Warn("could not remove a server from the WAN pool; use consul force-leave -wan",
+				zap.String("server", m.Name), zap.Error(err))
 		}
 	}
 }
@@ -224,7 +238,8 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 		if m.Tags["dc"] == dc {
 			known = true
 			if m.Status == gossip.StatusAlive {
-				return fault.Newf(fault.Conflict, "server %s of datacenter %s is alive; stop the datacenter's servers (or cut them off) first", m.Name, dc)
+				return fault.Newf(fault.Conflict,
+					"server %s of datacenter %s is alive; stop the datacenter's servers (or cut them off) first", m.Name, dc)
 			}
 		}
 	}
@@ -282,7 +297,8 @@ func (p *Pool) joinMissing(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	if _, err := p.Pool.Join(ctx, targets, true); err != nil && ctx.Err() == nil {
-		p.deps.Logger.Warn("could not add servers of this datacenter to the WAN pool; retrying. Check that their ports.serf_wan can be reached",
+		p.deps.Logger.Warn(
+			"could not add servers of this datacenter to the WAN pool; retrying. Check that their ports.serf_wan can be reached",
 			zap.Strings("servers", targets), zap.Error(err))
 	}
 }
@@ -295,7 +311,9 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	n, err := p.AgentPool.Join(ctx, items)
 	back, serr := p.removed.endJoin()
 	if serr != nil {
-		p.deps.Logger.Error("could not save the list of removed datacenters; they may be listed again after a restart: check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(serr))
+		p.deps.Logger.Error(
+			"could not save the list of removed datacenters; they may be listed again after a restart: "+
+				"check the file's disk and permissions", zap.String("file", p.removed.path), zap.Error(serr))
 	}
 	if len(back) > 0 {
 		p.deps.Logger.Info("datacenters that were removed have joined the WAN pool again", zap.Strings("datacenters", back))

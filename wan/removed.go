@@ -111,7 +111,8 @@ func (f *removedDatacenters) set(dc string, gone bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.marks) >= maxRemoved && f.marks[dc] == (mark{}) {
-		return fault.Newf(fault.RateLimited, "cannot remove another datacenter: the limit of %d removed datacenters is reached", len(f.marks))
+		return fault.Newf(fault.RateLimited,
+			"cannot remove another datacenter: the limit of %d removed datacenters is reached", len(f.marks))
 	}
 	f.marks[dc] = mark{gone, max(time.Now().UnixNano(), f.marks[dc].At+1)}
 	return f.save()

@@ -79,7 +79,8 @@ func (l *Leeway) UnmarshalJSON(data []byte) error {
 		}
 		*l = Leeway(d)
 	default:
-		return errors.New("ExpirationLeeway, NotBeforeLeeway and ClockSkewLeeway must be durations such as \"150s\" or numbers of nanoseconds")
+		return errors.New(
+			"ExpirationLeeway, NotBeforeLeeway and ClockSkewLeeway must be durations such as \"150s\" or numbers of nanoseconds")
 	}
 	return nil
 }
@@ -114,7 +115,9 @@ var algorithms = []jose.SignatureAlgorithm{
 func (c *Config) validate() error {
 	if c.OIDCClientID != "" || c.OIDCClientSecret != "" || c.OIDCClientAssertion != nil || c.OIDCClientUsePKCE != nil ||
 		len(c.OIDCScopes)+len(c.OIDCACRValues)+len(c.AllowedRedirectURIs) > 0 || c.VerboseOIDCLogging {
-		return errors.New("OIDCClientID, OIDCClientSecret, OIDCScopes, AllowedRedirectURIs and other settings for browser logins are not supported by type \"jwt\"")
+		return errors.New(
+			"OIDCClientID, OIDCClientSecret, OIDCScopes, " +
+				"AllowedRedirectURIs and other settings for browser logins are not supported by type \"jwt\"")
 	}
 	ways := 0
 	for _, set := range []bool{len(c.JWTValidationPubKeys) > 0, c.JWKSURL != "", c.OIDCDiscoveryURL != ""} {
@@ -163,7 +166,8 @@ func (c *Config) mappings() error {
 		clear(names) // values and lists may have the same names
 		for claim, name := range m {
 			if claim == "" || name == "" || names[name] {
-				return fmt.Errorf("ClaimMappings and ListClaimMappings: the claim %q needs a name that no other claim has, not %q", claim, name)
+				return fmt.Errorf(
+					"ClaimMappings and ListClaimMappings: the claim %q needs a name that no other claim has, not %q", claim, name)
 			}
 			names[name] = true
 		}
@@ -187,7 +191,8 @@ func (c *Config) keys() (all []any, _ error) {
 	for i, text := range c.JWTValidationPubKeys {
 		block, _ := pem.Decode([]byte(text))
 		if block == nil {
-			return nil, fmt.Errorf("error parsing public key %d of JWTValidationPubKeys: not in PEM format; it must begin with -----BEGIN PUBLIC KEY-----", i)
+			return nil, fmt.Errorf(
+				"error parsing public key %d of JWTValidationPubKeys: not in PEM format; it must begin with -----BEGIN PUBLIC KEY-----", i)
 		}
 		if block.Type == "CERTIFICATE" {
 			cert, err := x509.ParseCertificate(block.Bytes)

@@ -91,10 +91,14 @@ func newRemote(c *Config) (*remote, error) {
 		},
 		CheckRedirect: func(r *http.Request, via []*http.Request) error {
 			if len(via) > maxRedirects {
-				return fmt.Errorf("the server of the JWT keys redirected more than %d times: set JWKSURL or OIDCDiscoveryURL to the final address", maxRedirects)
+				return fmt.Errorf(
+					"the server of the JWT keys redirected more than %d times: "+
+						"set JWKSURL or OIDCDiscoveryURL to the final address", maxRedirects)
 			}
 			if via[0].URL.Scheme == "https" && r.URL.Scheme != "https" {
-				return fmt.Errorf("the server of the JWT keys redirected from https to %s, which is not encrypted: use an https address without this redirect in JWKSURL or OIDCDiscoveryURL", r.URL)
+				return fmt.Errorf(
+					"the server of the JWT keys redirected from https to %s, which is not encrypted: "+
+						"use an https address without this redirect in JWKSURL or OIDCDiscoveryURL", r.URL)
 			}
 			return nil
 		},
@@ -114,14 +118,16 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the server of the JWT keys at %s returned status %s instead of 200: check JWKSURL or OIDCDiscoveryURL", url, resp.Status)
+		return fmt.Errorf("the server of the JWT keys at %s returned status %s instead of 200: check JWKSURL or OIDCDiscoveryURL",
+			url, resp.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument+1))
 	switch {
 	case err != nil:
 		return err
 	case len(text) > maxDocument:
-		return fmt.Errorf("the server of the JWT keys at %s returned more than %d bytes: check JWKSURL or OIDCDiscoveryURL", url, maxDocument)
+		return fmt.Errorf("the server of the JWT keys at %s returned more than %d bytes: check JWKSURL or OIDCDiscoveryURL",
+			url, maxDocument)
 	}
 	if err := json.Unmarshal(text, v); err != nil {
 		return fmt.Errorf("could not decode the reply of the server of the JWT keys at %s: %w", url, err)
@@ -213,7 +219,8 @@ func (r *remote) explain(err error) error {
 	return err
 }
 
-var errSignature = errors.New("no known key successfully validated the token signature: check that the JWT comes from the issuer whose keys the auth method has")
+var errSignature = errors.New(
+	"no known key successfully validated the token signature: check that the JWT comes from the issuer whose keys the auth method has")
 
 // tryKeys verifies t with the key matching its key ID, or tries every key if t has no key ID.
 func tryKeys(t *jwt.JSONWebToken, keys []jose.JSONWebKey, into ...any) error {

@@ -125,7 +125,8 @@ func (v *Validator) validateClaims(c *jwt.Claims) error {
 		}
 		issuer = v.cfg.OIDCDiscoveryURL // discovered keys are valid for this issuer only
 	}
-	if err := timed.ValidateWithLeeway(jwt.Expected{Issuer: issuer, Time: time.Now()}, v.cfg.ClockSkewLeeway.orDefault(skewLeeway)); err != nil {
+	if err := timed.ValidateWithLeeway(jwt.Expected{Issuer: issuer, Time: time.Now()},
+		v.cfg.ClockSkewLeeway.orDefault(skewLeeway)); err != nil {
 		return err
 	}
 	switch bound := v.cfg.BoundAudiences; {
@@ -158,7 +159,8 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 		}
 		text, ok := scalarText(found)
 		if !ok {
-			return nil, fmt.Errorf("error mapping claims: claim %q must be a string, number or boolean: correct the auth method's ClaimMappings", claim)
+			return nil, fmt.Errorf(
+				"error mapping claims: claim %q must be a string, number or boolean: correct the auth method's ClaimMappings", claim)
 		}
 		p.Value[name] = text
 	}
@@ -173,12 +175,16 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
 			items = []any{found} // issuers often encode a one-element list as a bare value
 		}
 		if len(items) > maxItems {
-			return nil, fmt.Errorf("error mapping claims: claim %q has more than %d items: remove it from the auth method's ListClaimMappings", claim, maxItems)
+			return nil, fmt.Errorf(
+				"error mapping claims: claim %q has more than %d items: remove it from the auth method's ListClaimMappings",
+				claim, maxItems)
 		}
 		for _, item := range items {
 			text, ok := scalarText(item)
 			if !ok {
-				return nil, fmt.Errorf("error mapping claims: the items of claim %q must be strings, numbers or booleans: correct the auth method's ListClaimMappings", claim)
+				return nil, fmt.Errorf(
+					"error mapping claims: the items of claim %q must be strings, numbers or booleans: "+
+						"correct the auth method's ListClaimMappings", claim)
 			}
 			p.List[name] = append(p.List[name], text)
 		}

@@ -86,7 +86,9 @@ func TestClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t, "")
 		now := time.Now().Unix()
-		base := map[string]any{"JWTSupportedAlgs": []string{"ES256"}, "JWTValidationPubKeys": []string{s.public(t)}, "BoundIssuer": "i", "BoundAudiences": []string{"a", "b"}}
+		base := map[string]any{
+			"JWTSupportedAlgs": []string{"ES256"}, "JWTValidationPubKeys": []string{s.public(t)}, "BoundIssuer": "i", "BoundAudiences": []string{"a", "b"},
+		}
 		type m = map[string]any
 		for _, tt := range []struct {
 			name   string
@@ -171,7 +173,8 @@ func TestMappings(t *testing.T) {
 	if !reflect.DeepEqual(got.AbsentValues, []string{"none"}) || !reflect.DeepEqual(got.AbsentLists, []string{"nope"}) {
 		t.Errorf("absent values %v and lists %v", got.AbsentValues, got.AbsentLists)
 	}
-	for _, claims := range []map[string]any{{"role": []any{"web"}}, {"role": map[string]any{}}, {"groups": []any{[]any{}}}, {"groups": make([]any, maxItems+1)}} {
+	for _, claims := range []map[string]any{{"role": []any{"web"}}, {"role": map[string]any{}},
+		{"groups": []any{[]any{}}}, {"groups": make([]any, maxItems+1)}} {
 		claims["exp"] = end
 		if p, err := v.Prove(t.Context(), s.sign(t, claims)); err == nil {
 			t.Errorf("%v gives %+v", claims, p)
@@ -265,7 +268,8 @@ func TestFetchedKeys(t *testing.T) {
 		t.Errorf("while the provider is down: %v", err)
 	}
 	age(keysLast + time.Second)
-	if _, err := v.Prove(t.Context(), two.sign(t, map[string]any{"exp": end})); err == nil || !strings.Contains(err.Error(), "could not fetch the keys that verify JWTs") {
+	if _, err := v.Prove(t.Context(), two.sign(t, map[string]any{"exp": end})); err == nil ||
+		!strings.Contains(err.Error(), "could not fetch the keys that verify JWTs") {
 		t.Errorf("long after: %v", err)
 	}
 }
@@ -356,7 +360,10 @@ func TestHostileProvider(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	s := newSigner(t, "")
-	good := map[string]any{"JWTValidationPubKeys": []string{s.public(t)}, "OIDCClientID": "", "OIDCClientAssertion": nil, "OIDCScopes": []string{}, "VerboseOIDCLogging": false, "ExpirationLeeway": 0}
+	good := map[string]any{
+		"JWTValidationPubKeys": []string{s.public(t)}, "OIDCClientID": "", "OIDCClientAssertion": nil,
+		"OIDCScopes": []string{}, "VerboseOIDCLogging": false, "ExpirationLeeway": 0,
+	}
 	if p := validator(t, good).Sample(); len(p.Value) != 0 || p.ServiceAccount != nil {
 		t.Fatalf("what the official client sends proves %+v", p)
 	}

@@ -41,9 +41,12 @@ func readConfig(in map[string]any) (*Config, *url.URL, error) {
 	case c.ServiceAccountJWT == "":
 		return nil, nil, errors.New("Config.ServiceAccountJWT is required: set it to the token of a service account that may review tokens")
 	case !isJWT(c.ServiceAccountJWT):
-		return nil, nil, errors.New("Config.ServiceAccountJWT is not a valid JWT: set it to the token of a service account, without base64 encoding")
+		return nil, nil, errors.New(
+			"Config.ServiceAccountJWT is not a valid JWT: set it to the token of a service account, without base64 encoding")
 	case c.MapNamespaces, c.ConsulNamespacePrefix != "", len(c.ConsulNamespaceOverrides) > 0:
-		return nil, nil, errors.New("Config.MapNamespaces, ConsulNamespacePrefix and ConsulNamespaceOverrides cannot be set: Namespaces are a Consul Enterprise feature")
+		return nil, nil, errors.New(
+			"Config.MapNamespaces, ConsulNamespacePrefix and ConsulNamespaceOverrides cannot be set: " +
+				"Namespaces are a Consul Enterprise feature")
 	}
 	at := c.Host
 	if !strings.Contains(at, "://") {

@@ -88,7 +88,8 @@ func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error)
 	case token == "":
 		return nil, errors.New("missing Kubernetes service account token: give it as the bearer token of the login")
 	case len(token) > maxToken:
-		return nil, fmt.Errorf("the Kubernetes service account token is longer than %d bytes: log in with the content of the pod's token file alone", maxToken)
+		return nil, fmt.Errorf(
+			"the Kubernetes service account token is longer than %d bytes: log in with the content of the pod's token file alone", maxToken)
 	case !isJWT(token):
 		return nil, errors.New("the Kubernetes service account token is not a valid JWT: log in with the content of the pod's token file")
 	}
@@ -149,7 +150,9 @@ func (r *Reviewer) review(ctx context.Context, token string) (*acl.ServiceAccoun
 	full, ok := strings.CutPrefix(s.User.Username, userPrefix)
 	namespace, name, two := strings.Cut(full, ":")
 	if !ok || !two || !label.MatchString(namespace) || len(name) > maxName || !subdomain.MatchString(name) {
-		return nil, fmt.Errorf("the token belongs to the Kubernetes user %s, which is not a service account: log in with the token of one", quoted(s.User.Username))
+		return nil, fmt.Errorf(
+			"the token belongs to the Kubernetes user %s, which is not a service account: log in with the token of one",
+			quoted(s.User.Username))
 	}
 	return &acl.ServiceAccount{Namespace: namespace, Name: name, UID: s.User.UID}, nil
 }
@@ -197,18 +200,25 @@ func (r *Reviewer) call(ctx context.Context, method, path string, body []byte, i
 	switch resp.StatusCode {
 	case http.StatusOK, http.StatusCreated:
 	case http.StatusUnauthorized:
-		return fmt.Errorf("%s %s: status 401: the API server does not accept the auth method's ServiceAccountJWT; it may have expired", method, at)
+		return fmt.Errorf(
+			"%s %s: status 401: the API server does not accept the auth method's ServiceAccountJWT; it may have expired", method, at)
 	case http.StatusForbidden:
-		return fmt.Errorf("%s %s: status 403: the service account of the auth method's ServiceAccountJWT needs the cluster role system:auth-delegator, and the right to get service accounts", method, at)
+		return fmt.Errorf(
+			"%s %s: status 403: the service account of the auth method's ServiceAccountJWT needs the cluster role "+
+				"system:auth-delegator, and the right to get service accounts", method, at)
 	default:
-		return fmt.Errorf("the Kubernetes API server answered %s %s with status %d: check the auth method's Config.Host and that server's log", method, at, resp.StatusCode)
+		return fmt.Errorf(
+			"the Kubernetes API server answered %s %s with status %d: check the auth method's Config.Host and that server's log",
+			method, at, resp.StatusCode)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxReply+1))
 	switch {
 	case err != nil:
 		return fmt.Errorf("could not read the reply of the Kubernetes API server to %s %s: %w", method, at, err)
 	case len(text) > maxReply:
-		return fmt.Errorf("the reply of the Kubernetes API server to %s %s is longer than %d bytes: check the auth method's Config.Host", method, at, maxReply)
+		return fmt.Errorf(
+			"the reply of the Kubernetes API server to %s %s is longer than %d bytes: check the auth method's Config.Host",
+			method, at, maxReply)
 	}
 	if err := json.Unmarshal(text, into); err != nil {
 		return fmt.Errorf("could not read the reply of the Kubernetes API server to %s %s: %w", method, at, err)

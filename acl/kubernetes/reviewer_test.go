@@ -143,7 +143,9 @@ func TestRefusals(t *testing.T) {
 		{"a long token", "e30.e30." + strings.Repeat("a", maxToken), nil, nil, "longer than"},
 		{"a token of another cluster", "e30.e30.AAAA", nil, nil, `"invalid bearer token"`},
 		{"not authenticated", webJWT, says(201, strings.Replace(goodReview, "true", "false", 1)), nil, "rejected the service account token"},
-		{"authenticated with an error", webJWT, says(201, strings.Replace(goodReview, `"authenticated"`, `"error":"\u001b[2J`+strings.Repeat("x", 999)+`","authenticated"`, 1)), nil, `"\x1b[2Jxxx`},
+		{"authenticated with an error", webJWT,
+			says(201, strings.Replace(goodReview, `"authenticated"`,
+				`"error":"\u001b[2J`+strings.Repeat("x", 999)+`","authenticated"`, 1)), nil, `"\x1b[2Jxxx`},
 		{"an empty object", webJWT, says(201, `{}`), nil, "rejected"},
 		{"null", webJWT, says(201, `null`), nil, "rejected"},
 		{"no JSON", webJWT, says(201, `<html>`), nil, "invalid character"},
@@ -257,9 +259,12 @@ func TestHangingServer(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	for host, want := range map[string]string{
-		"kubernetes.invalid": "https://kubernetes.invalid", "192.0.2.42:8443": "https://192.0.2.42:8443", "https://[2001:db8::1]:6443/k8s/clusters/c-1": "https://[2001:db8::1]:6443/k8s/clusters/c-1",
+		"kubernetes.invalid": "https://kubernetes.invalid", "192.0.2.42:8443": "https://192.0.2.42:8443",
+		"https://[2001:db8::1]:6443/k8s/clusters/c-1": "https://[2001:db8::1]:6443/k8s/clusters/c-1",
 	} {
-		if r := reviewer(t, map[string]any{"Host": host, "ServiceAccountJWT": ownJWT, "MapNamespaces": false, "ConsulNamespacePrefix": "", "ConsulNamespaceOverrides": nil}); r.host.String() != want {
+		if r := reviewer(t,
+			map[string]any{"Host": host, "ServiceAccountJWT": ownJWT, "MapNamespaces": false,
+				"ConsulNamespacePrefix": "", "ConsulNamespaceOverrides": nil}); r.host.String() != want {
 			t.Errorf("%s becomes %s", host, r.host)
 		}
 	}

@@ -72,13 +72,15 @@ func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (
 	}
 	var s savedTokens
 	if err := json.Unmarshal(text, &s); err != nil || s.Format != fileFormat {
-		log.Error("Could not load persisted tokens: the file is damaged or has another version. Set the tokens again", zap.String("file", t.path))
+		log.Error("Could not load persisted tokens: the file is damaged or has another version. Set the tokens again",
+			zap.String("file", t.path))
 		return t, nil
 	}
 	for kind, secret := range s.Tokens {
 		t.set[kind], t.saved[kind] = secret, secret
 		if have := files[kind]; have != "" && have != secret {
-			log.Warn("A token is in the configuration and was also set over HTTP; the agent uses the one set over HTTP", zap.String("token", string(kind)))
+			log.Warn("A token is in the configuration and was also set over HTTP; the agent uses the one set over HTTP",
+				zap.String("token", string(kind)))
 		}
 	}
 	return t, nil

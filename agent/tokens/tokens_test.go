@@ -33,7 +33,8 @@ func TestFallBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for want, got := range map[string]string{"agent": k.Agent(), "dns": k.DNS(), "config_file_service_registration": k.FileServices(), "replication": k.Get(Replication)} {
+	for want, got := range map[string]string{"agent": k.Agent(), "dns": k.DNS(),
+		"config_file_service_registration": k.FileServices(), "replication": k.Get(Replication)} {
 		if got != want {
 			t.Errorf("%s: %q", want, got)
 		}

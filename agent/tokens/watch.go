@@ -173,7 +173,8 @@ func (w *Watcher) invalid(u use, s *tokenStatus, err error) {
 		return
 	}
 	s.invalid = true
-	w.log.Warn("An ACL token of this agent is invalid: it was deleted, has expired or was never created. As a result, "+consequence[u.kind]+". Create another one and "+remedy(u.kind),
+	w.log.Warn("An ACL token of this agent is invalid: it was deleted, has expired or was never created. As a result, "+
+		consequence[u.kind]+". Create another one and "+remedy(u.kind),
 		zap.String("token", string(u.kind)), zap.String("accessor", s.name()), zap.Error(err))
 }
 
@@ -210,7 +211,8 @@ func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor s
 			s.refused = map[string]time.Time{}
 		}
 		s.refused[datacenter] = now
-		w.log.Warn("DNS queries for a datacenter return SERVFAIL, because it refuses this agent's DNS token; use a global token that is valid there",
+		w.log.Warn("DNS queries for a datacenter return SERVFAIL, because it refuses this agent's DNS token; "+
+			"use a global token that is valid there",
 			zap.String("datacenter", datacenter), zap.String("token", string(kind)), zap.String("accessor", s.name()), zap.Error(err))
 	case !own:
 	case s.accessor == "":

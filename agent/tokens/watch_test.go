@@ -99,7 +99,9 @@ func expect(t *testing.T, what string, got []string, want ...string) {
 // TestTokensEnd checks that a warning names a token of the agent days before it
 // expires, and again when it has expired.
 func TestTokensEnd(t *testing.T) {
-	all := map[Kind]string{Default: "secret 1", Agent: "secret 2", Replication: "secret 3", DNS: "secret 4", FileService: "secret 5", Recovery: "known to no server"}
+	all := map[Kind]string{
+		Default: "secret 1", Agent: "secret 2", Replication: "secret 3", DNS: "secret 4", FileService: "secret 5", Recovery: "known to no server",
+	}
 	watched(t, all, func(i *issuer, store *Store, w *Watcher, said func() []string) {
 		expect(t, "valid", said())
 		const day = 24 * time.Hour

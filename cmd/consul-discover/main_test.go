@@ -39,7 +39,8 @@ func TestProviders(t *testing.T) {
 		in, out, errs string
 		code          int
 	}{
-		{in: "provider=aws region=eu-west-1 tag_key=role tag_value=consul access_key_id=a secret_access_key=b endpoint=" + cloud.URL, out: "10.0.0.1\n10.0.0.2\n"},
+		{in: "provider=aws region=eu-west-1 tag_key=role tag_value=consul access_key_id=a secret_access_key=b endpoint=" +
+			cloud.URL, out: "10.0.0.1\n10.0.0.2\n"},
 		{in: `provider=k8s label_selector="app=consul" kubeconfig=` + kubeconfig + "\n", out: "10.0.0.3\n"},
 		{in: "provider=none", errs: "discover: unknown provider none\n", code: 1},
 	} {

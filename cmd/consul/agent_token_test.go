@@ -56,7 +56,8 @@ func TestAgentToken(t *testing.T) {
 	}
 	refused(`the agent's node, DNS, service "Web", service "own", check "disk"`)
 	for _, bad := range [][]acl.Permission{{{Resource: 200, Access: acl.Read}}, slices.Repeat([]acl.Permission{{Access: acl.Read}}, acl.MaxQuestion+1)} {
-		if _, err := client.Raw().Write("/v1/internal/acl/lacks", acl.Question{Permissions: bad}, nil, nil); err == nil || !strings.Contains(err.Error(), "400") {
+		if _, err := client.Raw().Write("/v1/internal/acl/lacks", acl.Question{Permissions: bad}, nil, nil); err == nil ||
+			!strings.Contains(err.Error(), "400") {
 			t.Errorf("%d permissions like %d: %v", len(bad), bad[0].Resource, err)
 		}
 	}

@@ -46,7 +46,8 @@ func banner(s *configs.Settings, nodeID string) string {
 	line("ACL Enabled", "%v", s.ACL.Enabled)
 	line("ACL Default Policy", "%s", policy)
 	tls := func(p configs.TLSPart) string {
-		return fmt.Sprintf("Verify Incoming: %v, Verify Outgoing: %v, Min Version: %s", p.VerifyIncoming, p.VerifyOutgoing, cmp.Or(p.MinVersion, "TLSv1_2"))
+		return fmt.Sprintf("Verify Incoming: %v, Verify Outgoing: %v, Min Version: %s",
+			p.VerifyIncoming, p.VerifyOutgoing, cmp.Or(p.MinVersion, "TLSv1_2"))
 	}
 	line("HTTPS TLS", "%s", tls(s.TLS.HTTPS))
 	line("gRPC TLS", "Min Version: TLSv1_2")

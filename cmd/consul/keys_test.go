@@ -187,7 +187,8 @@ func TestLockCommand(t *testing.T) {
 		{[]string{"l", "exit 9"}, 0, "", ""},
 		{[]string{"-child-exit-code", "l", "exit 9"}, 2, "", ""},
 		{[]string{"-child-exit-code", "l", "true"}, 0, "", ""},
-		{[]string{"-shell=false", "l", "/nothing/here"}, 2, "", "Error starting the program under the lock: fork/exec /nothing/here: no such file or directory\n"},
+		{[]string{"-shell=false", "l", "/nothing/here"}, 2, "",
+			"Error starting the program under the lock: fork/exec /nothing/here: no such file or directory\n"},
 		{[]string{"l"}, 1, "", "Key prefix and child command must be specified\n\nUsage: consul lock [options] prefix child...\n"},
 		{[]string{"-n=0", "l", "true"}, 1, "", "Lock holder limit must be positive: set -n to 1 or more\n"},
 		{[]string{"-timeout=-1s", "l", "true"}, 1, "", "-timeout and -try must not be negative; 0 waits for the lock without a limit\n"},
@@ -206,7 +207,8 @@ func TestLockCommand(t *testing.T) {
 	// Only one holder gets the lock. When it is lost, the holder's program ends.
 	holder := startChild(t, "lock", "-http-addr="+agent.addr, "held", "trap 'echo ending; exit' TERM; echo holding; sleep 600 & wait")
 	until(t, "held/.lock", "kv", "get", "-keys", "held/")
-	if code, out, errs := execute(t, "lock", "-timeout=200ms", "held", "echo no"); code != 1 || out != "" || errs != "Timed out while waiting for the lock, so the program was not started: try again, or raise -timeout\n" {
+	if code, out, errs := execute(t, "lock", "-timeout=200ms", "held", "echo no"); code != 1 || out != "" ||
+		errs != "Timed out while waiting for the lock, so the program was not started: try again, or raise -timeout\n" {
 		t.Errorf("exit %d, %q, %q", code, out, errs)
 	}
 	until(t, "Flags            3304740253564472344", "kv", "get", "-detailed", "held/.lock")
@@ -214,7 +216,8 @@ func TestLockCommand(t *testing.T) {
 		t.Errorf("a semaphore where a lock is: exit %d, %q", code, errs)
 	}
 	execute(t, "kv", "delete", "held/.lock")
-	if code := holder.wait(); code != 1 || !strings.Contains(holder.stdout.String(), "ending") || !strings.Contains(holder.stderr.String(), "The lock is lost") {
+	if code := holder.wait(); code != 1 || !strings.Contains(holder.stdout.String(), "ending") ||
+		!strings.Contains(holder.stderr.String(), "The lock is lost") {
 		t.Errorf("lost: exit %d, %q, %q", code, holder.stdout.String(), holder.stderr.String())
 	}
 	stopped := startChild(t, "lock", "-http-addr="+agent.addr, "other", "echo holding; sleep 600")
@@ -239,7 +242,8 @@ func TestLockCommand(t *testing.T) {
 func TestKeysAsTyped(t *testing.T) {
 	keysAgent(t)
 	file := filepath.Join(t.TempDir(), "keys.json")
-	if err := os.WriteFile(file, []byte(`[{"key":"a//b","value":"eA=="},{"key":"/lead","value":"eA=="},{"key":"http://x/p?q=1","value":"eA=="}]`), 0o600); err != nil {
+	if err := os.WriteFile(file,
+		[]byte(`[{"key":"a//b","value":"eA=="},{"key":"/lead","value":"eA=="},{"key":"http://x/p?q=1","value":"eA=="}]`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
@@ -270,7 +274,8 @@ func TestLockChildSharesItsFate(t *testing.T) {
 	run := func(name string) (*child, int) {
 		t.Helper()
 		pid := filepath.Join(t.TempDir(), "pid")
-		c := startChild(t, "lock", "-http-addr="+agent.addr, name, "echo $$ > "+pid+".tmp; mv "+pid+".tmp "+pid+"; exec sleep 100") // a shell that starts programs may wait in state D
+		// a shell that starts programs may wait in state D
+		c := startChild(t, "lock", "-http-addr="+agent.addr, name, "echo $$ > "+pid+".tmp; mv "+pid+".tmp "+pid+"; exec sleep 100")
 		var program int
 		eventually(t, "the program runs", func() bool {
 			text, err := os.ReadFile(pid)
@@ -328,9 +333,11 @@ func TestExecCommand(t *testing.T) {
 		code      int
 		out, errs string
 	}{
-		{[]string{"-wait=700ms", "echo hi; echo ho"}, 0, "    n: hi\n    n: ho\n==> n: finished with exit code 0\n1 / 1 node(s) completed / acknowledged\n", ""},
+		{[]string{"-wait=700ms", "echo hi; echo ho"}, 0,
+			"    n: hi\n    n: ho\n==> n: finished with exit code 0\n1 / 1 node(s) completed / acknowledged\n", ""},
 		{[]string{"-wait=700ms", "-node=^n$", "exit 3"}, 2, "==> n: finished with exit code 3\n1 / 1 node(s) completed / acknowledged\n", ""},
-		{[]string{"-wait=300ms", "-node=other", "true"}, 0, "0 / 0 node(s) completed / acknowledged\n", "No node has accepted the job. Nodes accept jobs only with disable_remote_exec = false "},
+		{[]string{"-wait=300ms", "-node=other", "true"}, 0, "0 / 0 node(s) completed / acknowledged\n",
+			"No node has accepted the job. Nodes accept jobs only with disable_remote_exec = false "},
 		{nil, 1, "", "Must specify a command to execute\n\nUsage: consul exec [options] [-|command...]\n"},
 		{[]string{"-"}, 1, "", "Must specify a command to execute\n"},
 		{[]string{"-tag=x", "true"}, 1, "", "Cannot provide tag filter without service filter.\n"},

@@ -17,7 +17,9 @@ const gossipKeyBytes = 32
 
 func reloadCommand(a *command.App) *command.Command {
 	c := a.New("consul reload [options]", "Reloads the agent's configuration",
-		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. Prints the keys that have changed, and those that need a restart.\nIf the files contain an error, it is printed and nothing changes.").WithClient(false)
+		"Makes the agent read its configuration files again and apply what can change\nwithout a restart. "+
+			"Prints the keys that have changed, and those that need a restart.\nIf the files contain an error, "+
+			"it is printed and nothing changes.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) int {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
@@ -39,7 +41,8 @@ func reloadCommand(a *command.App) *command.Command {
 
 func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
-		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as left rather than failed, and its process exits.").WithClient(false)
+		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as "+
+			"left rather than failed, and its process exits.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) int {
 		var result struct{ Unheard bool }
 		client.AddHeader("Accept", "application/json")

@@ -41,7 +41,8 @@ func TestMaint(t *testing.T) {
 		{nil, 0, "", ""},
 		{[]string{"-enable", "-reason=disk is broken"}, 0, "Node maintenance is now enabled\n", ""},
 		{[]string{"-enable", "-service=web-1"}, 0, "Service maintenance is now enabled for \"web-1\"\n", ""},
-		{nil, 0, "Node:\n  Name:   n\n  Reason: disk is broken\n\nService:\n  ID:     web-1\n  Reason: Maintenance mode is enabled for this service, but no reason was provided. This is a default message.\n", ""},
+		{nil, 0, "Node:\n  Name:   n\n  Reason: disk is broken\n\nService:\n  ID:     web-1\n  Reason: " +
+			"Maintenance mode is enabled for this service, but no reason was provided. This is a default message.\n", ""},
 		{[]string{"-disable"}, 0, "Node maintenance is now disabled\n", ""},
 		{[]string{"-disable", "-service=web-1"}, 0, "Service maintenance is now disabled for \"web-1\"\n", ""},
 		{nil, 0, "", ""},
@@ -236,18 +237,22 @@ func TestDebugWithoutProfiles(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	code, out, errs := quickDebug(t, "-http-addr="+agent.addr, "-duration=1s", "-interval=1s", "-output=b", "-archive=false")
-	if code != 0 || !strings.HasPrefix(errs, "[WARN] Unable to capture pprof. Set enable_debug to true") || !strings.Contains(out, "Saved debug directory: b\n") ||
+	if code != 0 || !strings.HasPrefix(errs, "[WARN] Unable to capture pprof. Set enable_debug to true") ||
+		!strings.Contains(out, "Saved debug directory: b\n") ||
 		strings.Contains(out, "pprof") {
 		t.Errorf("exit %d, %q, %q", code, out, errs)
 	}
-	if code, _, errs := quickDebug(t, "-http-addr="+agent.addr, "-duration=1s", "-interval=1s", "-output=b", "-archive=false"); code != 1 || !strings.Contains(errs, "b: file exists") {
+	if code, _, errs := quickDebug(t, "-http-addr="+agent.addr, "-duration=1s", "-interval=1s",
+		"-output=b", "-archive=false"); code != 1 || !strings.Contains(errs, "b: file exists") {
 		t.Errorf("a second time: exit %d, %q", code, errs)
 	}
 	left, err := filepath.Glob("*/*")
-	if want := []string{"b/agent.json", "b/consul.log", "b/host.json", "b/index.json", "b/members.json", "b/metrics.json"}; err != nil || !slices.Equal(left, want) {
+	if want := []string{"b/agent.json", "b/consul.log", "b/host.json", "b/index.json",
+		"b/members.json", "b/metrics.json"}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("left %q, %v", left, err)
 	}
-	if code, out, errs := quickDebug(t, "-http-addr="+agent.addr, "-duration=1s", "-interval=1s", "-output=few", "-capture=agent", "-capture=cluster"); code != 0 || errs != "" {
+	if code, out, errs := quickDebug(t, "-http-addr="+agent.addr, "-duration=1s", "-interval=1s",
+		"-output=few", "-capture=agent", "-capture=cluster"); code != 0 || errs != "" {
 		t.Errorf("few: exit %d, %q, %q", code, out, errs)
 	}
 	if got := slices.Sorted(maps.Keys(unpack(t, "few.tar.gz"))); !slices.Equal(got, []string{"few/agent.json", "few/index.json", "few/members.json"}) {

@@ -43,7 +43,8 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(), intentions.Commands(), keys.Commands(), migrate.Commands(), operate.Commands(), proxy.Commands())
+	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(),
+		intentions.Commands(), keys.Commands(), migrate.Commands(), operate.Commands(), proxy.Commands())
 }
 
 // manualCommand returns the command that writes the manual pages for distribution packages.

@@ -17,13 +17,15 @@ func TestManual(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		if page := string(text); !strings.HasPrefix(page, ".TH ") || !strings.Contains(page, "\n.SH SYNOPSIS\n.nf\nconsul "+strings.ReplaceAll(name, "-", `\-`)) {
+		if page := string(text); !strings.HasPrefix(page, ".TH ") ||
+			!strings.Contains(page, "\n.SH SYNOPSIS\n.nf\nconsul "+strings.ReplaceAll(name, "-", `\-`)) {
 			t.Errorf("%s: %.200s", name, page)
 		}
 	}
 	for file, want := range map[string]string{
-		"man1/consul-kv-get.1": "\n.B \\-base64\n", "man1/consul.1": "\n.BR consul\\-kv\\-get (1)\n", "bash-completion/completions/consul": "complete -C consul consul\n",
-		"zsh/site-functions/_consul": "#compdef consul\n", "fish/vendor_completions.d/consul.fish": "complete -f -c consul ",
+		"man1/consul-kv-get.1": "\n.B \\-base64\n", "man1/consul.1": "\n.BR consul\\-kv\\-get (1)\n",
+		"bash-completion/completions/consul": "complete -C consul consul\n",
+		"zsh/site-functions/_consul":         "#compdef consul\n", "fish/vendor_completions.d/consul.fish": "complete -f -c consul ",
 	} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil || !strings.Contains(string(text), want) {

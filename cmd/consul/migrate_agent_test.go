@@ -26,14 +26,17 @@ func writeOldAgent(t *testing.T, dir, target string) {
 	for i := 2; i < 10; i++ {
 		writeText(t, fmt.Sprint(dir, "/data/services/", i), fmt.Sprintf(`{"Token":"","Service":{"ID":"svc%d","Service":"svc%[1]d","Tags":["v1"],"Address":"","Meta":null,"Port":800%[1]d,
 			"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"Mode":"","MeshGateway":{},"Expose":{}},"Connect":{},"PeerName":"","CreateIndex":0,"ModifyIndex":0},"Source":"remote"}`, i))
-		kind := []string{`"TTL":3600000000000`, `"TCP":"` + target + `","Interval":1000000000`, `"HTTP":"http://` + target + `/v1/status/leader","Interval":1000000000`}[i%3]
+		kind := []string{`"TTL":3600000000000`, `"TCP":"` + target + `","Interval":1000000000`,
+			`"HTTP":"http://` + target + `/v1/status/leader","Interval":1000000000`}[i%3]
 		writeText(t, fmt.Sprint(dir, "/data/checks/", i), fmt.Sprintf(`{"Check":{"Node":"web-1","CheckID":"service:svc%d","Name":"check","Status":"critical","ServiceID":"svc%[1]d","Definition":{}},
 			"ChkType":{"CheckID":"","Name":"","Status":"","ScriptArgs":null,"H2PingUseTLS":false,"Header":null,"ProxyHTTP":"","OutputMaxSize":4096,%s},"Token":"","Source":"remote"}`, i, kind))
 		if i%3 == 0 {
-			writeText(t, fmt.Sprint(dir, "/data/checks/state/", i), fmt.Sprintf(`{"CheckID":"service:svc%d","Output":"","Status":"passing","Expires":%d}`, i, time.Now().Unix()+3600))
+			writeText(t, fmt.Sprint(dir, "/data/checks/state/", i),
+				fmt.Sprintf(`{"CheckID":"service:svc%d","Output":"","Status":"passing","Expires":%d}`, i, time.Now().Unix()+3600))
 		}
 	}
-	writeText(t, dir+"/data/checks/m", `{"Check":{"CheckID":"_service_maintenance:svc9","Name":"Service Maintenance Mode","Notes":"repair","ServiceID":"svc9"},"ChkType":null}`)
+	writeText(t, dir+"/data/checks/m",
+		`{"Check":{"CheckID":"_service_maintenance:svc9","Name":"Service Maintenance Mode","Notes":"repair","ServiceID":"svc9"},"ChkType":null}`)
 }
 
 // contentOf returns the names and texts of all files below dir.
@@ -62,7 +65,8 @@ func TestMigrateAgent(t *testing.T) {
 	writeOldAgent(t, old, server.addr)
 	before := contentOf(old)
 	writeText(t, next+"/ports.hcl", fmt.Sprintf("ports { http = %s, dns = %s, serf_lan = %s }", p[0], p[1], p[2]))
-	args := []string{"migrate", "agent", "-config-dir=" + old + "/etc", "-with=" + next + "/ports.hcl", "-retry-join=provider=mock token=s3cret", "-new-config-dir=" + next + "/etc", "-new-data-dir=" + next + "/data"}
+	args := []string{"migrate", "agent", "-config-dir=" + old + "/etc", "-with=" + next + "/ports.hcl",
+		"-retry-join=provider=mock token=s3cret", "-new-config-dir=" + next + "/etc", "-new-data-dir=" + next + "/data"}
 	for _, more := range []string{"-dry-run", "-dry-run=false"} {
 		code, out, errs := execute(t, append(args, more)...)
 		if code != 0 || !strings.Contains(strings.Join(strings.Fields(out), " "), "from files 2 2 from the API 8 9") || strings.Contains(out, "s3cret") {
@@ -72,7 +76,8 @@ func TestMigrateAgent(t *testing.T) {
 	if code, _, errs := execute(t, args...); code != 1 || !strings.Contains(errs, "is not empty") {
 		t.Errorf("a second run: exit %d: %s", code, errs)
 	}
-	if config := contentOf(next + "/etc"); contentOf(old) != before || strings.Contains(config, `127.0.0.1:1"`) || !strings.Contains(config, `"agent_recovery": "s3cret"`) {
+	if config := contentOf(next + "/etc"); contentOf(old) != before ||
+		strings.Contains(config, `127.0.0.1:1"`) || !strings.Contains(config, `"agent_recovery": "s3cret"`) {
 		t.Errorf("the old files have changed, or the new ones are wrong: %s", config)
 	}
 	agent := startChild(t, "agent", "-config-dir="+next+"/etc")
@@ -97,7 +102,8 @@ func TestMigrateAgentBadInput(t *testing.T) {
 		code             int
 	}{
 		{"data/services/2", `{"Serv`, `its service "svc2" is not registered`, 2},
-		{"data/checks/2", `{"Check":{"CheckID":"c","ServiceID":"svc2"},"ChkType":{"Script":"true","Interval":1000000000}}`, `check "c" stays critical: Scripts are disabled`, 2},
+		{"data/checks/2", `{"Check":{"CheckID":"c","ServiceID":"svc2"},"ChkType":{"Script":"true","Interval":1000000000}}`,
+			`check "c" stays critical: Scripts are disabled`, 2},
 		{"etc/z.hcl", "\nlog_levle = 1", "/etc/z.hcl:2:1", 1},
 		{"etc/z.hcl", `data_dir = "/no/such"`, "could not read the old data directory", 1},
 		{"etc/z.json", `{"server":true,"bootstrap_expect":3,"encrypt":"x"}`, "the old agent is a server", 0},
@@ -105,7 +111,8 @@ func TestMigrateAgentBadInput(t *testing.T) {
 		dir := t.TempDir()
 		writeOldAgent(t, dir, "127.0.0.1:1")
 		writeText(t, filepath.Join(dir, c.file), c.text)
-		code, out, errs := execute(t, "migrate", "agent", "-config-dir="+dir+"/etc", "-retry-join=127.0.0.1:2", "-new-config-dir="+dir+"/new/etc", "-new-data-dir="+dir+"/new/data")
+		code, out, errs := execute(t, "migrate", "agent", "-config-dir="+dir+"/etc",
+			"-retry-join=127.0.0.1:2", "-new-config-dir="+dir+"/new/etc", "-new-data-dir="+dir+"/new/data")
 		if _, missing := os.Stat(dir + "/new"); code != c.code || !strings.Contains(out+errs, c.want) || (missing != nil) != (code == 1) {
 			t.Errorf("%s: exit %d: %s%s", c.text, code, out, errs)
 		}

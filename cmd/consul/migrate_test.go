@@ -35,7 +35,8 @@ type side struct {
 }
 
 func startSide(t *testing.T, token string) *side {
-	c, _ := startDev(t, fmt.Sprintf(`log_level = "warn", acl { enabled = true, default_policy = "deny", tokens { initial_management = %q, agent = %[1]q } }`, token))
+	c, _ := startDev(t,
+		fmt.Sprintf(`log_level = "warn", acl { enabled = true, default_policy = "deny", tokens { initial_management = %q, agent = %[1]q } }`, token))
 	c.state()
 	s := &side{c, token, filepath.Join(t.TempDir(), "token")}
 	writeText(t, s.tokenFile, token+"\r\n")
@@ -84,31 +85,41 @@ func (s *side) fill(keys int) {
 	odd := []string{"app/%d", "/lead/%d", "a//b/%d/", "../%d/./x", "sp ace+%d", "q?x=%d&y#z", "100%%2F%d", "Ünï/键/%d", "tab\t\n\x00%d", `"\<%d>`}
 	var ops []map[string]keyOp
 	for i := range keys {
-		ops = append(ops, map[string]keyOp{"KV": {"set", fmt.Sprintf(odd[i%len(odd)], i), bytes.Repeat([]byte{byte(i), 0xff}, i%7), math.MaxUint64 - uint64(i)}})
+		ops = append(ops, map[string]keyOp{"KV": {"set", fmt.Sprintf(odd[i%len(odd)], i),
+			bytes.Repeat([]byte{byte(i), 0xff}, i%7), math.MaxUint64 - uint64(i)}})
 	}
 	for batch := range slices.Chunk(ops, 64) {
 		s.call(http.MethodPut, "/v1/txn", batch, nil)
 	}
 	s.put("/v1/kv/large%3F%20%EF%BF%BD?flags=7", "%s", strings.Repeat("x", 512<<10))
 	s.put("/v1/acl/policy", `{"Name":"app","Rules":"key_prefix \"app/\" { policy = \"read\" }"}`)
-	s.put("/v1/acl/role", `{"Name":"ops","Policies":[{"Name":"app"}],"NodeIdentities":[{"NodeName":"n","Datacenter":"dc1"}],"TemplatedPolicies":[{"TemplateName":"builtin/dns"}]}`)
-	grants := []string{`"Policies":[{"Name":"app"}]`, `"Roles":[{"Name":"ops"}],"Local":true`, `"Policies":[{"Name":"builtin/global-read-only"}],"ExpirationTTL":"8h","ServiceIdentities":[{"ServiceName":"web"}]`}
+	s.put("/v1/acl/role",
+		`{"Name":"ops","Policies":[{"Name":"app"}],"NodeIdentities":[{"NodeName":"n","Datacenter":"dc1"}],"TemplatedPolicies":[{"TemplateName":"builtin/dns"}]}`)
+	grants := []string{`"Policies":[{"Name":"app"}]`, `"Roles":[{"Name":"ops"}],"Local":true`,
+		`"Policies":[{"Name":"builtin/global-read-only"}],"ExpirationTTL":"8h","ServiceIdentities":[{"ServiceName":"web"}]`}
 	for i := range keys / 100 {
 		s.put("/v1/acl/token", `{"SecretID":%q,%s}`, migratedSecret(i), grants[i%len(grants)])
 	}
 	key, _ := x509.MarshalPKIXPublicKey(ed25519.NewKeyFromSeed(make([]byte, 32)).Public())
-	s.put("/v1/acl/auth-method", `{"Name":"ci","Type":"jwt","MaxTokenTTL":"1h","Config":{"JWTValidationPubKeys":[%q]}}`, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: key}))
+	s.put("/v1/acl/auth-method", `{"Name":"ci","Type":"jwt","MaxTokenTTL":"1h","Config":{"JWTValidationPubKeys":[%q]}}`,
+		pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: key}))
 	s.put("/v1/acl/binding-rule", `{"AuthMethod":"ci","BindType":"role","BindName":"ops"}`)
 	s.put("/v1/acl/binding-rule", `{"AuthMethod":"ci","BindType":"service","BindName":"web"}`)
 	for _, entry := range []string{
-		`"mesh","TransparentProxy":{"MeshDestinationsOnly":true}`, `"proxy-defaults","Name":"global","Config":{"protocol":"http"}`, `"service-defaults","Name":"db","Protocol":"tcp"`,
-		`"service-resolver","Name":"web","ConnectTimeout":"5s","Subsets":{"v1":{}}`, `"service-resolver","Name":"alias","Redirect":{"Service":"web","ServiceSubset":"v1"}`,
-		`"service-splitter","Name":"web","Splits":[{"Weight":100,"ServiceSubset":"v1"}]`, `"service-router","Name":"web","Routes":[{"Match":{"HTTP":{"PathPrefix":"/a"}}}]`,
+		`"mesh","TransparentProxy":{"MeshDestinationsOnly":true}`,
+		`"proxy-defaults","Name":"global","Config":{"protocol":"http"}`, `"service-defaults","Name":"db","Protocol":"tcp"`,
+		`"service-resolver","Name":"web","ConnectTimeout":"5s","Subsets":{"v1":{}}`,
+		`"service-resolver","Name":"alias","Redirect":{"Service":"web","ServiceSubset":"v1"}`,
+		`"service-splitter","Name":"web","Splits":[{"Weight":100,"ServiceSubset":"v1"}]`,
+		`"service-router","Name":"web","Routes":[{"Match":{"HTTP":{"PathPrefix":"/a"}}}]`,
 		`"service-intentions","Name":"*","Sources":[{"Name":"web","Action":"allow"}]`, `"terminating-gateway","Name":"out","Services":[{"Name":"db"}]`,
 		`"ingress-gateway","Name":"in","Listeners":[{"Port":80,"Protocol":"http","Services":[{"Name":"web"}]}]`,
-		`"api-gateway","Name":"api","Listeners":[{"Name":"l","Port":80,"Protocol":"tcp"}]`, `"tcp-route","Name":"r","Parents":[{"Name":"api"}],"Services":[{"Name":"db"}]`,
-		`"http-route","Name":"h","Parents":[{"Name":"api"}],"Rules":[{"Services":[{"Name":"web"}]}]`, `"file-system-certificate","Name":"f","Certificate":"/c.pem","PrivateKey":"/k.pem"`,
-		`"jwt-provider","Name":"j","JSONWebKeySet":{"Local":{"Filename":"/k.json"}}`, `"exported-services","Name":"default","Services":[{"Name":"web","Consumers":[{"Peer":"p"}]}]`,
+		`"api-gateway","Name":"api","Listeners":[{"Name":"l","Port":80,"Protocol":"tcp"}]`,
+		`"tcp-route","Name":"r","Parents":[{"Name":"api"}],"Services":[{"Name":"db"}]`,
+		`"http-route","Name":"h","Parents":[{"Name":"api"}],"Rules":[{"Services":[{"Name":"web"}]}]`,
+		`"file-system-certificate","Name":"f","Certificate":"/c.pem","PrivateKey":"/k.pem"`,
+		`"jwt-provider","Name":"j","JSONWebKeySet":{"Local":{"Filename":"/k.json"}}`,
+		`"exported-services","Name":"default","Services":[{"Name":"web","Consumers":[{"Peer":"p"}]}]`,
 	} {
 		s.put("/v1/config", `{"Kind":%s}`, entry)
 	}
@@ -124,7 +135,8 @@ func TestMigrate(t *testing.T) {
 	from, to := startSide(t, migratedSecret(1e9)), startSide(t, migratedSecret(2e9))
 	from.fill(*migrateKeys)
 	args := func(dest string, more ...string) []string {
-		return slices.Concat([]string{"migrate", "-http-addr=" + dest, "-token-file=" + to.tokenFile, "-source-token-file=" + from.tokenFile}, more, []string{from.addr})
+		return slices.Concat([]string{"migrate", "-http-addr=" + dest, "-token-file=" + to.tokenFile,
+			"-source-token-file=" + from.tokenFile}, more, []string{from.addr})
 	}
 	migrate := func(want string, more ...string) {
 		t.Helper()
@@ -183,7 +195,8 @@ func TestMigrate(t *testing.T) {
 	from.call(http.MethodDelete, "/v1/kv/app/10", nil, nil)
 	from.put("/v1/catalog/deregister", `{"Node":"rds","CheckID":"ping"}`)
 	from.put("/v1/acl/token/00000000-0000-0000-0000-000000000002", `{"Policies":[{"Name":"app"}]}`)
-	migrate(fmt.Sprintf(`binding-rules 2 0 0 0 0 tokens %d 0 1 0 0 config-entries 16 0 0 0 0 queries 4 0 0 0 0 catalog 2 0 1 0 0 keys %d 0 1 0 1 only here: keys "app/10"`, *migrateKeys/100+2, *migrateKeys))
+	migrate(fmt.Sprintf(
+		`binding-rules 2 0 0 0 0 tokens %d 0 1 0 0 config-entries 16 0 0 0 0 queries 4 0 0 0 0 catalog 2 0 1 0 0 keys %d 0 1 0 1 only here: keys "app/10"`, *migrateKeys/100+2, *migrateKeys))
 	migrate("no difference", "-prune", "-only=keys,tokens")
 	if !reflect.DeepEqual(from.keys(), to.keys()) {
 		t.Error("the keys differ after -prune")

@@ -299,7 +299,8 @@ func TestAgentThatCannotStart(t *testing.T) {
 		want []string
 	}{
 		{"port taken", []string{"-http-port=" + taken}, []string{"==> ", taken, "address already in use"}},
-		{"no log folder", []string{"-log-file=/nonexistent/dir/"}, []string{"==> Failed to setup logging: open /nonexistent/dir/consul.log: no such file or directory"}},
+		{"no log folder", []string{"-log-file=/nonexistent/dir/"},
+			[]string{"==> Failed to setup logging: open /nonexistent/dir/consul.log: no such file or directory"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -24,7 +24,8 @@ the current and new server lists and asks for confirmation.
     $ consul operator raft recover -data-dir=/var/lib/consul -keep=server-1 -keep=server-2`)
 	dir := c.Flags.String("data-dir", "", "Data directory of the stopped server. Required.")
 	var keep command.List
-	c.Flags.Var(&keep, "keep", "Name, ID or address (IP:port) of a remaining server, this one included. May be repeated. Default: only this server.")
+	c.Flags.Var(&keep, "keep",
+		"Name, ID or address (IP:port) of a remaining server, this one included. May be repeated. Default: only this server.")
 	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
 	dry := c.Flags.Bool("dry-run", false, "Show the lists and change nothing.")
 	c.Do = func(args []string) int {
@@ -72,7 +73,8 @@ the current and new server lists and asks for confirmation.
 // remainingPeers returns the servers selected by -keep, in their current order and all as voters.
 func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
 	if !slices.ContainsFunc(r.Servers, func(p store.Peer) bool { return p.ID == r.Self }) {
-		return nil, fmt.Errorf("this server, %s, has left the cluster: recover one of the present servers, or follow raft/peers.info", r.Self)
+		return nil, fmt.Errorf(
+			"this server, %s, has left the cluster: recover one of the present servers, or follow raft/peers.info", r.Self)
 	}
 	kept := map[string]bool{r.Self: len(keep) == 0}
 	for _, name := range keep {

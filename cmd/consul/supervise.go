@@ -113,7 +113,8 @@ func (p *process) reloadEnded(err error) {
 // end stops the agent in response to sig. After SIGINT, an agent that does not leave the cluster
 // exits with 1, which scripts rely on. After SIGTERM it exits with 0, so that the service manager
 // records no failure.
-func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Signal, signals <-chan os.Signal, opened, reloaded <-chan error) (int, error) {
+func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Signal,
+	signals <-chan os.Signal, opened, reloaded <-chan error) (int, error) {
 	p.notify(stateStopping)
 	graceful := sig == os.Interrupt && p.leaveOnInterrupt || sig == syscall.SIGTERM && p.leaveOnTerminate
 	ended := make(chan error, 1)

@@ -80,11 +80,27 @@ func TestSupervise(t *testing.T) {
 		{name: "left over the API", ends: true, code: 0, calls: "open READY=1 STOPPING=1 close"},
 		{name: "cannot go on", agent: fakeAgent{doneErr: errors.New("corrupt log")}, ends: true, code: 1, calls: "open READY=1 STOPPING=1 close"},
 		{name: "does not start", agent: fakeAgent{openErr: errors.New("port taken")}, code: 1, err: "port taken", calls: "open close"},
-		{name: "interrupted while starting", agent: fakeAgent{hang: time.Hour}, interrupt: true, signals: []at{{time.Second, os.Interrupt}}, code: 0, calls: "STOPPING=1 close"},
-		{name: "hangs up", signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 reload STOPPING=1 close"},
-		{name: "two hang-ups in a row", signals: []at{{time.Second, syscall.SIGHUP}, {0, syscall.SIGHUP}, {0, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 reload reload STOPPING=1 close"},
-		{name: "hang-up while starting", agent: fakeAgent{hang: 2 * time.Second}, signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 STOPPING=1 close"},
-		{name: "hang-up while leaving", agent: fakeAgent{leave: func() { time.Sleep(time.Minute) }}, terminate: true, signals: []at{{time.Second, syscall.SIGTERM}, {time.Second, syscall.SIGHUP}}, code: 0, calls: "open READY=1 STOPPING=1 leave close"},
+		{
+			name: "interrupted while starting", agent: fakeAgent{hang: time.Hour}, interrupt: true,
+			signals: []at{{time.Second, os.Interrupt}}, code: 0, calls: "STOPPING=1 close",
+		},
+		{
+			name: "hangs up", signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}},
+			code: 0, calls: "open READY=1 reload STOPPING=1 close",
+		},
+		{
+			name: "two hang-ups in a row",
+			signals: []at{{time.Second, syscall.SIGHUP}, {0, syscall.SIGHUP}, {0, syscall.SIGHUP},
+				{5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 reload reload STOPPING=1 close",
+		},
+		{
+			name: "hang-up while starting", agent: fakeAgent{hang: 2 * time.Second},
+			signals: []at{{time.Second, syscall.SIGHUP}, {5 * time.Second, syscall.SIGTERM}}, code: 0, calls: "open READY=1 STOPPING=1 close",
+		},
+		{
+			name: "hang-up while leaving", agent: fakeAgent{leave: func() { time.Sleep(time.Minute) }}, terminate: true,
+			signals: []at{{time.Second, syscall.SIGTERM}, {time.Second, syscall.SIGHUP}}, code: 0, calls: "open READY=1 STOPPING=1 leave close",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -8,7 +8,10 @@ import (
 
 func validateCommand(a *command.App) *command.Command {
 	c := a.New("consul validate [options] FILE_OR_DIRECTORY...", "Checks configuration files",
-		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. Errors are printed with file, line and column. Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: the configuration is valid; 1: it is not.")
+		"Checks configuration files and directories as the agent does when it starts,\nwithout starting it. "+
+			"Errors are printed with file, line and column. "+
+			"Problems that\ndepend on the machine, such as a missing file or address, are warnings.\nExit code 0: "+
+			"the configuration is valid; 1: it is not.")
 	quiet := c.Flags.Bool("quiet", false, "Print nothing if the configuration is valid.")
 	format := c.Flags.String("config-format", "", "Parse every file as this format, whatever its extension: hcl or json.")
 	c.Do = func(args []string) int {

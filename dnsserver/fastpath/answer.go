@@ -216,7 +216,8 @@ func (a Answer) Rcode() int { return a.field(atFlags) & 0xF }
 
 // OnlySOA reports whether an SOA record is the only record in the reply.
 func (a Answer) OnlySOA() bool {
-	return a.field(atShape) == shapeStatic && a.field(atSerial) != noSerial && a.field(atCount) == 0 && a.field(atNs) == 1 && a.field(atExtra) == 0
+	return a.field(atShape) == shapeStatic && a.field(atSerial) != noSerial &&
+		a.field(atCount) == 0 && a.field(atNs) == 1 && a.field(atExtra) == 0
 }
 
 // Write overwrites the query at the start of msg with the reply. It returns the reply's length

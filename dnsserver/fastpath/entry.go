@@ -38,7 +38,8 @@ const (
 func newEntry(hash uint64, key, answer []byte, m Validity) (*Entry, error) {
 	size := headSize + len(key) + len(answer)
 	if size > maxEntry || len(key) > 1<<16-1 {
-		return nil, fault.Newf(fault.Invalid, "a DNS answer of %d bytes is too large to be cached in encoded form; it is built for each query instead", len(answer))
+		return nil, fault.Newf(fault.Invalid,
+			"a DNS answer of %d bytes is too large to be cached in encoded form; it is built for each query instead", len(answer))
 	}
 	block := make([]uint64, (size+word-1)/word) // pointer-free and suitably aligned for Entry
 	e := (*Entry)(unsafe.Pointer(unsafe.SliceData(block)))

@@ -47,7 +47,8 @@ func (c *Config) Validate() error {
 	case c.Tap.Socket != "" && !filepath.IsAbs(c.Tap.Socket):
 		return fault.Newf(fault.Invalid, "dns_config.dnstap.socket: %q is not an absolute path", c.Tap.Socket)
 	case len(c.Tap.Socket) > maxSocket:
-		return fault.Newf(fault.Invalid, "dns_config.dnstap.socket: %q is longer than the %d bytes that a Unix socket's path can have", c.Tap.Socket, maxSocket)
+		return fault.Newf(fault.Invalid,
+			"dns_config.dnstap.socket: %q is longer than the %d bytes that a Unix socket's path can have", c.Tap.Socket, maxSocket)
 	case c.Tap.Sample < 0:
 		return fault.Newf(fault.Invalid, "dns_config.dnstap.sample: %d is negative; use 0 or more", c.Tap.Sample)
 	case c.QueryLog.Path != "" && !filepath.IsAbs(c.QueryLog.Path):

@@ -76,7 +76,9 @@ func readControl(r io.Reader) (kind uint32, body []byte, err error) {
 	}
 	n := binary.BigEndian.Uint32(head[4:])
 	if binary.BigEndian.Uint32(head[:]) != 0 || n < 4 || n > maxControl {
-		return 0, nil, fault.Newf(fault.Invalid, "the dnstap receiver sent %x instead of a Frame Streams control frame: check which program listens on dns_config.dnstap.socket", head)
+		return 0, nil, fault.Newf(fault.Invalid,
+			"the dnstap receiver sent %x instead of a Frame Streams control frame: "+
+				"check which program listens on dns_config.dnstap.socket", head)
 	}
 	body = make([]byte, n-4)
 	_, err = io.ReadFull(r, body)

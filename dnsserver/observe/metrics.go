@@ -31,9 +31,11 @@ func (o *Observer) Publish(r *metrics.Registry) {
 	for _, v := range []struct {
 		to, outcome string
 		n           uint64
-	}{{"dnstap", "written", c.Tapped}, {"dnstap", "dropped", c.TapDropped}, {"query_log", "written", c.Logged}, {"query_log", "dropped", c.LogDropped}} {
+	}{{"dnstap", "written", c.Tapped}, {"dnstap", "dropped", c.TapDropped},
+		{"query_log", "written", c.Logged}, {"query_log", "dropped", c.LogDropped}} {
 		if v.n > 0 {
-			r.Counter(metrics.DNSObserved, metrics.Label{Name: "to", Value: v.to}, metrics.Label{Name: "outcome", Value: v.outcome}).Reach(v.n)
+			r.Counter(metrics.DNSObserved, metrics.Label{Name: "to", Value: v.to},
+				metrics.Label{Name: "outcome", Value: v.outcome}).Reach(v.n)
 		}
 	}
 }

@@ -42,7 +42,9 @@ func exchange(t *testing.T, name string) *Exchange {
 		t.Fatal(err)
 	}
 	at := time.Unix(1_700_000_000, 123_456_789)
-	return &Exchange{From: netip.MustParseAddrPort("192.0.2.1:5353"), Protocol: UDP, QueryTime: at, ReplyTime: at.Add(250 * time.Microsecond), Query: query, Reply: reply}
+	return &Exchange{
+		From: netip.MustParseAddrPort("192.0.2.1:5353"), Protocol: UDP, QueryTime: at, ReplyTime: at.Add(250 * time.Microsecond), Query: query, Reply: reply,
+	}
 }
 
 // fields decodes a protocol buffer. Bytes are returned as strings.
@@ -258,7 +260,10 @@ func TestQueryLog(t *testing.T) {
 	if json.Unmarshal([]byte(lines[0]), &got) != nil || json.Unmarshal([]byte(lines[1]), &broken) != nil {
 		t.Fatalf("%q", lines)
 	}
-	want := entry{Time: e.QueryTime.UTC(), Client: "192.0.2.1:5353", Door: "udp", Name: "web\\\"\\010.consul.", Type: "A", Status: "NXDOMAIN", Bytes: got.Bytes, Micros: 250, Sample: 1}
+	want := entry{
+		Time: e.QueryTime.UTC(), Client: "192.0.2.1:5353", Door: "udp", Name: "web\\\"\\010.consul.",
+		Type: "A", Status: "NXDOMAIN", Bytes: got.Bytes, Micros: 250, Sample: 1,
+	}
 	if got != want || got.Bytes == 0 {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -301,7 +306,8 @@ func TestOff(t *testing.T) {
 	}
 	for _, c := range []Config{
 		{Tap: Tap{Socket: "relative"}}, {Tap: Tap{Socket: "/" + strings.Repeat("x", 107)}}, {Tap: Tap{Socket: "/x", Sample: -1}},
-		{QueryLog: QueryLog{Path: "relative", Sample: 1}}, {QueryLog: QueryLog{Sample: -1}}, {QueryLog: QueryLog{Sample: 1, MaxFiles: -1}}, {QueryLog: QueryLog{Path: "/no/such/folder/x", Sample: 1}},
+		{QueryLog: QueryLog{Path: "relative", Sample: 1}}, {QueryLog: QueryLog{Sample: -1}},
+		{QueryLog: QueryLog{Sample: 1, MaxFiles: -1}}, {QueryLog: QueryLog{Path: "/no/such/folder/x", Sample: 1}},
 	} {
 		if _, err := Open(c, Deps{Logger: zap.NewNop()}); err == nil {
 			t.Errorf("invalid configuration %+v is accepted", c)

@@ -93,7 +93,8 @@ func (l *querylog) run(done <-chan struct{}) {
 		}
 		err := l.write(e)
 		if err != nil && !failing {
-			l.log.Warn("could not write to the DNS query log; its entries are dropped until this works again: check the file's disk and permissions", zap.String("file", l.cfg.Path), zap.Error(err))
+			l.log.Warn("could not write to the DNS query log; its entries are dropped until this works again: "+
+				"check the file's disk and permissions", zap.String("file", l.cfg.Path), zap.Error(err))
 		}
 		failing = err != nil
 		l.release(e, err == nil)
@@ -103,7 +104,8 @@ func (l *querylog) run(done <-chan struct{}) {
 func (l *querylog) write(e *Exchange) error {
 	v := line(e, l.cfg.rate())
 	if l.file == nil {
-		l.log.Info("DNS query", zap.String("client", v.Client), zap.String("door", v.Door), zap.String("name", v.Name), zap.String("type", v.Type),
+		l.log.Info("DNS query", zap.String("client", v.Client), zap.String("door", v.Door),
+			zap.String("name", v.Name), zap.String("type", v.Type),
 			zap.String("status", v.Status), zap.Int("answers", v.Answers), zap.Int("bytes", v.Bytes), zap.Int64("micros", v.Micros))
 		return nil
 	}

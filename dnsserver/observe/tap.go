@@ -41,7 +41,8 @@ func (t *tap) run(ctx context.Context) {
 			return
 		}
 		if !warned {
-			t.log.Warn("could not send dnstap messages; retrying until a receiver listens on the socket", zap.String("socket", t.cfg.Socket), zap.Error(err))
+			t.log.Warn("could not send dnstap messages; retrying until a receiver listens on the socket",
+				zap.String("socket", t.cfg.Socket), zap.Error(err))
 			warned = true
 		}
 		timer := time.NewTimer(pause)

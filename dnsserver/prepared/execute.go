@@ -42,7 +42,8 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	case abandoned && old != nil && !outdated:
 		return old.result(!old.keepsUp()), nil
 	case abandoned:
-		return zone.Result{}, fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
+		return zone.Result{},
+			fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
 	case r.useOld && old != nil:
 		return old.result(true), nil
 	}
@@ -175,7 +176,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	}
 	r.result, r.err = a.Result, err
 	if err == nil && len(a.Unknown) > 0 {
-		r.err = fault.Newf(fault.Unavailable, "prepared query %q has no instance in the datacenters that answer, and %s does not answer", r.name, a.Unknown[0])
+		r.err = fault.Newf(fault.Unavailable,
+			"prepared query %q has no instance in the datacenters that answer, and %s does not answer", r.name, a.Unknown[0])
 	}
 	e := c.entry(r.key)
 	switch {

@@ -97,7 +97,8 @@ func (c *Cache) save(path string, log *zap.Logger) {
 			pause = saveRetry
 		}
 		if err != nil && !failing {
-			log.Warn("could not save the cached results of prepared queries; retrying. Check the file's disk and permissions", zap.String("file", path), zap.Error(err))
+			log.Warn("could not save the cached results of prepared queries; retrying. Check the file's disk and permissions",
+				zap.String("file", path), zap.Error(err))
 		}
 		failing = err != nil
 	}
@@ -148,7 +149,8 @@ func readFile(path string) ([]saved, error) {
 		return nil, err
 	}
 	if info.Size() > maxFile {
-		return nil, fault.Newf(fault.Invalid, "the file of cached query results has %d bytes; the maximum is %d; it is replaced by new results", info.Size(), maxFile)
+		return nil, fault.Newf(fault.Invalid,
+			"the file of cached query results has %d bytes; the maximum is %d; it is replaced by new results", info.Size(), maxFile)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -160,10 +162,12 @@ func readFile(path string) ([]saved, error) {
 // decode verifies and parses the contents of a cache file.
 func decode(data []byte) ([]saved, error) {
 	if len(data) < fileHead || !bytes.HasPrefix(data, []byte(fileMagic)) {
-		return nil, fault.Newf(fault.Invalid, "the file of cached query results is not in the format of this version; it is replaced by new results")
+		return nil, fault.Newf(fault.Invalid,
+			"the file of cached query results is not in the format of this version; it is replaced by new results")
 	}
 	if binary.LittleEndian.Uint32(data[len(fileMagic):]) != checksum(data[fileHead:]) {
-		return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")
+		return nil, fault.Newf(fault.Invalid,
+			"the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")
 	}
 	dec, err := cbor.DecOptions{DefaultMapType: reflect.TypeFor[map[string]any]()}.DecMode()
 	if err != nil {
@@ -176,11 +180,13 @@ func decode(data []byte) ([]saved, error) {
 	for _, s := range list {
 		for _, i := range s.Answer.Instances {
 			if i == nil || i.Node == nil || i.Service == nil {
-				return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged (an instance has no node or service): it is replaced by new results")
+				return nil, fault.Newf(fault.Invalid,
+					"the file of cached query results is damaged (an instance has no node or service): it is replaced by new results")
 			}
 			for _, check := range i.Checks {
 				if check == nil {
-					return nil, fault.Newf(fault.Invalid, "the file of cached query results is damaged (an instance has an empty check): it is replaced by new results")
+					return nil, fault.Newf(fault.Invalid,
+						"the file of cached query results is damaged (an instance has an empty check): it is replaced by new results")
 				}
 			}
 		}

@@ -129,8 +129,10 @@ func TestSavedDamaged(t *testing.T) {
 	flipped[len(flipped)-1] ^= 1
 	for name, data := range map[string][]byte{
 		"empty": nil, "cut off": good[:len(good)-1], "a bit": flipped, "something else": []byte("hello, this is a text"),
-		"no node":  whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
-		"no check": whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{Node: &catalog.Node{}, Service: &catalog.Service{}, Checks: []*catalog.Check{nil}}}}}}}),
+		"no node": whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
+		"no check": whole([]saved{{Answer: Answer{Result: zone.Result{Instances: []*catalog.Instance{{
+			Node: &catalog.Node{}, Service: &catalog.Service{}, Checks: []*catalog.Check{nil},
+		}}}}}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "queries")

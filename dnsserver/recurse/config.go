@@ -124,7 +124,9 @@ func (c *Config) CheckLoop(listening []netip.AddrPort, local func(netip.Addr) bo
 				same = u.Addr().IsLoopback() || local(u.Addr())
 			}
 			if same {
-				return fault.Newf(fault.Invalid, "recursors: %s is this agent's own DNS address (%s), which would cause a loop; use the DNS server that resolves names outside the domain", u, l)
+				return fault.Newf(fault.Invalid,
+					"recursors: %s is this agent's own DNS address (%s), which would cause a loop; "+
+						"use the DNS server that resolves names outside the domain", u, l)
 			}
 		}
 	}
@@ -141,7 +143,8 @@ func ParseUpstream(s string) (netip.AddrPort, error) {
 		host := strings.TrimSuffix(strings.TrimPrefix(s, "["), "]")
 		a, aerr := netip.ParseAddr(host)
 		if aerr != nil {
-			return netip.AddrPort{}, fmt.Errorf("%q is not an IP address with or without a port, such as 10.0.0.53 or [2001:db8::53]:5353", s)
+			return netip.AddrPort{},
+				fmt.Errorf("%q is not an IP address with or without a port, such as 10.0.0.53 or [2001:db8::53]:5353", s)
 		}
 		u = netip.AddrPortFrom(a, dnsPort)
 	}

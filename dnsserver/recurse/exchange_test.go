@@ -21,13 +21,14 @@ func TestNoTCP(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tries := 0
-				w := &network{servers: map[string]server{one: says(0, "x.example.com. 300 IN A 192.0.2.1")}, refuse: func(ctx context.Context, network string) error {
-					if network == "udp" {
-						return nil
-					}
-					tries++
-					return refuse(ctx)
-				}}
+				w := &network{servers: map[string]server{one: says(0, "x.example.com. 300 IN A 192.0.2.1")},
+					refuse: func(ctx context.Context, network string) error {
+						if network == "udp" {
+							return nil
+						}
+						tries++
+						return refuse(ctx)
+					}}
 				r := newRecursor(t, w, nil, one)
 				ask := func(wait bool) {
 					t.Helper()

@@ -17,7 +17,8 @@ func FuzzReply(f *testing.F) {
 	q.SetQuestion("wWw.example.com.", dns.TypeA)
 	for _, records := range [][]string{
 		nil, {"www.example.com. 60 IN CNAME example.com.", "example.com. 30 IN A 192.0.2.1"},
-		{"example.com. 60 IN SOA ns.example.com. h.example.com. 1 2 3 4 50"}, {`www.example.com. 1 IN TXT "a"`, "www.example.com. 5 IN MX 5 mx.www.example.com."},
+		{"example.com. 60 IN SOA ns.example.com. h.example.com. 1 2 3 4 50"},
+		{`www.example.com. 1 IN TXT "a"`, "www.example.com. 5 IN MX 5 mx.www.example.com."},
 	} {
 		wire, err := replyTo(q, 0, records...).Pack()
 		if err != nil {

@@ -67,6 +67,8 @@ func (r *Recursor) reportLoop(q dns.Question) {
 	if last != 0 && now-last < int64(loopWarning) || !r.warned.CompareAndSwap(last, now) {
 		return
 	}
-	r.deps.Logger.Warn("a recursor sends this agent's queries back to it; remove the recursor from recursors, or configure it to forward only this agent's domain",
+	r.deps.Logger.Warn(
+		"a recursor sends this agent's queries back to it; "+
+			"remove the recursor from recursors, or configure it to forward only this agent's domain",
 		zap.String("name", q.Name), zap.Any("recursors", r.settings.Load().cfg.Upstreams))
 }

@@ -23,10 +23,12 @@ import (
 
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
 type Deps struct {
-	Logger     *zap.Logger
-	Dial       func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a net.Dialer
-	ID         func() uint16                                                        // returns unpredictable message IDs; optional, the default is crypto/rand
-	RandomBool func() bool                                                          // coin flip for case randomization; optional, defaults to math/rand
+	Logger *zap.Logger
+	Dial   func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a net.Dialer
+	// returns unpredictable message IDs; optional, the default is crypto/rand
+	ID func() uint16
+	// coin flip for case randomization; optional, defaults to math/rand
+	RandomBool func() bool
 }
 
 // Recursor forwards queries to upstreams. It is safe for concurrent use.
@@ -87,7 +89,8 @@ type Answer struct {
 // Errors reported in Answer.Err.
 var (
 	ErrOff  = fault.Newf(fault.NotFound, "no recursors are configured: set recursors to resolve names outside this agent's domain")
-	ErrLoop = fault.Newf(fault.Conflict, "loop: a recursor sent this agent's query back; remove resolvers that forward to this agent from recursors")
+	ErrLoop = fault.Newf(fault.Conflict,
+		"loop: a recursor sent this agent's query back; remove resolvers that forward to this agent from recursors")
 	ErrBusy = fault.Newf(fault.RateLimited, "too many DNS queries are waiting for recursors: check that they answer")
 
 	errClosed = errors.New("the DNS query was not sent to a recursor: the agent is shutting down")
@@ -297,7 +300,8 @@ func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
 	defer func() {
 		if v := recover(); v != nil {
 			r.count.panics.Add(1)
-			r.deps.Logger.Error("bug: a recursor's reply caused a panic; please report this", zap.String("name", q.Question.Name), zap.Any("panic", v), zap.Stack("stack"))
+			r.deps.Logger.Error("bug: a recursor's reply caused a panic; please report this",
+				zap.String("name", q.Question.Name), zap.Any("panic", v), zap.Stack("stack"))
 			res = result{err: fmt.Errorf("panic: %v", v)}
 		}
 	}()

@@ -112,7 +112,8 @@ func TestMessages(t *testing.T) {
 	if name := out.Question[0].Name; name != q.Question.Name { // keeps the mixed case of the client
 		t.Errorf("sent the name as %s", name)
 	}
-	want := []string{"wWw.exAmple-domain.com. 9 IN CNAME cdn.exAmple-domain.com.", "cdn.exAmple-domain.com. 0 IN A 192.0.2.1", "exAmple-domain.com. 9 IN NS NS.example.net."}
+	want := []string{"wWw.exAmple-domain.com. 9 IN CNAME cdn.exAmple-domain.com.",
+		"cdn.exAmple-domain.com. 0 IN A 192.0.2.1", "exAmple-domain.com. 9 IN NS NS.example.net."}
 	if got := texts(a); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

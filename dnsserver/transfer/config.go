@@ -140,7 +140,8 @@ func (c *Config) signer() *Key {
 func (c *Config) from(to netip.Addr) netip.Addr {
 	to = to.Unmap()
 	for _, a := range c.From {
-		if a = a.Unmap(); !a.IsUnspecified() && a.Is4() == to.Is4() && a.IsLoopback() == to.IsLoopback() && a.IsLinkLocalUnicast() == to.IsLinkLocalUnicast() {
+		if a = a.Unmap(); !a.IsUnspecified() && a.Is4() == to.Is4() &&
+			a.IsLoopback() == to.IsLoopback() && a.IsLinkLocalUnicast() == to.IsLinkLocalUnicast() {
 			return a
 		}
 	}
@@ -153,5 +154,6 @@ func (c *Config) allows(a netip.Addr) bool {
 }
 
 func (c *Config) equal(o *Config) bool {
-	return c.NotifyKey == o.NotifyKey && slices.Equal(c.Allow, o.Allow) && slices.Equal(c.Keys, o.Keys) && slices.Equal(c.Notify, o.Notify) && slices.Equal(c.From, o.From)
+	return c.NotifyKey == o.NotifyKey && slices.Equal(c.Allow, o.Allow) &&
+		slices.Equal(c.Keys, o.Keys) && slices.Equal(c.Notify, o.Notify) && slices.Equal(c.From, o.From)
 }

@@ -34,7 +34,8 @@ func dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, er
 
 func newSecondary(s *Server, to netip.AddrPort, cfg *Config, opt zone.Options) *secondary {
 	return &secondary{
-		s: s, to: to, from: cfg.from(to.Addr()), key: cfg.signer(), domain: dns.CanonicalName(strings.TrimPrefix(opt.Domain, ".")), pending: make(chan struct{}, 1),
+		s: s, to: to, from: cfg.from(to.Addr()), key: cfg.signer(),
+		domain: dns.CanonicalName(strings.TrimPrefix(opt.Domain, ".")), pending: make(chan struct{}, 1),
 	}
 }
 
@@ -69,7 +70,8 @@ func (t *secondary) run(ctx context.Context) {
 		default:
 			t.s.count.untold.Add(1)
 			if !failing {
-				log.Warn("could not notify a secondary DNS server that the zone has changed; retrying until it replies. Check that it runs and that this agent can reach it", zap.Error(err))
+				log.Warn("could not notify a secondary DNS server that the zone has changed; retrying until it replies. "+
+					"Check that it runs and that this agent can reach it", zap.Error(err))
 			}
 			failing = true
 			t.trigger()
@@ -125,7 +127,9 @@ func (t *secondary) notify(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("the secondary's reply to the NOTIFY message has an invalid signature: %w", err)
 		case r.Rcode != dns.RcodeSuccess:
-			return fmt.Errorf("the secondary answered the NOTIFY message with the error %s: check that it has this agent as a primary of the zone", dns.RcodeToString[r.Rcode])
+			return fmt.Errorf(
+				"the secondary answered the NOTIFY message with the error %s: "+
+					"check that it has this agent as a primary of the zone", dns.RcodeToString[r.Rcode])
 		case t.key != nil && r.IsTsig() == nil:
 			return fmt.Errorf("the secondary did not sign its reply to the NOTIFY message; configure the key %q there", t.key.Name)
 		}

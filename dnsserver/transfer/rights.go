@@ -21,7 +21,8 @@ func newRights(filter view.Filter, err error) *rights {
 	return r
 }
 
-var errRightsChanged = errors.New("the zone transfer was stopped, because the rights of the agent's DNS token have changed; the secondary must request it again")
+var errRightsChanged = errors.New(
+	"the zone transfer was stopped, because the rights of the agent's DNS token have changed; the secondary must request it again")
 
 // SetRights sets which names secondaries may see when Deps.Guarded is set. A non-nil err
 // disallows all transfers. A change of rights aborts transfers in progress, because they may

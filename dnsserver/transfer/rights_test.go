@@ -64,7 +64,8 @@ func TestRights(t *testing.T) {
 		}
 		refused("rights are unknown")
 		st.s.SetRights(view.Filter{}, nil)
-		holds("all", []string{"web.service.consul. 7 IN A 10.0.1.2", "n2.node.consul.", "db.service.consul.", "0a090909.addr", "ns.consul. 5 IN A 10.0.0.1"}, nil)
+		holds("all", []string{"web.service.consul. 7 IN A 10.0.1.2", "n2.node.consul.",
+			"db.service.consul.", "0a090909.addr", "ns.consul. 5 IN A 10.0.0.1"}, nil)
 		st.s.SetRights(sees("n2", "consul", "web", "alias"), nil)
 		serial := holds("some", []string{"web.service.consul. 7 IN A 10.0.1.1", "v1.web.service.consul.", "n1.node.consul.", "ns.consul. 5 IN A 10.0.0.1"},
 			[]string{"n2", "10.0.1.2", "db.service.consul. 7 IN A", "pay", "10.9.9.9", "0a090909", `"k=v"`})

@@ -65,7 +65,9 @@ func (s *Server) Serve(ctx context.Context, c net.Conn, wire []byte, from netip.
 		s.refuse(from, err)
 		return out.fail(dns.RcodeNotAuth)
 	case !signer.Valid() && !cfg.allows(from):
-		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: add the address, or configure a key on both sides"))
+		s.refuse(from, errors.New(
+			"the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: "+
+				"add the address, or configure a key on both sides"))
 		return out.fail(dns.RcodeRefused)
 	}
 	select {
@@ -110,7 +112,9 @@ func (s *Server) ServeUDP(ctx context.Context, m *dns.Msg, signer *Signer, from 
 	r.SetReply(m)
 	cfg := s.config()
 	if (signer == nil || !signer.Valid()) && !cfg.allows(from) {
-		s.refuse(from, errors.New("the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: add the address, or configure a key on both sides"))
+		s.refuse(from, errors.New(
+			"the secondary's address is not in dns_config.transfer.allow, and its query is not signed with a key: "+
+				"add the address, or configure a key on both sides"))
 		r.Rcode = dns.RcodeRefused
 		return r
 	}
@@ -255,7 +259,8 @@ func (s *stream) write(m *dns.Msg) error {
 		return err
 	}
 	if len(body) > dns.MaxMsgSize {
-		return fmt.Errorf("the zone transfer contains a record of more than %d bytes, which does not fit into a DNS message", dns.MaxMsgSize)
+		return fmt.Errorf("the zone transfer contains a record of more than %d bytes, which does not fit into a DNS message",
+			dns.MaxMsgSize)
 	}
 	out := make([]byte, lengthLen, lengthLen+len(body))
 	binary.BigEndian.PutUint16(out, uint16(len(body)))

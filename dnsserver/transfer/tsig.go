@@ -34,7 +34,9 @@ func (c *Config) verify(m *dns.Msg, wire []byte) (*Signer, error) {
 	k := c.key(dns.CanonicalName(sig.Hdr.Name))
 	if k == nil || dns.CanonicalName(sig.Algorithm) != k.algorithm() {
 		unknown := &Key{Name: sig.Hdr.Name, Algorithm: sig.Algorithm}
-		return &Signer{key: unknown, code: dns.RcodeBadKey, at: sig.TimeSigned, fudge: sig.Fudge}, fmt.Errorf("dns_config.transfer has no key %q with the algorithm %q, by which the query is signed: configure the same key here and at the secondary", sig.Hdr.Name, sig.Algorithm)
+		return &Signer{key: unknown, code: dns.RcodeBadKey, at: sig.TimeSigned, fudge: sig.Fudge},
+			fmt.Errorf("dns_config.transfer has no key %q with the algorithm %q, by which the query is signed: "+
+				"configure the same key here and at the secondary", sig.Hdr.Name, sig.Algorithm)
 	}
 	s := &Signer{key: k, mac: sig.MAC, at: sig.TimeSigned, fudge: sig.Fudge}
 	switch err := dns.TsigVerify(append([]byte(nil), wire...), k.Secret, "", false); {
@@ -114,6 +116,8 @@ func (s *Server) Verify(m *dns.Msg, wire []byte, from netip.Addr) (signer *Signe
 func (s *Server) refuse(from netip.Addr, why error) {
 	s.count.refused.Add(1)
 	if hidden, ok := s.log.allowed(s.limits.refusals); ok {
-		s.deps.Logger.Warn("refused a zone transfer to a secondary DNS server; if it should have the zone, check dns_config.transfer", zap.Stringer("to", from), zap.Error(why), zap.Int("others_since", hidden))
+		s.deps.Logger.Warn(
+			"refused a zone transfer to a secondary DNS server; if it should have the zone, check dns_config.transfer",
+			zap.Stringer("to", from), zap.Error(why), zap.Int("others_since", hidden))
 	}
 }

@@ -20,7 +20,8 @@ type Chaos struct {
 func (c *Chaos) Validate() error {
 	for _, text := range []string{c.Version, c.Hostname} {
 		if len(text) > maxString || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-			return fault.Newf(fault.Invalid, "dns_config.version_bind and dns_config.hostname_bind must each have at most %d characters, all printable ASCII", maxString)
+			return fault.Newf(fault.Invalid,
+				"dns_config.version_bind and dns_config.hostname_bind must each have at most %d characters, all printable ASCII", maxString)
 		}
 	}
 	return nil

@@ -84,7 +84,8 @@ func localOf(dc string, instances ...*catalog.Instance) *view.Local {
 func TestSeveralDatacenters(t *testing.T) {
 	src := planet{
 		"dc1": localOf("dc1", inst("l1", "10.1.0.1", "web", "", 80), inst("l2", "10.1.0.2", "sick", "", 80, catalog.Critical)),
-		"dc2": localOf("dc2", inst("x1", "10.2.0.1", "web", "", 81), inst("x2", "10.2.0.2", "sick", "", 80), inst("x3", "10.2.0.3", "far", "h.example.com", 80)),
+		"dc2": localOf("dc2", inst("x1", "10.2.0.1", "web", "", 81),
+			inst("x2", "10.2.0.2", "sick", "", 80), inst("x3", "10.2.0.3", "far", "h.example.com", 80)),
 		"dc3": localOf("dc3", inst("y1", "10.3.0.1", "sick", "", 80), inst("y2", "10.3.0.2", "far", "", 80)),
 		"dc4": nil,
 	}
@@ -97,9 +98,13 @@ func TestSeveralDatacenters(t *testing.T) {
 	}{
 		{"web.service.any.consul.", dns.TypeA, []string{"dc1", "dc3", "dc2"}, false, "NOERROR\nweb.service.any.consul. 5 IN A 10.1.0.1"},
 		{"sick.service.any.consul.", dns.TypeA, []string{"dc1", "dc3", "dc2"}, false, "NOERROR\nsick.service.any.consul. 5 IN A 10.3.0.1"},
-		{"sick.service.any.consul.", dns.TypeSRV, []string{"dc1", "dc2"}, false, "NOERROR\nsick.service.any.consul. 5 IN SRV 1 7 80 x2.node.dc2.consul.\n+ x2.node.dc2.consul. 5 IN A 10.2.0.2"},
-		{"web.service.all.consul.", dns.TypeSRV, []string{"dc1", "dc2", "dc3"}, false, "NOERROR\nweb.service.all.consul. 5 IN SRV 1 7 80 l1.node.dc1.consul.\nweb.service.all.consul. 5 IN SRV 1 7 81 x1.node.dc2.consul.\n+ l1.node.dc1.consul. 5 IN A 10.1.0.1\n+ x1.node.dc2.consul. 5 IN A 10.2.0.1"},
-		{"web.service.all.consul.", dns.TypeA, []string{"dc1", "dc2", "dc4"}, true, "NOERROR\nweb.service.all.consul. 5 IN A 10.1.0.1\nweb.service.all.consul. 5 IN A 10.2.0.1"},
+		{"sick.service.any.consul.", dns.TypeSRV, []string{"dc1", "dc2"}, false,
+			"NOERROR\nsick.service.any.consul. 5 IN SRV 1 7 80 x2.node.dc2.consul.\n+ x2.node.dc2.consul. 5 IN A 10.2.0.2"},
+		{"web.service.all.consul.", dns.TypeSRV, []string{"dc1", "dc2", "dc3"}, false,
+			"NOERROR\nweb.service.all.consul. 5 IN SRV 1 7 80 l1.node.dc1.consul.\nweb.service.all.consul. " +
+				"5 IN SRV 1 7 81 x1.node.dc2.consul.\n+ l1.node.dc1.consul. 5 IN A 10.1.0.1\n+ x1.node.dc2.consul. 5 IN A 10.2.0.1"},
+		{"web.service.all.consul.", dns.TypeA, []string{"dc1", "dc2", "dc4"}, true,
+			"NOERROR\nweb.service.all.consul. 5 IN A 10.1.0.1\nweb.service.all.consul. 5 IN A 10.2.0.1"},
 		{"far.service.all.consul.", dns.TypeA, []string{"dc1", "dc2", "dc3"}, false, "NOERROR\nfar.service.all.consul. 5 IN A 10.3.0.2"},
 		{"far.service.all.consul.", dns.TypeA, []string{"dc1", "dc2"}, false, "NOERROR\nfar.service.all.consul. 5 IN CNAME h.example.com."},
 		{"none.service.all.consul.", dns.TypeA, []string{"dc1", "dc2"}, false, "NXDOMAIN\n" + soa},

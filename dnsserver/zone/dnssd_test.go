@@ -46,7 +46,8 @@ func TestBrowse(t *testing.T) {
 	first := `web\032on\032n1._web._tcp.consul.`
 	second := `web\032on\032n2\.rack._web._tcp.consul.`
 	checkAnswers(t, z, []struct{ question, want string }{
-		{"_services._dns-sd._udp.consul. PTR", "NOERROR\n_services._dns-sd._udp.consul. 5 IN PTR _db._tcp.consul.\n_services._dns-sd._udp.consul. 5 IN PTR _web._tcp.consul."},
+		{"_services._dns-sd._udp.consul. PTR",
+			"NOERROR\n_services._dns-sd._udp.consul. 5 IN PTR _db._tcp.consul.\n_services._dns-sd._udp.consul. 5 IN PTR _web._tcp.consul."},
 		{"_services._dns-sd._udp.consul. A", "NOERROR\n" + soa},
 		{"b._dns-sd._udp.Consul. PTR", "NOERROR\nb._dns-sd._udp.Consul. 9 IN PTR Consul."},
 		{"x._dns-sd._udp.consul. PTR", "NXDOMAIN\n" + soa},
@@ -64,7 +65,8 @@ func TestBrowse(t *testing.T) {
 		{first + " A", "NOERROR\n" + soa},
 		{strings.ToUpper(first) + " TXT", "NOERROR\n" + strings.ToUpper(first) + ` 5 IN TXT "path=/" "q=a\\b"`},
 		{second + " TXT", "NOERROR\n" + second + ` 5 IN TXT ""`},
-		{second + " ANY", "NOERROR\n" + second + " 5 IN SRV 1 7 81 c0000202.addr.dc1.consul.\n" + second + " 5 IN TXT \"\"\n+ c0000202.addr.dc1.consul. 5 IN A 192.0.2.2"},
+		{second + " ANY", "NOERROR\n" + second + " 5 IN SRV 1 7 81 c0000202.addr.dc1.consul.\n" +
+			second + " 5 IN TXT \"\"\n+ c0000202.addr.dc1.consul. 5 IN A 192.0.2.2"},
 		{`web\032on\032n3._web._tcp.consul. SRV`, "NXDOMAIN\n" + soa},
 		{`web\032on\032n1._web._tcp.dc9.consul. SRV`, "NXDOMAIN\n" + soa},
 	})
@@ -109,7 +111,8 @@ func TestBindings(t *testing.T) {
 	checkAnswers(t, z, []struct{ question, want string }{
 		{"web.service.consul. HTTPS", "NOERROR\nweb.service.consul. 5 IN" + one + "\nweb.service.consul. 5 IN HTTPS" + two + addrs},
 		{"_443._https.web.service.consul. HTTPS", "NOERROR\n_443._https.web.service.consul. 5 IN" + one + "\n+ n1.node.dc1.consul. 5 IN A 10.0.1.1"},
-		{"_8443._foo.web.service.consul. SVCB", "NOERROR\n_8443._foo.web.service.consul. 5 IN SVCB" + two + "\n+ 20010db8000000000000000000000002.addr.dc1.consul. 5 IN AAAA 2001:db8::2"},
+		{"_8443._foo.web.service.consul. SVCB",
+			"NOERROR\n_8443._foo.web.service.consul. 5 IN SVCB" + two + "\n+ 20010db8000000000000000000000002.addr.dc1.consul. 5 IN AAAA 2001:db8::2"},
 		{"_8443._foo.web.service.consul. HTTPS", "NOERROR\n" + soa},
 		{"_443._https.web.service.consul. A", "NOERROR\n" + soa},
 		{"_81._https.web.service.consul. HTTPS", "NXDOMAIN\n" + soa},

@@ -48,7 +48,8 @@ func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) strin
 	if r := svc.Rules; r != nil && name.Instance == "" && name.Kind != Mesh {
 		subset := r.DefaultSubset
 		if to := r.Redirect; to != nil {
-			if to.Service != "" && !catalog.EqualFold(to.Service, svc.Name) || to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter) {
+			if to.Service != "" && !catalog.EqualFold(to.Service, svc.Name) ||
+				to.Datacenter != "" && !z.sameDatacenter(to.Datacenter, name.Datacenter) {
 				return "the service's resolver redirects to another service or datacenter"
 			}
 			subset = cmp.Or(to.Subset, subset)
@@ -82,7 +83,8 @@ func (z *Zone) records(ctx context.Context, name Name, qtype uint16, i *catalog.
 
 // Verdict reports whether the reply r includes instance i, and explains why. The whole argument
 // is the reply before truncation.
-func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16, svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
+func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16,
+	svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
 	if why := z.Excluded(name, svc, i); why != "" {
 		return false, why
 	}
@@ -98,7 +100,8 @@ func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Resu
 }
 
 // CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.
-func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
+func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
+	i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {

@@ -69,7 +69,8 @@ func TestFit(t *testing.T) {
 		cut, empty := zone.Fit(m, tt.room)
 		a, d, x := count(m)
 		if a != tt.answers || d != tt.addrs || x != tt.texts || cut != tt.cut || empty {
-			t.Errorf("%s: %d answers, %d addresses, %d texts, cut %v, empty %v; want %d, %d, %d, %v", tt.name, a, d, x, cut, empty, tt.answers, tt.addrs, tt.texts, tt.cut)
+			t.Errorf("%s: %d answers, %d addresses, %d texts, cut %v, empty %v; want %d, %d, %d, %v",
+				tt.name, a, d, x, cut, empty, tt.answers, tt.addrs, tt.texts, tt.cut)
 		}
 		b, err := m.Pack()
 		if err != nil || len(b) > tt.room.Size {

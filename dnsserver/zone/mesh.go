@@ -48,7 +48,8 @@ func (q *query) mesh() Reply {
 		return q.failed(err)
 	}
 	if hides := q.z.opt.Hides; svc == nil && hides != nil && !q.z.Remote(q.name) && hides(q.ctx, q.name.Label) {
-		return Reply{Rcode: dns.RcodeServerFailure, Err: fmt.Errorf("the DNS token of this agent may not read the service %q: give it service:read", q.name.Label)}
+		return Reply{Rcode: dns.RcodeServerFailure,
+			Err: fmt.Errorf("the DNS token of this agent may not read the service %q: give it service:read", q.name.Label)}
 	}
 	if err == nil {
 		q.note(st)
@@ -78,7 +79,9 @@ func (q *query) virtual(svc *view.Service) Reply {
 			known = append(known, q.z.opt.Datacenters()...)
 		}
 		if a, ok = catalog.RemoteVirtual(q.name.Datacenter, a, known); !ok {
-			return q.failed(fmt.Errorf("%q of datacenter %s has no virtual address of its own here; write a service-resolver that redirects to it", q.name.Label, q.name.Datacenter))
+			return q.failed(fmt.Errorf(
+				"%q of datacenter %s has no virtual address of its own here; write a service-resolver that redirects to it",
+				q.name.Label, q.name.Datacenter))
 		}
 	}
 	return Reply{Answer: []dns.RR{addrRR(q.name.Owner, a, q.z.nodeTTL)}}

@@ -67,7 +67,9 @@ func TestParse(t *testing.T) {
 		{"01.0.22.10.in-addr.arpa.", zone.Name{Kind: zone.Nothing, Zone: "in-addr.arpa.", Arpa: true}},
 		{"300.0.22.10.in-addr.arpa.", zone.Name{Kind: zone.Nothing, Zone: "in-addr.arpa.", Arpa: true}},
 		{"0.22.10.in-addr.arpa.", zone.Name{Kind: zone.Empty, Zone: "in-addr.arpa.", Arpa: true}},
-		{"1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.B.D.0.1.0.0.2.IP6.ARPA.", zone.Name{Kind: zone.Reverse, Addr: addr("2001:db8::1"), Zone: "ip6.arpa.", Arpa: true}},
+		{"1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.B.D.0.1.0.0.2.IP6.ARPA.", zone.Name{
+			Kind: zone.Reverse, Addr: addr("2001:db8::1"), Zone: "ip6.arpa.", Arpa: true,
+		}},
 		{"10.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa.", zone.Name{Kind: zone.Nothing, Zone: "ip6.arpa.", Arpa: true}},
 		{"in-addr.arpa.", zone.Name{Kind: zone.Empty, Zone: "in-addr.arpa.", Arpa: true}},
 		{"8.b.d.0.1.0.0.2.ip6.arpa.", zone.Name{Kind: zone.Empty, Zone: "ip6.arpa.", Arpa: true}},

@@ -320,7 +320,8 @@ func appendOwners(extra, more []dns.RR, target string, names *dedup[string]) []d
 		if names.add(owner) {
 			fresh[owner] = true
 		}
-		if fresh[owner] && !(rr.Header().Rrtype == dns.TypeCNAME && slices.ContainsFunc(extra, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) })) {
+		if fresh[owner] &&
+			!(rr.Header().Rrtype == dns.TypeCNAME && slices.ContainsFunc(extra, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) })) {
 			extra = append(extra, rr)
 		}
 	}

@@ -26,7 +26,8 @@ const (
 
 func decodeEntry(raw json.RawMessage, into any) error {
 	if len(raw) > maxEntry {
-		return fmt.Errorf("the entry of the followed datacenter is larger than %d KiB: reduce its metadata or check output there", maxEntry>>10)
+		return fmt.Errorf("the entry of the followed datacenter is larger than %d KiB: reduce its metadata or check output there",
+			maxEntry>>10)
 	}
 	return json.Unmarshal(raw, into)
 }

@@ -28,7 +28,8 @@ const (
 // costs one write per node instead of one per instance.
 const manyStale = 256
 
-var errFiltered = errors.New("ACLs of the followed datacenter hide entries from the federation block's token: give it read on all nodes and services there")
+var errFiltered = errors.New(
+	"ACLs of the followed datacenter hide entries from the federation block's token: give it read on all nodes and services there")
 
 // follower keeps the services and nodes of a source in memory.
 type follower struct {
@@ -203,7 +204,8 @@ func (f *follower) decodeNames(body []byte, filtered bool) (store func(), warnin
 		return nil, nil, errors.New("the answer is not a list of services: check that the address is that of Consul's HTTP API")
 	}
 	if len(tags) > maxServices {
-		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer", len(tags), maxServices)
+		return nil, nil, fmt.Errorf("the followed datacenter has %d services, more than %d: use a token that reads fewer",
+			len(tags), maxServices)
 	}
 	// The "consul" service always exists, so an empty list means that ACLs filtered it. Older versions
 	// of Consul send no X-Consul-Results-Filtered-By-ACLs header, and none does for the anonymous token.

@@ -125,7 +125,9 @@ func (b *Bridge) wanted(source snapshot, have nodes) nodes {
 }
 
 func agentFailed(i *catalog.Instance) bool {
-	return slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool { return c.CheckID == catalog.SerfHealth && c.Status == catalog.Critical })
+	return slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool {
+		return c.CheckID == catalog.SerfHealth && c.Status == catalog.Critical
+	})
 }
 
 // reconcile updates c to match the desired entries. It adds before it removes, so a service that

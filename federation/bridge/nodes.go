@@ -98,10 +98,12 @@ func (n *node) additions(have *node) []catalog.Registration {
 	checks := n.checksByService()
 	differs := func(c *catalog.Check) bool {
 		o := have.checks[catalog.Fold(c.CheckID)]
-		return o == nil || o.Name != c.Name || o.Status != c.Status || o.Notes != c.Notes || o.Output != c.Output || o.ServiceID != c.ServiceID
+		return o == nil || o.Name != c.Name || o.Status != c.Status ||
+			o.Notes != c.Notes || o.Output != c.Output || o.ServiceID != c.ServiceID
 	}
 	var out []catalog.Registration
-	if have.Address != n.Address || !maps.Equal(have.Meta, n.Meta) || !maps.Equal(have.TaggedAddresses, n.TaggedAddresses) || slices.ContainsFunc(checks[""], differs) {
+	if have.Address != n.Address || !maps.Equal(have.Meta, n.Meta) ||
+		!maps.Equal(have.TaggedAddresses, n.TaggedAddresses) || slices.ContainsFunc(checks[""], differs) {
 		out = append(out, catalog.Registration{Node: n.Node, Checks: checks[""]})
 	}
 	for id, s := range n.services {

@@ -67,7 +67,8 @@ func (p *problems) set(object string, err error) {
 	old.text, old.seen = Explain(err), now
 	if !old.announced && now.Sub(old.logged) >= logPause {
 		old.logged, old.announced = now, true
-		p.log.Warn("could not synchronise an object with a followed datacenter; see \"consul federation status\"", zap.String("object", object), zap.String("error", old.text))
+		p.log.Warn("could not synchronise an object with a followed datacenter; see \"consul federation status\"",
+			zap.String("object", object), zap.String("error", old.text))
 	}
 }
 

@@ -168,7 +168,8 @@ func (p *publisher) wanted(source snapshot) nodes {
 		switch key := catalog.Fold(name); {
 		case len(out.services) == 0:
 		case p.taken[key]:
-			p.problems.set(publishedObject(name, ""), errors.New("the node is not published, because the followed datacenter has another one of this name: rename one of them"))
+			p.problems.set(publishedObject(name, ""),
+				errors.New("the node is not published, because the followed datacenter has another one of this name: rename one of them"))
 		default:
 			want[key] = out
 		}
@@ -297,14 +298,18 @@ func registration(datacenter string, r catalog.Registration) map[string]any {
 	checks := []any{}
 	for _, c := range r.Checks {
 		checks = append(checks, map[string]any{
-			"Node": c.Node, "CheckID": c.CheckID, "Name": c.Name, "Status": c.Status, "Notes": c.Notes, "Output": c.Output, "ServiceID": c.ServiceID,
+			"Node": c.Node, "CheckID": c.CheckID, "Name": c.Name, "Status": c.Status,
+			"Notes": c.Notes, "Output": c.Output, "ServiceID": c.ServiceID,
 		})
 	}
 	body := map[string]any{
-		"Datacenter": datacenter, "Node": r.Node.Name, "Address": r.Node.Address, "TaggedAddresses": r.Node.TaggedAddresses, "NodeMeta": r.Node.Meta, "Checks": checks,
+		"Datacenter": datacenter, "Node": r.Node.Name, "Address": r.Node.Address,
+		"TaggedAddresses": r.Node.TaggedAddresses, "NodeMeta": r.Node.Meta, "Checks": checks,
 	}
 	if s := r.Service; s != nil {
-		service := map[string]any{"ID": s.ID, "Service": s.Name, "Tags": s.Tags, "Address": s.Address, "Port": s.Port, "Meta": s.Meta, "Weights": s.Weights}
+		service := map[string]any{
+			"ID": s.ID, "Service": s.Name, "Tags": s.Tags, "Address": s.Address, "Port": s.Port, "Meta": s.Meta, "Weights": s.Weights,
+		}
 		if len(s.TaggedAddresses) > 0 {
 			service["TaggedAddresses"] = s.TaggedAddresses
 		}

@@ -70,7 +70,9 @@ func (f *follower) answered(ctx context.Context, agent *consulhttp.Client, took 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if took >= staleAfter {
-		f.problems.set(objectSource, fmt.Errorf("%s needs %v for an answer, so its names are stale: check the network and its load", agent.URL, took.Round(time.Second)))
+		f.problems.set(objectSource,
+			fmt.Errorf("%s needs %v for an answer, so its names are stale: check the network and its load",
+				agent.URL, took.Round(time.Second)))
 	} else {
 		f.problems.set(objectSource, nil)
 		if f.alive.passed() {

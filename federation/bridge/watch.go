@@ -174,7 +174,8 @@ func (r *reader) fail(err error, repeated bool) {
 	defer r.mu.Unlock()
 	// A broken connection or an invalid token affects every service, so only the list watches report it.
 	if r.list || !r.names.due.passed() && (r.due.passed() || consulhttp.Status(err).Code != 0) {
-		r.problems.set(r.object, fmt.Errorf("could not read from the followed datacenter; retrying, and known names are answered as stale: %w", err))
+		r.problems.set(r.object,
+			fmt.Errorf("could not read from the followed datacenter; retrying, and known names are answered as stale: %w", err))
 	}
 	r.throttle(err)
 	r.due.set(r.alive.at, r.changed)

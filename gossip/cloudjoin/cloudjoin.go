@@ -84,7 +84,8 @@ func Find() (string, error) {
 	}
 	path, err := exec.LookPath(Program)
 	if err != nil {
-		return "", errors.New("joining by cloud provider needs the program " + Program + ", which is neither beside consul nor in PATH: install the package, or run \"make install-discover\"")
+		return "", errors.New("joining by cloud provider needs the program " + Program +
+			", which is neither beside consul nor in PATH: install the package, or run \"make install-discover\"")
 	}
 	return path, nil
 }
@@ -107,7 +108,9 @@ func Addrs(ctx context.Context, item string) ([]string, error) {
 	addrs := strings.Fields(string(out))
 	switch {
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("%s: %s was stopped without a result (time limit %v): check that this machine reaches the provider's API", Describe(item), Program, Timeout)
+		return nil, fmt.Errorf(
+			"%s: %s was stopped without a result (time limit %v): check that this machine reaches the provider's API",
+			Describe(item), Program, Timeout)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %s failed (%w): %.500q", Describe(item), Program, err, withoutSecrets(string(errs), item))
 	case len(out) == maxOutput:

@@ -42,7 +42,8 @@ func TestAddrs(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for _, item := range []string{"provider=", `provider=""`, "provider=aws s3cret", "provider=aws a=s3cret=", `provider=aws a="s3cret`, "provider=aws a=1 a=s3cret"} {
+	for _, item := range []string{"provider=", `provider=""`, "provider=aws s3cret",
+		"provider=aws a=s3cret=", `provider=aws a="s3cret`, "provider=aws a=1 a=s3cret"} {
 		if err := Check(item); err == nil || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s: %v", item, err)
 		}

@@ -59,7 +59,8 @@ func legacyRoutes(h handlers) []edge.Route {
 // bySecret returns the token with the given secret, or nil if there is none. It authenticates
 // with that same secret, because every token may read itself.
 func (a legacyHandlers) bySecret(r *http.Request, secret string) (*rpc.ACLTokenReply, error) {
-	in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: edge.Target(r).Datacenter, Token: secret}}, Expanded: true}
+	in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: edge.Target(r).Datacenter,
+		Token: secret}}, Expanded: true}
 	if secret == legacyAnonymous {
 		in.Token, in.Accessor = edge.Token(r), acl.AnonymousID
 	}
@@ -197,7 +198,8 @@ func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, err
 		t.Description = was.Token.Description
 	}
 	t.SecretID = "" // keep the stored secret, which the client may not be allowed to read
-	if _, err := rpc.Call(r.Context(), a.Caller, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: write(r), Set: t, Update: true}); err != nil {
+	if _, err := rpc.Call(r.Context(), a.Caller, rpc.ACLTokenSet,
+		&rpc.ACLTokenSetRequest{ACLWrite: write(r), Set: t, Update: true}); err != nil {
 		return nil, failed(err)
 	}
 	return legacyID{in.ID}, nil
@@ -261,7 +263,8 @@ func (a legacyHandlers) list(w http.ResponseWriter, r *http.Request) (any, error
 	if err := a.needACL(r, acl.Write); err != nil { // the legacy API required a management token here
 		return nil, err
 	}
-	policies, err := rpc.Call(r.Context(), a.Caller, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
+	policies, err := rpc.Call(r.Context(), a.Caller, rpc.ACLPolicyList,
+		&rpc.ACLListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}})
 	if err != nil {
 		return nil, failed(err)
 	}

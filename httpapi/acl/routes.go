@@ -72,7 +72,8 @@ func failed(err error) error {
 
 // read performs a read RPC and sets the query metadata headers. Like Consul, it omits
 // X-Consul-Effective-Consistency.
-func read[Req, Resp any](a handlers, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp], fill func(rpc.ReadOptions) *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func read[Req, Resp any](a handlers, w http.ResponseWriter, r *http.Request, m rpc.Method[Req, Resp],
+	fill func(rpc.ReadOptions) *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	opts, err := a.ReadOptions(r)
 	if err != nil {
 		return nil, err

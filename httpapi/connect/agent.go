@@ -68,7 +68,8 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 	w.Header().Set("X-Cache", map[bool]string{true: "HIT", false: "MISS"}[l.Received.Before(began)])
 	w.Header().Set("Cache-Control", "no-store")
 	c := l.TLS.Leaf
-	return leafAnswer{ca.Hex(c.SerialNumber.Bytes()), l.CertPEM, l.KeyPEM, service, l.ID.URI().String(), c.NotBefore, c.NotAfter, l.Index, l.Index}, nil
+	return leafAnswer{ca.Hex(c.SerialNumber.Bytes()), l.CertPEM, l.KeyPEM, service,
+		l.ID.URI().String(), c.NotBefore, c.NotAfter, l.Index, l.Index}, nil
 }
 
 // authorize returns an error unless r may obtain the service's private key. If the agent has not

@@ -70,7 +70,8 @@ func TestQuery(t *testing.T) {
 		if status != tt.status {
 			t.Errorf("%s %.40s: %d, want %d (%v)", tt.method, tt.path, status, tt.status, err)
 		}
-		if status == http.StatusOK && (!bytes.Equal(w.Body.Bytes(), msg) || w.Header().Get("Content-Type") != media || w.Header().Get("Cache-Control") != "max-age=7") {
+		if status == http.StatusOK &&
+			(!bytes.Equal(w.Body.Bytes(), msg) || w.Header().Get("Content-Type") != media || w.Header().Get("Cache-Control") != "max-age=7") {
 			t.Errorf("%s: %v %q", tt.method, w.Header(), w.Body)
 		}
 	}
@@ -142,7 +143,9 @@ func (f instances) Call(_ context.Context, _ string, in, out any) (err error) {
 type service struct{ kind, by, dc string }
 
 func (s service) Explain(context.Context, string, string, netip.Addr) (*dnsserver.Explanation, error) {
-	return &dnsserver.Explanation{Kind: s.kind, By: s.by, Label: "web", Datacenter: s.dc, Instances: []dnsserver.ExplainedInstance{{Node: "N1", ID: "web", Given: true}}}, nil
+	return &dnsserver.Explanation{
+		Kind: s.kind, By: s.by, Label: "web", Datacenter: s.dc, Instances: []dnsserver.ExplainedInstance{{Node: "N1", ID: "web", Given: true}},
+	}, nil
 }
 
 func TestHidden(t *testing.T) {
@@ -152,7 +155,8 @@ func TestHidden(t *testing.T) {
 		}
 		var list []*catalog.Instance
 		for _, n := range []string{"n1", "n2"} {
-			list = append(list, &catalog.Instance{Node: &catalog.Node{Name: n, Address: "10.0.0.1"}, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}})
+			list = append(list,
+				&catalog.Instance{Node: &catalog.Node{Name: n, Address: "10.0.0.1"}, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}})
 		}
 		return list, nil
 	})

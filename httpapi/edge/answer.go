@@ -125,7 +125,8 @@ func List[T any](items []T) []T {
 }
 
 // Read calls the read RPC m and sets the response headers from the reply's metadata.
-func Read[Req, Resp any](w http.ResponseWriter, r *http.Request, c rpc.Caller, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+func Read[Req, Resp any](w http.ResponseWriter, r *http.Request, c rpc.Caller,
+	m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	out, err := rpc.Call(r.Context(), c, m, in)
 	if err != nil {
 		return nil, Remote(err)

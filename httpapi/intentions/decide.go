@@ -22,7 +22,8 @@ const leaderWait = 500 * time.Millisecond
 // decide asks a server whether source may connect to destination. For the local datacenter, it
 // applies this agent's default intention policy.
 func (a handlers) decide(ctx context.Context, opts rpc.ReadOptions, source, destination string) (intention.Decision, error) {
-	out, err := rpc.Call(ctx, a.Caller, rpc.IntentionCheck, &rpc.IntentionCheckRequest{ReadOptions: opts, Source: source, Destination: destination})
+	out, err := rpc.Call(ctx, a.Caller, rpc.IntentionCheck,
+		&rpc.IntentionCheckRequest{ReadOptions: opts, Source: source, Destination: destination})
 	if err != nil {
 		return intention.Decision{}, edge.Remote(err)
 	}

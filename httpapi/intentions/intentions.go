@@ -59,7 +59,8 @@ func localName(parameter, text string) (string, error) {
 func meta(out *rpc.IntentionsReply) *rpc.ReadMeta { return &out.ReadMeta }
 
 func (a handlers) apply(r *http.Request, op intention.Op, i intention.Intention) (*rpc.IntentionApplyReply, error) {
-	out, err := rpc.Call(r.Context(), a.Caller, rpc.IntentionApply, &rpc.IntentionApplyRequest{Target: edge.Target(r), Op: op, Intention: i})
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.IntentionApply,
+		&rpc.IntentionApplyRequest{Target: edge.Target(r), Op: op, Intention: i})
 	return out, edge.Remote(err)
 }
 
@@ -137,7 +138,8 @@ func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if err := edge.Decode(r, &i); err != nil {
 			return nil, err
 		}
-		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" { // ignoring these fields would apply the intention to the local service
+		if i.SourcePeer != "" && i.SourcePeer != peer || i.SourceSamenessGroup != "" {
+			// ignoring these fields would apply the intention to the local service
 			return nil, invalid("SourcePeer and SourceSamenessGroup cannot be set here: write a service-intentions config entry")
 		}
 		op = intention.Put

@@ -29,7 +29,8 @@ func (s eventAPI) fire(_ http.ResponseWriter, r *http.Request) (any, error) {
 	in := &rpc.EventFireRequest{Target: edge.Target(r), Event: kv.Event{
 		Name: name, NodeFilter: q.Get("node"), ServiceFilter: q.Get("service"), TagFilter: q.Get("tag"), Version: kv.EventVersion,
 	}}
-	if err := cmp.Or(shape.Regexp(in.Event.NodeFilter), shape.Regexp(in.Event.ServiceFilter), shape.Regexp(in.Event.TagFilter)); err != nil {
+	if err := cmp.Or(shape.Regexp(in.Event.NodeFilter), shape.Regexp(in.Event.ServiceFilter),
+		shape.Regexp(in.Event.TagFilter)); err != nil {
 		return nil, err
 	}
 	if _, err := in.Event.Filter(); err != nil {

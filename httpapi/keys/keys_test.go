@@ -279,7 +279,8 @@ func TestAnswered(t *testing.T) {
 		{"no leader", "GET", "/v1/kv/k", "", fails(fault.Newf(fault.NoLeader, "No cluster leader")), 500, "No cluster leader",
 			map[string]string{"X-Consul-Index": ""}},
 		{"too often", "PUT", "/v1/kv/k", "v", fails(fault.Newf(fault.RateLimited, "slow down")), 429, "slow down", nil},
-		{"operation without a noun", "PUT", "/v1/txn", `[{"KV":{"Verb":"get","Key":"k"}},{"Session":{}}]`, gives(&rpc.TxnReply{}), 400, `operation 1 has none of KV`, nil},
+		{"operation without a noun", "PUT", "/v1/txn", `[{"KV":{"Verb":"get","Key":"k"}},{"Session":{}}]`,
+			gives(&rpc.TxnReply{}), 400, `operation 1 has none of KV`, nil},
 		{"transaction", "PUT", "/v1/txn", `[{"KV":{"Verb":"set","Key":"k"}}]`, gives(&rpc.TxnReply{}), 200, `{"Results":[],"Errors":null}`, nil},
 		{"failed transaction", "PUT", "/v1/txn", `[{"KV":{"Verb":"set","Key":"k"}}]`,
 			gives(&rpc.TxnReply{Errors: []kv.OpError{{OpIndex: 0, What: "no"}}}), 409, `{"Results":null,"Errors":[{"OpIndex":0,"What":"no"}]}`, nil},
@@ -291,7 +292,8 @@ func TestAnswered(t *testing.T) {
 		{"unknown session", "GET", "/v1/session/info/s", "", gives(&rpc.SessionsReply{ReadMeta: meta}), 200, "[]", nil},
 		{"renewed", "PUT", "/v1/session/renew/s", "", gives(&rpc.SessionsReply{Sessions: []*kv.Session{{ID: "s"}}}), 200, `"ID":"s"`, nil},
 		{"renewed too late", "PUT", "/v1/session/renew/s", "", gives(&rpc.SessionsReply{}), 404, "Session id 's' not found", nil},
-		{"session for nobody", "PUT", "/v1/session/create", `{"Node":"nobody"}`, fails(fault.Newf(fault.NotFound, "Missing node registration")), 500, "Missing node registration", nil},
+		{"session for nobody", "PUT", "/v1/session/create", `{"Node":"nobody"}`,
+			fails(fault.Newf(fault.NotFound, "Missing node registration")), 500, "Missing node registration", nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			status, header, text := do(t, &caller{answer: tt.answer}, nil, tt.method, tt.target, tt.body)

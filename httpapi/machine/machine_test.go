@@ -7,10 +7,13 @@ import (
 
 func TestLook(t *testing.T) {
 	fsys := fstest.MapFS{
-		"proc/meminfo": {Data: []byte("MemTotal:  1000 kB\nMemFree: 200 kB\nMemAvailable: 700 kB\nBuffers: 100 kB\nCached: 300 kB\nHugePages_Total: 7\nBad: x\nMapped: y kB\n")},
-		"proc/cpuinfo": {Data: []byte("processor\t: 0\nvendor_id\t: GenuineIntel\ncpu family\t: 6\nstepping\t: 7\ncpu MHz\t\t: 2500.1\ncache size\t: 36608 KB\nflags\t\t: fpu vme\n\nprocessor : 1\nFeatures : fp asimd\n\nHardware : board\n")},
-		"proc/uptime":  {Data: []byte("123.45 1.0\n")},
-		"proc/1/stat":  {}, "proc/23/stat": {}, "proc/self/stat": {},
+		"proc/meminfo": {Data: []byte(
+			"MemTotal:  1000 kB\nMemFree: 200 kB\nMemAvailable: 700 kB\nBuffers: 100 kB\nCached: 300 kB\nHugePages_Total: 7\nBad: x\nMapped: y kB\n")},
+		"proc/cpuinfo": {Data: []byte(
+			"processor\t: 0\nvendor_id\t: GenuineIntel\ncpu family\t: 6\nstepping\t: 7\ncpu MHz\t\t: 2500.1\ncache size\t: " +
+				"36608 KB\nflags\t\t: fpu vme\n\nprocessor : 1\nFeatures : fp asimd\n\nHardware : board\n")},
+		"proc/uptime": {Data: []byte("123.45 1.0\n")},
+		"proc/1/stat": {}, "proc/23/stat": {}, "proc/self/stat": {},
 		"etc/os-release":                 {Data: []byte("NAME=\"Debian\"\nID=debian\nVERSION_ID=\"13\"\n")},
 		"proc/sys/kernel/random/boot_id": {Data: []byte("boot-1\n")},
 	}

@@ -52,6 +52,7 @@ func (t Times) Shares() map[string]float64 {
 	}
 	share := func(v float64) float64 { return 100 * max(v, 0) / t.All }
 	return map[string]float64{
-		"user": share(t.User), "system": share(t.System), "idle": share(t.Idle), "iowait": share(t.Wait), "total": share(t.All - t.Idle - t.Wait),
+		"user": share(t.User), "system": share(t.System), "idle": share(t.Idle),
+		"iowait": share(t.Wait), "total": share(t.All - t.Idle - t.Wait),
 	}
 }

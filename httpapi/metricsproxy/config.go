@@ -81,7 +81,9 @@ func CheckPath(text string) error {
 		whole = text[:len(text)-1]
 	}
 	if text == "" || text[0] != '/' || path.Clean(whole) != whole || (&url.URL{Path: text}).EscapedPath() != text {
-		return fmt.Errorf("%q is not a path such as /api/v1/query: it must begin with a slash and must not contain .. or characters that are escaped with %%", text)
+		return fmt.Errorf(
+			"%q is not a path such as /api/v1/query: it must begin with a slash and must not contain .. "+
+				"or characters that are escaped with %%", text)
 	}
 	return nil
 }

@@ -13,7 +13,9 @@ func TestValidate(t *testing.T) {
 	}{
 		{Config{}, ""},
 		{Config{Base: "http://prometheus-server", Paths: DefaultPaths()}, ""},
-		{Config{Base: "https://u:secret@[::1]:9090/prom/", Paths: []string{"/", "/api/", "/a-b_c.d/e"}, Header: http.Header{"Authorization": {"Bearer secret"}}}, ""},
+		{Config{
+			Base: "https://u:secret@[::1]:9090/prom/", Paths: []string{"/", "/api/", "/a-b_c.d/e"}, Header: http.Header{"Authorization": {"Bearer secret"}},
+		}, ""},
 		{Config{Base: "prometheus:9090"}, "base_url: the metrics server's address must be a URL"},
 		{Config{Base: "unix:///run/secret"}, "base_url: the metrics server's address must be a URL"},
 		{Config{Base: "http://"}, "base_url: the metrics server's address must be a URL"},

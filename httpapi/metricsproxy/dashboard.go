@@ -51,11 +51,15 @@ func escape(text string) string {
 func CheckDashboard(template string) error {
 	one, err := url.Parse(Link(template, "dc", "one"))
 	if err != nil || one.Scheme != "http" && one.Scheme != "https" || one.Hostname() == "" {
-		return fmt.Errorf("the dashboard template %q is not a URL with http or https, such as https://grafana.example.com/d/x?var-service={{Service.Name}}", template)
+		return fmt.Errorf(
+			"the dashboard template %q is not a URL with http or https, "+
+				"such as https://grafana.example.com/d/x?var-service={{Service.Name}}", template)
 	}
 	two, err := url.Parse(Link(template, "dc", "two"))
 	if err != nil || topLevelDomain(one) != topLevelDomain(two) || one.Port() != two.Port() {
-		return errors.New("{{Service.Name}} cannot be the end of a host's name: a service could choose the host that the link leads to; move it into the path or query of the dashboard template")
+		return errors.New(
+			"{{Service.Name}} cannot be the end of a host's name: a service could choose the host that the link leads to; " +
+				"move it into the path or query of the dashboard template")
 	}
 	return nil
 }

@@ -74,7 +74,8 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	// Compare the path in escaped form, which is the form that CheckPath enforces.
 	asked := strings.TrimPrefix(r.URL.EscapedPath(), proxyPath)
 	if !slices.Contains(p.cfg.Paths, asked) {
-		return nil, edge.Failed(http.StatusForbidden, fmt.Sprintf("%q is not among the paths of ui_config.metrics_proxy.path_allowlist", asked))
+		return nil, edge.Failed(http.StatusForbidden,
+			fmt.Sprintf("%q is not among the paths of ui_config.metrics_proxy.path_allowlist", asked))
 	}
 	select {
 	case p.slots <- struct{}{}:
@@ -148,9 +149,13 @@ func upstreamError(r *http.Request, err error) error {
 func writeResponse(w http.ResponseWriter, resp *http.Response) error {
 	switch {
 	case resp.StatusCode < http.StatusOK, resp.StatusCode >= 300 && resp.StatusCode < 400:
-		return edge.Failed(http.StatusBadGateway, fmt.Sprintf("the metrics server answered with a redirect (status %d): correct ui_config.metrics_proxy.base_url", resp.StatusCode))
+		return edge.Failed(http.StatusBadGateway,
+			fmt.Sprintf("the metrics server answered with a redirect (status %d): correct ui_config.metrics_proxy.base_url",
+				resp.StatusCode))
 	case resp.ContentLength > maxResponse:
-		return edge.Failed(http.StatusBadGateway, fmt.Sprintf("the response of the metrics server has %d bytes, the limit is %d: request less data", resp.ContentLength, maxResponse))
+		return edge.Failed(http.StatusBadGateway,
+			fmt.Sprintf("the response of the metrics server has %d bytes, the limit is %d: request less data",
+				resp.ContentLength, maxResponse))
 	}
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")

@@ -133,7 +133,8 @@ func TestPassedOn(t *testing.T) {
 		Header: http.Header{"X-Scope-Orgid": {"a", "b"}, "Accept": {"application/json"}, "Host": {"metrics.example.com"}},
 	})
 	resp, body, err := get(t, at, "/api/v1/query?query=up%7Bjob%3D%22a%22%7D&to%6ben=secret&time=1;2&token=secret&dc=dc2",
-		"X-Consul-Token", "secret", "Authorization", "Bearer secret", "Cookie", "c=secret", "X-Scope-OrgID", "mine", "Accept", "text/html", "X-Other", "secret", "Referer", "http://secret/")
+		"X-Consul-Token", "secret", "Authorization", "Bearer secret", "Cookie", "c=secret", "X-Scope-OrgID",
+		"mine", "Accept", "text/html", "X-Other", "secret", "Referer", "http://secret/")
 	if err != nil || resp.StatusCode != http.StatusOK || body != `{"status":"success"}` || resp.Header.Get("Content-Type") != "application/json" {
 		t.Errorf("%v %s, %v", resp, body, err)
 	}
@@ -145,13 +146,15 @@ func TestPassedOn(t *testing.T) {
 		t.Fatal(got)
 	}
 	r := got[0]
-	if want := "/prom/api/v1/query?query=up%7Bjob%3D%22a%22%7D&time=1;2&dc=dc2"; r.RequestURI != want || r.Method != http.MethodGet || r.Host != "metrics.example.com" {
+	if want := "/prom/api/v1/query?query=up%7Bjob%3D%22a%22%7D&time=1;2&dc=dc2"; r.RequestURI != want ||
+		r.Method != http.MethodGet || r.Host != "metrics.example.com" {
 		t.Errorf("%s %s %s, want %s", r.Method, r.Host, r.RequestURI, want)
 	}
 	if user, pw, ok := r.BasicAuth(); user != "user" || pw != "pw" || !ok {
 		t.Errorf("authorization %q", r.Header["Authorization"])
 	}
-	if all := fmt.Sprint(r.Header); strings.Contains(all, "secret") || strings.Contains(all, "mine") || !slices.Equal(r.Header["X-Scope-Orgid"], []string{"a", "b"}) || r.Header.Get("Accept") != "application/json" {
+	if all := fmt.Sprint(r.Header); strings.Contains(all, "secret") || strings.Contains(all, "mine") ||
+		!slices.Equal(r.Header["X-Scope-Orgid"], []string{"a", "b"}) || r.Header.Get("Accept") != "application/json" {
 		t.Error(all)
 	}
 	if _, _, err := get(t, at, "/api/"); err != nil || len(b.requests()) != 2 || b.requests()[1].RequestURI != "/prom/api/" {
@@ -196,7 +199,8 @@ func TestOtherPaths(t *testing.T) {
 	b := newBackend(t)
 	at := agent(t, nil, Config{Base: b.URL + "/prom", Paths: DefaultPaths()})
 	for _, path := range []string{
-		"/", "/api/v1/status/config", "/api/v1/query/", "/api/v1/queryx", "/API/v1/query", "/api%2Fv1%2Fquery", "/api/v1/quer%79", "/api/v1/query%2f..%2fstatus",
+		"/", "/api/v1/status/config", "/api/v1/query/", "/api/v1/queryx", "/API/v1/query",
+		"/api%2Fv1%2Fquery", "/api/v1/quer%79", "/api/v1/query%2f..%2fstatus",
 		"/api/v1/query%00", "/..%2f..%2fapi/v1/query", "/api/v1/query%3Fx", "/api%5cv1%5cquery", "/http://other/api/v1/query",
 		"/../metrics-proxy/x", "/api/v1/../status", "/%2e%2e/api/v1/query", "//api/v1/query", "/./api/v1/query",
 	} {
@@ -256,7 +260,8 @@ func TestNoServer(t *testing.T) {
 	b := newBackend(t)
 	b.Close()
 	at := agent(t, nil, Config{Base: strings.Replace(b.URL, "http://", "http://user:pw@", 1), Paths: DefaultPaths()})
-	if resp, body, _ := get(t, at, "/api/v1/query"); resp.StatusCode != http.StatusBadGateway || !strings.Contains(body, "cannot be reached") || strings.Contains(body, "pw@") {
+	if resp, body, _ := get(t, at, "/api/v1/query"); resp.StatusCode != http.StatusBadGateway ||
+		!strings.Contains(body, "cannot be reached") || strings.Contains(body, "pw@") {
 		t.Errorf("%d %s", resp.StatusCode, body)
 	}
 }
@@ -298,7 +303,8 @@ func TestPatience(t *testing.T) {
 		synctest.Wait()
 		wg.Wait()
 		for i, w := range answers {
-			if i > 0 && (w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "30s")) || i == 0 && w.Code != http.StatusInternalServerError {
+			if i > 0 && (w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "30s")) ||
+				i == 0 && w.Code != http.StatusInternalServerError {
 				t.Errorf("%d: %d %s", i, w.Code, w.Body)
 			}
 		}

@@ -29,7 +29,8 @@ type accessData struct {
 }
 
 // linked returns display names for the policies, roles and identities attached to a token or role.
-func linked(policies, roles []acl.Link, services []acl.ServiceIdentity, nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy) (out []string) {
+func linked(policies, roles []acl.Link, services []acl.ServiceIdentity,
+	nodes []acl.NodeIdentity, templated []acl.TemplatedPolicy) (out []string) {
 	for _, l := range policies {
 		out = append(out, l.Name)
 	}
@@ -49,7 +50,10 @@ func linked(policies, roles []acl.Link, services []acl.ServiceIdentity, nodes []
 }
 
 func tokenRow(t *acl.Token) aclRow {
-	row := aclRow{ID: t.AccessorID, Name: t.Name, Description: t.Description, Links: linked(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)}
+	row := aclRow{
+		ID: t.AccessorID, Name: t.Name, Description: t.Description,
+		Links: linked(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies),
+	}
 	var notes []string
 	if t.Local {
 		notes = append(notes, "local")
@@ -164,7 +168,8 @@ func accessItem(c *call, pg *page) error {
 	opts := c.options()
 	switch d.Kind {
 	case "tokens":
-		out, err := follow(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id}, func(o *rpc.ACLTokenReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := follow(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id},
+			func(o *rpc.ACLTokenReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err
 		}
@@ -177,7 +182,8 @@ func accessItem(c *call, pg *page) error {
 		d.Rights, err = readRights(c, pg, d.Token)
 		return err
 	case "policies":
-		out, err := follow(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id}, func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := follow(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
+			func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err
 		}
@@ -186,7 +192,8 @@ func accessItem(c *call, pg *page) error {
 		}
 		d.Rules, pg.Title = shorten(d.Policy.Rules, c.limit(maxShownText)), d.Policy.Name
 	case "roles":
-		out, err := follow(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id}, func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
+		out, err := follow(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
+			func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err
 		}

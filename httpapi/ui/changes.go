@@ -43,12 +43,14 @@ func changes(c *call, pg *page) error {
 	d := &changesData{
 		filters: filtersOf(c),
 		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week"),
-		Kinds: choices(kind, "", "everything", "check", "checks", "instance", "instances", "node", "nodes", "key", "keys", "session", "sessions",
+		Kinds: choices(kind, "", "everything", "check", "checks", "instance",
+			"instances", "node", "nodes", "key", "keys", "session", "sessions",
 			"config", "config entries, intentions", "query", "queries", "token", "tokens", "policy", "policies", "role", "roles"),
 	}
 	pg.Data = d
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{
-		ReadOptions: c.options(), Last: last, Kind: history.Kind(kind), Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
+		ReadOptions: c.options(), Last: last, Kind: history.Kind(kind),
+		Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
 	})
 	if errors.Is(err, fault.NotFound) {
 		return fault.Newf(fault.Invalid, "The server that answered runs an earlier release, which records no changes. Upgrade all servers.")

@@ -41,7 +41,8 @@ func (c *Config) At() string {
 // Validate returns an error if a setting is invalid.
 func (c *Config) Validate() error {
 	at := c.At()
-	if strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.") || strings.HasPrefix(at, "/v1/") || strings.HasPrefix(at, "/debug/") {
+	if strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.") ||
+		strings.HasPrefix(at, "/v1/") || strings.HasPrefix(at, "/debug/") {
 		return errors.New("ui_config.content_path: must be a path such as /ui/, without special characters and not below /v1/ or /debug/")
 	}
 	if c.Dashboard != "" {

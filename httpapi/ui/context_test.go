@@ -47,7 +47,8 @@ func TestDecider(t *testing.T) {
 		{Name: "remote", Rules: `key_prefix "" { policy = "write" }`, Datacenters: []string{"dc2"}},
 	}}
 	for _, tt := range []struct{ fallback, key, want string }{
-		{"deny", "app/a", "{true policy app}"}, {"allow", "app/secret", "{false policy guard}"}, {"deny", "x", "{false no rule"}, {"allow", "x", "{true no rule"},
+		{"deny", "app/a", "{true policy app}"}, {"allow", "app/secret", "{false policy guard}"},
+		{"deny", "x", "{false no rule"}, {"allow", "x", "{true no rule"},
 	} {
 		base := &edge.Base{Settings: func() edge.Settings { return edge.Settings{ACLDefaultPolicy: tt.fallback} }}
 		c := &call{app: &app{Deps: Deps{Base: base}}, dc: "dc1"}
@@ -78,7 +79,8 @@ func TestFormsKeepInput(t *testing.T) {
 	} {
 		form := url.Values{"action": {"save"}, "key": {"a"}, "index": {tt.index}, "value": {tt.value + "\n# <mine>"}}
 		r := post(serve(t, tt.world, true, Config{}), "/ui/dc1/"+tt.path, form)
-		if _, page, _ := strings.Cut(r.Body.String(), "<main"); r.Code != tt.code || !strings.Contains(page, tt.want) || !strings.Contains(page, "# &lt;mine&gt;") {
+		if _, page, _ := strings.Cut(r.Body.String(), "<main"); r.Code != tt.code ||
+			!strings.Contains(page, tt.want) || !strings.Contains(page, "# &lt;mine&gt;") {
 			t.Errorf("%s, want %d %s: %d %s", tt.path, tt.code, tt.want, r.Code, page)
 		}
 	}
@@ -96,7 +98,8 @@ func TestFailingCheckWithoutOutput(t *testing.T) {
 			case *rpc.InstancesReply:
 				out.Instances = []*catalog.Instance{{Node: node, Service: service, Checks: checks}}
 			case *rpc.SummaryReply:
-				out.Result = summary.Of([]*catalog.Inventory{{Node: node, Services: []*catalog.Service{service}, Checks: checks}}).Select(summary.Query{List: summary.Causes, Size: 10}, nil)
+				out.Result = summary.Of([]*catalog.Inventory{{Node: node, Services: []*catalog.Service{service},
+					Checks: checks}}).Select(summary.Query{List: summary.Causes, Size: 10}, nil)
 			}
 			return nil
 		}}

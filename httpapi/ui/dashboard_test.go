@@ -15,7 +15,8 @@ func TestDashboard(t *testing.T) {
 	const template = "https://grafana.example.com/d/x?var-service={{Service.Name}}&dc={{Datacenter}}&ns={{Service.Namespace}}#{{Service.Name}}"
 	for _, tt := range []struct{ template, name, want string }{
 		{template, "web", "https://grafana.example.com/d/x?var-service=web&dc=dc1&ns=#web"},
-		{template, evil, "https://grafana.example.com/d/x?var-service=" + strings.ReplaceAll(url.QueryEscape(evil), "+", "%20") + "&dc=dc1&ns=#" + strings.ReplaceAll(url.QueryEscape(evil), "+", "%20")},
+		{template, evil, "https://grafana.example.com/d/x?var-service=" + strings.ReplaceAll(url.QueryEscape(evil), "+", "%20") +
+			"&dc=dc1&ns=#" + strings.ReplaceAll(url.QueryEscape(evil), "+", "%20")},
 		{"", "web", ""},
 	} {
 		h := serve(t, &world{many: 3, name: tt.name, status: catalog.Passing}, false, Config{Dashboard: tt.template})

@@ -72,7 +72,8 @@ func datacenters(c *call, pg *page) error {
 	pg.Title, pg.interval = "Datacenters", datacentersInterval
 	d := &datacentersData{}
 	pg.Data = d
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CoordinateDatacenters, &rpc.CoordinateDatacentersRequest{Target: rpc.Target{Token: c.target().Token}})
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CoordinateDatacenters,
+		&rpc.CoordinateDatacentersRequest{Target: rpc.Target{Token: c.target().Token}})
 	if err != nil {
 		return err
 	}

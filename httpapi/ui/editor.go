@@ -89,7 +89,10 @@ func edit(c *call) (any, error) {
 }
 
 func (c *call) showDraft(d *draft, status int) (any, error) {
-	pg := &page{section: c.section(), template: "editor", static: true, samePath: []string{c.section()}, status: status, Data: d, Title: "New " + d.Noun}
+	pg := &page{
+		section: c.section(), template: "editor", static: true,
+		samePath: []string{c.section()}, status: status, Data: d, Title: "New " + d.Noun,
+	}
 	if d.Name != "" {
 		pg.Title = "Edit " + d.Noun + " " + shorten(d.Name, shortText)
 	}

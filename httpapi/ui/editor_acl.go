@@ -21,9 +21,11 @@ const maxOptions = 60
 // accessDraft returns a draft with the fields common to tokens, policies and roles filled in.
 func accessDraft(c *call, noun string, remove rpc.Method[rpc.ACLDeleteRequest, rpc.Empty]) *draft {
 	return &draft{
-		Noun: noun, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "acls", c.part(1)), endpoint: "/v1/acl/" + noun + "/" + c.part(2), primary: true,
+		Noun: noun, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "acls", c.part(1)),
+		endpoint: "/v1/acl/" + noun + "/" + c.part(2), primary: true,
 		remove: func() error {
-			_, err := rpc.Call(c.r.Context(), c.Caller, remove, &rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: c.part(2)})
+			_, err := rpc.Call(c.r.Context(), c.Caller, remove,
+				&rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: c.part(2)})
 			return err
 		},
 	}
@@ -46,11 +48,13 @@ func policyDraft(c *call) (*draft, error) {
 		{Name: "datacenters", Label: "Datacenters", Hint: "separated by commas; empty for all", Value: strings.Join(p.Datacenters, ", ")},
 	}
 	d.save = func(f url.Values) (string, error) {
-		p.Name, p.Description, p.Rules, p.Datacenters = strings.TrimSpace(f.Get("name")), f.Get("description"), string(valueOf(f)), words(f["datacenters"]...)
+		p.Name, p.Description, p.Rules, p.Datacenters = strings.TrimSpace(f.Get("name")),
+			f.Get("description"), string(valueOf(f)), words(f["datacenters"]...)
 		if err := c.checkRules(p.Rules); err != nil {
 			return "", err
 		}
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: p})
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLPolicySet,
+			&rpc.ACLPolicySetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: p})
 		if err != nil {
 			return "", err
 		}
@@ -88,7 +92,8 @@ func roleDraft(c *call) (*draft, error) {
 		r.Name, r.Description, r.Policies = strings.TrimSpace(f.Get("name")), f.Get("description"), linksOf(f["policies"])
 		r.ServiceIdentities, r.NodeIdentities = identitiesOf(f, c.dc)
 		r.TemplatedPolicies = slices.Clone(r.TemplatedPolicies) // an in-process server would modify the shared slice
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: r})
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLRoleSet,
+			&rpc.ACLRoleSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Set: r})
 		if err != nil {
 			return "", err
 		}
@@ -101,7 +106,8 @@ func tokenDraft(c *call) (*draft, error) {
 	in := &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, Update: c.part(2) != ""}
 	t := &in.Set
 	if in.Update {
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.current(), Accessor: c.part(2)})
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet,
+			&rpc.ACLTokenGetRequest{ReadOptions: c.current(), Accessor: c.part(2)})
 		if err != nil || out.Token == nil {
 			return nil, cmp.Or(err, missing("This token does not exist."))
 		}
@@ -115,10 +121,14 @@ func tokenDraft(c *call) (*draft, error) {
 	}, identityFields(t.ServiceIdentities, t.NodeIdentities)...)
 	if !in.Update {
 		d.Fields = slices.Insert(d.Fields, 1, field{
-			Name: "value", Label: "Rules", Kind: "code", Hint: `optional; they become a new policy. For example: key_prefix "app/" { policy = "read" }`,
+			Name: "value", Label: "Rules", Kind: "code",
+			Hint: `optional; they become a new policy. For example: key_prefix "app/" { policy = "read" }`,
 		})
 		d.Fields = append(d.Fields,
-			field{Name: "scope", Label: "Scope", Hint: "a local token is valid in " + c.dc + " only", Kind: "one", Options: []string{"global", "local"}, Value: "global"},
+			field{
+				Name: "scope", Label: "Scope", Hint: "a local token is valid in " + c.dc + " only",
+				Kind: "one", Options: []string{"global", "local"}, Value: "global",
+			},
 			field{Name: "ttl", Label: "Expires after", Hint: "such as 8h; empty for never"})
 	}
 	d.save = func(f url.Values) (_ string, err error) {
@@ -155,14 +165,16 @@ func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenR
 		return nil, err
 	}
 	name := strings.Join(regexp.MustCompile(`\w+`).FindAllString(shorten("token "+in.Set.Description, shortText), -1), "-")
-	made, err := rpc.Call(ctx, c.Caller, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: in.ACLWrite, Set: acl.Policy{Name: name, Rules: rules}})
+	made, err := rpc.Call(ctx, c.Caller, rpc.ACLPolicySet,
+		&rpc.ACLPolicySetRequest{ACLWrite: in.ACLWrite, Set: acl.Policy{Name: name, Rules: rules}})
 	if err != nil {
 		return nil, fmt.Errorf("could not create the policy %q, which is named after the description: %w", name, err)
 	}
 	in.Set.Policies = append(in.Set.Policies, acl.Link{ID: made.Policy.ID})
 	out, err := rpc.Call(ctx, c.Caller, rpc.ACLTokenSet, in)
 	if err != nil {
-		if _, left := rpc.Call(ctx, c.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: made.Policy.ID}); left != nil {
+		if _, left := rpc.Call(ctx, c.Caller, rpc.ACLPolicyDelete,
+			&rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: c.target()}, ID: made.Policy.ID}); left != nil {
 			err = fmt.Errorf("%w; the new policy %q remains", err, name)
 		}
 	}

@@ -35,18 +35,22 @@ func definitionField(text string) []field {
 func entryDraft(c *call) (*draft, error) {
 	kind, name := c.part(1), c.part(2)
 	d := &draft{
-		Noun: "config entry", Name: name, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "config"), endpoint: "/v1/config/" + kind + "/" + name, primary: true,
+		Noun: "config entry", Name: name, Back: c.r.URL.EscapedPath(), list: c.link(c.dc, "config"),
+		endpoint: "/v1/config/" + kind + "/" + name, primary: true,
 		Fields: definitionField("Kind     = \"service-defaults\"\nName     = \"\"\nProtocol = \"http\"\n"),
 	}
 	if kind != "" {
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: c.current(), Kind: kind, Name: name})
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigGet,
+			&rpc.ConfigGetRequest{ReadOptions: c.current(), Kind: kind, Name: name})
 		if err != nil || len(out.Entries) == 0 {
 			return nil, cmp.Or(err, missing("This config entry does not exist."))
 		}
 		d.Index, d.Fields = out.Entries[0].ModifyIndex, definitionField(documentOf(out.Entries[0]))
 	}
 	apply := func(put *configentry.Entry) error {
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: c.target(), Put: put, Kind: kind, Name: name, CAS: new(d.Index)})
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{
+			Target: c.target(), Put: put, Kind: kind, Name: name, CAS: new(d.Index),
+		})
 		if err == nil && !out.Done {
 			return errConflict
 		}
@@ -114,7 +118,9 @@ func queryDraft(c *call) (*draft, error) {
 		d.Name, d.Index, d.Fields = cmp.Or(q.Name, id), q.ModifyIndex, definitionField(documentOf(q))
 	}
 	d.remove = func() error {
-		_, err := rpc.Call(c.r.Context(), c.Caller, rpc.QueryApply, &rpc.QueryApplyRequest{Target: c.target(), Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
+		_, err := rpc.Call(c.r.Context(), c.Caller, rpc.QueryApply, &rpc.QueryApplyRequest{
+			Target: c.target(), Op: rpc.QueryDelete, Query: &query.Query{ID: id},
+		})
 		return err
 	}
 	d.save = func(f url.Values) (string, error) {

@@ -51,7 +51,8 @@ func entries(c *call, pg *page) error {
 // writesEntries reports whether the token may write any config entries. The servers authorize
 // each individual write.
 func (c *call) writesEntries() bool {
-	return c.writesAny(acl.Service) || c.writesAny(acl.Intention) || c.allowed(acl.Mesh, "", acl.Write) || c.allowed(acl.Operator, "", acl.Write)
+	return c.writesAny(acl.Service) || c.writesAny(acl.Intention) ||
+		c.allowed(acl.Mesh, "", acl.Write) || c.allowed(acl.Operator, "", acl.Write)
 }
 
 type entryData struct {

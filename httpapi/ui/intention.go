@@ -32,7 +32,9 @@ func readIntentions(c *call, pg *page) ([]*intention.Intention, error) {
 
 // decideConnection asks a server whether one service may connect to another.
 func decideConnection(c *call, source, destination string) (*intention.Decision, error) {
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.IntentionCheck, &rpc.IntentionCheckRequest{ReadOptions: c.options(), Source: source, Destination: destination})
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.IntentionCheck, &rpc.IntentionCheckRequest{
+		ReadOptions: c.options(), Source: source, Destination: destination,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +44,9 @@ func decideConnection(c *call, source, destination string) (*intention.Decision,
 // intentions loads the list of intentions. If the URL specifies a source and a destination, it
 // also checks whether that connection is allowed.
 func intentions(c *call, pg *page) error {
-	d := &intentionsData{filters: filtersOf(c), Source: strings.TrimSpace(c.q.Get("source")), Destination: strings.TrimSpace(c.q.Get("destination"))}
+	d := &intentionsData{
+		filters: filtersOf(c), Source: strings.TrimSpace(c.q.Get("source")), Destination: strings.TrimSpace(c.q.Get("destination")),
+	}
 	pg.Title, pg.Data, pg.MayWrite = "Intentions", d, c.writesAny(acl.Intention)
 	all, err := readIntentions(c, pg)
 	if err != nil {
@@ -76,10 +80,13 @@ func intentionDraft(c *call) (*draft, error) {
 	d := &draft{Noun: "intention", Back: list, list: list, endpoint: "/v1/connect/intentions/exact", primary: true}
 	i := intention.Intention{SourceName: c.part(1), DestinationName: c.part(2), Action: intention.Allow}
 	read := func() (*rpc.IntentionsReply, error) {
-		return rpc.Call(c.r.Context(), c.Caller, rpc.IntentionGet, &rpc.IntentionGetRequest{ReadOptions: c.current(), Source: i.SourceName, Destination: i.DestinationName})
+		return rpc.Call(c.r.Context(), c.Caller, rpc.IntentionGet, &rpc.IntentionGetRequest{
+			ReadOptions: c.current(), Source: i.SourceName, Destination: i.DestinationName,
+		})
 	}
 	apply := func(op intention.Op) error {
-		_, err := rpc.Call(c.r.Context(), c.Caller, rpc.IntentionApply, &rpc.IntentionApplyRequest{Target: c.target(), Op: op, Intention: i})
+		_, err := rpc.Call(c.r.Context(), c.Caller, rpc.IntentionApply,
+			&rpc.IntentionApplyRequest{Target: c.target(), Op: op, Intention: i})
 		return err
 	}
 	if i.SourceName == "" {
@@ -108,7 +115,8 @@ func intentionDraft(c *call) (*draft, error) {
 		if d.Index == 0 {
 			i.SourceName, i.DestinationName = strings.TrimSpace(f.Get("source")), strings.TrimSpace(f.Get("destination"))
 			if out, err := read(); err != nil || len(out.Intentions) > 0 {
-				return "", cmp.Or(err, fault.Newf(fault.Invalid, "an intention from %q to %q already exists: edit that one", i.SourceName, i.DestinationName))
+				return "", cmp.Or(err,
+					fault.Newf(fault.Invalid, "an intention from %q to %q already exists: edit that one", i.SourceName, i.DestinationName))
 			}
 		}
 		return list, apply(put)

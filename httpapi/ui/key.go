@@ -160,7 +160,8 @@ func (c *call) keyDraft(e *kv.Entry) *draft {
 		value = beginning(e.Value) // shown beside the user's text after a conflict
 	}
 	return &draft{
-		Noun: "key", Name: e.Key, Index: e.ModifyIndex, Action: c.keyLink(c.dc, ""), Back: c.keyLink(c.dc, e.Key[:strings.LastIndexByte(e.Key, '/')+1]),
+		Noun: "key", Name: e.Key, Index: e.ModifyIndex, Action: c.keyLink(c.dc, ""),
+		Back: c.keyLink(c.dc, e.Key[:strings.LastIndexByte(e.Key, '/')+1]),
 		Fields: []field{
 			{Kind: "hidden", Name: "key", Value: e.Key},
 			{Kind: "hidden", Name: "flags", Value: strconv.FormatUint(e.Flags, 10)},
@@ -187,14 +188,17 @@ func download(c *call) (any, error) {
 		return c.failed(cmp.Or(err, missing("This key does not exist.")))
 	}
 	c.w.Header().Set("Content-Type", "application/octet-stream")
-	c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": shorten(path.Base(name), shortText)}))
+	c.w.Header().Set("Content-Disposition",
+		mime.FormatMediaType("attachment", map[string]string{"filename": shorten(path.Base(name), shortText)}))
 	return edge.Raw(e.Value), nil
 }
 
 // editable reports whether s survives a round trip through an HTML form. Browsers normalize line
 // endings and strip control characters.
 func editable(s string) bool {
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\n' && r != '\r' && r != '\t' || r == 0x7f }) {
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool {
+		return r < ' ' && r != '\n' && r != '\r' && r != '\t' || r == 0x7f
+	}) {
 		return false
 	}
 	pairs := strings.Count(s, "\r\n")

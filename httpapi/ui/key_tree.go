@@ -74,7 +74,8 @@ func keys(c *call, pg *page) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows))})
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind,
+		&rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows))})
 	if err != nil {
 		return nil // not fatal: show the list without previews
 	}
@@ -120,7 +121,8 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 }
 
 func (d *keysData) addMatches(c *call, pg *page, folder string) error {
-	out, err := follow(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
+	out, err := follow(c, pg, rpc.KeyFind,
+		&rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
 	if errors.Is(err, fault.NotFound) {
 		return d.addFolder(c, pg, folder) // older servers do not implement KeyFind
 	} else if err != nil {

@@ -45,7 +45,8 @@ func addWatch[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in Req,
 func (a *app) live(c *call) (any, error) {
 	if a.waiting.Add(1) > maxLive {
 		a.waiting.Add(-1)
-		return nil, edge.Failed(http.StatusServiceUnavailable, "too many open web pages wait for updates; close some of them, or reload this one for changes")
+		return nil, edge.Failed(http.StatusServiceUnavailable,
+			"too many open web pages wait for updates; close some of them, or reload this one for changes")
 	}
 	defer a.waiting.Add(-1)
 	seen := c.q.Get(".live")

@@ -120,7 +120,9 @@ func (a *app) login(c *call) (any, error) {
 	again := func(why string) (any, error) {
 		return c.redirect(a.path + ".login?" + url.Values{"failed": {why}, "next": {next}}.Encode())
 	}
-	if secret == "" || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`",;\`, r) }) {
+	if secret == "" || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool {
+		return r <= ' ' || r > '~' || strings.ContainsRune(`",;\`, r)
+	}) {
 		return again("unknown")
 	}
 	in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: secret}, Consistency: rpc.Stale}}

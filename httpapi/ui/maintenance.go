@@ -90,7 +90,9 @@ func changeMaintenance(c *call) (any, error) {
 			for _, name := range []string{"action", "node", "service", "reason"} {
 				d.Fields = append(d.Fields, pair{name, f.Get(name)})
 			}
-			return c.show(&page{Title: "Start maintenance?", Data: d, section: c.section(), template: "confirm", static: true, status: http.StatusOK})
+			return c.show(&page{
+				Title: "Start maintenance?", Data: d, section: c.section(), template: "confirm", static: true, status: http.StatusOK,
+			})
 		}
 	}
 	change := c.maintainExternal
@@ -168,7 +170,8 @@ func (c *call) maintainLocal(id, reason string, on bool) error {
 // maintainExternal registers or removes the maintenance check for a node that has no agent.
 func (c *call) maintainExternal(id, reason string, on bool) error {
 	ctx, node := c.r.Context(), c.r.PostForm.Get("node")
-	if err := cmp.Or(c.unblocked("/v1/catalog/register"), c.unblocked("/v1/catalog/deregister"), c.Need(c.r, acl.Node, node, acl.Read)); err != nil {
+	if err := cmp.Or(c.unblocked("/v1/catalog/register"), c.unblocked("/v1/catalog/deregister"),
+		c.Need(c.r, acl.Node, node, acl.Read)); err != nil {
 		return err
 	}
 	out, err := rpc.Call(ctx, c.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.current(), Node: node})
@@ -182,7 +185,8 @@ func (c *call) maintainExternal(id, reason string, on bool) error {
 		err = fault.Newf(fault.Invalid, "Node %q is a copy from a followed cluster of Consul: change its maintenance there.", node)
 	case on:
 		check := &catalog.Check{
-			CheckID: maintenanceID(id), Name: "Maintenance Mode", ServiceID: id, Status: catalog.Critical, Notes: reason, Type: string(catalog.Maintenance),
+			CheckID: maintenanceID(id), Name: "Maintenance Mode", ServiceID: id,
+			Status: catalog.Critical, Notes: reason, Type: string(catalog.Maintenance),
 		}
 		_, err = rpc.Call(ctx, c.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Target: c.target(),
 			Registration: catalog.Registration{Node: new(*out.Nodes[0].Node), SkipNodeUpdate: true, Checks: []*catalog.Check{check}}})

@@ -46,7 +46,8 @@ func mesh(c *call, pg *page) error {
 		d.Counted = own.NodeName
 		for _, t := range c.Proxy.Status(c.r.Context()).Traffic {
 			l := summary.Link{Source: t.Source, Destination: t.Destination}
-			if !matches(d.Search, l.Source, l.Destination) || !c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read) {
+			if !matches(d.Search, l.Source, l.Destination) ||
+				!c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read) {
 				continue
 			}
 			if all[l] == nil {
@@ -55,7 +56,8 @@ func mesh(c *call, pg *page) error {
 			all[l].Traffic = append(all[l].Traffic, t)
 		}
 	}
-	d.Rows, d.pager = paginate(c, slices.SortedFunc(maps.Values(all), func(a, b *connection) int { return a.Compare(b.Link) }), 2*instancesPerPage)
+	d.Rows, d.pager = paginate(c,
+		slices.SortedFunc(maps.Values(all), func(a, b *connection) int { return a.Compare(b.Link) }), 2*instancesPerPage)
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for _, row := range d.Rows {

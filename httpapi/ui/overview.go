@@ -73,7 +73,8 @@ func overview(c *call, pg *page) error {
 	}
 	if d.Leader != "" && c.allowed(acl.Operator, "", acl.Read) {
 		// Ignore errors: without the autopilot state, the page just shows less detail.
-		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
+		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState,
+			&rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
 	}
 	wg.Wait()
 	pg.waited = time.Since(began)

@@ -176,7 +176,8 @@ func problemOf(err error) (*problem, int) {
 	case fault.Denied:
 		return &problem{Title: "Not allowed", Text: err.Error(), Denied: true}, http.StatusForbidden
 	case fault.NoLeader:
-		return &problem{Title: "No leader", Outage: true, Text: "The servers of this datacenter currently have no leader: " + err.Error()}, http.StatusInternalServerError
+		return &problem{Title: "No leader", Outage: true,
+			Text: "The servers of this datacenter currently have no leader: " + err.Error()}, http.StatusInternalServerError
 	case fault.NoRoute, fault.Unavailable:
 		return &problem{Title: "Not reachable", Outage: true, Text: err.Error()}, http.StatusInternalServerError
 	case fault.Invalid:
@@ -192,7 +193,8 @@ type section struct{ Path, Title string }
 
 func sections() []section {
 	return []section{
-		{"overview", "Overview"}, {"services", "Services"}, {"nodes", "Nodes"}, {"changes", "Changes"}, {"kv", "Key/value"}, {"sessions", "Locks"},
+		{"overview", "Overview"}, {"services", "Services"}, {"nodes", "Nodes"},
+		{"changes", "Changes"}, {"kv", "Key/value"}, {"sessions", "Locks"},
 		{"dns", "DNS"}, {"queries", "Queries"}, {"mesh", "Mesh"}, {"intentions", "Intentions"}, {"acls", "Access"},
 		{"config", "Config entries"}, {"events", "Events"}, {"datacenters", "Datacenters"}, {"servers", "Servers"},
 	}

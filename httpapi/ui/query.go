@@ -82,7 +82,9 @@ func preparedQuery(c *call, pg *page) error {
 		d.Failed = "This is a template: its result depends on the queried name. Enter a name on the page DNS explain."
 		return nil
 	}
-	in := &rpc.QueryExecuteRequest{ReadOptions: c.options(), Query: q.ID, Origin: rpc.QueryOrigin{Node: c.Settings().NodeName, IP: hostOf(c.r.RemoteAddr)}}
+	in := &rpc.QueryExecuteRequest{
+		ReadOptions: c.options(), Query: q.ID, Origin: rpc.QueryOrigin{Node: c.Settings().NodeName, IP: hostOf(c.r.RemoteAddr)},
+	}
 	d.Result, err = rpc.Call(c.r.Context(), c.Caller, rpc.QueryExecute, in)
 	if err != nil {
 		d.Failed = err.Error()

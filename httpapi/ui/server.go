@@ -40,7 +40,8 @@ func servers(c *call, pg *page) error {
 	if d.Raft, refused = rpc.Call(ctx, c.Caller, rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{ReadOptions: opts}); refused != nil {
 		d.RaftProblem, _ = problemOf(refused)
 	}
-	if d.State, err = rpc.Call(ctx, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}}); err != nil {
+	if d.State, err = rpc.Call(ctx, c.Caller, rpc.AutopilotState,
+		&rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}}); err != nil {
 		d.StateProblem, _ = problemOf(err)
 	} else {
 		d.Servers = slices.SortedFunc(maps.Values(d.State.Servers), func(a, b rpc.AutopilotServer) int {

@@ -25,7 +25,8 @@ const (
 // checkAddress returns an error if the address of a page is too long to be repeated in its links.
 func checkAddress(r *http.Request, q url.Values) error {
 	if len(url.PathEscape(r.URL.Path)) > maxPath || strings.Count(r.URL.Path, "/") > maxSegments {
-		return edge.BadRequest(fmt.Sprintf("the path of a web page may have at most %d bytes and %d segments; use the HTTP API", maxPath, maxSegments))
+		return edge.BadRequest(fmt.Sprintf("the path of a web page may have at most %d bytes and %d segments; use the HTTP API",
+			maxPath, maxSegments))
 	}
 	most := maxParameters
 	if strings.HasSuffix(r.URL.Path, "/.login") { // ?next holds the address of another page
@@ -55,7 +56,8 @@ func readForm(r *http.Request) error {
 		return edge.BadRequest("the form is not percent-encoded; encode it as a browser does")
 	}
 	r.PostForm = url.Values{}
-	if kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";"); !strings.EqualFold(strings.TrimSpace(kind), "application/x-www-form-urlencoded") {
+	if kind, _, _ := strings.Cut(r.Header.Get("Content-Type"),
+		";"); !strings.EqualFold(strings.TrimSpace(kind), "application/x-www-form-urlencoded") {
 		return nil
 	}
 	if r.PostForm, err = url.ParseQuery(text); err != nil {

@@ -41,7 +41,9 @@ func readLastHour(c *call, service, node string) lastHour {
 // addStrips attaches a health timeline to each row.
 func (h lastHour) addStrips(rows []checkRow) {
 	for i, row := range rows {
-		rows[i].Strip = h.strip([]*catalog.Check{row.Check}, func(c *history.Change) bool { return c.Node == row.Node && c.ID == row.CheckID })
+		rows[i].Strip = h.strip([]*catalog.Check{row.Check}, func(c *history.Change) bool {
+			return c.Node == row.Node && c.ID == row.CheckID
+		})
 	}
 }
 

@@ -49,7 +49,8 @@ func questionOf(c *call) (question, error) {
 	q := question{Asked: c.q.Has("resource"), Accesses: choices(access, "read", "read", "write", "write")}
 	q.Access = map[string]acl.Access{"read": acl.Read, "write": acl.Write}[access]
 	known := false
-	for _, r := range []acl.Resource{acl.Key, acl.Service, acl.Node, acl.Session, acl.Intention, acl.Query, acl.Event, acl.Agent, acl.ACL, acl.Operator, acl.Mesh, acl.Keyring} {
+	for _, r := range []acl.Resource{acl.Key, acl.Service, acl.Node, acl.Session, acl.Intention,
+		acl.Query, acl.Event, acl.Agent, acl.ACL, acl.Operator, acl.Mesh, acl.Keyring} {
 		q.Resources = append(q.Resources, choice{r.String(), r.String(), r.String() == resource})
 		if r.String() == resource {
 			q.Resource, known = r, true

@@ -257,7 +257,8 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 func (c *call) body(pg *page) ([]byte, error) {
 	var b bytes.Buffer
 	s := layoutData{
-		page: pg, Base: c.path, DC: c.dc, Query: c.q, ACLs: c.Settings().ACLs, Token: edge.OwnToken(c.r) != "", Here: c.address(), Said: notice(c),
+		page: pg, Base: c.path, DC: c.dc, Query: c.q, ACLs: c.Settings().ACLs,
+		Token: edge.OwnToken(c.r) != "", Here: c.address(), Said: notice(c),
 	}
 	if err := c.templates[pg.template].ExecuteTemplate(&b, "content", &s); err != nil {
 		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)

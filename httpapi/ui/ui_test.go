@@ -93,7 +93,9 @@ func (w *world) check(of string) *catalog.Check {
 	of += w.news()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return &catalog.Check{Node: of, CheckID: of, Name: of, Status: w.status, Output: strings.Repeat(w.name, 200), ServiceID: of, ServiceName: of, Notes: of, Type: of}
+	return &catalog.Check{
+		Node: of, CheckID: of, Name: of, Status: w.status, Output: strings.Repeat(w.name, 200), ServiceID: of, ServiceName: of, Notes: of, Type: of,
+	}
 }
 
 func (w *world) instances(service string) (out []*catalog.Instance) {
@@ -193,7 +195,9 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		out.Done = !w.refuse
 	case *rpc.QueriesReply:
 		w.names(func(n string) {
-			out.Queries = append(out.Queries, &query.Query{ID: n, Name: n, Token: "the secret", Service: query.Service{Service: n, Tags: []string{n}, Failover: query.Failover{Datacenters: []string{n}}}})
+			out.Queries = append(out.Queries, &query.Query{
+				ID: n, Name: n, Token: "the secret", Service: query.Service{Service: n, Tags: []string{n}, Failover: query.Failover{Datacenters: []string{n}}},
+			})
 		})
 	case *rpc.QueryExecuteReply:
 		out.Service, out.Datacenter, out.Instances = w.name+w.news(), w.name, w.instances(w.name)
@@ -224,7 +228,9 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		})
 	case *rpc.CoordinateDatacentersReply:
 		for _, dc := range []string{"dc1", "dc2", w.name} {
-			out.Datacenters = append(out.Datacenters, rpc.CoordinateDatacenter{Datacenter: dc, Coordinates: []*catalog.NodeCoordinate{{Node: w.name, Coord: &catalog.Coordinate{Vec: make([]float64, 8), Height: 0.01}}}})
+			out.Datacenters = append(out.Datacenters,
+				rpc.CoordinateDatacenter{Datacenter: dc,
+					Coordinates: []*catalog.NodeCoordinate{{Node: w.name, Coord: &catalog.Coordinate{Vec: make([]float64, 8), Height: 0.01}}}})
 		}
 	case *rpc.LeaderReply:
 		out.Leader = w.name
@@ -250,7 +256,10 @@ func (w *world) List(ctx context.Context, _ string, _ func(*kv.Event) bool, min 
 }
 
 func (w *world) Explain(_ context.Context, name, qtype string, _ netip.Addr) (*dnsserver.Explanation, error) {
-	e := &dnsserver.Explanation{Name: name, Type: qtype, By: w.name + w.news(), Status: "NOERROR", Answer: strings.Repeat(w.name, w.many), Views: []dnsserver.ExplainedView{{Name: w.name, Source: w.name}}}
+	e := &dnsserver.Explanation{
+		Name: name, Type: qtype, By: w.name + w.news(), Status: "NOERROR", Answer: strings.Repeat(w.name, w.many),
+		Views: []dnsserver.ExplainedView{{Name: w.name, Source: w.name}},
+	}
 	w.names(func(n string) {
 		e.Instances = append(e.Instances, dnsserver.ExplainedInstance{Node: n, ID: n, Address: n, Status: n, Reason: n})
 	})
@@ -343,7 +352,8 @@ func TestHostileNames(t *testing.T) {
 			if csp := w.Header().Get("Content-Security-Policy"); csp != policy || strings.Contains(csp, "unsafe") {
 				t.Errorf("%.60s: policy %q", path, csp)
 			}
-			for _, bad := range []string{"<script>alert", "<img src=x", "onerror=alert(1)>", "style=", "<style", "javascript:", "the secret", "secret-of-visitor", "ZgotmplZ"} {
+			for _, bad := range []string{"<script>alert", "<img src=x", "onerror=alert(1)>",
+				"style=", "<style", "javascript:", "the secret", "secret-of-visitor", "ZgotmplZ"} {
 				if at := strings.Index(page, bad); at >= 0 {
 					t.Errorf("%.60s has %s: %s", path, bad, page[max(0, at-100):min(len(page), at+100)])
 				}
@@ -365,7 +375,8 @@ func TestHostileNames(t *testing.T) {
 func TestAssets(t *testing.T) {
 	h := serve(t, &world{many: 3, name: "web"}, false, Config{Path: "pages"})
 	sum := get(h, "/pages/dc1/services").Body.Len()
-	for _, name := range []string{"app.css", "icon.svg", "app.js", "live.js", "find.js", "keyboard.js", "theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js"} {
+	for _, name := range []string{"app.css", "icon.svg", "app.js", "live.js", "find.js", "keyboard.js",
+		"theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js"} {
 		w := get(h, "/pages/.static/"+name)
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
 			t.Errorf("%s: %d %v", name, w.Code, w.Header())
@@ -397,8 +408,10 @@ func TestOldPaths(t *testing.T) {
 	h := serve(t, &world{many: 2, name: "web"}, true, Config{})
 	for path, want := range map[string]string{
 		"": "", "dc1": "/ui/dc1/services", "dc1/": "/ui/dc1/services", "dc2": "/ui/dc2/services", "services": "/ui/dc1/services", "nodes": "/ui/dc1/nodes",
-		"dc1/services": "", "dc1/services/": "", "dc1/services/web": "", "dc1/services/web/instances": "", "dc1/services/web/instances/web-0/web-0/health-checks": "",
-		"dc1/nodes": "", "dc1/nodes/web/health-checks": "", "dc1/kv": "/ui/dc1/kv/", "dc1/kv/": "", "dc1/kv/a/b/": "", "dc1/kv/a/b/edit": "", "dc1/kv/a/create": "",
+		"dc1/services": "", "dc1/services/": "", "dc1/services/web": "",
+		"dc1/services/web/instances": "", "dc1/services/web/instances/web-0/web-0/health-checks": "",
+		"dc1/nodes": "", "dc1/nodes/web/health-checks": "", "dc1/kv": "/ui/dc1/kv/",
+		"dc1/kv/": "", "dc1/kv/a/b/": "", "dc1/kv/a/b/edit": "", "dc1/kv/a/create": "",
 		"dc1/acls": "/ui/dc1/acls/tokens", "dc1/acls/tokens": "", "dc1/overview": "", "dc1/overview/server-status": "/ui/dc1/servers",
 		"dc1/intentions": "", "dc1/services/web/intentions": "/ui/dc1/intentions?q=web", "dc9/services": "404", "%zz": "400",
 	} {
@@ -488,7 +501,8 @@ func TestChangeKey(t *testing.T) {
 }
 
 func TestEditable(t *testing.T) {
-	for text, want := range map[string]bool{"": true, "a\nb\n": true, "a\r\nb": true, "\tü": true, "a\rb": false, "a\r\nb\n": false, "\x00": false, "\xff": false, "\x1b[0m": false} {
+	for text, want := range map[string]bool{"": true, "a\nb\n": true, "a\r\nb": true, "\tü": true,
+		"a\rb": false, "a\r\nb\n": false, "\x00": false, "\xff": false, "\x1b[0m": false} {
 		if editable(text) != want {
 			t.Errorf("%q: %t", text, !want)
 		}
@@ -499,7 +513,8 @@ func TestLogin(t *testing.T) {
 	world := &world{many: 1, name: "web"}
 	h := serve(t, world, true, Config{})
 	for next, want := range map[string]string{
-		"/ui/dc1/nodes?q=a": "/ui/dc1/nodes?q=a", "": "/ui/", "//evil.example": "/ui/", "https://evil.example/ui/": "/ui/", "/ui/.login": "/ui/", `/ui/\evil`: "/ui/", "/v1/kv/a": "/ui/",
+		"/ui/dc1/nodes?q=a": "/ui/dc1/nodes?q=a", "": "/ui/", "//evil.example": "/ui/",
+		"https://evil.example/ui/": "/ui/", "/ui/.login": "/ui/", `/ui/\evil`: "/ui/", "/v1/kv/a": "/ui/",
 	} {
 		w := post(h, "/ui/.login", url.Values{"token": {" mine "}, "next": {next}})
 		cookie := w.Header().Get("Set-Cookie")
@@ -630,7 +645,8 @@ func TestLook(t *testing.T) {
 	for _, rule := range regexp.MustCompile(`([^{}]+)\{([^{}]*)\}`).FindAllStringSubmatch(css, -1) {
 		for selector := range strings.SplitSeq(rule[1], ",") {
 			selector = strings.TrimSpace(selector)
-			for _, s := range []string{health{}.State(), stateOf(catalog.Passing), stateOf(catalog.Warning), stateOf(catalog.Critical), stateOf(catalog.Maintenance), stateOf("")} {
+			for _, s := range []string{health{}.State(), stateOf(catalog.Passing), stateOf(catalog.Warning),
+				stateOf(catalog.Critical), stateOf(catalog.Maintenance), stateOf("")} {
 				if strings.HasPrefix(selector, "."+s) {
 					t.Errorf("%s has a look wherever it is used", selector)
 				}
@@ -685,7 +701,8 @@ func TestServicesCost(t *testing.T) {
 }
 
 func TestConfig(t *testing.T) {
-	for path, ok := range map[string]bool{"": true, "/ui/": true, "pages": true, "/a/b/": true, "/v1/": false, "/debug/pprof/": false, "/debugger/": true, "/{x}/": false, "/a//b/": false, "/../": false, "/a b/": false} {
+	for path, ok := range map[string]bool{"": true, "/ui/": true, "pages": true, "/a/b/": true, "/v1/": false,
+		"/debug/pprof/": false, "/debugger/": true, "/{x}/": false, "/a//b/": false, "/../": false, "/a b/": false} {
 		if err := (&Config{Path: path}).Validate(); (err == nil) != ok {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -696,7 +713,8 @@ func TestConfig(t *testing.T) {
 func TestOwnFiles(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"index.html": "the first", "a/b.js": "let b", "a/index.html": "of a"} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700),
+			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -705,7 +723,8 @@ func TestOwnFiles(t *testing.T) {
 	}
 	h := serve(t, &world{}, false, Config{Dir: dir})
 	for path, want := range map[string]string{
-		"/ui/": "the first", "/ui/dc1/services": "the first", "/ui/a/b.js": "let b", "/ui/a/": "of a", "/ui/none.js": "404", "/ui/../secret": "400", "/ui/..%2fsecret": "400",
+		"/ui/": "the first", "/ui/dc1/services": "the first", "/ui/a/b.js": "let b",
+		"/ui/a/": "of a", "/ui/none.js": "404", "/ui/../secret": "400", "/ui/..%2fsecret": "400",
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		var err error

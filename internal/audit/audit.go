@@ -67,7 +67,8 @@ func Open(sinks []Sink, deps Deps) (*Log, error) {
 			if deps.Dropped != nil {
 				deps.Dropped(dropped)
 			}
-			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough; put it on a faster disk", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
+			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough; "+
+				"put it on a faster disk", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
 			line, _ := json.Marshal(lost{time.Now(), "audit", dropped}) // plain values always encode
 			return append(line, '\n')
 		}))
@@ -93,7 +94,9 @@ type teller struct {
 func (t *teller) Write(p []byte) (int, error) {
 	n, err := t.file.Write(p)
 	if err != nil && !t.failed {
-		t.l.deps.Log.Error("the audit log cannot be written; its lines are lost until this works again: check the disk and permissions of the sink's path", zap.String("sink", t.name), zap.Error(err))
+		t.l.deps.Log.Error(
+			"the audit log cannot be written; its lines are lost until this works again: "+
+				"check the disk and permissions of the sink's path", zap.String("sink", t.name), zap.Error(err))
 	}
 	t.failed = err != nil
 	return n, err
@@ -198,7 +201,8 @@ func (l *Log) Begin(r *http.Request, secret string) *Entry {
 	e := &Entry{l, secret, event{now, "audit", payload{
 		ID: id, Version: "1", Type: "HTTPEvent", Timestamp: now, Auth: auth{l.who(r.Context(), secret)},
 		Request: request{
-			Operation: bounded(r.Method), Endpoint: bounded(Path(r.URL.Path, secret)), Query: bounded(queryOf(r.URL)), RemoteAddr: r.RemoteAddr,
+			Operation: bounded(r.Method), Endpoint: bounded(Path(r.URL.Path, secret)),
+			Query: bounded(queryOf(r.URL)), RemoteAddr: r.RemoteAddr,
 			UserAgent: bounded(r.UserAgent()), Host: bounded(r.Host),
 		},
 		Stage: "OperationStart",

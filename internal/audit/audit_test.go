@@ -100,7 +100,8 @@ func TestEvents(t *testing.T) {
 				!strings.HasPrefix(begin.Request.UserAgent, "curl\x01uuu") || len(begin.Request.UserAgent) > 700 {
 				t.Errorf("begin %+v", begin)
 			}
-			if end.ID != begin.ID || end.ID == "" || end.Stage != "OperationComplete" || end.Response == nil || end.Response.Status != "403" || end.Response.Duration != 250 {
+			if end.ID != begin.ID || end.ID == "" || end.Stage != "OperationComplete" ||
+				end.Response == nil || end.Response.Status != "403" || end.Response.Duration != 250 {
 				t.Errorf("end %+v %+v", end, end.Response)
 			}
 		}
@@ -169,7 +170,8 @@ func TestRotation(t *testing.T) {
 		}
 		lines(t, name)
 	}
-	if _, err := audit.Open([]audit.Sink{{Name: "a", Path: filepath.Join(dir, "none", "x")}}, audit.Deps{}); err == nil || !strings.Contains(err.Error(), `audit.sink "a"`) {
+	if _, err := audit.Open([]audit.Sink{{Name: "a", Path: filepath.Join(dir, "none", "x")}}, audit.Deps{}); err == nil ||
+		!strings.Contains(err.Error(), `audit.sink "a"`) {
 		t.Errorf("a folder that does not exist: %v", err)
 	}
 	var none *audit.Log

@@ -268,7 +268,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	mine := c.held.Add(int64(n))
 	all := c.limiter.held.Add(int64(n))
 	if limit := c.limiter.bytes.Load(); limit > 0 && all > limit && mine > fairShare {
-		return n, fault.Newf(fault.RateLimited, "closed a connection with an unfinished request, because all unfinished requests together use too much memory; try again, and look for clients that send slowly")
+		return n, fault.Newf(fault.RateLimited,
+			"closed a connection with an unfinished request, because all unfinished requests together use too much memory; "+
+				"try again, and look for clients that send slowly")
 	}
 	return n, err
 }

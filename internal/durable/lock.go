@@ -31,7 +31,8 @@ func LockDir(dir string) (*Lock, error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		defer f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("directory %s is in use by another process%s: stop that one, or give this one a directory of its own", dir, holder(f))
+			return nil, fmt.Errorf(
+				"directory %s is in use by another process%s: stop that one, or give this one a directory of its own", dir, holder(f))
 		}
 		return nil, fmt.Errorf("could not lock %s: %w", path, err)
 	}
@@ -70,7 +71,9 @@ func holder(f *os.File) string {
 // explain wraps err with the directory's name and, for a permission error, a suggested fix.
 func explain(dir string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("directory %s cannot be written by user ID %d: run as its owner, or give it to that user (chown -R): %w", dir, os.Geteuid(), err)
+		return fmt.Errorf(
+			"directory %s cannot be written by user ID %d: run as its owner, or give it to that user (chown -R): %w",
+			dir, os.Geteuid(), err)
 	}
 	return fmt.Errorf("directory %s cannot be used: %w", dir, err)
 }

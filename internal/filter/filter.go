@@ -38,7 +38,8 @@ func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 		return nil, nil
 	}
 	if len(expr) > maxLength {
-		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: expression is longer than %d bytes; shorten the filter", maxLength)
+		return nil, fault.Newf(fault.Invalid,
+			"Failed to create boolean expression evaluator: expression is longer than %d bytes; shorten the filter", maxLength)
 	}
 	ast, err := grammar.Parse("", []byte(expr), grammar.MaxExpressions(maxSteps))
 	if err != nil {

@@ -52,7 +52,9 @@ func DecodeBody(body []byte, into any) error {
 		return err
 	}
 	to := reflect.ValueOf(into).Elem()
-	d := &decoder{opts: Options{Loose: true}, errs: &collector{}, found: Found{}, root: to.Type(), types: map[reflect.Type][]field{}, body: true}
+	d := &decoder{
+		opts: Options{Loose: true}, errs: &collector{}, found: Found{}, root: to.Type(), types: map[reflect.Type][]field{}, body: true,
+	}
 	d.structure("", root, to)
 	if first, ok := errors.AsType[Errors](d.errs.err()); ok {
 		return errors.New(first[0].Msg)
@@ -83,7 +85,8 @@ func (d *decoder) synonym(full string, m *field, f, old Field) bool {
 		if where != "" {
 			where += ": "
 		}
-		d.errs.add(f.KeyRange, "%s%s and %s name the same thing, but are %s and %s", where, old.Key, f.Key, bodyValue(old.Value), bodyValue(f.Value))
+		d.errs.add(f.KeyRange, "%s%s and %s name the same thing, but are %s and %s",
+			where, old.Key, f.Key, bodyValue(old.Value), bodyValue(f.Value))
 	}
 	return false
 }

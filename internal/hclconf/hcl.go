@@ -40,7 +40,8 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 		return o.ParseJSON(name, src)
 	}
 	if len(src) > maxHCL {
-		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB; divide it, or write JSON, which may have %d MiB", maxHCL>>20, MaxInput>>20)
+		errs.add(hcl.Range{Filename: name},
+			"the file is larger than %d MiB; divide it, or write JSON, which may have %d MiB", maxHCL>>20, MaxInput>>20)
 		return nil, errs.err()
 	}
 	// "${" and "%{" have no meaning here, but the lexer tracks their nesting and would run past

@@ -24,12 +24,15 @@ func TestParse(t *testing.T) {
 		{"one line", `ports { http = 1 dns = 2 }`, m{"ports": m{"http": int64(1), "dns": int64(2)}}},
 		{"commas between attributes", `ports { http = 1, dns = 2, }, x = 1`, m{"ports": m{"http": int64(1), "dns": int64(2)}, "x": int64(1)}},
 		{"block is attribute", `a { x = 1 } b = { x = 1 }`, m{"a": m{"x": int64(1)}, "b": m{"x": int64(1)}}},
-		{"quoted keys", "node_meta { \"a-b\" = \"c\" }\n\"service_ttl\" { \"*\" = \"5s\", \"web*\" = \"1s\" }", m{"node_meta": m{"a-b": "c"}, "service_ttl": m{"*": "5s", "web*": "1s"}}},
+		{"quoted keys", "node_meta { \"a-b\" = \"c\" }\n\"service_ttl\" { \"*\" = \"5s\", \"web*\" = \"1s\" }",
+			m{"node_meta": m{"a-b": "c"}, "service_ttl": m{"*": "5s", "web*": "1s"}}},
 		{"colon in objects", `a = { "x": 1, y: 2 }`, m{"a": m{"x": int64(1), "y": int64(2)}}},
 		{"dotted and dashed keys", "a.b = 1\nc-d = 2", m{"a.b": int64(1), "c-d": int64(2)}},
-		{"labels nest", `key "foo/" { policy = "read" } key "bar" { policy = "write" }`, m{"key": l{m{"foo/": m{"policy": "read"}}, m{"bar": m{"policy": "write"}}}}},
+		{"labels nest", `key "foo/" { policy = "read" } key "bar" { policy = "write" }`,
+			m{"key": l{m{"foo/": m{"policy": "read"}}, m{"bar": m{"policy": "write"}}}}},
 		{"two labels", `a "b" c { x = 1 }`, m{"a": m{"b": m{"c": m{"x": int64(1)}}}}},
-		{"blocks collect", "service { name = \"a\" }\nservice { name = \"b\" }\nservice = { name = \"c\" }", m{"service": l{m{"name": "a"}, m{"name": "b"}, m{"name": "c"}}}},
+		{"blocks collect", "service { name = \"a\" }\nservice { name = \"b\" }\nservice = { name = \"c\" }",
+			m{"service": l{m{"name": "a"}, m{"name": "b"}, m{"name": "c"}}}},
 		{"lists", "a = [1, \"x\", [true], { y = 1 }, ]\nb = []", m{"a": l{int64(1), "x", l{true}, m{"y": int64(1)}}, "b": l{}}},
 		{"list over lines", "a = [\n 1, # one\n 2\n]", m{"a": l{int64(1), int64(2)}}},
 		{"brace on its own line", "a\n{\n x = 1\n}", m{"a": m{"x": int64(1)}}},
@@ -126,7 +129,8 @@ func TestErrorsAreBounded(t *testing.T) {
 	if _, err := Parse("f", make([]byte, MaxInput+1)); err == nil || !strings.Contains(err.Error(), "f: the file is larger than 64 MiB") {
 		t.Errorf("a text above the limit: %v", err)
 	}
-	if _, err := Parse("f", make([]byte, maxHCL+1)); err == nil || !strings.Contains(err.Error(), "f: the file is larger than 16 MiB; divide it, or write JSON") {
+	if _, err := Parse("f", make([]byte, maxHCL+1)); err == nil ||
+		!strings.Contains(err.Error(), "f: the file is larger than 16 MiB; divide it, or write JSON") {
 		t.Errorf("a large HCL text: %v", err)
 	}
 

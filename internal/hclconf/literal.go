@@ -40,7 +40,8 @@ func (p *parser) quoted() (string, hcl.Range, bool) {
 	}
 }
 
-var errEscape = errors.New("unknown escape in a string: known are \\n \\r \\t \\\" \\\\ \\xNN \\uNNNN \\UNNNNNNNN; write \\\\ for a backslash")
+var errEscape = errors.New(
+	"unknown escape in a string: known are \\n \\r \\t \\\" \\\\ \\xNN \\uNNNN \\UNNNNNNNN; write \\\\ for a backslash")
 
 // unescape interprets backslash escapes, except inside a balanced "${...}", as in HCL 1.
 func unescape(s string) (string, error) {
@@ -164,7 +165,8 @@ func validNumber(s string) bool {
 	if _, err := strconv.ParseInt(s, 0, 64); err == nil {
 		return true
 	}
-	if digits := strings.TrimPrefix(s, "-"); len(digits) > 1 && digits[0] == '0' && digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E' {
+	if digits := strings.TrimPrefix(s, "-"); len(digits) > 1 && digits[0] == '0' &&
+		digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E' {
 		return false // malformed octal or hex, such as 08 or 0x
 	}
 	_, err := strconv.ParseFloat(s, 64)

@@ -92,7 +92,8 @@ consul_dns_responses{rcode="NXDOMAIN"} 2
 			t.Errorf("got\n%s\nwant the beginning\n%s", got, want)
 		}
 		for _, line := range []string{
-			`consul_version{version="1\"2\\3\n4` + "\uFFFD" + `"} 1`, "# TYPE consul_raft_peers gauge\nconsul_raft_peers 3\n", "# HELP consul_raft_peers Servers in raft's configuration.\n",
+			`consul_version{version="1\"2\\3\n4` + "\uFFFD" + `"} 1`, "# TYPE consul_raft_peers gauge\nconsul_raft_peers 3\n",
+			"# HELP consul_raft_peers Servers in raft's configuration.\n",
 		} {
 			if !strings.Contains(got, line) {
 				t.Errorf("no %q in\n%s", line, got)
@@ -106,7 +107,8 @@ consul_dns_responses{rcode="NXDOMAIN"} 2
 		if strings.Contains(got, "consul_raft_peers") {
 			t.Error("a gauge of a library is shown after the retention time")
 		}
-		for _, line := range []string{"consul_dns_ptr_query{quantile=\"0.5\"} NaN\n", "consul_dns_ptr_query_count 100\n", "consul_dns_responses{rcode=\"NOERROR\"} 1\n"} {
+		for _, line := range []string{"consul_dns_ptr_query{quantile=\"0.5\"} NaN\n",
+			"consul_dns_ptr_query_count 100\n", "consul_dns_responses{rcode=\"NOERROR\"} 1\n"} {
 			if !strings.Contains(got, line) {
 				t.Errorf("later there is no %q in\n%s", line, got)
 			}
@@ -160,7 +162,8 @@ func TestSeriesLimit(t *testing.T) {
 		}
 		set.With("svc1").Inc()
 		got := string(r.PrometheusText())
-		if strings.Count(got, "\nconsul_catalog_service_query{") != 4 || !strings.Contains(got, `{service="_other"} 97`) || !strings.Contains(got, `{service="svc1"} 2`) {
+		if strings.Count(got, "\nconsul_catalog_service_query{") != 4 ||
+			!strings.Contains(got, `{service="_other"} 97`) || !strings.Contains(got, `{service="svc1"} 2`) {
 			t.Errorf("got %s", got)
 		}
 		for i := range 2 * maxSeries {
@@ -175,7 +178,8 @@ func TestSeriesLimit(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		r.Sink().SetGauge([]string{"lib", "late"}, 1)
 		r.Counter("rpc.query").Inc()
-		if got := string(r.PrometheusText()); !strings.Contains(got, "consul_lib_late 1") || !strings.Contains(got, "consul_rpc_query 1") || !strings.Contains(got, "consul_telemetry_series_refused") {
+		if got := string(r.PrometheusText()); !strings.Contains(got, "consul_lib_late 1") ||
+			!strings.Contains(got, "consul_rpc_query 1") || !strings.Contains(got, "consul_telemetry_series_refused") {
 			t.Errorf("expired series still count towards the limit: %s", got)
 		}
 	})

@@ -131,7 +131,8 @@ func (r *Registry) tell(ctx context.Context, log *zap.Logger, c *Collector, n in
 	case ctx.Err() != nil:
 		return failed
 	case err != nil && !failed:
-		log.Warn("could not send metrics to the collector; they are lost until it can be reached: check that it runs at the address in the telemetry block", zap.Error(err))
+		log.Warn("could not send metrics to the collector; they are lost until it can be reached: "+
+			"check that it runs at the address in the telemetry block", zap.Error(err))
 	case err == nil && failed:
 		log.Info("the metrics collector can be reached again")
 	}

@@ -44,8 +44,10 @@ func TestPushedLines(t *testing.T) {
 			"consul.web-1.members.servers.dc1:3|g", "consul.web-1.odd:0|g", "consul.web-1.odd:-2.5|g",
 		}},
 		{Collector{Protocol: DogStatsD, Tags: []string{"team:net", "a,b"}}, []string{
-			"consul.a_b_c_d_e:1|c|#team:net,a_b,l:x_y_z_1", "consul.dns.domain_query:2|ms|@0.125000|#team:net,a_b,type:A", "consul.dns.ptr_query:1.5|ms|#team:net,a_b",
-			"consul.dns.responses:5|c|#team:net,a_b,rcode:NXDOMAIN", "consul.members.servers:3|g|#team:net,a_b,datacenter:dc1", "consul.odd:-2.5|g|#team:net,a_b",
+			"consul.a_b_c_d_e:1|c|#team:net,a_b,l:x_y_z_1", "consul.dns.domain_query:2|ms|@0.125000|#team:net,a_b,type:A",
+			"consul.dns.ptr_query:1.5|ms|#team:net,a_b",
+			"consul.dns.responses:5|c|#team:net,a_b,rcode:NXDOMAIN",
+			"consul.members.servers:3|g|#team:net,a_b,datacenter:dc1", "consul.odd:-2.5|g|#team:net,a_b",
 		}},
 	} {
 		t.Run(string(v.c.Protocol), func(t *testing.T) {
@@ -58,7 +60,8 @@ func TestPushedLines(t *testing.T) {
 				if !slices.Equal(got, v.want) {
 					t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(v.want, "\n"))
 				}
-				if late := r.packets(n+2, &v.c); !strings.HasPrefix(string(bytes.Join(late, nil)), "consul.") || strings.Contains(string(bytes.Join(late, nil)), "|c") {
+				if late := r.packets(n+2, &v.c); !strings.HasPrefix(string(bytes.Join(late, nil)), "consul.") ||
+					strings.Contains(string(bytes.Join(late, nil)), "|c") {
 					t.Errorf("an interval in which nothing was counted: %q", late)
 				}
 			})
@@ -85,7 +88,8 @@ func TestPushIsBounded(t *testing.T) {
 			}
 		}
 		all := string(bytes.Join(packets, nil))
-		if n := strings.Count(all, "consul.t:"); n != maxPushed || !strings.Contains(all, "|ms|@0.032000\n") || strings.Count(all, "|c\n") != 200 || strings.Contains(all, "hidden") {
+		if n := strings.Count(all, "consul.t:"); n != maxPushed || !strings.Contains(all, "|ms|@0.032000\n") ||
+			strings.Count(all, "|c\n") != 200 || strings.Contains(all, "hidden") {
 			t.Errorf("%d values in\n%s", n, all)
 		}
 		if _, nothing := New(DefaultConfig()), r.packets(0, &Collector{}); len(nothing) != 0 {
@@ -96,7 +100,8 @@ func TestPushIsBounded(t *testing.T) {
 
 func TestCollectorAddress(t *testing.T) {
 	for addr, want := range map[string]string{
-		"127.0.0.1:9125": "", "stats.example": "", "[::1]:8125": "", ":8125": "has no host", "h:0": "port", "h:http": "port", "h:1:2": "too many colons", "": "has no host",
+		"127.0.0.1:9125": "", "stats.example": "", "[::1]:8125": "", ":8125": "has no host",
+		"h:0": "port", "h:http": "port", "h:1:2": "too many colons", "": "has no host",
 	} {
 		c := Collector{Protocol: StatsD, Addr: addr}
 		if err := c.Validate(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

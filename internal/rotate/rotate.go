@@ -108,7 +108,8 @@ func (l *File) prune() error {
 	ext := filepath.Ext(l.cfg.Path)
 	// Only a full timestamp marks a rotated file: audit-2.log is not a copy of audit.log.
 	const stampDigits = 18 // at least
-	old, err := filepath.Glob(globQuote(strings.TrimSuffix(l.cfg.Path, ext)) + "-" + strings.Repeat("[0-9]", stampDigits) + "*" + globQuote(ext))
+	old, err := filepath.Glob(globQuote(strings.TrimSuffix(l.cfg.Path, ext)) +
+		"-" + strings.Repeat("[0-9]", stampDigits) + "*" + globQuote(ext))
 	if err != nil {
 		return err
 	}

@@ -60,8 +60,9 @@ func JSON(text []byte) error {
 
 func checkItems(items, size int) error {
 	if most := min(freeItems+size/bytesPerItem, maxItems); items > most {
-		return fault.Newf(fault.Invalid, "the JSON has too many items: %d, and at most %d are allowed in %d bytes (an object or list counts as %d); "+
-			"leave out empty items, or divide the request", items, most, size, containerItems)
+		return fault.Newf(fault.Invalid,
+			"the JSON has too many items: %d, and at most %d are allowed in %d bytes (an object or list counts as %d); "+
+				"leave out empty items, or divide the request", items, most, size, containerItems)
 	}
 	return nil
 }
@@ -86,7 +87,8 @@ func document(text []byte, most int) error {
 		inWord = letter
 	}
 	if tokens > most {
-		return fault.Newf(fault.Invalid, "the HCL has %d words and punctuation marks, and at most %d are allowed; divide it, or write JSON", tokens, most)
+		return fault.Newf(fault.Invalid,
+			"the HCL has %d words and punctuation marks, and at most %d are allowed; divide it, or write JSON", tokens, most)
 	}
 	return nil
 }

@@ -19,8 +19,9 @@ func Checks(checks int, tags []string, names ...string) error {
 		}
 	}
 	if checks > 1 && size > maxCopied/checks {
-		return fault.Newf(fault.Invalid, "each of the %d checks repeats %d bytes of tags and names, and at most %d bytes are allowed in all; "+
-			"use fewer tags or checks", checks, size, maxCopied)
+		return fault.Newf(fault.Invalid,
+			"each of the %d checks repeats %d bytes of tags and names, and at most %d bytes are allowed in all; "+
+				"use fewer tags or checks", checks, size, maxCopied)
 	}
 	return nil
 }

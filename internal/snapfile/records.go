@@ -48,7 +48,9 @@ func Records(state io.Reader, visit func(Record) error) (head Header, err error)
 		return head, fault.Newf(fault.Invalid, "could not decode the header of the snapshot's state: %w", short(err))
 	}
 	if head.Magic != StateMagic || head.Format != StateFormat {
-		return head, fault.Newf(fault.Invalid, "the snapshot's state was not written by this program, or by a newer version (%q, format %d): use the version that saved it", head.Magic, head.Format)
+		return head, fault.Newf(fault.Invalid,
+			"the snapshot's state was not written by this program, or by a newer version (%q, format %d): "+
+				"use the version that saved it", head.Magic, head.Format)
 	}
 	counts := map[string]uint64{}
 	for {
@@ -58,7 +60,8 @@ func Records(state io.Reader, visit func(Record) error) (head Header, err error)
 		}
 		if rec.Table == "" {
 			if !maps.Equal(rec.Counts, counts) {
-				return head, fault.Newf(fault.Invalid, "the snapshot's state has %v records, but its trailer counts %v: it is damaged, use another one", counts, rec.Counts)
+				return head, fault.Newf(fault.Invalid,
+					"the snapshot's state has %v records, but its trailer counts %v: it is damaged, use another one", counts, rec.Counts)
 			}
 			break
 		}

@@ -69,14 +69,16 @@ func suites(list string) (ids []uint16, weak []string, err error) {
 		good, bad := tls.CipherSuites(), tls.InsecureCipherSuites()
 		if i := slices.IndexFunc(good, named); i >= 0 {
 			if slices.Equal(good[i].SupportedVersions, []uint16{tls.VersionTLS13}) {
-				return nil, nil, fault.Newf(fault.Invalid, "tls_cipher_suites: %s is a suite of TLS 1.3, where suites cannot be selected; remove it", name)
+				return nil, nil, fault.Newf(fault.Invalid,
+					"tls_cipher_suites: %s is a suite of TLS 1.3, where suites cannot be selected; remove it", name)
 			}
 			ids = append(ids, good[i].ID)
 		} else if i := slices.IndexFunc(bad, named); i >= 0 {
 			ids = append(ids, bad[i].ID)
 			weak = append(weak, name)
 		} else {
-			return nil, nil, fault.Newf(fault.Invalid, "tls_cipher_suites: %q is unknown; names look like TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name)
+			return nil, nil, fault.Newf(fault.Invalid,
+				"tls_cipher_suites: %q is unknown; names look like TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name)
 		}
 	}
 	return ids, weak, nil

@@ -155,9 +155,12 @@ func (l *current) permit(k kind, p Peer, now time.Time) error {
 	case p.TLS == nil:
 		return nil
 	case p.TLS.Version < l.min:
-		return fault.Newf(fault.Denied, "the connection's version %s is below tls_min_version: upgrade the peer, or lower the setting", tls.VersionName(p.TLS.Version))
+		return fault.Newf(fault.Denied,
+			"the connection's version %s is below tls_min_version: upgrade the peer, or lower the setting", tls.VersionName(p.TLS.Version))
 	case p.TLS.Version < tls.VersionTLS13 && !l.hasSuite(p.TLS.CipherSuite):
-		return fault.Newf(fault.Denied, "the connection's cipher suite %s is not in tls_cipher_suites: add it, or change the suites of the peer", tls.CipherSuiteName(p.TLS.CipherSuite))
+		return fault.Newf(fault.Denied,
+			"the connection's cipher suite %s is not in tls_cipher_suites: add it, or change the suites of the peer",
+			tls.CipherSuiteName(p.TLS.CipherSuite))
 	case outgoing:
 		return l.verifyDialed(k, *p.TLS, p.Dialed, now)
 	case l.cert == nil && !l.part.UseAutoCert:

@@ -84,7 +84,8 @@ func ParseAuthorities(text string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(text)) {
-		return nil, errors.New("could not parse CA PEM value successfully: the auth method's CA certificate must begin with -----BEGIN CERTIFICATE-----")
+		return nil, errors.New(
+			"could not parse CA PEM value successfully: the auth method's CA certificate must begin with -----BEGIN CERTIFICATE-----")
 	}
 	return pool, nil
 }
@@ -120,7 +121,8 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 			return nil, err
 		}
 		if len(certs) == 0 && file == part.CAFile {
-			return nil, fault.Newf(fault.Invalid, "ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
+			return nil, fault.Newf(fault.Invalid,
+				"ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
 		}
 		for _, c := range certs {
 			pool.AddCert(c)
@@ -133,7 +135,8 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 	}
 	switch {
 	case !valid && expired != nil:
-		return nil, fault.Newf(fault.Invalid, "the certificate authority %q in %s expired on %s; make a new one, and certificates signed by it",
+		return nil, fault.Newf(fault.Invalid,
+			"the certificate authority %q in %s expired on %s; make a new one, and certificates signed by it",
 			expired.Subject.CommonName, expiredFile, day(expired.NotAfter))
 	case !valid:
 		return nil, fault.Newf(fault.Invalid, "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
@@ -211,7 +214,8 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 		case now.Before(leaf.NotBefore):
 			say("cert_file %s is not valid before %s; check this machine's clock", l.part.CertFile, day(leaf.NotBefore))
 		case l.roots != nil && err != nil:
-			say("cert_file %s is not signed by an authority in ca_file or ca_path, so agents that trust only these refuse it: %v", l.part.CertFile, err)
+			say("cert_file %s is not signed by an authority in ca_file or ca_path, so agents that trust only these refuse it: %v",
+				l.part.CertFile, err)
 		}
 		if info, err := os.Stat(l.part.KeyFile); err == nil && info.Mode().Perm()&0o007 != 0 {
 			say("key_file %s can be read or changed by everyone on this machine; chmod 600 it", l.part.KeyFile)
@@ -221,7 +225,8 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 		return
 	}
 	if name := cfg.serverName(cfg.Datacenter); cfg.Server && l.cert != nil && l.cert.Leaf.VerifyHostname(name) != nil {
-		say("cert_file %s is not valid for the name %s, so servers that use TLS will not let this one join raft; create it with that name", l.part.CertFile, name)
+		say("cert_file %s is not valid for the name %s, so servers that use TLS will not let this one join raft; "+
+			"create it with that name", l.part.CertFile, name)
 	}
 	if l.cert != nil && !l.part.VerifyIncoming {
 		say("verify_incoming is off: anyone who can connect to the port can send requests")
@@ -235,7 +240,8 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 // hostname verification.
 func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
 	if len(chain) == 0 {
-		return fault.Newf(fault.Denied, "the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")
+		return fault.Newf(fault.Denied,
+			"the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")
 	}
 	if l.roots == nil {
 		return fault.Newf(fault.Denied, "there are no authorities to verify the peer's certificate with; set ca_file or ca_path")

@@ -89,8 +89,11 @@ func TestNewTakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, p := range map[string]tlsx.Part{
-		"nothing":                {},
-		"all":                    {CAFile: ca.file, CertFile: good.CertFile, KeyFile: good.KeyFile, VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true, MinVersion: "TLSv1_3"},
+		"nothing": {},
+		"all": {
+			CAFile: ca.file, CertFile: good.CertFile, KeyFile: good.KeyFile, VerifyIncoming: true,
+			VerifyOutgoing: true, VerifyServerHostname: true, MinVersion: "TLSv1_3",
+		},
 		"old and new authority":  {CAFile: bundle, VerifyOutgoing: true},
 		"directory":              {CAPath: dir, VerifyOutgoing: true},
 		"names with blanks":      {CipherSuites: "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,"},
@@ -101,7 +104,8 @@ func TestNewTakes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if s.InternalRPC.Outgoing() != p.VerifyOutgoing || s.InternalRPC.VerifyIncoming() != p.VerifyIncoming || s.InternalRPC.Incoming() != (p.CertFile != "") {
+			if s.InternalRPC.Outgoing() != p.VerifyOutgoing || s.InternalRPC.VerifyIncoming() != p.VerifyIncoming ||
+				s.InternalRPC.Incoming() != (p.CertFile != "") {
 				t.Error("the listener configuration does not report its settings")
 			}
 		})
@@ -137,7 +141,8 @@ func TestWarnings(t *testing.T) {
 		{"right", all(f.cert(ca, "right", tlsx.Request{})), nil},
 		{"none", tlsx.Part{}, nil},
 		{"expired", all(f.cert(ca, "expired", tlsx.Request{NotBefore: now.Add(-2 * time.Hour), NotAfter: now.Add(-time.Hour)})), []string{"expired on"}},
-		{"not yet valid", all(f.cert(ca, "early", tlsx.Request{NotBefore: now.Add(time.Hour), NotAfter: now.Add(2 * time.Hour)})), []string{"not valid before"}},
+		{"not yet valid", all(f.cert(ca, "early", tlsx.Request{NotBefore: now.Add(time.Hour), NotAfter: now.Add(2 * time.Hour)})),
+			[]string{"not valid before"}},
 		{"another authority", foreign, []string{"is not signed by an authority"}},
 		{"another datacenter", all(f.cert(ca, "dc2", tlsx.Request{Datacenter: "dc2"})), []string{"is not valid for the name server.dc1.consul"}},
 		{"key for everyone", open, []string{"chmod 600"}},

@@ -41,7 +41,8 @@ func (l *current) ofMesh(cs tls.ConnectionState) bool {
 	return l.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && l.cfg.Mesh.Issued(cs.PeerCertificates[0])
 }
 
-var errMeshServer = fault.Newf(fault.Denied, "the certificate comes from the mesh's authority, which cannot certify servers: create one with \"consul tls cert create -server\"")
+var errMeshServer = fault.Newf(fault.Denied,
+	"the certificate comes from the mesh's authority, which cannot certify servers: create one with \"consul tls cert create -server\"")
 
 // verifyClient checks the peer of an incoming connection under verify_incoming.
 func (l *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) error {
@@ -49,7 +50,9 @@ func (l *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) er
 	case !k.anyName || !l.ofMesh(cs):
 		return l.verify(raw(cs), "", x509.ExtKeyUsageClientAuth, now)
 	case l.cfg.Mesh.VerifyAgent == nil:
-		return fault.Newf(fault.Denied, "the certificate comes from the mesh's authority, which this server accepts only with auto_encrypt.allow_tls: set that, or give the agent a certificate of the CA in ca_file")
+		return fault.Newf(fault.Denied,
+			"the certificate comes from the mesh's authority, which this server accepts only with auto_encrypt.allow_tls: "+
+				"set that, or give the agent a certificate of the CA in ca_file")
 	}
 	return fault.With(fault.Denied, l.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
 }

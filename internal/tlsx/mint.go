@@ -85,14 +85,16 @@ func ReadAuthority(p Pair) (*Authority, error) {
 		return nil, fault.Newf(fault.Invalid, "the certificate of the CA cannot be read: %w", err)
 	}
 	if !cert.IsCA {
-		return nil, fault.Newf(fault.Invalid, "the certificate %q is not that of a certificate authority: give the CA's certificate as -ca", cert.Subject.CommonName)
+		return nil, fault.Newf(fault.Invalid,
+			"the certificate %q is not that of a certificate authority: give the CA's certificate as -ca", cert.Subject.CommonName)
 	}
 	key, err := ParseKey(p.Key)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "the CA key file (-key): %w; use the one that \"consul tls ca create\" wrote", err)
 	}
 	if pub, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !pub.Equal(cert.PublicKey) {
-		return nil, fault.Newf(fault.Invalid, "the key does not belong to the certificate of the CA, %q: give its key as -key", cert.Subject.CommonName)
+		return nil, fault.Newf(fault.Invalid,
+			"the key does not belong to the certificate of the CA, %q: give its key as -key", cert.Subject.CommonName)
 	}
 	return &Authority{cert: cert, key: key}, nil
 }
@@ -209,8 +211,10 @@ func (a *Authority) check(p Pair, notBefore time.Time) error {
 	if at.Before(a.cert.NotBefore) {
 		at = a.cert.NotBefore
 	}
-	if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return fault.Newf(fault.Invalid, "this CA cannot sign a valid certificate for these names; check its name constraints and expiry: %w", err)
+	if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+		return fault.Newf(fault.Invalid,
+			"this CA cannot sign a valid certificate for these names; check its name constraints and expiry: %w", err)
 	}
 	return nil
 }

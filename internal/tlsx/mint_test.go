@@ -67,7 +67,8 @@ func TestMint(t *testing.T) {
 	}{
 		{tlsx.Request{Role: tlsx.Server, Node: "N1"}, []string{"server.dc1.consul", "n1.server.dc1.consul", "localhost"}, []string{"127.0.0.1"},
 			[]x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}},
-		{tlsx.Request{Role: tlsx.Client, DNSNames: []string{"x.org", "localhost"}, IPs: []net.IP{net.IPv6loopback}}, []string{"client.dc1.consul", "localhost", "x.org"}, []string{"127.0.0.1", "::1"},
+		{tlsx.Request{Role: tlsx.Client, DNSNames: []string{"x.org", "localhost"}, IPs: []net.IP{net.IPv6loopback}},
+			[]string{"client.dc1.consul", "localhost", "x.org"}, []string{"127.0.0.1", "::1"},
 			[]x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}},
 		{tlsx.Request{Role: tlsx.CLI}, []string{"cli.dc1.consul", "localhost"}, nil, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}},
 	} {
@@ -93,7 +94,9 @@ func TestMint(t *testing.T) {
 func TestConstraints(t *testing.T) {
 	a, _ := mintAuthority(t, tlsx.AuthorityRequest{Domain: "consul", Constrain: true, Permitted: []string{"x.org"}})
 	mint := func(names ...string) error {
-		_, err := a.Mint(tlsx.Request{Role: tlsx.Server, Datacenter: "dc1", Domain: "consul", DNSNames: names, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)})
+		_, err := a.Mint(tlsx.Request{
+			Role: tlsx.Server, Datacenter: "dc1", Domain: "consul", DNSNames: names, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
+		})
 		return err
 	}
 	if err := mint("a.x.org"); err != nil {
@@ -140,7 +143,8 @@ func TestReadAuthority(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := a.Mint(tlsx.Request{Role: tlsx.Server, Datacenter: "dc1", Domain: "consul", NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}); err != nil {
+			if _, err := a.Mint(tlsx.Request{Role: tlsx.Server, Datacenter: "dc1", Domain: "consul",
+				NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -154,7 +158,10 @@ func rsaAuthority(t *testing.T, pkcs8 bool) tlsx.Pair {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	tmpl := &x509.Certificate{
+		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)

@@ -124,10 +124,12 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 			l := d.load()
 			cert := l.own()
 			if cert == nil && l.part.UseAutoCert {
-				return nil, fault.Newf(fault.Unavailable, "no TLS connection is possible until the servers have signed this agent's certificate (auto_encrypt)")
+				return nil, fault.Newf(fault.Unavailable,
+					"no TLS connection is possible until the servers have signed this agent's certificate (auto_encrypt)")
 			}
 			if cert == nil {
-				return nil, fault.Newf(fault.Invalid, "no TLS connection is possible until cert_file and key_file are set in %s", d.kind.block)
+				return nil, fault.Newf(fault.Invalid,
+					"no TLS connection is possible until cert_file and key_file are set in %s", d.kind.block)
 			}
 			c := &tls.Config{
 				Certificates: []tls.Certificate{*cert},

@@ -239,7 +239,8 @@ func TestVersionsAndSuites(t *testing.T) {
 	ca := f.authority("ca", -time.Hour, time.Hour)
 	part := f.cert(ca, "right", tlsx.Request{})
 	versions := []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13}
-	for name, lowest := range map[string]uint16{"": tls.VersionTLS12, "TLSv1_0": tls.VersionTLS10, "TLSv1_1": tls.VersionTLS11, "TLSv1_2": tls.VersionTLS12, "TLSv1_3": tls.VersionTLS13} {
+	for name, lowest := range map[string]uint16{"": tls.VersionTLS12, "TLSv1_0": tls.VersionTLS10,
+		"TLSv1_1": tls.VersionTLS11, "TLSv1_2": tls.VersionTLS12, "TLSv1_3": tls.VersionTLS13} {
 		part.MinVersion = name
 		d := settings(t, config(part)).InternalRPC
 		for _, v := range versions {

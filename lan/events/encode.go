@@ -30,12 +30,15 @@ func Encode(e *kv.Event) (name string, payload []byte, err error) {
 		return "", nil, fault.Newf(fault.Invalid, "event ID %q is not a UUID", e.ID)
 	}
 	name = prefix + e.Name
-	payload, err = cbor.Marshal(wireEvent{ID: id, Payload: e.Payload, Node: e.NodeFilter, Service: e.ServiceFilter, Tag: e.TagFilter, Version: e.Version})
+	payload, err = cbor.Marshal(wireEvent{
+		ID: id, Payload: e.Payload, Node: e.NodeFilter, Service: e.ServiceFilter, Tag: e.TagFilter, Version: e.Version,
+	})
 	if err != nil {
 		return "", nil, fault.With(fault.Invalid, err)
 	}
 	if n := len(name) + len(payload); n > kv.MaxEvent {
-		return "", nil, fault.Newf(fault.Invalid, "user event exceeds limit of %d bytes: it has %d; shorten its name, payload or filters", kv.MaxEvent, n)
+		return "", nil, fault.Newf(fault.Invalid,
+			"user event exceeds limit of %d bytes: it has %d; shorten its name, payload or filters", kv.MaxEvent, n)
 	}
 	return name, payload, nil
 }

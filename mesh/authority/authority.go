@@ -114,7 +114,8 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 	}
 	if next.Roots.Index == 0 {
 		a.deps.Log.Info("updated the certificates of the mesh's authority", zap.String("provider", next.Config.Provider),
-			zap.String("active_root", next.Roots.ActiveRootID), zap.Int("roots", len(next.Roots.Roots)), zap.Bool("new_intermediate", next.Intermediate != old.Intermediate))
+			zap.String("active_root", next.Roots.ActiveRootID), zap.Int("roots", len(next.Roots.Roots)),
+			zap.Bool("new_intermediate", next.Intermediate != old.Intermediate))
 	}
 	return nil
 }
@@ -168,7 +169,8 @@ func (a *Authority) create(ctx context.Context) error {
 
 // notCreated wraps an error from create, unless a retry or another server might succeed.
 func notCreated(err error) error {
-	if err == nil || errors.Is(err, fault.NotLeader) || errors.Is(err, fault.NoLeader) || errors.Is(err, fault.Unknown) || errors.Is(err, fault.Unavailable) {
+	if err == nil || errors.Is(err, fault.NotLeader) || errors.Is(err, fault.NoLeader) ||
+		errors.Is(err, fault.Unknown) || errors.Is(err, fault.Unavailable) {
 		return err
 	}
 	return fault.Newf(fault.Conflict, "the certificate authority could not be created: %v", err)
@@ -179,7 +181,9 @@ func notCreated(err error) error {
 func (a *Authority) Configure(ctx context.Context, c ca.Config) error {
 	return a.change(ctx, func(next *ca.State) error {
 		if c.ModifyIndex != 0 && c.ModifyIndex != next.Config.ModifyIndex {
-			return fault.Newf(fault.Conflict, "ModifyIndex did not match existing: the CA configuration has %d; read it again, or leave ModifyIndex out", next.Config.ModifyIndex)
+			return fault.Newf(fault.Conflict,
+				"ModifyIndex did not match existing: the CA configuration has %d; read it again, or leave ModifyIndex out",
+				next.Config.ModifyIndex)
 		}
 		c, err := c.WithSecretsOf(next.Config)
 		if err != nil {
@@ -223,13 +227,19 @@ func (a *Authority) configure(ctx context.Context, next *ca.State, c ca.Config) 
 
 // rootSettings returns the settings that, when changed, make the consul provider rotate its root.
 func rootSettings(s ca.Settings) ca.Settings {
-	return ca.Settings{PrivateKeyType: s.PrivateKeyType, PrivateKeyBits: s.PrivateKeyBits, PrivateKey: s.PrivateKey, RootCert: s.RootCert, RootGeneration: s.RootGeneration}
+	return ca.Settings{
+		PrivateKeyType: s.PrivateKeyType, PrivateKeyBits: s.PrivateKeyBits,
+		PrivateKey: s.PrivateKey, RootCert: s.RootCert, RootGeneration: s.RootGeneration,
+	}
 }
 
 // intermediateSettings returns the settings that, when changed, require a new intermediate.
 func intermediateSettings(s ca.Settings) ca.Settings {
 	return ca.Settings{
 		PrivateKeyType: s.PrivateKeyType, PrivateKeyBits: s.PrivateKeyBits, UseIntermediate: s.UseIntermediate,
-		VaultSettings: ca.VaultSettings{Address: s.Address, Namespace: s.Namespace, IntermediatePKIPath: s.IntermediatePKIPath, IntermediatePKINamespace: s.IntermediatePKINamespace},
+		VaultSettings: ca.VaultSettings{
+			Address: s.Address, Namespace: s.Namespace, IntermediatePKIPath: s.IntermediatePKIPath,
+			IntermediatePKINamespace: s.IntermediatePKINamespace,
+		},
 	}
 }

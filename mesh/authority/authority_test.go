@@ -23,7 +23,9 @@ import (
 func ownRoot(t *testing.T, edit func(*x509.Certificate)) values {
 	key, keyPEM, err := ca.NewKey("ec", 256)
 	must(t, err)
-	c := &x509.Certificate{Subject: pkix.Name{CommonName: "Own"}, NotBefore: time.Now(), NotAfter: time.Now().Add(400 * day), BasicConstraintsValid: true, IsCA: true}
+	c := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Own"}, NotBefore: time.Now(), NotAfter: time.Now().Add(400 * day), BasicConstraintsValid: true, IsCA: true,
+	}
 	edit(c)
 	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	must(t, err)
@@ -65,7 +67,8 @@ func TestRotations(t *testing.T) {
 			must(t, d.configure(ca.Consul, v))
 			time.Sleep(10 * time.Second)
 			next, roots := a.leaf("web"), a.roots()
-			if err := errors.Join(verify(old, roots), verify(next, oldRoots), verify(next, roots)); err != nil || next == old || roots.ActiveRootID == oldRoots.ActiveRootID {
+			if err := errors.Join(verify(old, roots), verify(next, oldRoots), verify(next, roots)); err != nil ||
+				next == old || roots.ActiveRootID == oldRoots.ActiveRootID {
 				t.Errorf("rotation %d: renewed %t, %v", i, next != old, err)
 			}
 			must(t, d.lead().Configure(t.Context(), d.stored().Config.Shown()))
@@ -169,7 +172,8 @@ func TestDNSNames(t *testing.T) {
 			want          bool
 		}{
 			{"web", "web.service.consul", true}, {"web", "web.service.dc1.consul", true}, {"web", "web.virtual.consul", true},
-			{"WEB", "web.service.consul", false}, {"*", "web.service.consul", false}, {"v1.web", "v1.web.service.consul", false}, {"server", "server.service.consul", false},
+			{"WEB", "web.service.consul", false}, {"*", "web.service.consul", false},
+			{"v1.web", "v1.web.service.consul", false}, {"server", "server.service.consul", false},
 		} {
 			if err := a.leaf(c.service).TLS.Leaf.VerifyHostname(c.host); (err == nil) != c.want {
 				t.Errorf("%s as %s: %v", c.service, c.host, err)

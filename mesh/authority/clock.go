@@ -20,7 +20,9 @@ func (a *Authority) checkClock(ctx context.Context) error {
 		return nil
 	}
 	if other, agrees := clocks.Compare(ctx, a.deps.Peers()); !agrees {
-		return fault.Newf(fault.Conflict, "the leader's clock shows %s and another server's %s: correct the wrong one; the certificate authority stays unchanged until then", ca.Stamp(time.Now()), ca.Stamp(other))
+		return fault.Newf(fault.Conflict,
+			"the leader's clock shows %s and another server's %s: correct the wrong one; "+
+				"the certificate authority stays unchanged until then", ca.Stamp(time.Now()), ca.Stamp(other))
 	}
 	return nil
 }

@@ -27,18 +27,20 @@ func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error
 			return err
 		}
 	}
-	next.Intermediate, err = p.NewIntermediate(ctx, caTemplate(next, "new", settings.IntermediateCertTTL, nil), func(csr string) (string, error) {
-		if a.isPrimary() {
-			return signIntermediate(ctx, next, "pri", csr)
-		}
-		out, err := a.tellPrimary(ctx, next, csr)
-		if err != nil {
-			return "", err
-		}
-		next.Roots.ActiveRootID, next.Roots.TrustDomain, next.RootKey, next.Secondaries = out.Roots.ActiveRootID, out.Roots.TrustDomain, "", nil
-		copyRoots(next, &out.Roots)
-		return out.Cert, nil
-	})
+	next.Intermediate, err = p.NewIntermediate(ctx,
+		caTemplate(next, "new", settings.IntermediateCertTTL, nil), func(csr string) (string, error) {
+			if a.isPrimary() {
+				return signIntermediate(ctx, next, "pri", csr)
+			}
+			out, err := a.tellPrimary(ctx, next, csr)
+			if err != nil {
+				return "", err
+			}
+			next.Roots.ActiveRootID, next.Roots.TrustDomain, next.RootKey, next.Secondaries = out.Roots.ActiveRootID,
+				out.Roots.TrustDomain, "", nil
+			copyRoots(next, &out.Roots)
+			return out.Cert, nil
+		})
 	return err
 }
 
@@ -58,7 +60,9 @@ func signIntermediate(ctx context.Context, s *ca.State, role, text string) (stri
 		err = cert.CheckSignatureFrom(root)
 	}
 	if err != nil {
-		return "", fmt.Errorf("the new intermediate is not signed by the active root; if the root was replaced in Vault, set the CA configuration again: %w", err)
+		return "", fmt.Errorf(
+			"the new intermediate is not signed by the active root; "+
+				"if the root was replaced in Vault, set the CA configuration again: %w", err)
 	}
 	return ca.Encode(cert), nil
 }
@@ -78,9 +82,11 @@ func intermediateDue(s *ca.State, now time.Time) bool {
 func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (*rpc.CASecondaryReply, error) {
 	switch {
 	case !a.isPrimary():
-		return nil, fault.Newf(fault.Invalid, "the roots of datacenter %q are kept in %q: set the same primary_datacenter on all servers", a.cfg.Datacenter, a.cfg.Primary)
+		return nil, fault.Newf(fault.Invalid,
+			"the roots of datacenter %q are kept in %q: set the same primary_datacenter on all servers", a.cfg.Datacenter, a.cfg.Primary)
 	case ca.CheckName(in.Name) != nil || in.Name == a.cfg.Datacenter:
-		return nil, fault.Newf(fault.Invalid, "no intermediate certificate was signed: %.80q is not the name of a secondary datacenter", in.Name)
+		return nil, fault.Newf(fault.Invalid,
+			"no intermediate certificate was signed: %.80q is not the name of a secondary datacenter", in.Name)
 	}
 	if err := a.Ensure(ctx); err != nil {
 		return nil, err
@@ -91,7 +97,8 @@ func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (
 			return errRestored
 		}
 		if _, known := next.Secondaries[in.Name]; !known && len(next.Secondaries) >= maxSecondaries {
-			return fault.Newf(fault.Conflict, "%d datacenters have an intermediate, which is the limit: remove some with \"consul federation forget\"", maxSecondaries)
+			return fault.Newf(fault.Conflict,
+				"%d datacenters have an intermediate, which is the limit: remove some with \"consul federation forget\"", maxSecondaries)
 		}
 		if in.CSR != "" {
 			if out.Cert, err = signIntermediate(ctx, next, "sec", in.CSR); err != nil {
@@ -135,14 +142,19 @@ func (a *Authority) tellPrimary(ctx context.Context, s *ca.State, csr string) (*
 	if err != nil {
 		return nil, err
 	}
-	in := &rpc.CASecondaryRequest{Target: rpc.Target{Datacenter: a.cfg.Primary}, Name: a.cfg.Datacenter, RootID: s.Roots.ActiveRootID, LeafTTL: settings.LeafCertTTL, CSR: csr}
+	in := &rpc.CASecondaryRequest{
+		Target: rpc.Target{Datacenter: a.cfg.Primary}, Name: a.cfg.Datacenter,
+		RootID: s.Roots.ActiveRootID, LeafTTL: settings.LeafCertTTL, CSR: csr,
+	}
 	if a.deps.ReplicationToken != nil {
 		in.Token = a.deps.ReplicationToken()
 	}
 	out, err := rpc.Call(ctx, a.deps.Remote, rpc.CASecondary, in)
 	switch { // drop err's fault kind, which does not apply to this datacenter or its caller
 	case errors.Is(err, fault.Denied):
-		return nil, fmt.Errorf("the primary datacenter %s refused the replication token (acl.tokens.replication), which needs operator:write for an intermediate certificate: %v", a.cfg.Primary, err)
+		return nil, fmt.Errorf(
+			"the primary datacenter %s refused the replication token (acl.tokens.replication), "+
+				"which needs operator:write for an intermediate certificate: %v", a.cfg.Primary, err)
 	case err != nil && ctx.Err() != nil:
 		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 	case err != nil:
@@ -187,7 +199,9 @@ func (f *follower) step(ctx context.Context) error {
 	case err != nil && f.deps.Store.CA() == nil:
 		return errUnused
 	case err != nil:
-		return fmt.Errorf("could not read the roots of the primary datacenter %s; this datacenter signs with its intermediate meanwhile: %w", f.cfg.Primary, err)
+		return fmt.Errorf(
+			"could not read the roots of the primary datacenter %s; this datacenter signs with its intermediate meanwhile: %w",
+			f.cfg.Primary, err)
 	case out.Roots.Active() == nil: // no mesh yet, or a new cluster awaiting a restore
 		f.index = out.Index
 		return nil
@@ -218,7 +232,8 @@ func (f *follower) adopt(ctx context.Context, primary *ca.Roots) error {
 		return err
 	}
 	return f.change(ctx, func(next *ca.State) error {
-		if next.Roots.ActiveRootID == primary.ActiveRootID && next.Roots.TrustDomain == primary.TrustDomain && next.Intermediate.Cert != "" && !intermediateDue(next, time.Now()) {
+		if next.Roots.ActiveRootID == primary.ActiveRootID && next.Roots.TrustDomain == primary.TrustDomain &&
+			next.Intermediate.Cert != "" && !intermediateDue(next, time.Now()) {
 			return nil
 		}
 		next.Intermediate = ca.Signer{}

@@ -77,7 +77,8 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 		}
 		a.setFailure(duty, err)
 		if err != nil && time.Since(warned) >= warnInterval {
-			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"", zap.String("duty", duty), zap.Error(err))
+			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"",
+				zap.String("duty", duty), zap.Error(err))
 			warned = time.Now()
 		}
 		wait, cancel := ctx, func() {}
@@ -150,7 +151,8 @@ func (a *Authority) warnOfFile() {
 	stored, _ := s.Config.Settings() // zero if invalid
 	file, _ := a.cfg.File.Settings()
 	if stored != file || s.Config.Provider != a.cfg.File.Provider {
-		a.deps.Log.Warn("connect.ca_provider and connect.ca_config differ from the stored CA configuration, and are ignored: they only create the authority; change it with \"consul connect ca set-config\"")
+		a.deps.Log.Warn("connect.ca_provider and connect.ca_config differ from the stored CA configuration, and are ignored: " +
+			"they only create the authority; change it with \"consul connect ca set-config\"")
 	}
 }
 

@@ -25,7 +25,8 @@ type limiter struct {
 func (l *limiter) enter(ctx context.Context, s ca.Settings) (done func(), err error) {
 	wait, slots := l.reserve(s)
 	if wait > limitWait || wait > 0 && !sleep.For(ctx, wait) {
-		return nil, fault.Newf(fault.RateLimited, "Rate limit reached, try again later: a server signs %g certificates a second (CSRMaxPerSecond)", s.CSRMaxPerSecond)
+		return nil, fault.Newf(fault.RateLimited,
+			"Rate limit reached, try again later: a server signs %g certificates a second (CSRMaxPerSecond)", s.CSRMaxPerSecond)
 	}
 	if cap(slots) == 0 {
 		return func() {}, nil
@@ -34,7 +35,8 @@ func (l *limiter) enter(ctx context.Context, s ca.Settings) (done func(), err er
 	case slots <- struct{}{}:
 		return func() { <-slots }, nil
 	case <-time.After(limitWait):
-		return nil, fault.Newf(fault.RateLimited, "Rate limit reached, try again later: a server signs %d certificates at once (CSRMaxConcurrent)", s.CSRMaxConcurrent)
+		return nil, fault.Newf(fault.RateLimited,
+			"Rate limit reached, try again later: a server signs %d certificates at once (CSRMaxConcurrent)", s.CSRMaxConcurrent)
 	}
 }
 

@@ -58,7 +58,8 @@ func newTemplate(ttl time.Duration, issuer *x509.Certificate) *x509.Certificate 
 // caTemplate returns the template of a root or an intermediate; role is "pri" or "sec".
 func caTemplate(s *ca.State, role string, ttl time.Duration, issuer *x509.Certificate) *x509.Certificate {
 	t := newTemplate(ttl, issuer)
-	t.Subject = pkix.Name{CommonName: fmt.Sprintf("%s-%.8s.%s.ca.%.8s.consul", role, strings.ToLower(rand.Text()), s.Config.Provider, s.Roots.TrustDomain)}
+	t.Subject = pkix.Name{CommonName: fmt.Sprintf("%s-%.8s.%s.ca.%.8s.consul",
+		role, strings.ToLower(rand.Text()), s.Config.Provider, s.Roots.TrustDomain)}
 	t.URIs = []*url.URL{{Scheme: "spiffe", Host: s.Roots.TrustDomain}}
 	t.IsCA, t.KeyUsage = true, x509.KeyUsageDigitalSignature|x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	return t
@@ -104,7 +105,8 @@ func (b builtin) NewIntermediate(_ context.Context, template *x509.Certificate, 
 	return ca.Signer{Cert: cert, Key: key}, err
 }
 
-func (builtin) SignIntermediate(_ context.Context, root ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
+func (builtin) SignIntermediate(_ context.Context, root ca.Signer,
+	csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
 	template.MaxPathLenZero = true
 	return signWith(root, template, csr.PublicKey)
 }

@@ -56,7 +56,9 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 		next.Roots.Roots = slices.Delete(next.Roots.Roots, i, i+1)
 	}
 	if len(next.Roots.Roots) >= maxRoots {
-		return fault.Newf(fault.Conflict, "the mesh has %d root certificates, which is the limit: wait until earlier ones are removed; \"consul doctor\" names the datacenters that delay this", maxRoots)
+		return fault.Newf(fault.Conflict,
+			"the mesh has %d root certificates, which is the limit: wait until earlier ones are removed; "+
+				"\"consul doctor\" names the datacenters that delay this", maxRoots)
 	}
 	if former := old.Roots.Active(); former != nil && !force && time.Now().Before(former.NotAfter) {
 		depth := 1
@@ -64,7 +66,9 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 			depth++
 		}
 		if root.CrossSigned, err = crossSign(ctx, old, root, depth); err != nil {
-			return fault.Newf(fault.Conflict, "the present root could not cross-sign the new one: %w. ForceWithoutCrossSigning rotates anyway; connections then fail until both sides have the new root", err)
+			return fault.Newf(fault.Conflict,
+				"the present root could not cross-sign the new one: %w. ForceWithoutCrossSigning rotates anyway; "+
+					"connections then fail until both sides have the new root", err)
 		}
 	}
 	root.LeafTTL = max(root.LeafTTL, settings.LeafCertTTL)

@@ -112,7 +112,8 @@ func (a *Authority) sign(ctx context.Context, in *rpc.CASignRequest, permit func
 	return out, err
 }
 
-var errBehind = fault.Newf(fault.NoLeader, "this server signs no certificates: it has not caught up with a leader since its start; check that the cluster has one")
+var errBehind = fault.Newf(fault.NoLeader,
+	"this server signs no certificates: it has not caught up with a leader since its start; check that the cluster has one")
 
 // maySign returns an error if this server cannot currently sign certificates.
 func (a *Authority) maySign(i *issuer) error {
@@ -120,9 +121,12 @@ func (a *Authority) maySign(i *issuer) error {
 	case !a.deps.Store.CaughtUp():
 		return errBehind
 	case a.deps.Store.LastContact() > i.settings.LeafCertTTL:
-		return fault.Newf(fault.NoLeader, "this server signs no certificates: it has had no leader for more than the lifetime of a leaf (%s); see docs/recovery.md", i.settings.LeafCertTTL)
+		return fault.Newf(fault.NoLeader,
+			"this server signs no certificates: it has had no leader for more than the lifetime of a leaf (%s); "+
+				"see docs/recovery.md", i.settings.LeafCertTTL)
 	case now.Before(i.cert.NotBefore), now.After(i.cert.NotAfter):
-		return fault.Newf(fault.Conflict, "the authority's certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or see docs/ca.md",
+		return fault.Newf(fault.Conflict,
+			"the authority's certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or see docs/ca.md",
 			i.cert.Subject, ca.Stamp(i.cert.NotBefore), ca.Stamp(i.cert.NotAfter), ca.Stamp(now))
 	}
 	return nil
@@ -136,18 +140,22 @@ func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateReque
 			return nil, err
 		}
 		if i.settings.LeafDNSNames && namesService(name, domain) {
-			return nil, fault.Newf(fault.Invalid, "the DNS name %q identifies a service while LeafDNSNames is set: remove it from auto_encrypt.dns_san", name)
+			return nil, fault.Newf(fault.Invalid,
+				"the DNS name %q identifies a service while LeafDNSNames is set: remove it from auto_encrypt.dns_san", name)
 		}
 	}
 	switch {
 	case id.TrustDomain != i.state.Roots.TrustDomain:
-		return nil, fault.Newf(fault.Invalid, "the signing request is for trust domain %q, but this cluster has %q", id.TrustDomain, i.state.Roots.TrustDomain)
+		return nil, fault.Newf(fault.Invalid, "the signing request is for trust domain %q, but this cluster has %q",
+			id.TrustDomain, i.state.Roots.TrustDomain)
 	case id.Datacenter != a.cfg.Datacenter:
-		return nil, fault.Newf(fault.Invalid, "the signing request is for datacenter %q, but this server signs only for %q", id.Datacenter, a.cfg.Datacenter)
+		return nil, fault.Newf(fault.Invalid,
+			"the signing request is for datacenter %q, but this server signs only for %q", id.Datacenter, a.cfg.Datacenter)
 	case id.Agent != "" && !a.cfg.AutoEncrypt:
 		return nil, fault.Newf(fault.Conflict, "this server gives agents no certificates: set auto_encrypt.allow_tls on all servers")
 	case id.Agent == "" && len(csr.DNSNames)+len(csr.IPAddresses) > 0:
-		return nil, fault.Newf(fault.Invalid, "the signing request of service %q has DNS names or addresses; it may only have its SPIFFE ID", id.Service)
+		return nil, fault.Newf(fault.Invalid,
+			"the signing request of service %q has DNS names or addresses; it may only have its SPIFFE ID", id.Service)
 	}
 	t := newTemplate(i.settings.LeafCertTTL, i.cert)
 	t.URIs, t.DNSNames, t.IPAddresses = []*url.URL{id.URI()}, csr.DNSNames, csr.IPAddresses
@@ -155,7 +163,8 @@ func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateReque
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	if id.Agent != "" {
 		t.Subject.CommonName = fmt.Sprintf("%.43s.agnt.%.8s.consul", id.Agent, id.TrustDomain) // 64 characters at most (RFC 5280)
-	} else if i.settings.LeafDNSNames && catalog.ValidDNSLabel(id.Service) && id.Service == strings.ToLower(id.Service) { // "WEB" and "v1.web" must not get DNS names that belong to "web"
+	} else if i.settings.LeafDNSNames && catalog.ValidDNSLabel(id.Service) && id.Service == strings.ToLower(id.Service) {
+		// "WEB" and "v1.web" must not get DNS names that belong to "web"
 		for _, kind := range serviceLabels() {
 			t.DNSNames = append(t.DNSNames, id.Service+kind+domain, id.Service+kind+id.Datacenter+"."+domain)
 		}

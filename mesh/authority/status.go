@@ -21,7 +21,9 @@ func (a *Authority) Status() ca.ServerStatus {
 	out.Behind = behind(i.state)
 	out.Certificates = []ca.Lifetime{{Kind: ca.KindRoot, Name: a.cfg.Datacenter, NotBefore: root.NotBefore, NotAfter: root.NotAfter}}
 	if i.state.Intermediate.Cert != "" {
-		out.Certificates = append(out.Certificates, ca.Lifetime{Kind: ca.KindIntermediate, Name: a.cfg.Datacenter, NotBefore: i.cert.NotBefore, NotAfter: i.cert.NotAfter})
+		out.Certificates = append(out.Certificates, ca.Lifetime{
+			Kind: ca.KindIntermediate, Name: a.cfg.Datacenter, NotBefore: i.cert.NotBefore, NotAfter: i.cert.NotAfter,
+		})
 	}
 	if err := cmp.Or(a.maySign(i), a.failure(dutySign)); err != nil {
 		out.CannotSign = err.Error()

@@ -114,7 +114,8 @@ func (d *datacenter) run(up ...bool) {
 			}
 			if s == nil {
 				s = &server{dc: d}
-				s.Authority = authority.New(authority.Config{Datacenter: d.name, Primary: "dc1", Domain: "consul.", AutoEncrypt: true}, authority.Deps{Store: s, Remote: d, Peers: d.peers, Log: d.log})
+				s.Authority = authority.New(authority.Config{Datacenter: d.name, Primary: "dc1", Domain: "consul.",
+					AutoEncrypt: true}, authority.Deps{Store: s, Remote: d, Peers: d.peers, Log: d.log})
 			}
 			d.servers[i], running = s, append(running, s)
 		}
@@ -252,7 +253,9 @@ func (a *agent) restart() {
 	if a.Manager != nil {
 		must(w.t, a.Close())
 	}
-	m := leaf.New(leaf.Config{Datacenter: a.dc.name, Dir: a.dir}, leaf.Deps{Caller: a.dc, Peers: func() []rpc.Caller { return read(w, func() []rpc.Caller { return a.peers }) }, Log: w.log, WriteFile: func(path string, data []byte) error {
+	m := leaf.New(leaf.Config{Datacenter: a.dc.name, Dir: a.dir}, leaf.Deps{Caller: a.dc, Peers: func() []rpc.Caller {
+		return read(w, func() []rpc.Caller { return a.peers })
+	}, Log: w.log, WriteFile: func(path string, data []byte) error {
 		if read(w, func() bool { return w.full }) {
 			return errors.New("no space left on device")
 		}

@@ -34,7 +34,8 @@ func (c Caller) Unit() string {
 // does not identify the host user with the same number.
 func (c Caller) inContainer() bool {
 	for part := range strings.SplitSeq(c.Cgroup, "/") {
-		if slices.Contains([]string{"docker", "lxc", "machine.slice", "nomad", "nomad.slice", "libpod_parent"}, part) || strings.HasPrefix(part, "kubepods") || strings.HasPrefix(part, "lxc.payload") {
+		if slices.Contains([]string{"docker", "lxc", "machine.slice", "nomad", "nomad.slice", "libpod_parent"}, part) ||
+			strings.HasPrefix(part, "kubepods") || strings.HasPrefix(part, "lxc.payload") {
 			return true
 		}
 		runtime, _, _ := strings.Cut(part, "-")
@@ -90,17 +91,20 @@ func (r Rule) hasUnit(c Caller) bool {
 // an error if rules for two different services match.
 func Match(rules []Rule, c Caller) (int, error) {
 	if c.UID == overflowUID {
-		return 0, fmt.Errorf("the calling program (%s) runs as the user nobody or in another user namespace; run it as a user of its own", c)
+		return 0, fmt.Errorf(
+			"the calling program (%s) runs as the user nobody or in another user namespace; run it as a user of its own", c)
 	}
 	found, err := find(rules, c, func(r Rule) bool { return r.hasUnit(c) })
 	switch {
 	case found >= 0:
 		return found, err
 	case c.inContainer():
-		return 0, fmt.Errorf("the caller (%s) is in a container, where user IDs do not count; set connect.unit = %q in its service", c, c.Cgroup)
+		return 0, fmt.Errorf(
+			"the caller (%s) is in a container, where user IDs do not count; set connect.unit = %q in its service", c, c.Cgroup)
 	}
 	if found, err = find(rules, c, func(r Rule) bool { return r.uid == int64(c.UID) }); found < 0 {
-		return 0, fmt.Errorf("the calling program (%s) belongs to no service of this agent; set connect.unit or connect.user in its service", c)
+		return 0, fmt.Errorf(
+			"the calling program (%s) belongs to no service of this agent; set connect.unit or connect.user in its service", c)
 	}
 	return found, err
 }
@@ -109,7 +113,8 @@ func find(rules []Rule, c Caller, fits func(Rule) bool) (int, error) {
 	first := slices.IndexFunc(rules, fits)
 	for _, r := range rules[first+1:] {
 		if fits(r) && r.Service != rules[first].Service {
-			return first, fmt.Errorf("the caller (%s) fits both %q and %q; give each service its own connect.unit", c, rules[first].Service, r.Service)
+			return first, fmt.Errorf("the caller (%s) fits both %q and %q; give each service its own connect.unit",
+				c, rules[first].Service, r.Service)
 		}
 	}
 	return first, nil

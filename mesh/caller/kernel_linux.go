@@ -13,7 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errVanished = errors.New("the caller (user unknown, unit unknown) has closed its socket already, or is in another network namespace; a program that closes right after sending needs an upstream with local_bind_socket_path")
+var errVanished = errors.New(
+	"the caller (user unknown, unit unknown) has closed its socket already, or is in another network namespace; " +
+		"a program that closes right after sending needs an upstream with local_bind_socket_path")
 
 // Kernel identifies the processes behind local connections. The zero value is ready to use, and
 // a Kernel is safe for concurrent use.
@@ -78,7 +80,8 @@ func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort) (Caller, error) {
 func (k *Kernel) withCgroup(uid uint32, id uint64) (Caller, error) {
 	path, ok := k.cgroups.path(id)
 	if !ok {
-		return Caller{}, fmt.Errorf("the caller (user %d, unit unknown) is in a cgroup that has ended or that the agent cannot see in /sys/fs/cgroup", uid)
+		return Caller{}, fmt.Errorf(
+			"the caller (user %d, unit unknown) is in a cgroup that has ended or that the agent cannot see in /sys/fs/cgroup", uid)
 	}
 	return Caller{uid, path}, nil
 }

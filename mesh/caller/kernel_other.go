@@ -8,7 +8,8 @@ import (
 	"net/netip"
 )
 
-var errUnsupported = errors.New("the proxy can identify calling programs only on Linux; use upstreams without connect.user and connect.unit")
+var errUnsupported = errors.New(
+	"the proxy can identify calling programs only on Linux; use upstreams without connect.user and connect.unit")
 
 // Kernel is a stub: callers can be identified only on Linux.
 type Kernel struct{}

@@ -18,7 +18,9 @@ func (m *Manager) noteClock(server time.Time, agrees bool) error {
 		return nil
 	}
 	m.ahead = max(time.Since(server), 0)
-	return fault.Newf(fault.Conflict, "this machine's clock shows %s and a server's %s: correct the wrong one; no certificate is signed until then", ca.Stamp(time.Now()), ca.Stamp(server))
+	return fault.Newf(fault.Conflict,
+		"this machine's clock shows %s and a server's %s: correct the wrong one; no certificate is signed until then",
+		ca.Stamp(time.Now()), ca.Stamp(server))
 }
 
 // compareClocks returns an error if other servers respond but none agrees with the local clock.

@@ -65,7 +65,8 @@ func (m *Manager) saveLeaf(id ca.ID, l *Leaf, lastRead time.Time) error {
 
 func (m *Manager) saveRoots() {
 	if err := m.writeRoots(); err != nil {
-		m.deps.Log.Error("could not save the root certificates of the mesh; they are lost at a restart. Check the disk and the permissions of the directory", zap.String("directory", m.cfg.Dir), zap.Error(err))
+		m.deps.Log.Error("could not save the root certificates of the mesh; they are lost at a restart. "+
+			"Check the disk and the permissions of the directory", zap.String("directory", m.cfg.Dir), zap.Error(err))
 	}
 }
 
@@ -116,7 +117,8 @@ func (m *Manager) load() {
 			err = m.loadLeaf(f.Name(), data)
 		}
 		if err != nil {
-			m.deps.Log.Warn("ignored a saved certificate; a new one is requested when it is needed", zap.String("file", path), zap.Error(err))
+			m.deps.Log.Warn("ignored a saved certificate; a new one is requested when it is needed",
+				zap.String("file", path), zap.Error(err))
 		}
 	}
 	if m.roots.value != nil {

@@ -240,7 +240,8 @@ func (m *Manager) Lifetimes() []ca.Lifetime {
 
 // usable reports whether l is non-nil, unexpired and under a trusted root. m.mu must be held.
 func (m *Manager) usable(l *Leaf) bool {
-	return l != nil && time.Now().Add(-m.ahead).Before(l.TLS.Leaf.NotAfter) && (m.roots.value == nil || m.roots.value.Position(l.rootID) >= 0)
+	return l != nil && time.Now().Add(-m.ahead).Before(l.TLS.Leaf.NotAfter) &&
+		(m.roots.value == nil || m.roots.value.Position(l.rootID) >= 0)
 }
 
 // add creates an entry and starts its renewal goroutine. m.mu must be held.
@@ -261,7 +262,8 @@ func (m *Manager) makeRoom() error {
 	}
 	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.entries)), func(e *entry) bool { return e.wanted() || e.trying != nil })
 	if len(idle) == 0 {
-		return fault.Newf(fault.RateLimited, "clients wait for the certificates of %d services at this agent, which is the limit", maxLeaves)
+		return fault.Newf(fault.RateLimited,
+			"clients wait for the certificates of %d services at this agent, which is the limit", maxLeaves)
 	}
 	m.remove(slices.MinFunc(idle, func(a, b *entry) int { return a.lastRead.Compare(b.lastRead) }))
 	return nil

@@ -67,7 +67,8 @@ func (m *Manager) keep(e *entry) {
 		// which is normal at startup.
 		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= quiet {
 			warned[fault.Of(err)] = time.Now()
-			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()), zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
+			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()),
+				zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))
 		}
 	}
 }
@@ -200,7 +201,9 @@ func checkLeaf(l *Leaf, id ca.ID, out *rpc.CASignReply) error {
 	case l.ID != id || out.Roots.Active() == nil:
 		return fmt.Errorf("the signed certificate is for another identity (%s), or came without its root", l.ID.URI())
 	case !time.Now().Before(chain[0].NotAfter), time.Until(chain[0].NotBefore) > ca.MaxSkew:
-		return fmt.Errorf("the signed certificate is valid only from %s to %s: compare the clocks of this machine and the servers", ca.Stamp(chain[0].NotBefore), ca.Stamp(chain[0].NotAfter))
+		return fmt.Errorf(
+			"the signed certificate is valid only from %s to %s: compare the clocks of this machine and the servers",
+			ca.Stamp(chain[0].NotBefore), ca.Stamp(chain[0].NotAfter))
 	}
 	return ca.Verify(chain, out.Roots.CertPool(), out.Now)
 }

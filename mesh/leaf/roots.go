@@ -50,7 +50,8 @@ func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 		case r.attempts > before && r.err != nil:
 			return nil, r.err
 		case ctx.Err() != nil:
-			return nil, fault.Newf(fault.Unavailable, "this agent has no root certificates of the mesh yet: %w", cmp.Or(r.err, context.Cause(ctx)))
+			return nil, fault.Newf(fault.Unavailable,
+				"this agent has no root certificates of the mesh yet: %w", cmp.Or(r.err, context.Cause(ctx)))
 		default:
 			r.wakeUp()
 		}
@@ -146,7 +147,9 @@ func (m *Manager) offer(next *ca.Roots, fromLeader bool) bool {
 		return false
 	case have != nil && !related(&have.Roots, next) && m.hasLeaves():
 		if m.offered == nil || !m.offered.Same(next) {
-			m.deps.Log.Warn("the servers have another certificate authority; this agent keeps its roots and leaves until they sign for it. If they have lost their data, restore a snapshot: see docs/backup.md")
+			m.deps.Log.Warn("the servers have another certificate authority; " +
+				"this agent keeps its roots and leaves until they sign for it. " +
+				"If they have lost their data, restore a snapshot: see docs/backup.md")
 			m.offered = next
 			m.renewOutdated(next)
 		}

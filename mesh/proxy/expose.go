@@ -46,7 +46,8 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 		},
 	}
 	server := &http.Server{
-		Protocols: &in, ErrorLog: quiet, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: connectTimeout, ReadTimeout: exposedTimeout, WriteTimeout: exposedTimeout,
+		Protocols: &in, ErrorLog: quiet, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: connectTimeout,
+		ReadTimeout: exposedTimeout, WriteTimeout: exposedTimeout,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !p.exposes(s.service.ID, e) {
 				l.abort()

@@ -23,7 +23,9 @@ func TestWithdrawnPathEndsForOpenConnections(t *testing.T) {
 	} {
 		var svc catalog.Service
 		c := f.dial(f.set("db", func(s *catalog.Service, port int) {
-			s.Proxy.Expose = catalog.Object{"Paths": map[string]any{"Path": "/m", "ListenerPort": port, "LocalPathPort": program.Listener.Addr().(*net.TCPAddr).Port}}
+			s.Proxy.Expose = catalog.Object{"Paths": map[string]any{
+				"Path": "/m", "ListenerPort": port, "LocalPathPort": program.Listener.Addr().(*net.TCPAddr).Port,
+			}}
 			svc = *s
 		}))
 		answers := func() bool {

@@ -83,7 +83,10 @@ func (f *fixture) set(name string, use func(s *catalog.Service, port int)) strin
 	for {
 		free := must(net.Listen("tcp", "127.0.0.1:0"))
 		_ = free.Close()
-		s := &catalog.Service{Kind: definition.KindProxy, ID: rand.Text(), Proxy: catalog.Proxy{DestinationServiceName: name, Config: map[string]any{"local_connect_timeout_ms": patient}}}
+		s := &catalog.Service{
+			Kind: definition.KindProxy, ID: rand.Text(),
+			Proxy: catalog.Proxy{DestinationServiceName: name, Config: map[string]any{"local_connect_timeout_ms": patient}},
+		}
 		use(s, free.Addr().(*net.TCPAddr).Port)
 		f.Set(s, definition.Sidecar{}, func() string { return "" })
 		f.setup.Lock()
@@ -176,7 +179,9 @@ func uri(service string) string { return "spiffe://td.consul/ns/default/dc/dc1/s
 // issue returns a certificate that is valid for an hour around now plus shift; a root if by is nil.
 func issue(by *tls.Certificate, id string, shift time.Duration) *tls.Certificate {
 	key, at := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), time.Now().Add(shift)
-	c := &x509.Certificate{URIs: []*url.URL{must(url.Parse(id))}, NotBefore: at.Add(-time.Hour), NotAfter: at.Add(time.Hour), IsCA: by == nil, BasicConstraintsValid: true}
+	c := &x509.Certificate{
+		URIs: []*url.URL{must(url.Parse(id))}, NotBefore: at.Add(-time.Hour), NotAfter: at.Add(time.Hour), IsCA: by == nil, BasicConstraintsValid: true,
+	}
 	if by == nil {
 		c.Subject, by = pkix.Name{CommonName: "root"}, &tls.Certificate{Leaf: c, PrivateKey: key}
 	}

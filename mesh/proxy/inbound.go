@@ -118,7 +118,8 @@ func (l *link) acceptPeer(st *state) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return refuse(reasonHandshake, "%s did not finish the handshake within %v (handshake_timeout_ms): %w", from, st.handshakeTimeout, err)
+		return refuse(reasonHandshake, "%s did not finish the handshake within %v (handshake_timeout_ms): %w",
+			from, st.handshakeTimeout, err)
 	case errors.Is(err, net.ErrClosed):
 		return refuse(reasonLimit, "%s was the slowest of too many handshakes: %w", from, err)
 	case reasonOf(err) == reasonCertificate:

@@ -56,7 +56,8 @@ func (p *Proxy) listen(l *listener) {
 	}
 	opened, err := p.open(l)
 	if err != nil && l.err == nil {
-		p.deps.Log.Error("the proxy cannot listen; retrying until the address is free", zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
+		p.deps.Log.Error("the proxy cannot listen; retrying until the address is free",
+			zap.String("service", l.service), zap.String("for", l.role), zap.Error(err))
 	}
 	l.err = err
 	if err != nil {

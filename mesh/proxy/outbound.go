@@ -54,7 +54,8 @@ func (p *Proxy) serveVirtual(l *link) {
 	dialed, err := caller.Destination(l.accepted)
 	switch {
 	case err != nil || dialed.Addr().IsLoopback():
-		l.finish(refuse(reasonNoInstance, "a program has connected to %s itself; it must connect to SERVICE.virtual in the agent's domain", p.cfg.Redirect))
+		l.finish(refuse(reasonNoInstance,
+			"a program has connected to %s itself; it must connect to SERVICE.virtual in the agent's domain", p.cfg.Redirect))
 		return
 	case dialed == probeAddress():
 		_, _ = l.accepted.Write([]byte(protocol))
@@ -112,7 +113,8 @@ func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) err
 		return refuse(reasonLimit, "the upstream has %d connections (MaxConnections)", limits.connections)
 	}
 	if !limits.rate.Allow(time.Now()) {
-		return refuse(reasonLimit, "the upstream gets more than %d new connections a second (%s in the Meta of service-defaults)", limits.perSecond, configentry.MetaUpstreamRate)
+		return refuse(reasonLimit, "the upstream gets more than %d new connections a second (%s in the Meta of service-defaults)",
+			limits.perSecond, configentry.MetaUpstreamRate)
 	}
 	a := &attempts{link: l, state: st, route: r, limits: limits}
 	found, err := await(ctx, func() ([]Result, error) { return a.find(ctx, to, r.degraded()) })
@@ -229,7 +231,8 @@ func (a *attempts) reach(e *endpoint, deadline time.Time) error {
 	_ = c.SetDeadline(time.Time{})
 	switch alert, _ := errors.AsType[*net.OpError](err); {
 	case alert != nil && alert.Op == "remote error" && a.wire.ours:
-		return refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s", c.RemoteAddr(), a.pair.Source, e.service)
+		return refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s",
+			c.RemoteAddr(), a.pair.Source, e.service)
 	case reasonOf(err) == reasonCertificate:
 		return refuse(reasonCertificate, "%s: %w", c.RemoteAddr(), err)
 	case err != nil:

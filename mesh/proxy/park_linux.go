@@ -64,7 +64,8 @@ func (k *parking) park(d *direction, socket syscall.RawConn) (ok bool) {
 	defer k.mu.Unlock()
 	_ = socket.Control(func(fd uintptr) {
 		d.fd = int32(fd)
-		if ok = k.epoll != nil && unix.EpollCtl(k.fd, unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN, Fd: d.fd}) == nil; ok {
+		if ok = k.epoll != nil &&
+			unix.EpollCtl(k.fd, unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN, Fd: d.fd}) == nil; ok {
 			k.parked[d.fd] = d
 		}
 	})

@@ -79,7 +79,10 @@ func TestSessionsEndWithTheirPermission(t *testing.T) {
 	} {
 		f := newFixture(t, Config{})
 		addr := f.db(echo)
-		cfg := &tls.Config{Certificates: []tls.Certificate{*f.leaves["web"]}, InsecureSkipVerify: true, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"h2"}}
+		cfg := &tls.Config{
+			Certificates: []tls.Certificate{*f.leaves["web"]}, InsecureSkipVerify: true,
+			ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"h2"},
+		}
 		f.until("a resumed session", func() bool {
 			c := tls.Client(f.dial(addr), cfg)
 			return must(c, ping(c)).ConnectionState().DidResume
@@ -338,7 +341,8 @@ func TestSocketKeepsOtherFiles(t *testing.T) {
 	_ = stale.Close()
 	for _, name := range []string{"file", "live", "stale"} {
 		f.Set(&catalog.Service{ID: name, Kind: definition.KindProxy, Proxy: catalog.Proxy{DestinationServiceName: "web",
-			Upstreams: []any{map[string]any{"DestinationName": "db", "LocalBindSocketPath": dir + "/" + name}}}}, definition.Sidecar{}, func() string { return "" })
+			Upstreams: []any{map[string]any{"DestinationName": "db", "LocalBindSocketPath": dir + "/" + name}}}},
+			definition.Sidecar{}, func() string { return "" })
 	}
 	f.logged("file: address already in use")
 	f.logged("live: address already in use")
@@ -358,7 +362,9 @@ func TestExposedPath(t *testing.T) {
 		program.Start()
 		defer program.Close()
 		addr := f.set("db", func(s *catalog.Service, port int) {
-			s.Proxy.Expose = catalog.Object{"Paths": map[string]any{"Path": "/health", "ListenerPort": port, "Protocol": protocol, "LocalPathPort": program.Listener.Addr().(*net.TCPAddr).Port}}
+			s.Proxy.Expose = catalog.Object{"Paths": map[string]any{
+				"Path": "/health", "ListenerPort": port, "Protocol": protocol, "LocalPathPort": program.Listener.Addr().(*net.TCPAddr).Port,
+			}}
 		})
 		client := http.Client{Transport: &http.Transport{Protocols: &only}}
 		for path, passes := range map[string]bool{"/health": true, "/health?full=1": true, "/admin": false, "/health/../admin": false} {

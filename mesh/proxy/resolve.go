@@ -61,8 +61,9 @@ func (p *Proxy) resolve(ctx context.Context, to target, all bool) (found []Resul
 	if len(found) > 0 {
 		return found, timeout, nil
 	}
-	return nil, timeout, cmp.Or(c.Err, home.Err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s",
-		home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
+	return nil, timeout,
+		cmp.Or(c.Err, home.Err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s",
+			home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
 }
 
 // lookUp follows t's redirects and returns the final target with its healthy instances, and its resolver's rules.

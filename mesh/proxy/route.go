@@ -111,7 +111,8 @@ func (s *sidecar) limitsOf(to target, policy *Policy) limits {
 		ejection = cmp.Or(time.Duration(health.Int("BaseEjectionTime")), ejectionTime)
 	}
 	return limits{
-		connections: most.Int("MaxConnections"), pending: most.Int("MaxPendingRequests"), timeout: milliseconds(config, "connect_timeout_ms"),
+		connections: most.Int("MaxConnections"), pending: most.Int("MaxPendingRequests"),
+		timeout:  milliseconds(config, "connect_timeout_ms"),
 		failures: health.Int("MaxFailures"), ejection: ejection,
 		perSecond: policy.entry(configentry.KindServiceDefaults, s.name).UpstreamRate(to.name),
 	}
@@ -179,10 +180,12 @@ func (r *route) endpoint(i instance) *endpoint {
 
 func (p *Proxy) instanceOf(res Result, i *catalog.Instance) instance {
 	svc := i.Service
-	out := instance{cmp.Or(res.Datacenter, p.cfg.Datacenter), res.Service, cmp.Or(svc.Address, i.Node.Address), svc.Port, svc.Kind != definition.KindProxy}
+	out := instance{cmp.Or(res.Datacenter, p.cfg.Datacenter), res.Service,
+		cmp.Or(svc.Address, i.Node.Address), svc.Port, svc.Kind != definition.KindProxy}
 	if res.Datacenter != "" && p.cfg.TranslateWAN {
 		wan := svc.TaggedAddresses[catalog.TaggedWAN]
-		out.host, out.port = cmp.Or(wan.Address, svc.Address, i.Node.TaggedAddresses[catalog.TaggedWAN], out.host), cmp.Or(wan.Port, out.port)
+		out.host, out.port = cmp.Or(wan.Address, svc.Address, i.Node.TaggedAddresses[catalog.TaggedWAN], out.host),
+			cmp.Or(wan.Port, out.port)
 	}
 	return out
 }

@@ -76,14 +76,17 @@ type callers struct {
 // stay open if the proxied service is unchanged. The token function supplies the ACL token for
 // certificate requests.
 func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func() string) {
-	s := &sidecar{Sidecar: local, usage: &usage{routes: map[target]*route{}}, name: svc.Proxy.DestinationServiceName, service: svc, token: token}
+	s := &sidecar{
+		Sidecar: local, usage: &usage{routes: map[target]*route{}}, name: svc.Proxy.DestinationServiceName, service: svc, token: token,
+	}
 	s.local = hostPort(cmp.Or(svc.Proxy.LocalServiceAddress, definition.Loopback), svc.Proxy.LocalServicePort)
 	if path := svc.Proxy.LocalServiceSocketPath; path != "" {
 		s.local = address{"unix", path}
 	}
 	s.loadRule()
 	if s.ruleErr != nil {
-		p.deps.Log.Warn("the proxy cannot identify the programs of a service; check its connect.user and connect.unit", zap.String("service", s.name), zap.Error(s.ruleErr))
+		p.deps.Log.Warn("the proxy cannot identify the programs of a service; check its connect.user and connect.unit",
+			zap.String("service", s.name), zap.Error(s.ruleErr))
 	}
 	for _, u := range definition.Upstreams(&svc.Proxy) {
 		s.upstreams = append(s.upstreams, p.targetOf(u))
@@ -195,7 +198,10 @@ func (p *Proxy) planListeners(s *sidecar) (all []*listener) {
 	}
 	for _, u := range definition.Upstreams(&svc.Proxy) {
 		to := p.targetOf(u)
-		l := &listener{address: address{u.Network, u.Address}, service: s.name, role: "upstream " + u.Name, serve: func(l *link) { p.serveUpstream(l, s, to) }}
+		l := &listener{
+			address: address{u.Network, u.Address}, service: s.name,
+			role: "upstream " + u.Name, serve: func(l *link) { p.serveUpstream(l, s, to) },
+		}
 		if mode, err := strconv.ParseUint(u.Mode, 8, 9); err == nil {
 			l.mode = os.FileMode(mode)
 		} else if s.identifies() {
@@ -227,7 +233,8 @@ func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
 		policy, err = old.policy, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the intentions of %s are not known, so its connections are refused until a server sends them: %w", s.name, err)
+		return nil, fmt.Errorf("the intentions of %s are not known, so its connections are refused until a server sends them: %w",
+			s.name, err)
 	}
 	if old != nil && old.Identity == id && old.policy == policy {
 		return old, nil

@@ -51,7 +51,8 @@ type Policy struct {
 // NewPolicy builds the Policy for service, ignoring entries that do not apply to that service.
 func NewPolicy(service string, entries []*configentry.Entry, fallback intention.Default) *Policy {
 	p := &Policy{service: service, entries: entries, fallback: fallback}
-	p.intentions = intention.Of(p.entry(configentry.KindServiceIntentions, service), p.entry(configentry.KindServiceIntentions, intention.Wildcard))
+	p.intentions = intention.Of(p.entry(configentry.KindServiceIntentions, service),
+		p.entry(configentry.KindServiceIntentions, intention.Wildcard))
 	return p
 }
 

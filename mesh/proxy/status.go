@@ -65,7 +65,8 @@ func (t *traffic) status() (all []PairStatus) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for p, c := range t.pairs {
-		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(), c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string))})
+		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(),
+			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string))})
 	}
 	slices.SortFunc(all, func(a, b PairStatus) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(b.Side, a.Side))

@@ -109,7 +109,8 @@ func (t *traffic) of(p Pair) *counts {
 	}
 	c := t.pairs[p]
 	if c == nil {
-		c = &counts{labels: []metrics.Label{{Name: "side", Value: p.Side}, {Name: "source", Value: p.Source}, {Name: "destination", Value: p.Destination}}}
+		c = &counts{labels: []metrics.Label{{Name: "side", Value: p.Side},
+			{Name: "source", Value: p.Source}, {Name: "destination", Value: p.Destination}}}
 		c.setup = t.metrics.Timer(metrics.MeshConnect, c.labels...)
 		if t.pairs == nil {
 			t.pairs = map[Pair]*counts{}

@@ -67,7 +67,10 @@ func verifyChain(own Identity, chain []*x509.Certificate, now time.Time) (verifi
 	case id.Service == "" || leaf.IsCA:
 		return verified{}, errors.New("it identifies an agent or a CA instead of a service")
 	}
-	opts := x509.VerifyOptions{Roots: own.Roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}}
+	opts := x509.VerifyOptions{
+		Roots: own.Roots, Intermediates: x509.NewCertPool(), CurrentTime: now,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	}
 	for _, c := range chain[1:] {
 		opts.Intermediates.AddCert(c)
 	}

@@ -68,7 +68,10 @@ func (s *AgentSource) mesh(ctx context.Context, datacenter, name string) (*catal
 	return svc.Mesh(), err
 }
 
-var errNoPolicy = errors.New("the servers send no intentions for the service: its sidecar must be in the catalog, this agent's DNS token must read the service and its intentions, and all servers must run this release")
+var errNoPolicy = errors.New(
+	"the servers send no intentions for the service: " +
+		"its sidecar must be in the catalog, this agent's DNS token must read the service and its intentions, " +
+		"and all servers must run this release")
 
 // Policy implements Source.
 func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, error) {

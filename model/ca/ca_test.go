@@ -67,7 +67,8 @@ func FuzzSettings(f *testing.F) {
 
 func TestSecrets(t *testing.T) {
 	stored := ca.Config{Provider: ca.Vault, Config: map[string]any{
-		"Address": "https://a", "token": "s3cret", "private_key": "s3cret", "RootCert": "BEGIN EC PRIVATE KEY s3cret", "AuthMethod": map[string]any{"jwt": "s3cret"},
+		"Address": "https://a", "token": "s3cret", "private_key": "s3cret",
+		"RootCert": "BEGIN EC PRIVATE KEY s3cret", "AuthMethod": map[string]any{"jwt": "s3cret"},
 	}}
 	shown := stored.Shown()
 	if back, err := shown.WithSecretsOf(stored); strings.Contains(fmt.Sprint(shown), "s3cret") || err != nil || fmt.Sprint(back) != fmt.Sprint(stored) {

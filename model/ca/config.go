@@ -106,7 +106,8 @@ func FromFile(provider string, values map[string]any) Config {
 // Settings decodes and validates the configuration. Unknown keys are ignored.
 func (c *Config) Settings() (Settings, error) {
 	if c.Provider != Consul && c.Provider != Vault {
-		return Settings{}, fault.Newf(fault.Invalid, "could not initialize provider: unknown CA provider %q; use %q or %q", c.Provider, Consul, Vault)
+		return Settings{},
+			fault.Newf(fault.Invalid, "could not initialize provider: unknown CA provider %q; use %q or %q", c.Provider, Consul, Vault)
 	}
 	s := Settings{PrivateKeyType: "ec", CSRMaxPerSecond: 50}
 	err := cmp.Or(s.decode(defaultTTLs()), s.decode(c.Config))
@@ -183,7 +184,8 @@ func (s *Settings) validate() error {
 	case s.IntermediateCertTTL < 3*s.LeafCertTTL:
 		return fmt.Errorf("intermediate cert TTL must be greater or equal than 3 * LeafCertTTL (>=%s)", 3*s.LeafCertTTL)
 	case s.RootCertTTL < s.IntermediateCertTTL:
-		return fmt.Errorf("root cert TTL (%s) must be greater or equal than the intermediate cert TTL (%s)", s.RootCertTTL, s.IntermediateCertTTL)
+		return fmt.Errorf("root cert TTL (%s) must be greater or equal than the intermediate cert TTL (%s)",
+			s.RootCertTTL, s.IntermediateCertTTL)
 	}
 	if _, err := uuid.ParseUUID(s.ClusterID); err != nil && s.ClusterID != "" {
 		return fmt.Errorf("the CA setting ClusterID %q is not a UUID: correct it, or leave it out", s.ClusterID)
@@ -192,7 +194,8 @@ func (s *Settings) validate() error {
 }
 
 func (v *VaultSettings) validate() error {
-	v.RootPKIPath, v.IntermediatePKIPath, v.Token = strings.Trim(v.RootPKIPath, "/"), strings.Trim(v.IntermediatePKIPath, "/"), strings.TrimSpace(v.Token)
+	v.RootPKIPath, v.IntermediatePKIPath, v.Token = strings.Trim(v.RootPKIPath, "/"),
+		strings.Trim(v.IntermediatePKIPath, "/"), strings.TrimSpace(v.Token)
 	u, err := url.Parse(v.Address)
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil:
@@ -201,7 +204,8 @@ func (v *VaultSettings) validate() error {
 		return errors.New("provider vault needs a Token; AuthMethod is not supported")
 	case v.RootPKIPath == "" || v.IntermediatePKIPath == "":
 		return errors.New("provider vault needs RootPKIPath and IntermediatePKIPath")
-	case v.RootPKIPath == v.IntermediatePKIPath && cmp.Or(v.RootPKINamespace, v.Namespace) == cmp.Or(v.IntermediatePKINamespace, v.Namespace):
+	case v.RootPKIPath == v.IntermediatePKIPath &&
+		cmp.Or(v.RootPKINamespace, v.Namespace) == cmp.Or(v.IntermediatePKINamespace, v.Namespace):
 		return errors.New("RootPKIPath and IntermediatePKIPath must differ, or the intermediate would replace the root")
 	}
 	return nil

@@ -54,7 +54,8 @@ func ParseID(uris []*url.URL) (ID, error) {
 	} else if rest, ok := strings.CutPrefix(u.Path, agentPrefix); ok {
 		id.Datacenter, id.Agent, _ = strings.Cut(rest, agentInfix)
 	}
-	if u.Scheme != "spiffe" || u.Host == "" || u.User != nil || u.RawQuery+u.Fragment != "" || CheckName(id.Datacenter) != nil || CheckName(id.Service+id.Agent) != nil {
+	if u.Scheme != "spiffe" || u.Host == "" || u.User != nil || u.RawQuery+u.Fragment != "" ||
+		CheckName(id.Datacenter) != nil || CheckName(id.Service+id.Agent) != nil {
 		return ID{}, fault.Newf(fault.Invalid, "SPIFFE ID is not in the expected format: %.200q", u.String())
 	}
 	return id, nil
@@ -68,7 +69,8 @@ func CheckName(name string) error {
 	case len(name) > maxName:
 		return fault.Newf(fault.Invalid, "the name %.40q… is too long for a certificate: %d bytes, at most %d", name, len(name), maxName)
 	case strings.Contains(name, "/"), name == ".", name == "..", !utf8.ValidString(name), !catalog.Printable(name):
-		return fault.Newf(fault.Invalid, "the name %q cannot be part of a SPIFFE ID: use UTF-8 without slashes and control characters, and not only dots", name)
+		return fault.Newf(fault.Invalid,
+			"the name %q cannot be part of a SPIFFE ID: use UTF-8 without slashes and control characters, and not only dots", name)
 	}
 	return nil
 }
@@ -80,7 +82,8 @@ func CheckDNSName(name, domain string) error {
 	if below, ok := strings.CutSuffix(host, "."+strings.ToLower(strings.Trim(domain, "."))); ok {
 		labels := strings.Split(below, ".")
 		if i := len(labels) - 2; i >= 0 && (labels[i] == "server" || labels[i] == "*") {
-			return fault.Newf(fault.Invalid, "the DNS name %q is reserved for servers, which get their certificates from the authority in ca_file: remove it", name)
+			return fault.Newf(fault.Invalid,
+				"the DNS name %q is reserved for servers, which get their certificates from the authority in ca_file: remove it", name)
 		}
 	}
 	if len(host) > 253 || !catalog.ValidDNSName(strings.ReplaceAll(strings.TrimPrefix(host, "*."), "_", "a")) {

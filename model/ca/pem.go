@@ -116,7 +116,9 @@ func ParseCert(text string) (*x509.Certificate, error) {
 
 // Verify checks that chain[0] chains to one of the roots at the given time.
 func Verify(chain []*x509.Certificate, roots *x509.CertPool, at time.Time) error {
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: Pool(chain[1:]...), CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	_, err := chain[0].Verify(x509.VerifyOptions{
+		Roots: roots, Intermediates: Pool(chain[1:]...), CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	})
 	return err
 }
 

@@ -15,7 +15,8 @@ const hidden = "hidden"
 // isSecret reports whether a setting must be redacted. It matches loosely, because misspelled
 // keys and other providers' keys are stored too.
 func isSecret(key string, value any) bool {
-	named := slices.ContainsFunc([]string{"token", "secret", "password", "authmethod"}, func(part string) bool { return strings.Contains(fold(key), part) })
+	named := slices.ContainsFunc([]string{"token", "secret", "password", "authmethod"},
+		func(part string) bool { return strings.Contains(fold(key), part) })
 	return value != nil && value != "" && (named || fold(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY"))
 }
 
@@ -48,7 +49,8 @@ func (c Config) WithSecretsOf(stored Config) (Config, error) {
 		// Do not reuse the token if Address changes, or a request could leak it to any host.
 		moved := fold(key) == "token" && fmt.Sprint(c.value("Address")) != fmt.Sprint(stored.value("Address"))
 		if c.Config[key] = stored.value(key); c.Config[key] == nil || moved {
-			return Config{}, fault.Newf(fault.Invalid, "%s is %q, which keeps the stored value, but there is none for this configuration: give the value itself", key, hidden)
+			return Config{}, fault.Newf(fault.Invalid,
+				"%s is %q, which keeps the stored value, but there is none for this configuration: give the value itself", key, hidden)
 		}
 	}
 	return c, nil

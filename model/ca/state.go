@@ -77,13 +77,16 @@ func NewRoot(text, provider, trustDomain string, now time.Time) (Root, error) {
 	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
 		return Root{}, fmt.Errorf("the certificate %q may not sign certificates: create it with keyUsage keyCertSign", c.Subject)
 	case now.Before(c.NotBefore), now.After(c.NotAfter):
-		return Root{}, fmt.Errorf("the certificate %q is valid from %s to %s, and this server's clock shows %s: correct the clock, or use a valid certificate", c.Subject, Stamp(c.NotBefore), Stamp(c.NotAfter), Stamp(now))
+		return Root{}, fmt.Errorf(
+			"the certificate %q is valid from %s to %s, and this server's clock shows %s: "+
+				"correct the clock, or use a valid certificate", c.Subject, Stamp(c.NotBefore), Stamp(c.NotAfter), Stamp(now))
 	}
 	sum := sha256.Sum256(c.Raw)
 	r := Root{
 		ID: Hex(sum[:20]), Name: map[string]string{Consul: "Consul", Vault: "Vault"}[provider] + " CA Primary Cert",
-		SerialNumber: c.SerialNumber.Uint64() &^ (1 << 63), SigningKeyID: Hex(c.SubjectKeyId), ExternalTrustDomain: strings.TrimSuffix(trustDomain, TrustSuffix),
-		NotBefore: c.NotBefore, NotAfter: c.NotAfter, RootCert: Encode(chain...),
+		SerialNumber: c.SerialNumber.Uint64() &^ (1 << 63), SigningKeyID: Hex(c.SubjectKeyId),
+		ExternalTrustDomain: strings.TrimSuffix(trustDomain, TrustSuffix),
+		NotBefore:           c.NotBefore, NotAfter: c.NotAfter, RootCert: Encode(chain...),
 	}
 	r.PrivateKeyType, r.PrivateKeyBits, err = KeyKind(c.PublicKey)
 	return r, err

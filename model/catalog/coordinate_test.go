@@ -26,13 +26,14 @@ func TestCoordinateValidate(t *testing.T) {
 		c    *Coordinate
 		want string
 	}{
-		"good":       {at(1), ""},
-		"none":       {nil, "Must provide coordinate: the update of a network coordinate has no Coord"},
-		"NaN":        {with(func(c *Coordinate) { c.Vec[3] = math.NaN() }), "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
-		"endless":    {with(func(c *Coordinate) { c.Height = math.Inf(1) }), "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
-		"adjustment": {with(func(c *Coordinate) { c.Adjustment = math.Inf(-1) }), "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
-		"short":      {with(func(c *Coordinate) { c.Vec = c.Vec[:7] }), "incompatible coordinate: Vec has 7 dimensions and must have 8"},
-		"empty":      {&Coordinate{}, "incompatible coordinate: Vec has 0 dimensions and must have 8"},
+		"good":    {at(1), ""},
+		"none":    {nil, "Must provide coordinate: the update of a network coordinate has no Coord"},
+		"NaN":     {with(func(c *Coordinate) { c.Vec[3] = math.NaN() }), "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
+		"endless": {with(func(c *Coordinate) { c.Height = math.Inf(1) }), "invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
+		"adjustment": {with(func(c *Coordinate) { c.Adjustment = math.Inf(-1) }),
+			"invalid coordinate: Vec, Error, Adjustment and Height must be finite numbers"},
+		"short": {with(func(c *Coordinate) { c.Vec = c.Vec[:7] }), "incompatible coordinate: Vec has 7 dimensions and must have 8"},
+		"empty": {&Coordinate{}, "incompatible coordinate: Vec has 0 dimensions and must have 8"},
 	} {
 		err := tt.c.Validate()
 		if got := errText(err); got != tt.want {

@@ -26,7 +26,8 @@ func TestServicePorts(t *testing.T) {
 		{"zero", 0, catalog.ServicePorts{{Name: "a", Port: 0, Default: true}}, "must be non-zero"},
 		{"negative", -1, catalog.ServicePorts{{Name: "a", Port: -1, Default: true}}, "between 1 and 65535"},
 		{"too large", 80, catalog.ServicePorts{{Name: "a", Port: 80, Default: true}, {Name: "b", Port: 65536}}, "between 1 and 65535"},
-		{"another port beside them", 81, catalog.ServicePorts{{Name: "a", Port: 80, Default: true}, {Name: "b", Port: 81}}, "Port is 81, but the default one of Ports is 80"},
+		{"another port beside them", 81, catalog.ServicePorts{{Name: "a", Port: 80, Default: true}, {Name: "b", Port: 81}},
+			"Port is 81, but the default one of Ports is 80"},
 	} {
 		if err := tt.ports.Validate(tt.port); (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), tt.wrong) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.wrong)

@@ -73,7 +73,9 @@ func (r *Registration) validateCheck(c *Check) error {
 	case c == nil || c.CheckID == "" && c.Name == "":
 		return fault.Newf(fault.Invalid, "Must provide a CheckID or a Name for each check")
 	case c.Node != "" && !EqualFold(c.Node, r.Node.Name):
-		return fault.Newf(fault.Invalid, "check %q is for node %q, but the registration is for node %q: correct the check's Node, or leave it out", c.CheckID, c.Node, r.Node.Name)
+		return fault.Newf(fault.Invalid,
+			"check %q is for node %q, but the registration is for node %q: correct the check's Node, or leave it out",
+			c.CheckID, c.Node, r.Node.Name)
 	case c.Status != "" && !c.Status.Valid():
 		return fault.Newf(fault.Invalid, "check %q has the unknown status %q: use passing, warning or critical", c.CheckID, c.Status)
 	case HasNUL(c.CheckID, c.Name, c.ServiceID):

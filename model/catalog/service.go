@@ -92,7 +92,8 @@ type Connect struct {
 func (s *Service) SameContent(o *Service) bool {
 	return s.Kind == o.Kind && s.ID == o.ID && s.Name == o.Name && s.Address == o.Address && s.Port == o.Port &&
 		s.SocketPath == o.SocketPath && s.Weights == o.Weights && s.EnableTagOverride == o.EnableTagOverride &&
-		s.Connect == o.Connect && s.Locality.same(o.Locality) && slices.Equal(s.Ports, o.Ports) && slices.Equal(s.Tags, o.Tags) && sameMap(s.Meta, o.Meta) &&
+		s.Connect == o.Connect && s.Locality.same(o.Locality) && slices.Equal(s.Ports, o.Ports) &&
+		slices.Equal(s.Tags, o.Tags) && sameMap(s.Meta, o.Meta) &&
 		sameMap(s.TaggedAddresses, o.TaggedAddresses) && s.Proxy.same(&o.Proxy)
 }
 

@@ -55,7 +55,9 @@ func checkLayer7(s Set, e *Entry) error {
 		return nil
 	}
 	if p := Protocol(s, e.Name); !protocolOfHTTP(p) {
-		return fault.Newf(fault.Invalid, "service %q has protocol %q, which is incompatible with L7 intentions permissions: its service-defaults need the protocol http, http2 or grpc", e.Name, p)
+		return fault.Newf(fault.Invalid,
+			"service %q has protocol %q, which is incompatible with L7 intentions permissions: "+
+				"its service-defaults need the protocol http, http2 or grpc", e.Name, p)
 	}
 	return nil
 }

@@ -49,7 +49,8 @@ func TestMerge(t *testing.T) {
 			`{"Mode":"transparent","Config":{"a":1,"protocol":"http"},"MeshGateway":{"Mode":"none"},"Expose":{"Checks":true},"AccessLogs":{"Enabled":true},` +
 				`"EnvoyExtensions":[{"ConsulVersion":"","EnvoyVersion":"","Name":"lua","Required":false}]}`},
 		{"a proxy", catalog.Service{Kind: "connect-proxy", Proxy: catalog.Proxy{
-			DestinationServiceName: "web", Mode: "direct", Config: map[string]any{"a": "mine"}, EnvoyExtensions: []any{"x"}, Expose: catalog.Object{"Checks": false},
+			DestinationServiceName: "web", Mode: "direct", Config: map[string]any{"a": "mine"},
+			EnvoyExtensions: []any{"x"}, Expose: catalog.Object{"Checks": false},
 			Upstreams: []any{
 				up("db", nil), up("cache", map[string]any{"Config": map[string]any{"connect_timeout_ms": 1}, "MeshGateway": map[string]any{"Mode": "none"}}),
 				map[string]any{"DestinationType": "prepared_query", "DestinationName": "q"},
@@ -109,7 +110,8 @@ func TestOverrideForAPeer(t *testing.T) {
 	}
 	get := func(kind, _ string) *configentry.Entry { return map[string]*configentry.Entry{e.Kind: e}[kind] }
 	for peer, want := range map[string]int{"": 1, "p": 2} {
-		svc := &catalog.Service{Kind: "connect-proxy", Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{"DestinationName": "db", "DestinationPeer": peer}}}}
+		svc := &catalog.Service{Kind: "connect-proxy",
+			Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{"DestinationName": "db", "DestinationPeer": peer}}}}
 		if got := catalog.Objects(configentry.Merge(svc, get).Proxy.Upstreams)[0].Child("Config").Int("connect_timeout_ms"); got != want {
 			t.Errorf("peer %q: timeout %d, want %d", peer, got, want)
 		}

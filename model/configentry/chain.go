@@ -206,7 +206,8 @@ func (r *ServiceRouter) validate(*Entry) error {
 			continue
 		}
 		if h := routeHTTP(route); h.PathExact == "" && h.PathPrefix == "" {
-			return fault.Newf(fault.Invalid, "Route[%d] cannot make use of PrefixRewrite without configuring either PathExact or PathPrefix", i)
+			return fault.Newf(fault.Invalid,
+				"Route[%d] cannot make use of PrefixRewrite without configuring either PathExact or PathPrefix", i)
 		}
 	}
 	return nil
@@ -239,7 +240,8 @@ func checkRouteHTTP(i int, h *RouteHTTP) error {
 			return fault.Newf(fault.Invalid, "Route[%d] Header[%d] missing required Name field", i, j)
 		}
 		if n := countSet(f.Exact, f.Prefix, f.Suffix, f.Regex) + countBool(f.Present); n != 1 {
-			return fault.Newf(fault.Invalid, "Route[%d] Header[%d] should only contain one of Present, Exact, Prefix, Suffix, or Regex", i, j)
+			return fault.Newf(fault.Invalid,
+				"Route[%d] Header[%d] should only contain one of Present, Exact, Prefix, Suffix, or Regex", i, j)
 		}
 	}
 	for j, p := range h.QueryParam {
@@ -306,7 +308,8 @@ func (s *ServiceSplitter) validate(*Entry) error {
 		sum += scaled(split.Weight)
 		key := [2]string{split.Service, split.ServiceSubset}
 		if seen[key] {
-			return fault.Newf(fault.Invalid, "split destination occurs more than once: service=%q, subset=%q; merge these Splits", split.Service, split.ServiceSubset)
+			return fault.Newf(fault.Invalid, "split destination occurs more than once: service=%q, subset=%q; merge these Splits",
+				split.Service, split.ServiceSubset)
 		}
 		seen[key] = true
 	}

@@ -72,7 +72,8 @@ func checkIngress(s Set, e *Entry) error {
 				continue
 			}
 			if p := Protocol(s, svc.Name); p != l.Protocol {
-				return fault.Newf(fault.Invalid, "service %q has protocol %q, which does not match defined listener protocol %q", svc.Name, p, l.Protocol)
+				return fault.Newf(fault.Invalid,
+					"service %q has protocol %q, which does not match defined listener protocol %q", svc.Name, p, l.Protocol)
 			}
 		}
 	}
@@ -118,7 +119,9 @@ func (c *chain) walk() error {
 	}
 	advanced := c.set.Get(KindServiceRouter, c.name) != nil || c.set.Get(KindServiceSplitter, c.name) != nil
 	if advanced && !protocolOfHTTP(c.protocol) {
-		return fault.Newf(fault.Invalid, "discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior: set Protocol to http, http2 or grpc in its service-defaults", c.name, c.protocol)
+		return fault.Newf(fault.Invalid,
+			"discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior: "+
+				"set Protocol to http, http2 or grpc in its service-defaults", c.name, c.protocol)
 	}
 	return nil
 }
@@ -128,7 +131,8 @@ func (c *chain) walk() error {
 func (c *chain) follow(service, subset string) error {
 	c.visited[service] = true
 	if p := Protocol(c.set, service); p != c.protocol {
-		return fault.Newf(fault.Invalid, "discovery chain %q uses inconsistent protocols; service %q has %q which is not %q", c.name, service, p, c.protocol)
+		return fault.Newf(fault.Invalid, "discovery chain %q uses inconsistent protocols; service %q has %q which is not %q",
+			c.name, service, p, c.protocol)
 	}
 	e := c.set.Get(KindServiceSplitter, service)
 	if e == nil || subset != "" {
@@ -136,7 +140,8 @@ func (c *chain) follow(service, subset string) error {
 	}
 	switch c.splits[service] {
 	case entered:
-		return fault.Newf(fault.Invalid, "detected circular reference: service-splitter %q leads to itself; remove one of the splits in the loop", service)
+		return fault.Newf(fault.Invalid,
+			"detected circular reference: service-splitter %q leads to itself; remove one of the splits in the loop", service)
 	case done:
 		return nil
 	}
@@ -183,16 +188,19 @@ func (c *chain) resolve(service, subset string) error {
 		case to == nil || to.Datacenter != "" || to.Peer != "" || to.Service == "" || to.Service == service:
 			return nil
 		case seen[service]:
-			return fault.Newf(fault.Invalid, "detected circular resolver redirect: %q leads to itself; remove one of the redirects in the loop", service)
+			return fault.Newf(fault.Invalid,
+				"detected circular resolver redirect: %q leads to itself; remove one of the redirects in the loop", service)
 		}
 		seen[service] = true
 		if p := Protocol(c.set, to.Service); p != c.protocol {
-			return fault.Newf(fault.Invalid, "discovery chain %q uses inconsistent protocols; service %q has %q which is not %q", c.name, to.Service, p, c.protocol)
+			return fault.Newf(fault.Invalid, "discovery chain %q uses inconsistent protocols; service %q has %q which is not %q",
+				c.name, to.Service, p, c.protocol)
 		}
 		service, subset = to.Service, to.ServiceSubset
 	}
 }
 
 func noSubset(service, subset string) error {
-	return fault.Newf(fault.Invalid, "service %q does not have a subset named %q: define it in the Subsets of its service-resolver", service, subset)
+	return fault.Newf(fault.Invalid,
+		"service %q does not have a subset named %q: define it in the Subsets of its service-resolver", service, subset)
 }

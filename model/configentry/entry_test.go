@@ -32,8 +32,10 @@ func TestShown(t *testing.T) {
 			`{"Kind":"service-splitter","Name":"web","Splits":[{"Weight":33.33},{"Weight":66.67,"Service":"b"}]}`},
 		"intentions, sorted": {`{"Kind":"service-intentions","Name":"web","Sources":[{"Name":"*","Action":"deny"},{"Name":"api","Action":"allow"}]}`,
 			`{"Kind":"service-intentions","Name":"web","Sources":[{"Name":"api","Action":"allow","Precedence":9,"Type":"consul"},{"Name":"*","Action":"deny","Precedence":8,"Type":"consul"}]}`},
-		"mesh has no name": {`{"Kind":"mesh","TransparentProxy":{"MeshDestinationsOnly":true}}`, `{"Kind":"mesh","TransparentProxy":{"MeshDestinationsOnly":true}}`},
-		"terminating":      {`{"Kind":"terminating-gateway","Name":"tg","Services":[{"Name":"ext"}]}`, `{"Kind":"terminating-gateway","Name":"tg","Services":[{"Name":"ext"}]}`},
+		"mesh has no name": {`{"Kind":"mesh","TransparentProxy":{"MeshDestinationsOnly":true}}`,
+			`{"Kind":"mesh","TransparentProxy":{"MeshDestinationsOnly":true}}`},
+		"terminating": {`{"Kind":"terminating-gateway","Name":"tg","Services":[{"Name":"ext"}]}`,
+			`{"Kind":"terminating-gateway","Name":"tg","Services":[{"Name":"ext"}]}`},
 		"exported, both spellings of peer": {`{"Kind":"exported-services","Name":"default","Services":[{"Name":"web","Consumers":[{"Peer":"p1"},{"peer_name":"p2"}]}]}`,
 			`{"Kind":"exported-services","Name":"default","Services":[{"Name":"web","Consumers":[{"Peer":"p1"},{"Peer":"p2"}]}]}`},
 		"ingress": {`{"Kind":"ingress-gateway","Name":"ig","Listeners":[{"Port":8080,"Services":[{"Name":"db"}]}]}`,
@@ -42,10 +44,13 @@ func TestShown(t *testing.T) {
 			`{"Kind":"tcp-route","Name":"r","Parents":[{"Kind":"api-gateway","Name":"gw","SectionName":""}],"Services":[{"Name":"db"}],"Status":{"Conditions":null}}`},
 		"jwt": {`{"Kind":"jwt-provider","Name":"p","Issuer":"i","JSONWebKeySet":{"Remote":{"URI":"https://x","CacheDuration":"1s"}}}`,
 			`{"Kind":"jwt-provider","Name":"p","Issuer":"i","JSONWebKeySet":{"Remote":{"URI":"https://x","CacheDuration":1000000000}}}`},
-		"a router without routes":     {`{"Kind":"service-router","Name":"web"}`, `{"Kind":"service-router","Name":"web"}`},
-		"a block is a list of one":    {`{"Kind":"service-resolver","Name":"w","Redirect":[{"Service":"x"}]}`, `{"Kind":"service-resolver","Name":"w","Redirect":{"Service":"x"}}`},
-		"the namespace there is":      {`{"Kind":"service-router","Name":"web","Namespace":"default","Partition":"default"}`, `{"Kind":"service-router","Name":"web"}`},
-		"as it was shown, with index": {`{"Kind":"service-router","Name":"web","Hash":7,"CreateIndex":3,"ModifyIndex":9}`, `{"Kind":"service-router","Name":"web"}`},
+		"a router without routes": {`{"Kind":"service-router","Name":"web"}`, `{"Kind":"service-router","Name":"web"}`},
+		"a block is a list of one": {`{"Kind":"service-resolver","Name":"w","Redirect":[{"Service":"x"}]}`,
+			`{"Kind":"service-resolver","Name":"w","Redirect":{"Service":"x"}}`},
+		"the namespace there is": {`{"Kind":"service-router","Name":"web","Namespace":"default","Partition":"default"}`,
+			`{"Kind":"service-router","Name":"web"}`},
+		"as it was shown, with index": {`{"Kind":"service-router","Name":"web","Hash":7,"CreateIndex":3,"ModifyIndex":9}`,
+			`{"Kind":"service-router","Name":"web"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e, err := DecodeJSON([]byte(tt.in))
@@ -222,16 +227,20 @@ func TestCheck(t *testing.T) {
 		kind, of string
 		want     string
 	}{
-		"inconsistent":          {[]string{proxyHTTP, webGRPC, router}, KindServiceRouter, "web", `discovery chain "web" uses inconsistent protocols; service "admin" has "http" which is not "grpc"`},
-		"consistent":            {[]string{proxyHTTP, router}, KindServiceRouter, "web", ""},
-		"tcp cannot be routed":  {[]string{router}, KindServiceRouter, "web", `discovery chain "web" uses a protocol "tcp" that does not permit advanced routing or splitting behavior`},
-		"subsets":               {[]string{proxyHTTP, subsets, splitter}, KindServiceSplitter, "web", ""},
-		"no such subset":        {[]string{proxyHTTP, splitter}, KindServiceResolver, "web", `service "web" does not have a subset named "v1"`},
-		"ingress":               {[]string{proxyHTTP, ingress}, KindIngressGateway, "ig", `service "db" has protocol "http", which does not match defined listener protocol "tcp"`},
+		"inconsistent": {[]string{proxyHTTP, webGRPC, router}, KindServiceRouter, "web",
+			`discovery chain "web" uses inconsistent protocols; service "admin" has "http" which is not "grpc"`},
+		"consistent": {[]string{proxyHTTP, router}, KindServiceRouter, "web", ""},
+		"tcp cannot be routed": {[]string{router}, KindServiceRouter, "web",
+			`discovery chain "web" uses a protocol "tcp" that does not permit advanced routing or splitting behavior`},
+		"subsets":        {[]string{proxyHTTP, subsets, splitter}, KindServiceSplitter, "web", ""},
+		"no such subset": {[]string{proxyHTTP, splitter}, KindServiceResolver, "web", `service "web" does not have a subset named "v1"`},
+		"ingress": {[]string{proxyHTTP, ingress}, KindIngressGateway, "ig",
+			`service "db" has protocol "http", which does not match defined listener protocol "tcp"`},
 		"ingress later":         {[]string{proxyHTTP, ingress}, KindProxyDefaults, "global", `which does not match`},
 		"ingress of tcp":        {[]string{ingress}, KindIngressGateway, "ig", ""},
 		"another chain's fault": {[]string{router, `{"Kind":"service-defaults","Name":"db","Protocol":"http"}`}, KindServiceDefaults, "db", ""},
-		"on the way of a chain": {[]string{router, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`, `{"Kind":"service-defaults","Name":"admin","Protocol":"grpc"}`}, KindServiceDefaults, "admin", "inconsistent"},
+		"on the way of a chain": {[]string{router, `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`,
+			`{"Kind":"service-defaults","Name":"admin","Protocol":"grpc"}`}, KindServiceDefaults, "admin", "inconsistent"},
 		"splitters in a circle": {[]string{proxyHTTP,
 			`{"Kind":"service-splitter","Name":"a","Splits":[{"Weight":100,"Service":"b"}]}`,
 			`{"Kind":"service-splitter","Name":"b","Splits":[{"Weight":100,"Service":"a"}]}`}, KindServiceSplitter, "b", "circular reference"},
@@ -254,7 +263,8 @@ func TestCheckManyWays(t *testing.T) {
 	texts := []string{`{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`}
 	for i := range 60 {
 		for _, side := range []string{"a", "b"} {
-			texts = append(texts, fmt.Sprintf(`{"Kind":"service-splitter","Name":"%s%d","Splits":[{"Weight":50,"Service":"a%d"},{"Weight":50,"Service":"b%d"}]}`, side, i, i+1, i+1))
+			texts = append(texts,
+				fmt.Sprintf(`{"Kind":"service-splitter","Name":"%s%d","Splits":[{"Weight":50,"Service":"a%d"},{"Weight":50,"Service":"b%d"}]}`, side, i, i+1, i+1))
 		}
 	}
 	if err := Check(setOf(t, texts...), KindProxyDefaults, ProxyDefaultsName); err != nil {

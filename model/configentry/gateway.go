@@ -178,7 +178,8 @@ func (l *IngressListener) check() error {
 	case len(l.Services) == 0:
 		return fault.Newf(fault.Invalid, "No service declared for listener with port %d: add one to its Services", l.Port)
 	case l.Protocol == "tcp" && len(l.Services) > 1:
-		return fault.Newf(fault.Invalid, "Multiple services per listener are only supported for L7 protocols, 'http', 'grpc' and 'http2' (listener on port %d)", l.Port)
+		return fault.Newf(fault.Invalid,
+			"Multiple services per listener are only supported for L7 protocols, 'http', 'grpc' and 'http2' (listener on port %d)", l.Port)
 	}
 	seen := map[string]bool{}
 	for _, s := range l.Services {
@@ -186,11 +187,13 @@ func (l *IngressListener) check() error {
 		case s.Name == "":
 			return fault.Newf(fault.Invalid, "Service name cannot be blank (listener on port %d)", l.Port)
 		case s.Name == "*" && l.Protocol == "tcp":
-			return fault.Newf(fault.Invalid, "Wildcard service name is only valid for protocol = 'http', 'http2' and 'grpc' (listener on port %d)", l.Port)
+			return fault.Newf(fault.Invalid,
+				"Wildcard service name is only valid for protocol = 'http', 'http2' and 'grpc' (listener on port %d)", l.Port)
 		case s.Name == "*" && len(s.Hosts) > 0:
 			return fault.Newf(fault.Invalid, "Associating hosts to a wildcard service is not supported (listener on port %d)", l.Port)
 		case l.Protocol == "tcp" && len(s.Hosts) > 0:
-			return fault.Newf(fault.Invalid, "Associating hosts to a service is not supported for the %s protocol (listener on port %d)", l.Protocol, l.Port)
+			return fault.Newf(fault.Invalid,
+				"Associating hosts to a service is not supported for the %s protocol (listener on port %d)", l.Protocol, l.Port)
 		case seen[s.Name]:
 			return fault.Newf(fault.Invalid, "Service %s cannot be added multiple times (listener on port %d): keep one", s.Name, l.Port)
 		}
@@ -241,14 +244,17 @@ func (g *APIGateway) validate(*Entry) error {
 			return fault.Newf(fault.Invalid, "api gateway listener %q: port %d not in the range of 1-65535", l.Name, l.Port)
 		}
 		if l.Protocol != "tcp" && !protocolOfHTTP(l.Protocol) {
-			return fault.Newf(fault.Invalid, "api gateway listener %q: unsupported protocol %q, must be one of 'tcp', 'http', 'http2', or 'grpc'", l.Name, l.Protocol)
+			return fault.Newf(fault.Invalid,
+				"api gateway listener %q: unsupported protocol %q, must be one of 'tcp', 'http', 'http2', or 'grpc'", l.Name, l.Protocol)
 		}
 		if l.Protocol == "tcp" && l.Hostname != "" {
 			return fault.Newf(fault.Invalid, "api gateway listener %q: hostname specification is not supported when using TCP", l.Name)
 		}
 		for _, c := range l.TLS.Certificates {
 			if c.Kind != KindInlineCertificate && c.Kind != KindFileCertificate {
-				return fault.Newf(fault.Invalid, "api gateway listener %q: unsupported certificate kind: %q, must be 'inline-certificate' or 'file-system-certificate'", l.Name, c.Kind)
+				return fault.Newf(fault.Invalid,
+					"api gateway listener %q: unsupported certificate kind: "+
+						"%q, must be 'inline-certificate' or 'file-system-certificate'", l.Name, c.Kind)
 			}
 			if c.Name == "" {
 				return fault.Newf(fault.Invalid, "api gateway listener %q: certificate reference must have a name", l.Name)

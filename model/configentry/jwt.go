@@ -129,7 +129,8 @@ func (j *JWTProvider) validate(*Entry) error {
 	}
 	if l := keys.Local; l != nil {
 		if countSet(l.JWKS, l.Filename) != 1 {
-			return fault.Newf(fault.Invalid, "must specify exactly one of String or filename for local keyset in the jwt-provider's JSONWebKeySet.Local")
+			return fault.Newf(fault.Invalid,
+				"must specify exactly one of String or filename for local keyset in the jwt-provider's JSONWebKeySet.Local")
 		}
 		if l.JWKS != "" {
 			text, err := base64.StdEncoding.DecodeString(l.JWKS)

@@ -134,10 +134,14 @@ func (m *Mesh) validate(*Entry) error {
 		low, ok := tlsVersion(w.TLSMinVersion)
 		high, also := tlsVersion(w.TLSMaxVersion)
 		if !ok || !also {
-			return fault.Newf(fault.Invalid, "invalid TLS version in TLSMinVersion (%q) or TLSMaxVersion (%q): use TLS_AUTO, TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", w.TLSMinVersion, w.TLSMaxVersion)
+			return fault.Newf(fault.Invalid,
+				"invalid TLS version in TLSMinVersion (%q) or TLSMaxVersion (%q): "+
+					"use TLS_AUTO, TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", w.TLSMinVersion, w.TLSMaxVersion)
 		}
 		if low > 0 && high > 0 && low > high {
-			return fault.Newf(fault.Invalid, "configuring a maximum TLS version lower than the minimum: %s < %s; raise TLSMaxVersion or lower TLSMinVersion", w.TLSMaxVersion, w.TLSMinVersion)
+			return fault.Newf(fault.Invalid,
+				"configuring a maximum TLS version lower than the minimum: %s < %s; raise TLSMaxVersion or lower TLSMinVersion",
+				w.TLSMaxVersion, w.TLSMinVersion)
 		}
 	}
 	return nil
@@ -209,7 +213,8 @@ func (s *ServiceIntentions) validate(e *Entry) error {
 				return fault.Newf(fault.Invalid, "Sources[%d].Permissions[%d].Action must be set to 'allow' or 'deny'", i, j)
 			}
 			if p.HTTP != nil && countSet(p.HTTP.PathExact, p.HTTP.PathPrefix, p.HTTP.PathRegex) > 1 {
-				return fault.Newf(fault.Invalid, "Sources[%d].Permissions[%d].HTTP should only contain at most one of PathExact, PathPrefix, or PathRegex", i, j)
+				return fault.Newf(fault.Invalid,
+					"Sources[%d].Permissions[%d].HTTP should only contain at most one of PathExact, PathPrefix, or PathRegex", i, j)
 			}
 		}
 		key := [2]string{src.Peer, src.Name}
@@ -238,11 +243,13 @@ func (x *ExportedServices) validate(e *Entry) error {
 		for j, c := range s.Consumers {
 			switch {
 			case c.Partition != "" || c.SamenessGroup != "":
-				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: partitions and sameness groups are an enterprise-only feature; use Peer", i, j)
+				return fault.Newf(fault.Invalid,
+					"Services[%d].Consumers[%d]: partitions and sameness groups are an enterprise-only feature; use Peer", i, j)
 			case c.Peer == "":
 				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: must define Peer", i, j)
 			case c.Peer == "*":
-				return fault.Newf(fault.Invalid, "Services[%d].Consumers[%d]: exporting to all peers (wildcard) is not supported; name each peer", i, j)
+				return fault.Newf(fault.Invalid,
+					"Services[%d].Consumers[%d]: exporting to all peers (wildcard) is not supported; name each peer", i, j)
 			}
 		}
 	}

@@ -65,7 +65,8 @@ func (r *ServiceResolver) checkRedirect(name string) error {
 	case to.Peer != "" && (to.ServiceSubset != "" || to.Datacenter != ""):
 		return fault.Newf(fault.Invalid, "Redirect.Peer cannot be set with Redirect.ServiceSubset or Redirect.Datacenter")
 	case to.Service == name && to.ServiceSubset != "" && !r.has(to.ServiceSubset):
-		return fault.Newf(fault.Invalid, "Redirect.ServiceSubset %q is not a valid subset of %q: use a name from Subsets", to.ServiceSubset, to.Service)
+		return fault.Newf(fault.Invalid, "Redirect.ServiceSubset %q is not a valid subset of %q: use a name from Subsets",
+			to.ServiceSubset, to.Service)
 	}
 	return nil
 }
@@ -76,8 +77,10 @@ func (r *ServiceResolver) checkFailover() error {
 		if subset != "*" && !r.has(subset) {
 			return fault.Newf(fault.Invalid, "Bad Failover[%q]: not a valid subset; use a name from Subsets, or *", subset)
 		}
-		if f.Service == "" && f.ServiceSubset == "" && f.Namespace == "" && len(f.Datacenters) == 0 && len(f.Targets) == 0 && f.SamenessGroup == "" {
-			return fault.Newf(fault.Invalid, "Bad Failover[%q]: one of Service, ServiceSubset, Namespace, Targets, SamenessGroup, or Datacenters is required", subset)
+		if f.Service == "" && f.ServiceSubset == "" && f.Namespace == "" &&
+			len(f.Datacenters) == 0 && len(f.Targets) == 0 && f.SamenessGroup == "" {
+			return fault.Newf(fault.Invalid,
+				"Bad Failover[%q]: one of Service, ServiceSubset, Namespace, Targets, SamenessGroup, or Datacenters is required", subset)
 		}
 		if len(f.Targets) > 0 && (f.Service != "" || f.ServiceSubset != "" || len(f.Datacenters) > 0) {
 			return fault.Newf(fault.Invalid, "Bad Failover[%q]: Targets cannot be set with Service, ServiceSubset, or Datacenters", subset)
@@ -87,10 +90,12 @@ func (r *ServiceResolver) checkFailover() error {
 		}
 		for i, t := range f.Targets {
 			if t == (FailoverTarget{}) {
-				return fault.Newf(fault.Invalid, "Bad Failover[%q].Targets[%d]: at least one field is required, such as Service or Datacenter", subset, i)
+				return fault.Newf(fault.Invalid,
+					"Bad Failover[%q].Targets[%d]: at least one field is required, such as Service or Datacenter", subset, i)
 			}
 			if t.Peer != "" && (t.ServiceSubset != "" || t.Datacenter != "") {
-				return fault.Newf(fault.Invalid, "Bad Failover[%q].Targets[%d]: Peer cannot be set with ServiceSubset or Datacenter", subset, i)
+				return fault.Newf(fault.Invalid,
+					"Bad Failover[%q].Targets[%d]: Peer cannot be set with ServiceSubset or Datacenter", subset, i)
 			}
 		}
 	}
@@ -105,13 +110,16 @@ func (r *ServiceResolver) checkLoadBalancer() error {
 	switch lb.Policy {
 	case "", "random", "round_robin", "least_request", "ring_hash", "maglev":
 	default:
-		return fault.Newf(fault.Invalid, "Bad LoadBalancer policy %q, must be one of random, round_robin, least_request, ring_hash, maglev", lb.Policy)
+		return fault.Newf(fault.Invalid,
+			"Bad LoadBalancer policy %q, must be one of random, round_robin, least_request, ring_hash, maglev", lb.Policy)
 	}
 	switch {
 	case lb.Policy != "ring_hash" && lb.RingHashConfig != nil:
-		return fault.Newf(fault.Invalid, "RingHashConfig specified for incompatible load balancing policy %q: it needs ring_hash", lb.Policy)
+		return fault.Newf(fault.Invalid,
+			"RingHashConfig specified for incompatible load balancing policy %q: it needs ring_hash", lb.Policy)
 	case lb.Policy != "least_request" && lb.LeastRequestConfig != nil:
-		return fault.Newf(fault.Invalid, "LeastRequestConfig specified for incompatible load balancing policy %q: it needs least_request", lb.Policy)
+		return fault.Newf(fault.Invalid,
+			"LeastRequestConfig specified for incompatible load balancing policy %q: it needs least_request", lb.Policy)
 	case lb.Policy != "ring_hash" && lb.Policy != "maglev" && len(lb.HashPolicies) > 0:
 		return fault.Newf(fault.Invalid, "HashPolicies specified for non-hash-based Policy: %q; they need ring_hash or maglev", lb.Policy)
 	}
@@ -127,17 +135,20 @@ func checkHashPolicy(i int, h HashPolicy) error {
 	switch h.Field {
 	case "", "header", "cookie", "query_parameter":
 	default:
-		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: %q is not a supported field; use header, cookie or query_parameter", i, h.Field)
+		return fault.Newf(fault.Invalid,
+			"Bad LoadBalancer HashPolicy[%d]: %q is not a supported field; use header, cookie or query_parameter", i, h.Field)
 	}
 	switch {
 	case h.SourceIP && (h.Field != "" || h.FieldValue != ""):
-		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: A single hash policy cannot hash both a source address and a %q", i, h.Field)
+		return fault.Newf(fault.Invalid,
+			"Bad LoadBalancer HashPolicy[%d]: A single hash policy cannot hash both a source address and a %q", i, h.Field)
 	case h.Field != "" && h.FieldValue == "":
 		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: Field %q was specified without a FieldValue", i, h.Field)
 	case h.Field == "" && h.FieldValue != "":
 		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: FieldValue requires a Field to apply to", i)
 	case h.CookieConfig != nil && h.Field != "cookie":
-		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: cookie_config provided for %q; it needs the Field cookie", i, h.Field)
+		return fault.Newf(fault.Invalid,
+			"Bad LoadBalancer HashPolicy[%d]: cookie_config provided for %q; it needs the Field cookie", i, h.Field)
 	case h.CookieConfig != nil && h.CookieConfig.Session && h.CookieConfig.TTL != 0:
 		return fault.Newf(fault.Invalid, "Bad LoadBalancer HashPolicy[%d]: a session cookie cannot have an associated TTL", i)
 	}

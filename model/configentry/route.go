@@ -199,7 +199,8 @@ func checkParents(list []Reference) error {
 		case p.Kind != KindAPIGateway:
 			return fault.Newf(fault.Invalid, "unsupported parent kind: %q, must be 'api-gateway'", p.Kind)
 		case p.Name == "":
-			return fault.Newf(fault.Invalid, "parent reference must have a name: set Name to that of an api-gateway in each of the route's Parents")
+			return fault.Newf(fault.Invalid,
+				"parent reference must have a name: set Name to that of an api-gateway in each of the route's Parents")
 		case seen[p]:
 			return fault.Newf(fault.Invalid, "route parents must be unique: %q is listed twice in Parents", p.Name)
 		}

@@ -30,7 +30,8 @@ type Upstream struct {
 func Upstreams(p *catalog.Proxy) (all []Upstream) {
 	for _, o := range catalog.Objects(p.Upstreams) {
 		u := Upstream{
-			Type: cmp.Or(o.Text("DestinationType"), UpstreamService), Name: o.Text("DestinationName"), Datacenter: o.Text("Datacenter"), Peer: o.Text("DestinationPeer"),
+			Type: cmp.Or(o.Text("DestinationType"), UpstreamService), Name: o.Text("DestinationName"),
+			Datacenter: o.Text("Datacenter"), Peer: o.Text("DestinationPeer"),
 			Network: "unix", Address: o.Text("LocalBindSocketPath"), Mode: o.Text("LocalBindSocketMode"), port: o.Int("LocalBindPort"),
 		}
 		if u.Address == "" {
@@ -83,10 +84,12 @@ func (s *Service) ValidateMesh() error {
 	if car := c.SidecarService; car != nil {
 		wrong.add(car.ID != "", "A SidecarService cannot specify an ID as this is managed by the agent")
 		wrong.add(car.Kind != "" && car.Kind != KindProxy, "A SidecarService cannot specify a Kind")
-		wrong.add(car.Connect != Connect{}, "A SidecarService cannot have a connect block: it is not native, and has no nested SidecarService")
+		wrong.add(car.Connect != Connect{},
+			"A SidecarService cannot have a connect block: it is not native, and has no nested SidecarService")
 	}
 	if s.Kind == KindProxy {
-		wrong.add(s.Proxy.DestinationServiceName == catalog.AllServices, "Proxy.DestinationServiceName must not be a wildcard for Connect proxy services")
+		wrong.add(s.Proxy.DestinationServiceName == catalog.AllServices,
+			"Proxy.DestinationServiceName must not be a wildcard for Connect proxy services")
 		wrong.add(!catalog.Printable(s.Proxy.DestinationServiceName), "Proxy.DestinationServiceName contains a control character")
 		wrong.add(s.Port == 0 && s.SocketPath == "", "Port or SocketPath must be set for a Connect proxy")
 		wrong.add(c.Native, "A Proxy cannot also be Connect Native, only typical services")
@@ -117,7 +120,8 @@ func (m *mistakes) upstreams(all []Upstream) {
 		m.add(u.Name == catalog.AllServices, "upstream destination name cannot be a wildcard")
 		m.add(!catalog.Printable(u.Name), "upstream %q: the name contains a control character", u.Name)
 		m.add(u.Peer != "" && u.Datacenter != "", "upstream %q cannot specify both destination peer and datacenter", u.Name)
-		m.add(u.Network == "tcp" && (u.port < 1 || u.port > 65535), "upstream %q needs a local_bind_port from 1 to 65535, or a local_bind_socket_path", u.Name)
+		m.add(u.Network == "tcp" && (u.port < 1 || u.port > 65535),
+			"upstream %q needs a local_bind_port from 1 to 65535, or a local_bind_socket_path", u.Name)
 		m.add(u.Network == "unix" && u.port != 0, "upstream %q can have only one of local_bind_port and local_bind_socket_path", u.Name)
 		m.add(badMode != nil, "upstream %q: local_bind_socket_mode %q is not an octal mode such as \"0660\"", u.Name, u.Mode)
 		m.add(seen[to], "upstreams cannot contain duplicates of %q", u.Name)
@@ -133,7 +137,8 @@ func (m *mistakes) paths(all []catalog.Object) {
 		m.add(path == "", "expose.paths: empty path exposed")
 		m.add(port < 1 || port > 65535, "expose.paths: invalid listener port: %d", port)
 		m.add(seen[port], "expose.paths: duplicate listener ports exposed")
-		m.add(!slices.Contains([]string{"", "http", "http2"}, strings.ToLower(protocol)), "protocol %q not supported for path %q, must be in: [http http2]", protocol, path)
+		m.add(!slices.Contains([]string{"", "http", "http2"}, strings.ToLower(protocol)),
+			"protocol %q not supported for path %q, must be in: [http http2]", protocol, path)
 		seen[port] = true
 	}
 }

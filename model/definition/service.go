@@ -99,7 +99,8 @@ func decode(r io.Reader, into any) error {
 		return err // pass read errors such as *http.MaxBytesError through unchanged
 	}
 	if len(body) > MaxBody {
-		return fault.Newf(fault.Invalid, "the request body with the service or check is larger than %d bytes: shorten the definition", MaxBody)
+		return fault.Newf(fault.Invalid,
+			"the request body with the service or check is larger than %d bytes: shorten the definition", MaxBody)
 	}
 	return fault.With(fault.Invalid, hclconf.DecodeBody(body, into))
 }
@@ -129,7 +130,8 @@ func (s *Service) normalize() error {
 		s.Checks = nil
 	}
 	p := &s.Proxy
-	p.MeshGateway, p.Expose, p.TransparentProxy, p.AccessLogs = camelKeys(p.MeshGateway), camelKeys(p.Expose), camelKeys(p.TransparentProxy), camelKeys(p.AccessLogs)
+	p.MeshGateway, p.Expose, p.TransparentProxy, p.AccessLogs = camelKeys(p.MeshGateway),
+		camelKeys(p.Expose), camelKeys(p.TransparentProxy), camelKeys(p.AccessLogs)
 	for i, u := range p.Upstreams {
 		if _, ok := u.(map[string]any); !ok {
 			return fmt.Errorf("Proxy.Upstreams[%d]: expected an object, found %v", i, u)

@@ -47,7 +47,8 @@ func (s *Set) Examine(r Rules) *Findings {
 		}
 		e.check("", d)
 		if _, ok := e.services[d.ServiceID]; !ok && d.ServiceID != "" {
-			e.warnf(d.Pos, "check %q: these files define no service with the ID %q; the agent only starts if that service is already registered", d.ID, d.ServiceID)
+			e.warnf(d.Pos, "check %q: these files define no service with the ID %q; "+
+				"the agent only starts if that service is already registered", d.ID, d.ServiceID)
 		}
 		d.Pos = hclconf.Range{}
 	}
@@ -92,7 +93,8 @@ func (e *examiner) service(s *Service) {
 	}
 	if id := cmp.Or(s.ID, s.Name); id != "" {
 		if first, twice := e.services[id]; twice {
-			e.failf(s.Pos, "service %q: duplicate service ID %q: the service at %s has it already; set a different id for each service of this agent", s.Name, id, hclconf.Place(first))
+			e.failf(s.Pos, "service %q: duplicate service ID %q: the service at %s has it already; "+
+				"set a different id for each service of this agent", s.Name, id, hclconf.Place(first))
 		} else {
 			e.services[id] = s.Pos
 		}
@@ -100,7 +102,8 @@ func (e *examiner) service(s *Service) {
 	if s.Name != "" {
 		name, tags := Undiscoverable(s.Name, s.Tags)
 		if name {
-			e.warnf(s.Pos, "service %q: this name cannot be resolved by DNS: use letters, digits and hyphens only, or find it by HTTP", s.Name)
+			e.warnf(s.Pos, "service %q: this name cannot be resolved by DNS: "+
+				"use letters, digits and hyphens only, or find it by HTTP", s.Name)
 		}
 		for _, tag := range tags {
 			e.warnf(s.Pos, "service %q: the tag %q cannot be resolved by DNS: use letters, digits and hyphens only", s.Name, tag)
@@ -128,7 +131,8 @@ func lower(s catalog.Status) catalog.Status { return catalog.Status(strings.ToLo
 func (e *examiner) check(owner string, d *checks.Definition) {
 	d.Status = lower(d.Status)
 	if first, twice := e.checks[d.ID]; twice {
-		e.failf(d.Pos, "%scheck %q: duplicate check ID %q: the check at %s has it already; set a different id for one of them", owner, d.ID, d.ID, hclconf.Place(first))
+		e.failf(d.Pos, "%scheck %q: duplicate check ID %q: the check at %s has it already; set a different id for one of them",
+			owner, d.ID, d.ID, hclconf.Place(first))
 	} else {
 		e.checks[d.ID] = d.Pos
 	}
@@ -144,6 +148,7 @@ func (e *examiner) check(owner string, d *checks.Definition) {
 		depends(d.Pos, "%scheck %q: %s", owner, d.ID, err)
 	}
 	if d.RunsCommands() && !e.rules.Scripts {
-		depends(d.Pos, "%scheck %q: Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true", owner, d.ID)
+		depends(d.Pos, "%scheck %q: Scripts are disabled on this agent; "+
+			"to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true", owner, d.ID)
 	}
 }

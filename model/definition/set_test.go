@@ -121,7 +121,8 @@ func TestCheckMeta(t *testing.T) {
 		{"longer key", map[string]string{long + "x": ""}, "", []string{"Key is too long (limit: 128 characters)"}},
 		{"longest value", map[string]string{"k": strings.Repeat("v", maxMetaValue)}, "", nil},
 		{"longer value", map[string]string{"k": strings.Repeat("v", maxMetaValue+1)}, "", []string{"Value is too long (limit: 512 characters)"}},
-		{"reserved", map[string]string{"consul-x": "", "k": ""}, "consul-", []string{"Couldn't load metadata pair ('consul-x', ''): Key prefix 'consul-' is reserved for internal use"}},
+		{"reserved", map[string]string{"consul-x": "", "k": ""}, "consul-",
+			[]string{"Couldn't load metadata pair ('consul-x', ''): Key prefix 'consul-' is reserved for internal use"}},
 		{"not reserved", map[string]string{"consul-x": ""}, "", nil},
 		{"letters, in order", map[string]string{"b.c": "", "a c": ""}, "", []string{
 			"Couldn't load metadata pair ('a c', ''): Key contains invalid characters",

@@ -91,8 +91,12 @@ type Exposed struct {
 // ExposedPaths returns the paths in a proxy's expose block.
 func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
 	for _, o := range p.Expose.List("Paths") {
-		target := net.JoinHostPort(cmp.Or(p.LocalServiceAddress, Loopback), strconv.Itoa(cmp.Or(o.Int("LocalPathPort"), p.LocalServicePort)))
-		all = append(all, Exposed{Path: o.Text("Path"), ListenerPort: o.Int("ListenerPort"), Target: target, HTTP2: strings.EqualFold(o.Text("Protocol"), "http2")})
+		target := net.JoinHostPort(cmp.Or(p.LocalServiceAddress, Loopback),
+			strconv.Itoa(cmp.Or(o.Int("LocalPathPort"), p.LocalServicePort)))
+		all = append(all, Exposed{
+			Path: o.Text("Path"), ListenerPort: o.Int("ListenerPort"),
+			Target: target, HTTP2: strings.EqualFold(o.Text("Protocol"), "http2"),
+		})
 	}
 	return all
 }

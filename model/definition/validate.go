@@ -76,8 +76,10 @@ func (s *Service) errors() (wrong []error) {
 	if err := s.Ports.Validate(s.Port); err != nil {
 		fail(true, "Invalid service ports: %w", err)
 	}
-	fail(s.SocketPath != "" && (s.Port != 0 || s.Address != ""), "Invalid service: SocketPath cannot be given together with Port or Address")
-	fail(s.Kind == KindProxy && s.Proxy.DestinationServiceName == "", "Validation failed: Proxy.DestinationServiceName must be non-empty for Connect proxy services")
+	fail(s.SocketPath != "" && (s.Port != 0 || s.Address != ""),
+		"Invalid service: SocketPath cannot be given together with Port or Address")
+	fail(s.Kind == KindProxy && s.Proxy.DestinationServiceName == "",
+		"Validation failed: Proxy.DestinationServiceName must be non-empty for Connect proxy services")
 	for _, tag := range slices.Sorted(maps.Keys(s.TaggedAddresses)) {
 		p := s.TaggedAddresses[tag].Port
 		fail(p < 0 || p > 65535, "Invalid port %d of tagged address %q: it must be between 0 and 65535", p, tag)

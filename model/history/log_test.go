@@ -44,7 +44,8 @@ func TestBounded(t *testing.T) {
 		l.Record(i+2, nil, key)
 	}
 	all := func(*Change) bool { return true }
-	if list, since := l.List(Key, 1<<20, all); len(list) > queueBytes/1000 || !since.Equal(list[len(list)-1].At.Add(-time.Second)) || len(l.seconds) > maxMarks {
+	if list, since := l.List(Key, 1<<20, all); len(list) > queueBytes/1000 ||
+		!since.Equal(list[len(list)-1].At.Add(-time.Second)) || len(l.seconds) > maxMarks {
 		t.Errorf("%d keys since %s, %d marks", len(list), since, len(l.seconds))
 	}
 	if list, since := l.List(Check, 5, all); len(list) != 1 || !since.Equal(start) || l.FailingSince(check) != (Moment{At: start}) {

@@ -43,7 +43,10 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 		}
 		return s.Peer == i.SourcePeer && catalog.EqualFold(s.Name, i.SourceName)
 	})
-	src := &configentry.Source{Name: i.SourceName, Peer: i.SourcePeer, Type: i.SourceType, Action: i.Action, Permissions: i.Permissions, Description: i.Description}
+	src := &configentry.Source{
+		Name: i.SourceName, Peer: i.SourcePeer, Type: i.SourceType, Action: i.Action,
+		Permissions: i.Permissions, Description: i.Description,
+	}
 	var err error
 	switch op {
 	case Put:
@@ -111,11 +114,15 @@ func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
 	case i.SourceName == "" || i.DestinationName == "":
 		return fault.Newf(fault.Invalid, "SourceName and DestinationName must be set")
 	case len(i.Permissions) > 0 || i.JWT != nil || i.SourcePeer != "" || i.SourceSamenessGroup != "":
-		return fault.Newf(fault.Invalid, "Permissions, JWT, SourcePeer and SourceSamenessGroup must not be set when using the legacy APIs: write a service-intentions config entry")
+		return fault.Newf(fault.Invalid,
+			"Permissions, JWT, SourcePeer and SourceSamenessGroup must not be set when using the legacy APIs: "+
+				"write a service-intentions config entry")
 	case !catalog.EqualFold(e.Name, i.DestinationName):
 		return fault.Newf(fault.Invalid, "Cannot modify Destination partition/namespace/name for an intention once it exists.")
 	case slices.ContainsFunc(sources(e), func(s *configentry.Source) bool { return s.LegacyID == "" }):
-		return fault.Newf(fault.Invalid, "cannot use legacy intention API to edit intentions with a destination of %q after editing them via a service-intentions config entry: use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
+		return fault.Newf(fault.Invalid,
+			"cannot use legacy intention API to edit intentions with a destination of %q after editing them via a "+
+				"service-intentions config entry: use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
 	case op == Create && at >= 0:
 		return fault.Newf(fault.Invalid, "duplicate intention found: %s; update or delete that one", fromSource(e, sources(e)[at]))
 	}

@@ -19,7 +19,8 @@ func TestUpdateOfADeletedIntention(t *testing.T) {
 
 func TestPutRefusesAnotherJWT(t *testing.T) {
 	entry := func(provider string) *configentry.Entry {
-		e, err := configentry.DecodeJSON([]byte(`{"Kind":"service-intentions","Name":"db","JWT":{"Providers":[{"Name":"` + provider + `"}]},"Sources":[{"Name":"web","Action":"allow"}]}`))
+		e, err := configentry.DecodeJSON([]byte(`{"Kind":"service-intentions","Name":"db","JWT":{"Providers":[{"Name":"` +
+			provider + `"}]},"Sources":[{"Name":"web","Action":"allow"}]}`))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,17 +42,18 @@ type DNS struct {
 // Service specifies which instances a query selects. In a template, its strings may contain
 // variables.
 type Service struct {
-	Service        string            `json:"Service" hcl:"Service"`
-	SamenessGroup  string            `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // unsupported; rejected in new queries
-	Failover       Failover          `json:"Failover" hcl:"Failover"`
-	OnlyPassing    bool              `json:"OnlyPassing" hcl:"OnlyPassing"`       // also exclude instances with a warning status
-	IgnoreCheckIDs []string          `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore
-	Near           string            `json:"Near" hcl:"Near"`                     // node to sort by distance from: a name, NearAgent or NearIP
-	Tags           []string          `json:"Tags" hcl:"Tags"`                     // required tags; a "!" prefix excludes the tag instead
-	NodeMeta       map[string]string `json:"NodeMeta" hcl:"NodeMeta"`
-	ServiceMeta    map[string]string `json:"ServiceMeta" hcl:"ServiceMeta"`
-	Connect        bool              `json:"Connect" hcl:"Connect"`       // return mesh-capable instances instead
-	IncludeAll     bool              `json:"IncludeAll" hcl:"IncludeAll"` // stored but ignored
+	Service        string   `json:"Service" hcl:"Service"`
+	SamenessGroup  string   `json:"SamenessGroup,omitempty" hcl:"SamenessGroup"` // unsupported; rejected in new queries
+	Failover       Failover `json:"Failover" hcl:"Failover"`
+	OnlyPassing    bool     `json:"OnlyPassing" hcl:"OnlyPassing"`       // also exclude instances with a warning status
+	IgnoreCheckIDs []string `json:"IgnoreCheckIDs" hcl:"IgnoreCheckIDs"` // checks to ignore
+	// node to sort by distance from: a name, NearAgent or NearIP
+	Near        string            `json:"Near" hcl:"Near"`
+	Tags        []string          `json:"Tags" hcl:"Tags"` // required tags; a "!" prefix excludes the tag instead
+	NodeMeta    map[string]string `json:"NodeMeta" hcl:"NodeMeta"`
+	ServiceMeta map[string]string `json:"ServiceMeta" hcl:"ServiceMeta"`
+	Connect     bool              `json:"Connect" hcl:"Connect"`       // return mesh-capable instances instead
+	IncludeAll  bool              `json:"IncludeAll" hcl:"IncludeAll"` // stored but ignored
 }
 
 // Special values of Service.Near.

@@ -41,9 +41,12 @@ func TestRealMessages(t *testing.T) {
 		out := &rpc.InstancesReply{}
 		for range n {
 			out.Instances = append(out.Instances, &catalog.Instance{
-				Node:    &catalog.Node{Name: "n"},
-				Service: &catalog.Service{Name: "s", Tags: []string{"a", "b"}, Meta: map[string]string{"k": "v"}, TaggedAddresses: map[string]catalog.ServiceAddress{"lan": {Port: 1}}},
-				Checks:  []*catalog.Check{{CheckID: "c"}, {CheckID: "d"}},
+				Node: &catalog.Node{Name: "n"},
+				Service: &catalog.Service{
+					Name: "s", Tags: []string{"a", "b"}, Meta: map[string]string{"k": "v"},
+					TaggedAddresses: map[string]catalog.ServiceAddress{"lan": {Port: 1}},
+				},
+				Checks: []*catalog.Check{{CheckID: "c"}, {CheckID: "d"}},
 			})
 		}
 		return out
@@ -88,14 +91,23 @@ func TestSameJSON(t *testing.T) {
 		"zero":   {Node: &catalog.Node{}, Service: &catalog.Service{}},
 		"absent": {},
 		"empty": {
-			Node:    &catalog.Node{TaggedAddresses: map[string]string{}, Meta: map[string]string{}},
-			Service: &catalog.Service{Tags: []string{}, Meta: map[string]string{}, TaggedAddresses: map[string]catalog.ServiceAddress{}, Proxy: catalog.Proxy{Config: map[string]any{}, Upstreams: []any{}, Expose: catalog.Object{}}},
-			Checks:  []*catalog.Check{{ServiceTags: []string{}}},
+			Node: &catalog.Node{TaggedAddresses: map[string]string{}, Meta: map[string]string{}},
+			Service: &catalog.Service{
+				Tags: []string{}, Meta: map[string]string{}, TaggedAddresses: map[string]catalog.ServiceAddress{},
+				Proxy: catalog.Proxy{Config: map[string]any{}, Upstreams: []any{}, Expose: catalog.Object{}},
+			},
+			Checks: []*catalog.Check{{ServiceTags: []string{}}},
 		},
 		"full": {
-			Node:    &catalog.Node{ID: "i", Name: "n", Meta: map[string]string{"k": "v"}, CreateIndex: 1 << 60},
-			Service: &catalog.Service{ID: "s", Name: "web", Tags: []string{"a"}, Port: 80, Weights: catalog.Weights{Passing: 10, Warning: 1}, Proxy: catalog.Proxy{Config: free, Upstreams: []any{free}, MeshGateway: catalog.Object(free)}, Connect: catalog.Connect{Native: true}},
-			Checks:  []*catalog.Check{{CheckID: "c", Status: catalog.Critical, Output: "a\xffb", Definition: catalog.CheckDefinition{Header: map[string][]string{"h": {"v"}}, Interval: catalog.Duration(time.Minute)}}},
+			Node: &catalog.Node{ID: "i", Name: "n", Meta: map[string]string{"k": "v"}, CreateIndex: 1 << 60},
+			Service: &catalog.Service{
+				ID: "s", Name: "web", Tags: []string{"a"}, Port: 80, Weights: catalog.Weights{Passing: 10, Warning: 1},
+				Proxy: catalog.Proxy{Config: free, Upstreams: []any{free}, MeshGateway: catalog.Object(free)}, Connect: catalog.Connect{Native: true},
+			},
+			Checks: []*catalog.Check{{
+				CheckID: "c", Status: catalog.Critical, Output: "a\xffb",
+				Definition: catalog.CheckDefinition{Header: map[string][]string{"h": {"v"}}, Interval: catalog.Duration(time.Minute)},
+			}},
 		},
 	} {
 		data, err := c.enc.Marshal(in)

@@ -28,7 +28,8 @@ const (
 )
 
 var (
-	errTooCostly = errors.New("refused a message of another agent, which would take far more memory than its length; compare the versions of both agents")
+	errTooCostly = errors.New(
+		"refused a message of another agent, which would take far more memory than its length; compare the versions of both agents")
 	errMalformed = errors.New("malformed message of another agent: it is not valid CBOR; compare the versions of both agents")
 	errMismatch  = errors.New("a message of another agent does not match the type of its operation; compare the versions of both")
 )

@@ -46,12 +46,14 @@ func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 	if err := receive(c, maxRequest, &in); err != nil {
 		return fmt.Errorf("could not read an agent's request for its certificate: %w", err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, serveTimeout, errors.New("no server answered the request for a certificate in time; check that the cluster has a leader"))
+	ctx, cancel := context.WithTimeoutCause(ctx, serveTimeout,
+		errors.New("no server answered the request for a certificate in time; check that the cluster has a leader"))
 	defer cancel()
 	var out reply
 	var err error
 	if in.Sign == nil {
-		out.Roots, err = rpc.Call(ctx, servers, rpc.CARoots, &rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: in.Consistency}, Create: true})
+		out.Roots, err = rpc.Call(ctx, servers, rpc.CARoots,
+			&rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: in.Consistency}, Create: true})
 	} else if err = checkAgent(in.Sign); err == nil {
 		out.Sign, err = rpc.Call(ctx, servers, rpc.CASign, in.Sign)
 	}

@@ -17,7 +17,8 @@ import (
 
 // ErrUnsupported is returned by Open if the server closes the connection without responding,
 // either because it predates this protocol or because it is shutting down.
-var ErrUnsupported = fault.Newf(fault.Unavailable, "the server did not accept a connection for catalog updates: it runs an older version, or is shutting down")
+var ErrUnsupported = fault.Newf(fault.Unavailable,
+	"the server did not accept a connection for catalog updates: it runs an older version, or is shutting down")
 
 // Session is the agent's side of a session. It implements rpc.Stream for view.Ask and
 // view.Event.

@@ -61,7 +61,8 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > uint32(limit) {
-		return nil, fault.Newf(fault.Invalid, "the connection for catalog updates received a frame of %d bytes; the maximum is %d", n, limit)
+		return nil, fault.Newf(fault.Invalid,
+			"the connection for catalog updates received a frame of %d bytes; the maximum is %d", n, limit)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
@@ -80,7 +81,9 @@ func appendFrame(b []byte, fill func([]byte) ([]byte, error)) ([]byte, error) {
 	}
 	n := len(out) - start - lengthSize
 	if n > codec.MaxMessage {
-		return b, fault.Newf(fault.Invalid, "a catalog update of %d bytes is too large to be pushed to agents; the maximum is %d: reduce the service's metadata or check output", n, codec.MaxMessage)
+		return b, fault.Newf(fault.Invalid,
+			"a catalog update of %d bytes is too large to be pushed to agents; the maximum is %d: "+
+				"reduce the service's metadata or check output", n, codec.MaxMessage)
 	}
 	binary.BigEndian.PutUint32(out[start:], uint32(n))
 	return out, nil

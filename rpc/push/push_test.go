@@ -159,7 +159,8 @@ func TestFollow(t *testing.T) {
 			if err := s.Send(view.Ask{Subject: web(), Seq: uint64(i + 1)}); err != nil {
 				t.Fatal(err)
 			}
-			if e := next(t, s); e.Subject != web() || e.Seq != uint64(i+1) || !e.Reset || len(e.Changes) != 2 || e.Token != (view.Token{Cluster: "c1", Epoch: 1, Index: 1}) {
+			if e := next(t, s); e.Subject != web() || e.Seq != uint64(i+1) || !e.Reset ||
+				len(e.Changes) != 2 || e.Token != (view.Token{Cluster: "c1", Epoch: 1, Index: 1}) {
 				t.Fatalf("first answer: %+v", e)
 			}
 			all = append(all, s)
@@ -189,7 +190,8 @@ func TestHeartbeats(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			var e view.Event
-			if err := s.Recv(&e); err != nil || !e.Heartbeat || e.Token.Index != 7 || time.Since(began) > after || time.Since(began) < after-100*time.Millisecond {
+			if err := s.Recv(&e); err != nil || !e.Heartbeat || e.Token.Index != 7 ||
+				time.Since(began) > after || time.Since(began) < after-100*time.Millisecond {
 				t.Fatalf("after %v: %+v, %v; want a heartbeat after %v", time.Since(began), e, err, after)
 			}
 			return e
@@ -358,7 +360,8 @@ func TestLargeService(t *testing.T) {
 // FuzzServer sends anything to an agent: it gets events or an error, and never panics.
 func FuzzServer(f *testing.F) {
 	frame := func(b string) []byte { return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...) }
-	for _, s := range []string{"", "\x01\x02\x03\x04\x00", "\x01\x02\x03\x04\x02c1", "\x01\x02\x03\x04\x02c1\xa1\x61k\x01", "\x01\x02\x03\x04\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
+	for _, s := range []string{"", "\x01\x02\x03\x04\x00", "\x01\x02\x03\x04\x02c1",
+		"\x01\x02\x03\x04\x02c1\xa1\x61k\x01", "\x01\x02\x03\x04\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
 		f.Add(frame(s))
 	}
 	client, err := push.NewClient()

@@ -96,7 +96,9 @@ func (s *Server) Open(_ context.Context, l net.Listener) error {
 			c, err := l.Accept()
 			if err != nil {
 				if !errors.Is(err, net.ErrClosed) {
-					s.deps.Logger.Error("the listener for subscriptions failed; agents cannot subscribe to catalog updates at this server until it is restarted", zap.Error(err))
+					s.deps.Logger.Error(
+						"the listener for subscriptions failed; "+
+							"agents cannot subscribe to catalog updates at this server until it is restarted", zap.Error(err))
 				}
 				return
 			}
@@ -187,7 +189,9 @@ func (s *Server) checkLeader() {
 // admit opens a session unless the server is falling behind on its existing sessions.
 func (s *Server) admit(ctx context.Context, r Request, wake func()) (view.Subscriber, error) {
 	if n, waited := s.writers.backlog(); n >= busyAgents && waited >= busyWait {
-		err := fault.Newf(fault.RateLimited, "this server is %v behind with the catalog updates of %d agents; the agent tries another server, or again later", waited.Round(time.Millisecond), n)
+		err := fault.Newf(fault.RateLimited,
+			"this server is %v behind with the catalog updates of %d agents; the agent tries another server, or again later",
+			waited.Round(time.Millisecond), n)
 		return nil, &view.LaterError{Err: err, After: 2 * waited}
 	}
 	return s.deps.Subscribe(ctx, r, wake)

@@ -49,13 +49,15 @@ func TestRequests(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := read(a, rpc.ReadOptions{}); !errors.Is(err, fault.Overloaded) || err.Error() != "rate limit exceeded for operation that can only be performed by the leader, try again later" {
+		if err := read(a, rpc.ReadOptions{}); !errors.Is(err, fault.Overloaded) ||
+			err.Error() != "rate limit exceeded for operation that can only be performed by the leader, try again later" {
 			t.Errorf("a source's fourth read at the leader: %v", err)
 		}
 		if err := read(b, rpc.ReadOptions{}); err != nil {
 			t.Errorf("another source: %v", err)
 		}
-		if err := read(b, rpc.ReadOptions{Consistency: rpc.Stale}); !errors.Is(err, fault.RateLimited) || err.Error() != "rate limit exceeded, try again later or against a different server" {
+		if err := read(b, rpc.ReadOptions{Consistency: rpc.Stale}); !errors.Is(err, fault.RateLimited) ||
+			err.Error() != "rate limit exceeded, try again later or against a different server" {
 			t.Errorf("all reads together, stale: %v", err)
 		}
 		for range 2 { // writes have their own limit

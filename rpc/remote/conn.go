@@ -73,7 +73,8 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 		grpc.WithMaxHeaderListSize(maxTrailer),
 		grpc.WithUserAgent("consul/" + version.Version),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(encoding), grpc.MaxCallRecvMsgSize(codec.MaxMessage), grpc.MaxCallSendMsgSize(codec.MaxMessage)),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(encoding),
+			grpc.MaxCallRecvMsgSize(codec.MaxMessage), grpc.MaxCallSendMsgSize(codec.MaxMessage)),
 	}
 	if c.channel, err = c.newChannel(); err != nil {
 		c.stop()

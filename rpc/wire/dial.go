@@ -68,12 +68,14 @@ func (m *Mux) secure(ctx context.Context, c *tlsx.Conn, datacenter string, greet
 	if d := m.deps.TLS; d.Outgoing() {
 		t := tls.Client(c, d.Client(peer.Dialed))
 		if err := t.HandshakeContext(ctx); err != nil {
-			return nil, fault.Newf(fault.Unavailable, "the TLS handshake with the server failed (compare tls.internal_rpc of both agents): %w", err)
+			return nil, fault.Newf(fault.Unavailable,
+				"the TLS handshake with the server failed (compare tls.internal_rpc of both agents): %w", err)
 		}
 		out, peer.TLS = t, new(t.ConnectionState())
 	}
 	if err := c.Admit(peer); err != nil {
-		return nil, fault.Newf(fault.Unavailable, "this agent has reloaded its TLS settings, which refuse the new connection to the server; try again: %v", err)
+		return nil, fault.Newf(fault.Unavailable,
+			"this agent has reloaded its TLS settings, which refuse the new connection to the server; try again: %v", err)
 	}
 	if err := greet(out); err != nil {
 		if cause := ctx.Err(); cause != nil {

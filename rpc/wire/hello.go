@@ -106,7 +106,8 @@ func readAnswer(r io.Reader) (answer, error) {
 	}
 	var room [maxID]byte
 	if int(head[1]) > len(room) {
-		return answer{}, fault.Newf(fault.Unavailable, "invalid reply to the raft hello: check that this is the server port (ports.server) of a server")
+		return answer{}, fault.Newf(fault.Unavailable,
+			"invalid reply to the raft hello: check that this is the server port (ports.server) of a server")
 	}
 	id := room[:head[1]]
 	if _, err := io.ReadFull(r, id); err != nil {
@@ -140,17 +141,25 @@ type RefusedError struct {
 func (e *RefusedError) Error() string {
 	switch e.Reason {
 	case OtherCluster:
-		return fmt.Sprintf("the server at %s belongs to cluster %s, but this server belongs to cluster %s: stop the servers of one cluster and empty their data directories, so that they can join the other", e.Addr, e.Theirs, e.Ours)
+		return fmt.Sprintf(
+			"the server at %s belongs to cluster %s, but this server belongs to cluster %s: "+
+				"stop the servers of one cluster and empty their data directories, so that they can join the other",
+			e.Addr, e.Theirs, e.Ours)
 	case OtherNode:
 		return fmt.Sprintf("the server at %s has the node ID %s instead of %s", e.Addr, e.Theirs, e.Ours)
 	case OtherVersion:
-		return fmt.Sprintf("the server at %s does not know version %d of the raft hello: one of the two servers runs a version that is too old", e.Addr, helloVersion)
+		return fmt.Sprintf(
+			"the server at %s does not know version %d of the raft hello: one of the two servers runs a version that is too old",
+			e.Addr, helloVersion)
 	case Malformed:
 		return fmt.Sprintf("the server at %s refused the raft hello as invalid", e.Addr)
 	case NeedsTLS:
-		return fmt.Sprintf("the server at %s accepts only TLS (verify_incoming): set tls.internal_rpc.verify_outgoing on this server", e.Addr)
+		return fmt.Sprintf(
+			"the server at %s accepts only TLS (verify_incoming): set tls.internal_rpc.verify_outgoing on this server", e.Addr)
 	case NotAServer:
-		return fmt.Sprintf("the server at %s accepts raft only with a certificate for the name %s: create one with consul tls cert create -server", e.Addr, e.Theirs)
+		return fmt.Sprintf(
+			"the server at %s accepts raft only with a certificate for the name %s: "+
+				"create one with consul tls cert create -server", e.Addr, e.Theirs)
 	case Closing:
 		return fmt.Sprintf("the server at %s accepts no raft streams at the moment", e.Addr)
 	}

@@ -101,7 +101,9 @@ func (p pki) write(name string, data []byte) string {
 
 func (p pki) authority(name string) (*tlsx.Authority, string) {
 	p.t.Helper()
-	pair, err := tlsx.MintAuthority(tlsx.AuthorityRequest{CommonName: name, Domain: "consul", NotBefore: time.Now().Add(-9 * time.Hour), NotAfter: time.Now().Add(9 * time.Hour)})
+	pair, err := tlsx.MintAuthority(tlsx.AuthorityRequest{
+		CommonName: name, Domain: "consul", NotBefore: time.Now().Add(-9 * time.Hour), NotAfter: time.Now().Add(9 * time.Hour),
+	})
 	if err != nil {
 		p.t.Fatal(err)
 	}

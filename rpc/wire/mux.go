@@ -78,7 +78,8 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, a netip.Addr) {
 		_ = c.Close() // best effort: the connection is being refused
 		m.stats.limited.Add(1)
-		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total (LimitNOFILE; see docs/scale.md)", zap.Stringer("from", a))
+		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total "+
+			"(LimitNOFILE; see docs/scale.md)", zap.Stringer("from", a))
 	})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.calls, m.names = newListener(m), newListener(m)
@@ -217,7 +218,8 @@ func (m *Mux) serve(raw net.Conn) {
 		return
 	}
 	if err == nil {
-		err = fault.Newf(fault.Unavailable, "the connection to the server port was not accepted in time: this server is overloaded or closing")
+		err = fault.Newf(fault.Unavailable,
+			"the connection to the server port was not accepted in time: this server is overloaded or closing")
 	}
 	if errors.Is(err, errEnrolled) {
 		_ = c.Close() // the reply was sent
@@ -271,9 +273,11 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 	case first == firstRaft:
 		return c, m.raft.listener, m.acceptRaft(c, state, plain)
 	case first != firstCalls && first != firstNames:
-		return nil, nil, fault.Newf(fault.Invalid, "unknown protocol (first byte 0x%02x): only agents may connect to the server port", first)
+		return nil, nil,
+			fault.Newf(fault.Invalid, "unknown protocol (first byte 0x%02x): only agents may connect to the server port", first)
 	case plain:
-		return nil, nil, fault.Newf(fault.Denied, "the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
+		return nil, nil, fault.Newf(fault.Denied,
+			"the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
 	}
 	if first == firstNames {
 		return c, m.names, nil
@@ -310,7 +314,8 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	cluster := m.deps.ClusterID()
 	switch {
 	case plain:
-		a.reason, err = NeedsTLS, fault.Newf(fault.Denied, "the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
+		a.reason, err = NeedsTLS,
+			fault.Newf(fault.Denied, "the connection does not use TLS, which verify_incoming requires: set verify_outgoing on that agent")
 	case state != nil:
 		if err = m.deps.TLS.RequireServer(*state); err != nil {
 			a = answer{reason: NotAServer, id: m.deps.TLS.ServerName("")}
@@ -323,12 +328,16 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 		err = fault.Newf(fault.Invalid, "the first message of a raft connection is invalid: only servers may open one")
 	case h.Cluster != "" && cluster != "" && h.Cluster != cluster:
 		a = answer{reason: OtherCluster, id: cluster}
-		err = fault.Newf(fault.Conflict, "refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/cluster.md", h.Cluster, cluster)
+		err = fault.Newf(fault.Conflict,
+			"refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/cluster.md",
+			h.Cluster, cluster)
 	case h.To != m.deps.NodeID:
 		a = answer{reason: OtherNode, id: m.deps.NodeID}
-		err = fault.Newf(fault.Unavailable, "refused a raft stream for node %q; this is node %s, which has that server's former address", h.To, m.deps.NodeID)
+		err = fault.Newf(fault.Unavailable,
+			"refused a raft stream for node %q; this is node %s, which has that server's former address", h.To, m.deps.NodeID)
 	case m.raft.isClosed():
-		a.reason, err = Closing, fault.Newf(fault.Unavailable, "this server is shutting down and accepts no connections; use another server")
+		a.reason, err = Closing,
+			fault.Newf(fault.Unavailable, "this server is shutting down and accepts no connections; use another server")
 	}
 	if _, werr := c.Write(a.append(nil)); err == nil {
 		err = werr

@@ -40,7 +40,8 @@ func TestTLSMatrix(t *testing.T) {
 		server := open(t, wire.DefaultConfig(), wire.Deps{TLS: p.door(own), ClusterID: cluster(clusterA), NodeID: "one"})
 		echo(t, server.Raft())
 		echo(t, server.Calls())
-		for version, v := range map[string]uint16{"TLSv1_0": tls.VersionTLS10, "TLSv1_1": tls.VersionTLS11, "TLSv1_2": tls.VersionTLS12, "TLSv1_3": tls.VersionTLS13} {
+		for version, v := range map[string]uint16{"TLSv1_0": tls.VersionTLS10,
+			"TLSv1_1": tls.VersionTLS11, "TLSv1_2": tls.VersionTLS12, "TLSv1_3": tls.VersionTLS13} {
 			spoken := lowest != "" || v >= tls.VersionTLS12
 			for _, tt := range cells {
 				t.Run(fmt.Sprintf("lowest %q/%s/%s", lowest, version, tt.name), func(t *testing.T) {

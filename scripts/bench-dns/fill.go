@@ -35,7 +35,8 @@ func main() {
 		}
 		for i := range 500 {
 			n := fmt.Sprintf("m%d", i)
-			ops = append(ops, object{"Node": object{"Verb": "set", "Node": object{"Node": n, "Address": fmt.Sprintf("10.1.%d.%d", i/250, i%250)}}},
+			ops = append(ops, object{"Node": object{"Verb": "set",
+				"Node": object{"Node": n, "Address": fmt.Sprintf("10.1.%d.%d", i/250, i%250)}}},
 				object{"Service": object{"Verb": "set", "Node": n, "Service": object{"Service": "many", "ID": "many", "Port": 8080}}})
 		}
 		put(*addr, ops)
@@ -67,7 +68,9 @@ func node(i int) object {
 }
 
 func service(i int, name string, port int) object {
-	return object{"Service": object{"Verb": "set", "Node": fmt.Sprintf("n%d", i), "Service": object{"Service": name, "ID": name, "Port": port}}}
+	return object{"Service": object{
+		"Verb": "set", "Node": fmt.Sprintf("n%d", i), "Service": object{"Service": name, "ID": name, "Port": port},
+	}}
 }
 
 func put(addr string, ops []object) {

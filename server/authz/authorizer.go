@@ -135,14 +135,16 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		case token == nil && secret == acl.AnonymousSecret:
 			token = acl.Anonymous()
 		case token == nil && now.Bootstrapped() == 0: // clients match this text
-			return nil, fault.Newf(fault.Denied, "ACL system must be bootstrapped before making any requests that require authorization: ACL not found")
+			return nil, fault.Newf(fault.Denied,
+				"ACL system must be bootstrapped before making any requests that require authorization: ACL not found")
 		case token == nil:
 			return nil, acl.ErrNoToken()
 		}
 		grants := token.Grants(now)
 		auth, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
 		if err != nil {
-			return nil, fault.Newf(fault.Denied, "could not evaluate the rules of the token with AccessorID '%s': %w", token.AccessorID, err)
+			return nil, fault.Newf(fault.Denied,
+				"could not evaluate the rules of the token with AccessorID '%s': %w", token.AccessorID, err)
 		}
 		b = &Identity{token, auth.WithDefault(stamp.policy.allow), grants.Fingerprint(r.cfg.Datacenter), grants.Policies}
 		r.cache.put(stamp, secret, b)

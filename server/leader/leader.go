@@ -32,7 +32,8 @@ const (
 
 // errProbeFirst means that a member is alive in the pool but critical in the catalog, and must
 // answer a probe before it is marked passing.
-var errProbeFirst = errors.New("a node's health stays critical although gossip reports it alive; the leader probes it and marks it passing if it answers")
+var errProbeFirst = errors.New(
+	"a node's health stays critical although gossip reports it alive; the leader probes it and marks it passing if it answers")
 
 // Cluster manages raft cluster membership.
 type Cluster interface {
@@ -118,7 +119,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 		r.mu.Unlock()
 		err := r.Reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
-			r.Log.Error("failed to reconcile gossip members with the catalog; retrying. If it persists, run \"consul doctor\"", zap.Error(err))
+			r.Log.Error("failed to reconcile gossip members with the catalog; retrying. If it persists, run \"consul doctor\"",
+				zap.Error(err))
 		}
 		soon := time.NewTimer(retryPause)
 		if err == nil && !r.needsRecheck() {
@@ -318,7 +320,8 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (M
 	case w.kept, w.answers(), unheard:
 	case met || r.ForgetAfter > 0 && open > r.ForgetAfter:
 		r.Log.Info("deregistering member", zap.String("member", c.Node), zap.String("reason", "reaped"))
-		_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: c.Node}})
+		_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister,
+			&rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: c.Node}})
 		return Member{}, err
 	case open > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))

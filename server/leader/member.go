@@ -79,7 +79,8 @@ func (r *Reconciler) join(ctx context.Context, m Member) error {
 		return nil
 	}
 	if r.foreign(m) {
-		r.Log.Error("a server of another raft cluster is in the gossip pool of this datacenter and was not added: give it an empty data directory, or another datacenter",
+		r.Log.Error("a server of another raft cluster is in the gossip pool of this datacenter and was not added: "+
+			"give it an empty data directory, or another datacenter",
 			zap.String("server", m.Name), zap.String("cluster", m.Server.Cluster))
 		return r.Cluster.RemoveForeign(ctx, m.ID)
 	}
@@ -170,7 +171,8 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 		return nil
 	case r.Reachable != nil && r.Reachable(ctx, m):
 		if m.Status == Failed {
-			r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing", zap.String("member", m.Name))
+			r.Log.Warn("the gossip pool reports a member as failed, but it answers a direct probe; its health stays passing",
+				zap.String("member", m.Name))
 		}
 		r.recheckSoon(m.Name)
 		return nil

@@ -107,7 +107,8 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		r.Log.Error("failed to update the health of an unresponsive member; the next probe or the gossip pool will correct it", zap.String("member", name), zap.Error(err))
+		r.Log.Error("failed to update the health of an unresponsive member; the next probe or the gossip pool will correct it",
+			zap.String("member", name), zap.Error(err))
 	}
 }
 

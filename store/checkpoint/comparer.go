@@ -143,7 +143,8 @@ func (c *Comparer) computeSums() {
 		sum, err := c.deps.Sum(c.deps.Context, t.index, t.snap)
 		if err != nil {
 			if c.deps.Context.Err() == nil {
-				c.deps.Logger.Error("could not compute the checksum of the state; the next comparison of the servers tries again", zap.Error(err))
+				c.deps.Logger.Error("could not compute the checksum of the state; the next comparison of the servers tries again",
+					zap.Error(err))
 			}
 			continue
 		}
@@ -219,7 +220,9 @@ func (c *Comparer) Compare(ctx context.Context) (*rpc.RaftCompareReply, error) {
 	var wg sync.WaitGroup
 	for i, sv := range servers {
 		wg.Go(func() {
-			out.Servers[i] = rpc.RaftState{ID: sv.ID, Node: sv.Node, Voter: sv.Voter, Leader: sv.ID == c.deps.Self, RaftSumReply: c.ask(ctx, sv.ID, index)}
+			out.Servers[i] = rpc.RaftState{
+				ID: sv.ID, Node: sv.Node, Voter: sv.Voter, Leader: sv.ID == c.deps.Self, RaftSumReply: c.ask(ctx, sv.ID, index),
+			}
 		})
 	}
 	wg.Wait()
@@ -229,7 +232,8 @@ func (c *Comparer) Compare(ctx context.Context) (*rpc.RaftCompareReply, error) {
 		out.Same = out.Same && sv.Sum == out.Agreed
 	}
 	if err := c.handleResult(ctx, out); err != nil {
-		c.deps.Logger.Warn("could not start the repair of the servers whose state differs from that of the others; retrying later", zap.Error(err))
+		c.deps.Logger.Warn(
+			"could not start the repair of the servers whose state differs from that of the others; retrying later", zap.Error(err))
 	}
 	return out, nil
 }
@@ -304,17 +308,23 @@ func (c *Comparer) handleResult(ctx context.Context, r *rpc.RaftCompareReply) er
 	}
 	for _, sv := range odd {
 		self = self || sv.ID == c.deps.Self
-		c.deps.Logger.Error("the state of a server differs from that of the others; if a majority agrees, that server repairs itself", zap.String("id", sv.ID), zap.String("node", sv.Node),
+		c.deps.Logger.Error(
+			"the state of a server differs from that of the others; if a majority agrees, that server repairs itself",
+			zap.String("id", sv.ID), zap.String("node", sv.Node),
 			zap.Uint64("index", r.Index), zap.Strings("tables", differingTables(sv, r)), zap.Bool("majority", r.Agreed != ""))
 	}
 	switch {
 	case len(odd) == 0:
 		return nil
 	case r.Agreed == "":
-		c.deps.Logger.Error("the states of the servers differ, and no majority agrees, so none is repaired. Save a snapshot of the server whose answers are right (consul snapshot save -stale, on that server), and restore it")
+		c.deps.Logger.Error(
+			"the states of the servers differ, and no majority agrees, so none is repaired. " +
+				"Save a snapshot of the server whose answers are right (consul snapshot save -stale, on that server), and restore it")
 		return nil
 	case self:
-		c.deps.Logger.Error("the state of this leader differs from that of the majority; handing leadership over, so that it can repair itself", zap.String("to", next))
+		c.deps.Logger.Error(
+			"the state of this leader differs from that of the majority; handing leadership over, so that it can repair itself",
+			zap.String("to", next))
 		return c.deps.Transfer(ctx, next)
 	}
 	_, err := c.deps.Propose(ctx, fsm.Checkpoint{At: r.Index, Sum: r.Agreed, Version: r.Version})
@@ -355,11 +365,15 @@ func (c *Comparer) onVerdict(index uint64, v fsm.Checkpoint) {
 	log := c.deps.Logger.With(zap.Uint64("index", v.At))
 	switch {
 	case c.deps.Repair == nil:
-		log.Error("the state of this server differs from that of the others, and it cannot repair itself: stop it, move its raft directory away and start it again")
+		log.Error("the state of this server differs from that of the others, and it cannot repair itself: " +
+			"stop it, move its raft directory away and start it again")
 	case !c.repaired.IsZero() && time.Since(c.repaired) < repairInterval:
-		log.Error("the state of this server differs from that of the others again, although it has copied theirs within the last hour. Test the memory of this machine; if it is good, report a bug with the tables that the leader has logged")
+		log.Error("the state of this server differs from that of the others again, " +
+			"although it has copied theirs within the last hour. Test the memory of this machine; " +
+			"if it is good, report a bug with the tables that the leader has logged")
 	default:
-		log.Error("the state of this server differs from that of the majority. It gives up its vote and copies the state from the others; if this recurs, check its disk and memory")
+		log.Error("the state of this server differs from that of the majority. " +
+			"It gives up its vote and copies the state from the others; if this recurs, check its disk and memory")
 		c.repairing = c.deps.Run(func() { c.repair(index) })
 	}
 }
@@ -377,7 +391,9 @@ func (c *Comparer) Discard(index uint64) {
 func (c *Comparer) repair(index uint64) {
 	err := c.deps.Repair(index)
 	if err != nil && c.deps.Context.Err() == nil {
-		c.deps.Logger.Error("the state of this server differs from that of the others, and could not be replaced; stop it, empty its data directory and start it again", zap.Error(err))
+		c.deps.Logger.Error(
+			"the state of this server differs from that of the others, and could not be replaced; "+
+				"stop it, empty its data directory and start it again", zap.Error(err))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -74,8 +74,10 @@ func TestAgreed(t *testing.T) {
 		{"who has no vote has no say", []rpc.RaftState{server("x", "1", true), server("y", "1", false), server("y", "1", false)}, "x", 2},
 		{"another version is not judged", []rpc.RaftState{server("x", "1", true), server("x", "1", true), server("y", "2", true)}, "x", 0},
 		{"versions half and half", []rpc.RaftState{server("x", "1", true), server("y", "2", true)}, "", 0},
-		{"two of five are not enough", []rpc.RaftState{server("x", "1", true), server("x", "1", true), server("y", "1", true), server("", "", true), server("", "", true)}, "", 3},
-		{"three of five are", []rpc.RaftState{server("x", "1", true), server("x", "1", true), server("y", "1", true), server("x", "1", true), server("", "", true)}, "x", 1},
+		{"two of five are not enough",
+			[]rpc.RaftState{server("x", "1", true), server("x", "1", true), server("y", "1", true), server("", "", true), server("", "", true)}, "", 3},
+		{"three of five are",
+			[]rpc.RaftState{server("x", "1", true), server("x", "1", true), server("y", "1", true), server("x", "1", true), server("", "", true)}, "x", 1},
 	} {
 		got, version := agreed(tt.servers)
 		odd := diverging(&rpc.RaftCompareReply{Agreed: got, Version: version, Servers: tt.servers})

@@ -20,7 +20,8 @@ func (d *Damage) Error() string {
 		s += ": " + d.Err.Error()
 	}
 	return s + ". Nothing was deleted or changed. " +
-		"If this is one of several servers: stop it, move its raft directory away, and start it again; it copies the state from the others. " +
+		"If this is one of several servers: stop it, move its raft directory away, and start it again; " +
+		"it copies the state from the others. " +
 		"If it is the only server: restore the raft directory from a backup, or move it away, start the server and restore a saved snapshot"
 }
 

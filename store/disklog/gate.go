@@ -42,7 +42,8 @@ func (g *Gate) Hold(why string) (release func()) {
 	}
 	g.mu.Unlock()
 	g.notify()
-	g.logger.Error("this server takes no part in the cluster until its disk works again; free space or repair the disk of data_dir", zap.String("reason", why))
+	g.logger.Error("this server takes no part in the cluster until its disk works again; "+
+		"free space or repair the disk of data_dir", zap.String("reason", why))
 	return sync.OnceFunc(func() {
 		g.mu.Lock()
 		g.holds--

@@ -178,7 +178,9 @@ func (l *Log) write(f func(*wal.WAL) error) error {
 		l.reopen(err)
 		return errDiskFull
 	default:
-		l.damaged(fmt.Errorf("the raft log in %s cannot be written: %w. This server stops, because the content of the log is unknown now. Check the disk, then start the server again", l.cfg.Dir, err))
+		l.damaged(fmt.Errorf(
+			"the raft log in %s cannot be written: %w. This server stops, because the content of the log is unknown now. "+
+				"Check the disk, then start the server again", l.cfg.Dir, err))
 		return err
 	}
 }
@@ -200,7 +202,8 @@ func (l *Log) reopen(cause error) {
 		return
 	}
 	if err := l.wal.Close(); err != nil {
-		l.cfg.Logger.Warn("failed to close the raft log after a failed write; it is opened again", zap.String("directory", l.cfg.Dir), zap.Error(err))
+		l.cfg.Logger.Warn("failed to close the raft log after a failed write; it is opened again",
+			zap.String("directory", l.cfg.Dir), zap.Error(err))
 	}
 	l.wal, l.reopened = nil, make(chan struct{})
 	release := l.cfg.Gate.Hold("the raft log cannot be written: " + cause.Error() + "; free some space on the disk of " + l.cfg.Dir)

@@ -77,7 +77,8 @@ func OpenMark(path string) (m *Mark, found bool, err error) {
 		}
 	}
 	if !found && !blank {
-		return nil, false, errors.Join(&Damage{Path: path, What: "neither of its two copies of the highest stored log index can be read"}, f.Close())
+		return nil, false,
+			errors.Join(&Damage{Path: path, What: "neither of its two copies of the highest stored log index can be read"}, f.Close())
 	}
 	return m, found, nil
 }

@@ -55,7 +55,8 @@ func OpenSnapshots(dir string, logger *zap.Logger) (*Snapshots, error) {
 }
 
 // Create implements raft.SnapshotStore.
-func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
+	conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	id := fmt.Sprintf("%020d-%d-%d", index, term, time.Now().UnixMilli())
 	f, err := os.OpenFile(s.Path(id)+tmpSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, durable.FileMode)
 	if err != nil {
@@ -126,7 +127,8 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for _, id := range ids {
 		meta, r, err := s.Open(id)
 		if err != nil {
-			s.logger.Error("ignoring a damaged snapshot; this server uses an older one, or copies the state from the others", zap.Error(err))
+			s.logger.Error("ignoring a damaged snapshot; this server uses an older one, or copies the state from the others",
+				zap.Error(err))
 			continue
 		}
 		list = append(list, meta)
@@ -190,7 +192,8 @@ func checkSnapshot(f *os.File) (*raft.SnapshotMeta, error) {
 	case !bytes.Equal(sum.Sum(nil), footer[4:4+sha256.Size]):
 		return nil, errors.New("the checksum of the snapshot file is wrong, so this raft snapshot is not used")
 	case metaSize > maxMeta || metaSize > size:
-		return nil, fmt.Errorf("the raft snapshot file is damaged and is not used: its metadata has the impossible length of %d bytes", metaSize)
+		return nil, fmt.Errorf(
+			"the raft snapshot file is damaged and is not used: its metadata has the impossible length of %d bytes", metaSize)
 	}
 	raw := make([]byte, metaSize)
 	if _, err := f.ReadAt(raw, size-metaSize); err != nil {

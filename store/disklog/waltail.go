@@ -124,7 +124,8 @@ func trimSealed(dir string, list []types.SegmentInfo) error {
 		}
 		path := filepath.Join(dir, segment.FileName(info))
 		const entry = 4 // size of an entry in the index
-		if err := trimFile(path, int64(info.IndexStart), int64(info.MaxIndex-info.BaseIndex+1)*entry); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := trimFile(path, int64(info.IndexStart), int64(info.MaxIndex-info.BaseIndex+1)*entry); err != nil &&
+			!errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("could not release the unused space of the raft log segment %s: %w", path, err)
 		}
 	}

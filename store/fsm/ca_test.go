@@ -43,7 +43,8 @@ func TestAuthorityInSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	roots := restored.CA(nil).Roots
-	if r := roots.Active(); before.Whole != after.Whole || imageLevel(st.Snapshot()) != MeshLevel || roots.Index != 5 || r.LeafTTL != time.Hour || !r.RetireAt.IsZero() {
+	if r := roots.Active(); before.Whole != after.Whole || imageLevel(st.Snapshot()) != MeshLevel ||
+		roots.Index != 5 || r.LeafTTL != time.Hour || !r.RetireAt.IsZero() {
 		t.Errorf("restored %+v, with checksum %s instead of %s", roots, after.Whole, before.Whole)
 	}
 }

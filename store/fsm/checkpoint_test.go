@@ -30,7 +30,9 @@ func randomCommand(r *rand.Rand, n int) (Type, any) {
 	case 0:
 		return TypeDeregister, &catalog.Deregistration{Node: node, ServiceID: pick("", service)}
 	case 1:
-		return TypeCoordinates, &UpdateCoordinates{Nodes: []catalog.NodeCoordinate{{Node: node, Coord: &catalog.Coordinate{Vec: make([]float64, 8), Error: 1.5, Height: r.Float64()}}}}
+		return TypeCoordinates,
+			&UpdateCoordinates{Nodes: []catalog.NodeCoordinate{{Node: node,
+				Coord: &catalog.Coordinate{Vec: make([]float64, 8), Error: 1.5, Height: r.Float64()}}}}
 	case 2:
 		id := fmt.Sprintf("00000000-0000-0000-0000-%012d", r.IntN(3))
 		return TypeQuery, &ChangeQuery{Query: &query.Query{ID: id, Name: pick("q1", "q2", ""), Service: query.Service{Service: service, Tags: tags}}}
@@ -51,7 +53,9 @@ func randomCommand(r *rand.Rand, n int) (Type, any) {
 		if id == "" {
 			id = service
 		}
-		in.Checks = append(in.Checks, &catalog.Check{CheckID: "c-" + id, Name: "alive", Status: catalog.Status(pick("passing", "critical")), ServiceID: id, Output: pick("", "fine")})
+		in.Checks = append(in.Checks, &catalog.Check{
+			CheckID: "c-" + id, Name: "alive", Status: catalog.Status(pick("passing", "critical")), ServiceID: id, Output: pick("", "fine"),
+		})
 	}
 	if r.IntN(3) == 0 {
 		in.Checks = append(in.Checks, &catalog.Check{CheckID: fmt.Sprint("c", n%7), Status: catalog.Passing})

@@ -223,14 +223,17 @@ func (f *FSM) LevelOf(t Type) uint16 { return f.commands[t].level }
 func (f *FSM) Encode(t Type, body any, shared uint16) ([]byte, error) {
 	known := f.commands[t]
 	if known.level > shared {
-		return nil, fault.Newf(fault.Unavailable, "this request needs a newer version on some servers: it has command level %d, and all servers share level %d only; repeat it after the upgrade", known.level, shared)
+		return nil, fault.Newf(fault.Unavailable,
+			"this request needs a newer version on some servers: "+
+				"it has command level %d, and all servers share level %d only; repeat it after the upgrade", known.level, shared)
 	}
 	cmd, err := f.codec.enc.Marshal(envelope[any]{Type: t, Level: known.level, Body: body})
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "could not encode the change for the raft log: %w", err)
 	}
 	if len(cmd) > maxCommand {
-		return nil, fault.Newf(fault.Invalid, "request is too large: %d bytes encoded, at most %d; divide it into several", len(cmd), maxCommand)
+		return nil, fault.Newf(fault.Invalid,
+			"request is too large: %d bytes encoded, at most %d; divide it into several", len(cmd), maxCommand)
 	}
 	if known.plain {
 		return cmd, nil
@@ -248,11 +251,15 @@ func (f *FSM) decode(data []byte) (apply, error) {
 		return nil, fmt.Errorf("the command in the raft log entry cannot be decoded: %w", err)
 	}
 	if env.Level > Level {
-		return nil, fmt.Errorf("the raft log entry needs a newer version: its command has level %d, this version knows levels up to %d; upgrade this server", env.Level, Level)
+		return nil, fmt.Errorf(
+			"the raft log entry needs a newer version: its command has level %d, this version knows levels up to %d; "+
+				"upgrade this server", env.Level, Level)
 	}
 	known, ok := f.commands[env.Type]
 	if !ok {
-		return nil, fmt.Errorf("the raft log entry needs a newer version: its command has type %d, which this version does not know; upgrade this server", env.Type)
+		return nil, fmt.Errorf(
+			"the raft log entry needs a newer version: its command has type %d, which this version does not know; "+
+				"upgrade this server", env.Type)
 	}
 	do, err := known.decode(env.Body)
 	if err != nil {

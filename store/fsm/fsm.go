@@ -200,7 +200,8 @@ func (f *FSM) applyTogether(list []decodedEntry, out []any) int {
 
 // stop stops the FSM permanently at an entry that this version does not understand.
 func (f *FSM) stop(index uint64, err error) error {
-	f.stopped = fmt.Errorf("raft log entry %d: %w. This server stops here, nothing was changed; run it with the version that its cluster runs", index, err)
+	f.stopped = fmt.Errorf(
+		"raft log entry %d: %w. This server stops here, nothing was changed; run it with the version that its cluster runs", index, err)
 	f.fail(f.stopped)
 	return f.stopped
 }

@@ -78,7 +78,9 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	case head.Magic != snapfile.StateMagic:
 		return 0, errors.New("the data are not a snapshot of this program: use an archive of its \"consul snapshot save\"")
 	case head.Format != snapfile.StateFormat, head.Level > Level:
-		return 0, fmt.Errorf("the snapshot is of a newer version: it has format %d and level %d, this version knows format %d and level %d; upgrade this server", head.Format, head.Level, snapfile.StateFormat, Level)
+		return 0, fmt.Errorf(
+			"the snapshot is of a newer version: it has format %d and level %d, this version knows format %d and level %d; "+
+				"upgrade this server", head.Format, head.Level, snapfile.StateFormat, Level)
 	}
 	restore := st.Restore()
 	if err := im.readRecords(dec, restore); err != nil {
@@ -157,7 +159,8 @@ func (im image) readRecords(dec *cbor.Decoder, restore *state.Restore) error {
 		for i, rec := range p.raw {
 			if rec.Table == "" {
 				if !maps.Equal(rec.Counts, counts) {
-					return fmt.Errorf("the snapshot has %v records, but its trailer counts %v: it is damaged, use another one", counts, rec.Counts)
+					return fmt.Errorf("the snapshot has %v records, but its trailer counts %v: it is damaged, use another one",
+						counts, rec.Counts)
 				}
 				return nil
 			}

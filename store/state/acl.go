@@ -253,7 +253,8 @@ func (t ACLWriter) PutToken(in *acl.Token, update bool) error {
 	case !exists && update:
 		return fault.Newf(fault.NotFound, "Cannot find token %q", in.AccessorID)
 	}
-	if other, taken := first[*acl.Token](t.reader(tableTokens), tableTokens, bySecret, joinKey(in.SecretID)); taken && idKey(other.AccessorID) != key {
+	if other, taken := first[*acl.Token](t.reader(tableTokens), tableTokens, bySecret, joinKey(in.SecretID)); taken &&
+		idKey(other.AccessorID) != key {
 		return fault.Newf(fault.Conflict, "Invalid Token: SecretID is already in use")
 	}
 	n := *in

@@ -62,7 +62,8 @@ func (s *State) ServiceChecks(ws memdb.WatchSet, name string) (uint64, []*catalo
 func (s *State) ChecksInState(ws memdb.WatchSet, status catalog.Status) (uint64, []*catalog.Check) {
 	tx := s.read(ws)
 	if status == catalog.Any {
-		return indexAt(tx, ws, keyChecks, nil), slices.AppendSeq([]*catalog.Check{}, withPrefix[*catalog.Check](tx, tableChecks, primary, ""))
+		return indexAt(tx, ws, keyChecks, nil),
+			slices.AppendSeq([]*catalog.Check{}, withPrefix[*catalog.Check](tx, tableChecks, primary, ""))
 	}
 	checks := slices.AppendSeq([]*catalog.Check{}, matching[*catalog.Check](tx, tableChecks, byStatus, joinKey(string(status))))
 	return indexAt(tx, ws, keyState+string(status), nil), checks

@@ -150,7 +150,8 @@ func TestCoordinateIndexes(t *testing.T) {
 		case 1:
 			f.register(reg(node, "web"))
 		case 2:
-			f.update(catalog.NodeCoordinate{Node: node, Segment: "x", Coord: at(float64(r.IntN(3)))}, catalog.NodeCoordinate{Node: "n1", Coord: at(float64(r.IntN(3)))})
+			f.update(catalog.NodeCoordinate{Node: node, Segment: "x", Coord: at(float64(r.IntN(3)))},
+				catalog.NodeCoordinate{Node: "n1", Coord: at(float64(r.IntN(3)))})
 		default:
 			f.setCoordinate(node, float64(r.IntN(3)))
 		}

@@ -38,11 +38,13 @@ func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) [
 	}
 	policy := func(entries ...*configentry.Entry) catalog.Change {
 		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
-		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })) // on error, text is empty and proxies fail closed
+		// on error, text is empty and proxies fail closed
+		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil }))
 		return set(catalog.Policy, r.Service, nil, catalog.Mesh{Entries: string(text)})
 	}
 	if r.Number == 0 {
-		return []catalog.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName), onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
+		return []catalog.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
+			onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
 	}
 	var rules *catalog.Resolver
 	endpoints := catalog.Mesh{Virtual: r.address()}

@@ -19,7 +19,8 @@ func (t *Txn) recordHistory() {
 	}
 	for table, written := range t.written {
 		switch table {
-		case tableNodes, tableServices, tableChecks, tableKeys, tableSessions, tableConfig, tableQueries, tableTokens, tablePolicies, tableRoles:
+		case tableNodes, tableServices, tableChecks, tableKeys, tableSessions,
+			tableConfig, tableQueries, tableTokens, tablePolicies, tableRoles:
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
 				t.s.history.Record(t.s.Index()+1, exported(before), exported(after))

@@ -64,7 +64,8 @@ func (r ACLs) Bindings(method string) (index uint64, all []*acl.BindingRule) {
 // PutMethod creates or replaces an auth method, which must already be validated.
 func (t ACLWriter) PutMethod(in *acl.AuthMethod) {
 	n := *in
-	replaceRow(t, tableMethods, idKey(in.Name), &n, &n.CreateIndex, &n.ModifyIndex, func(old *acl.AuthMethod) uint64 { return old.CreateIndex })
+	replaceRow(t, tableMethods, idKey(in.Name), &n, &n.CreateIndex, &n.ModifyIndex,
+		func(old *acl.AuthMethod) uint64 { return old.CreateIndex })
 	t.raise(tableMethods)
 }
 
@@ -99,7 +100,8 @@ func (t ACLWriter) PutBinding(in *acl.BindingRule) error {
 		return fault.Newf(fault.Invalid, "cannot find auth method with name %q", in.AuthMethod)
 	}
 	n := *in
-	replaceRow(t, tableBindings, idKey(in.ID), &n, &n.CreateIndex, &n.ModifyIndex, func(old *acl.BindingRule) uint64 { return old.CreateIndex })
+	replaceRow(t, tableBindings, idKey(in.ID), &n, &n.CreateIndex, &n.ModifyIndex,
+		func(old *acl.BindingRule) uint64 { return old.CreateIndex })
 	t.raise(tableBindings)
 	return nil
 }

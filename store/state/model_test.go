@@ -242,7 +242,8 @@ func TestAgainstModel(t *testing.T) {
 						t.Fatalf("step %d: the index of %s decreased from %d to %d", step, q.name, before[i].index, index)
 					}
 					if asJSON(t, v) != before[i].text && (index == before[i].index || !fired(before[i].ws)) {
-						t.Fatalf("step %d: %+v %+v: %s changed, its index %d to %d, its watch fired %v\n%s\n%s", step, in, out, q.name, before[i].index, index, fired(before[i].ws), before[i].text, asJSON(t, v))
+						t.Fatalf("step %d: %+v %+v: %s changed, its index %d to %d, its watch fired %v\n%s\n%s", step,
+							in, out, q.name, before[i].index, index, fired(before[i].ws), before[i].text, asJSON(t, v))
 					}
 				}
 				for _, b := range fx.batches {
@@ -367,7 +368,8 @@ func TestEveryTableIsSaved(t *testing.T) {
 	f.keysAndSessions()
 	if _, err := f.acl(func(w ACLWriter) error {
 		w.PutMethod(&acl.AuthMethod{Name: "m"})
-		return errors.Join(w.PutBinding(&acl.BindingRule{ID: "b", AuthMethod: "m"}), w.PutPolicy(&acl.Policy{ID: "p", Name: "p"}), w.PutRole(&acl.Role{ID: "r", Name: "r"}),
+		return errors.Join(w.PutBinding(&acl.BindingRule{ID: "b", AuthMethod: "m"}),
+			w.PutPolicy(&acl.Policy{ID: "p", Name: "p"}), w.PutRole(&acl.Role{ID: "r", Name: "r"}),
 			w.PutToken(&acl.Token{AccessorID: "a", SecretID: "s"}, false))
 	}); err != nil {
 		t.Fatal(err)

@@ -97,9 +97,12 @@ func (t *Txn) ensureNode(in *catalog.Node, skipUpdate bool) (*catalog.Node, erro
 		n.ID = old.ID // a registration without an ID keeps the existing one
 	case n.ID != "" && !(exists && strings.EqualFold(old.ID, n.ID)):
 		if exists && old.ID != "" && t.alive(old) {
-			return nil, fault.Newf(fault.Conflict, "node name %q is held by the living node %s (%s): choose another node_name, or stop that node", old.Name, old.ID, old.Address)
+			return nil, fault.Newf(fault.Conflict,
+				"node name %q is held by the living node %s (%s): choose another node_name, or stop that node",
+				old.Name, old.ID, old.Address)
 		}
-		if same, ok := first[*catalog.Node](t.reader(tableNodes), tableNodes, byUUID, uuidKey(n.ID)); ok && nodeKey(same.Name) != nodeKey(n.Name) {
+		if same, ok := first[*catalog.Node](t.reader(tableNodes), tableNodes, byUUID, uuidKey(n.ID)); ok &&
+			nodeKey(same.Name) != nodeKey(n.Name) {
 			// The node was renamed. Delete the old name along with its services and checks.
 			t.deleteNode(same)
 			n.CreateIndex = same.CreateIndex

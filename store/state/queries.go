@@ -26,7 +26,9 @@ func queryTable() table {
 			newIndex(primary, true, func(q *prepared.Query) (string, bool) { return queryKey(q.ID), true }),
 			newIndex(byQueryName, true, func(q *prepared.Query) (string, bool) { return nameKey(q.Name), q.Name != "" && !q.IsTemplate() }),
 			newIndex(byTemplate, true, func(q *prepared.Query) (string, bool) { return templateKey(q.Name), q.IsTemplate() }),
-			newIndex(bySession, false, func(q *prepared.Query) (string, bool) { return joinKey(strings.ToLower(q.Session)), q.Session != "" }),
+			newIndex(bySession, false, func(q *prepared.Query) (string, bool) {
+				return joinKey(strings.ToLower(q.Session)), q.Session != ""
+			}),
 		)},
 	}
 }
@@ -89,7 +91,8 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 			continue
 		}
 		if q.Name == "" {
-			return fault.Newf(fault.Conflict, "raft apply failed: a query template with an empty name already exists; update that one, or set a Name")
+			return fault.Newf(fault.Conflict,
+				"raft apply failed: a query template with an empty name already exists; update that one, or set a Name")
 		}
 		return fault.Newf(fault.Conflict, "raft apply failed: name '%s' aliases an existing query name; choose another Name", q.Name)
 	}

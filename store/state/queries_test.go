@@ -57,11 +57,12 @@ func TestQueries(t *testing.T) {
 		q    *prepared.Query
 		want string
 	}{
-		"a name twice":             {definition("n", "WEB"), "raft apply failed: name 'WEB' aliases an existing query name; choose another Name"},
-		"a template of that name":  {templateOf("n", "web"), "raft apply failed: name 'web' aliases an existing query name; choose another Name"},
-		"a query like a template":  {definition("n", "geo-"), "raft apply failed: name 'geo-' aliases an existing query name; choose another Name"},
-		"a name like an ID":        {definition("n", "ID-2"), "raft apply failed: name 'ID-2' aliases an existing query ID; choose another Name"},
-		"a second catch-all query": {templateOf("n", ""), "raft apply failed: a query template with an empty name already exists; update that one, or set a Name"},
+		"a name twice":            {definition("n", "WEB"), "raft apply failed: name 'WEB' aliases an existing query name; choose another Name"},
+		"a template of that name": {templateOf("n", "web"), "raft apply failed: name 'web' aliases an existing query name; choose another Name"},
+		"a query like a template": {definition("n", "geo-"), "raft apply failed: name 'geo-' aliases an existing query name; choose another Name"},
+		"a name like an ID":       {definition("n", "ID-2"), "raft apply failed: name 'ID-2' aliases an existing query ID; choose another Name"},
+		"a second catch-all query": {templateOf("n", ""),
+			"raft apply failed: a query template with an empty name already exists; update that one, or set a Name"},
 	} {
 		if err := f.putQuery(tt.q, false); err == nil || err.Error() != tt.want || !errors.Is(err, fault.Conflict) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)

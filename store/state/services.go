@@ -75,7 +75,8 @@ func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (
 	return s.instances(ws, name, keyHealth, connect, instance)
 }
 
-func (s *State) instances(ws memdb.WatchSet, name, key string, connect bool, load func(*memdb.Txn, *serviceRow) *catalog.Instance) (uint64, []*catalog.Instance) {
+func (s *State) instances(ws memdb.WatchSet, name, key string, connect bool,
+	load func(*memdb.Txn, *serviceRow) *catalog.Instance) (uint64, []*catalog.Instance) {
 	tx := s.read(ws)
 	named, _ := first[*nameRow](tx, tableNames, primary, nameKey(name))
 	rows := named.all()

@@ -58,7 +58,8 @@ func (r Sessions) List(ws memdb.WatchSet) (uint64, []*kv.Session) {
 // OfNode returns a node's sessions, sorted by ID.
 func (r Sessions) OfNode(ws memdb.WatchSet, node string) (uint64, []*kv.Session) {
 	tx := r.s.read(ws)
-	return indexAt(tx, ws, keyNodeSessions+catalog.Fold(node), nil), slices.Collect(matching[*kv.Session](tx, tableSessions, byNode, nodeKey(node)))
+	return indexAt(tx, ws, keyNodeSessions+catalog.Fold(node), nil),
+		slices.Collect(matching[*kv.Session](tx, tableSessions, byNode, nodeKey(node)))
 }
 
 // SessionWriter changes sessions in a transaction.
@@ -87,7 +88,8 @@ func (t SessionWriter) Create(in *kv.Session) error {
 			return fault.Newf(fault.Invalid, "apply failed: Missing check '%s' registration", id)
 		}
 		if c.Status == catalog.Critical {
-			return fault.Newf(fault.Invalid, "apply failed: Check '%s' is in critical state; create the session when it passes, or without this check", id)
+			return fault.Newf(fault.Invalid,
+				"apply failed: Check '%s' is in critical state; create the session when it passes, or without this check", id)
 		}
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index

@@ -142,7 +142,8 @@ func (r *Restore) join() error {
 	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
 		n, ok := first[*catalog.Node](r.tx, tableNodes, primary, nodeKey(row.Node))
 		if !ok {
-			return fmt.Errorf("service %q is on node %q, which is missing in the snapshot: it is damaged, use another one", row.Service.ID, row.Node)
+			return fmt.Errorf("service %q is on node %q, which is missing in the snapshot: it is damaged, use another one",
+				row.Service.ID, row.Node)
 		}
 		if row.Node == n.Name {
 			row.Node = n.Name // share the string

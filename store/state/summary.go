@@ -77,7 +77,8 @@ func recount(tx *memdb.Txn, list []*summary.Item, names map[string]bool, count f
 		list = slices.Clone(list)
 	}
 	for name := range names {
-		at, found := slices.BinarySearchFunc(list, name, func(it *summary.Item, name string) int { return catalog.CompareFold(it.Name, name) })
+		at, found := slices.BinarySearchFunc(list, name,
+			func(it *summary.Item, name string) int { return catalog.CompareFold(it.Name, name) })
 		switch it := count(tx, name); {
 		case it != nil && found:
 			list[at] = it

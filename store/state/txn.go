@@ -73,8 +73,14 @@ func (o *ordered) add(key string) {
 // transaction. The caller must end it with Commit or Abort.
 func (s *State) Begin(index uint64) *Txn {
 	db := s.db.Load()
-	r := records{tx: db.Txn(true), base: db.Txn(false), written: map[string]map[string]any{}, pending: map[string]map[string]pendingRecord{}, immediate: db.immediate}
-	return &Txn{s: s, counts: *db.counts.Load(), indexWriter: indexWriter{records: r, index: index, raised: map[string]pendingIndex{}}, names: map[string]*nameRow{}}
+	r := records{
+		tx: db.Txn(true), base: db.Txn(false), written: map[string]map[string]any{},
+		pending: map[string]map[string]pendingRecord{}, immediate: db.immediate,
+	}
+	return &Txn{
+		s: s, counts: *db.counts.Load(), indexWriter: indexWriter{records: r, index: index, raised: map[string]pendingIndex{}},
+		names: map[string]*nameRow{},
+	}
 }
 
 // Next advances the transaction to a later log entry. The resulting state is the same as if each

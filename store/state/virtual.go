@@ -33,7 +33,9 @@ func virtualTable() table {
 		record: func() any { return new(virtualRow) },
 		schema: &memdb.TableSchema{Name: tableVirtual, Indexes: indexSchemas(
 			newIndex(primary, true, func(r *virtualRow) (string, bool) { return nameKey(r.Service), true }),
-			newIndex(byNumber, false, func(r *virtualRow) (string, bool) { return string(binary.BigEndian.AppendUint32(nil, r.Number)), true }),
+			newIndex(byNumber, false, func(r *virtualRow) (string, bool) {
+				return string(binary.BigEndian.AppendUint32(nil, r.Number)), true
+			}),
 		)},
 	}
 }
@@ -106,7 +108,8 @@ func (t *Txn) releaseVirtual(service string) {
 	if r == nil || r.Number == 0 {
 		return
 	}
-	if _, used := get[*nameRow](t, tableNames, nameKey(service)); used || (configSet{ConfigWriter{t}}).Get(configentry.KindServiceResolver, service) != nil {
+	if _, used := get[*nameRow](t, tableNames, nameKey(service)); used ||
+		(configSet{ConfigWriter{t}}).Get(configentry.KindServiceResolver, service) != nil {
 		return
 	}
 	if _, used := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(service)); used {

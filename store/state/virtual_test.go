@@ -68,7 +68,8 @@ func TestVirtual(t *testing.T) {
 			if _, needed := s.Virtual(nil); step < 100 && address == "" && needed {
 				continue
 			}
-			if owner := fed[catalog.Owner.Of(address)]; owner == nil || address > "240.0.0.5" || !catalog.EqualFold(owner.Mesh.Service, c.Instance.Service.MeshService()) {
+			if owner := fed[catalog.Owner.Of(address)]; owner == nil || address > "240.0.0.5" ||
+				!catalog.EqualFold(owner.Mesh.Service, c.Instance.Service.MeshService()) {
 				t.Fatalf("step %d: %+v has the address of %+v", step, c.Instance.Service, owner)
 			}
 		}

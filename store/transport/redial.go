@@ -18,7 +18,8 @@ func (e dialError) Unwrap() error { return e.error }
 // AppendEntries implements raft.Transport. While a follower is down, it retries replication calls
 // itself, because raft would back off for up to 10 s. Heartbeats have no such backoff, so a
 // returning follower would appear up to date while still serving its old state.
-func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0
 	for {
 		err := d.appendEntries(id, addr, in, out)

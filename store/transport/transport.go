@@ -67,19 +67,23 @@ func (t idTransport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAdd
 	return t.NetworkTransport.AppendEntriesPipeline(id, joinID(id, addr))
 }
 
-func (t idTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+func (t idTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	return t.NetworkTransport.AppendEntries(id, joinID(id, addr), in, out)
 }
 
-func (t idTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.RequestVoteRequest, out *raft.RequestVoteResponse) error {
+func (t idTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.RequestVoteRequest, out *raft.RequestVoteResponse) error {
 	return t.NetworkTransport.RequestVote(id, joinID(id, addr), in, out)
 }
 
-func (t idTransport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
+func (t idTransport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
 	return t.NetworkTransport.RequestPreVote(id, joinID(id, addr), in, out)
 }
 
-func (t idTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t idTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
 	return t.NetworkTransport.InstallSnapshot(id, joinID(id, addr), in, out, data)
 }
 
@@ -152,7 +156,9 @@ var errNoPreVote = errors.New("bug: raft asked for a pre-vote, which the transpo
 
 // NewGuard returns a Guard that delivers no messages to raft before Open.
 func NewGuard(cfg Config) *Guard {
-	return &Guard{Transport: cfg.Transport, cfg: cfg, in: make(chan raft.RPC), closed: make(chan struct{}), pipelines: map[*pipeline]struct{}{}}
+	return &Guard{
+		Transport: cfg.Transport, cfg: cfg, in: make(chan raft.RPC), closed: make(chan struct{}), pipelines: map[*pipeline]struct{}{},
+	}
 }
 
 // KeepTransport makes Close leave the underlying transport open.
@@ -323,7 +329,8 @@ func (d *Guard) ClosePipelines() {
 	}
 }
 
-func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
+func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}
@@ -352,7 +359,8 @@ func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
+func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
 	t, ok := d.Transport.(raft.WithPreVote)
 	switch {
 	case !ok:
@@ -372,7 +380,8 @@ func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, in *ra
 }
 
 // InstallSnapshot implements raft.Transport.
-func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
+func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
+	in *raft.InstallSnapshotRequest, out *raft.InstallSnapshotResponse, data io.Reader) error {
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}

@@ -19,12 +19,16 @@ type rule struct {
 var (
 	components = []string{"agent", "daemon", "dnsserver", "federation", "httpapi", "lan", "rpc", "server", "store", "view", "wan"}
 	rules      = []rule{
-		{[]string{"dnsserver", "httpapi", "agent", "mesh/authority", "mesh/leaf"}, []string{"server", "store", "daemon"}, "the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
-		{[]string{"view"}, []string{"server", "store", "dnsserver"}, "a view works the same on servers and client agents, which feed it from different sources"},
-		{[]string{"store/state"}, []string{"os", "net/http", "math/rand", "math/rand/v2", "crypto/rand"}, "the state must be the same on every server: no I/O and no random values"},
+		{[]string{"dnsserver", "httpapi", "agent", "mesh/authority", "mesh/leaf"}, []string{"server", "store", "daemon"},
+			"the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
+		{[]string{"view"}, []string{"server", "store", "dnsserver"},
+			"a view works the same on servers and client agents, which feed it from different sources"},
+		{[]string{"store/state"}, []string{"os", "net/http", "math/rand", "math/rand/v2", "crypto/rand"},
+			"the state must be the same on every server: no I/O and no random values"},
 		{[]string{"model", "acl", "checks"}, components, "packages that define data do not depend on components"},
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
-		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"}, components, "commands use an agent only through the official client"},
+		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"},
+			components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
 			"test/released", "test/rig", "cmd/consul/commandtest"}, "they serve tests"},

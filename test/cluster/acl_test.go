@@ -32,7 +32,9 @@ func denyByDefault(agents []*agent) {
 	for _, a := range agents {
 		a.configure(map[string]any{"primary_datacenter": "dc1", "acl": map[string]any{
 			"enabled": true, "default_policy": "deny", "enable_token_replication": true,
-			"tokens": map[string]any{"initial_management": managementToken, "default": managementToken, "agent": managementToken, "replication": managementToken},
+			"tokens": map[string]any{
+				"initial_management": managementToken, "default": managementToken, "agent": managementToken, "replication": managementToken,
+			},
 		}}, "acl")
 	}
 }

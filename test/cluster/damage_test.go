@@ -54,7 +54,8 @@ func TestBitFlips(t *testing.T) {
 		for i := range max(1, rounds(k.share/20, k.share)) {
 			f.flip(k.name, k.globs[i%len(k.globs)])
 		}
-		figures(t, "one bit flipped in a follower's "+k.name, f.times, "repaired=%d rewritten=%d no-effect=%d refused-to-start=%d", f.repaired, f.rewritten, f.noEffect, f.refused)
+		figures(t, "one bit flipped in a follower's "+k.name, f.times,
+			"repaired=%d rewritten=%d no-effect=%d refused-to-start=%d", f.repaired, f.rewritten, f.noEffect, f.refused)
 	}
 }
 

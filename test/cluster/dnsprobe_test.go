@@ -247,7 +247,8 @@ func (p *dnsProbe) end() {
 	defer p.mu.Unlock()
 	s := rig.Summarize(p.times)
 	figures(t, fmt.Sprintf("%s: DNS at %s", t.Name(), p.agent.name), nil, "asked=%d right=%d stale=%d slow=%d median=%v worst=%v machine-stalled=%v",
-		p.asked, p.right, p.stale, p.slow, s.Median.Round(time.Microsecond), s.Worst.Round(time.Millisecond), (stalledBy(time.Now()) - p.begun.stalled).Round(time.Millisecond))
+		p.asked, p.right, p.stale, p.slow, s.Median.Round(time.Microsecond), s.Worst.Round(time.Millisecond),
+		(stalledBy(time.Now()) - p.begun.stalled).Round(time.Millisecond))
 	if p.slow > 0 {
 		t.Logf("DNS at %s, slower than %v: %v", p.agent.name, slow, p.late)
 	}

@@ -106,7 +106,9 @@ func (o *operator) enableTLS() {
 			if a.server {
 				own = filepath.Join(o.rig.Dir(), "dc1-server-consul-0")
 			}
-			return fmt.Sprintf("tls { internal_rpc {\nca_file = %q\ncert_file = %q\nkey_file = %q\nverify_outgoing = %v\nverify_server_hostname = %v\nverify_incoming = %v\n} }",
+			return fmt.Sprintf(
+				"tls { internal_rpc {\nca_file = %q\ncert_file = %q\nkey_file = %q\nverify_outgoing = "+
+					"%v\nverify_server_hostname = %v\nverify_incoming = %v\n} }",
 				filepath.Join(o.rig.Dir(), "consul-agent-ca.pem"), own+".pem", own+"-key.pem", outgoing, outgoing, incoming)
 		}
 	}

@@ -116,7 +116,8 @@ func TestMalformedMessages(t *testing.T) {
 		}
 	}
 	elections := l.terms() - term
-	figures(t, "malformed messages to ports 8300 and 8301", nil, "messages=%d refused=%d elections=%d MB=%v", min(sent.Load(), total), refused.Load(), elections, grown)
+	figures(t, "malformed messages to ports 8300 and 8301", nil, "messages=%d refused=%d elections=%d MB=%v",
+		min(sent.Load(), total), refused.Load(), elections, grown)
 	if elections > 0 {
 		t.Errorf("%d elections", elections)
 	}

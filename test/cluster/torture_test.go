@@ -46,7 +46,9 @@ func newLocks(l *lab, clock *rig.History) *locks {
 // run starts all callers.
 func (k *locks) run(ctx context.Context, work *sync.WaitGroup) {
 	for i := range keyCallers {
-		c := &keyCaller{locks: k, id: i + 1, rand: rand.New(rand.NewPCG(k.lab.rand.Uint64(), uint64(i))), mine: map[string]ownSession{}, seen: map[string]pairSeen{}}
+		c := &keyCaller{
+			locks: k, id: i + 1, rand: rand.New(rand.NewPCG(k.lab.rand.Uint64(), uint64(i))), mine: map[string]ownSession{}, seen: map[string]pairSeen{},
+		}
 		work.Go(func() { c.run(ctx) })
 	}
 	for i := range electors {
@@ -238,7 +240,8 @@ func (c *keyCaller) read(ctx context.Context, at *agent, pair string, verb keyVe
 	case inTxn:
 		var out struct{ Results []struct{ KV wireKey } }
 		var body []byte
-		if body, _, err = at.do(ctx, http.MethodPut, "/v1/txn?"+mode, []any{map[string]any{"KV": map[string]any{"Verb": "get-tree", "Key": tree}}}); err == nil {
+		if body, _, err = at.do(ctx, http.MethodPut, "/v1/txn?"+mode,
+			[]any{map[string]any{"KV": map[string]any{"Verb": "get-tree", "Key": tree}}}); err == nil {
 			err = json.Unmarshal(body, &out)
 		}
 		for _, r := range out.Results {

@@ -43,8 +43,10 @@ func (x *scriptRun) certsDiff(want CertsExpect, body []byte) string {
 // describeCert returns a certificate in the form of the recordings, which omit empty lists.
 func describeCert(c *x509.Certificate) map[string]any {
 	out := map[string]any{
-		"Version": c.Version, "Subject": c.Subject.String(), "Issuer": c.Issuer.String(), "SignatureAlgorithm": c.SignatureAlgorithm.String(),
-		"IsCA": c.IsCA, "BasicConstraints": c.BasicConstraintsValid, "ValidSeconds": int64(c.NotAfter.Sub(c.NotBefore).Seconds()),
+		"Version": c.Version, "Subject": c.Subject.String(), "Issuer": c.Issuer.String(),
+		"SignatureAlgorithm": c.SignatureAlgorithm.String(),
+		"IsCA":               c.IsCA, "BasicConstraints": c.BasicConstraintsValid,
+		"ValidSeconds":   int64(c.NotAfter.Sub(c.NotBefore).Seconds()),
 		"AuthorityKeyID": len(c.AuthorityKeyId) > 0, "SubjectKeyID": len(c.SubjectKeyId) > 0,
 		"SANCritical": slices.ContainsFunc(c.Extensions, func(e pkix.Extension) bool { return e.Critical && e.Id.String() == "2.5.29.17" }),
 	}
@@ -58,13 +60,15 @@ func describeCert(c *x509.Certificate) map[string]any {
 	case *rsa.PublicKey:
 		out["Key"] = fmt.Sprint("RSA ", key.N.BitLen())
 	}
-	for bit, name := range []string{"DigitalSignature", "ContentCommitment", "KeyEncipherment", "DataEncipherment", "KeyAgreement", "CertSign", "CRLSign"} {
+	for bit, name := range []string{"DigitalSignature", "ContentCommitment",
+		"KeyEncipherment", "DataEncipherment", "KeyAgreement", "CertSign", "CRLSign"} {
 		if c.KeyUsage&(1<<bit) != 0 {
 			add("KeyUsage", name)
 		}
 	}
 	for _, usage := range c.ExtKeyUsage {
-		add("ExtKeyUsage", map[x509.ExtKeyUsage]string{x509.ExtKeyUsageClientAuth: "ClientAuth", x509.ExtKeyUsageServerAuth: "ServerAuth"}[usage])
+		add("ExtKeyUsage",
+			map[x509.ExtKeyUsage]string{x509.ExtKeyUsageClientAuth: "ClientAuth", x509.ExtKeyUsageServerAuth: "ServerAuth"}[usage])
 	}
 	for _, u := range c.URIs {
 		add("URIs", u.String())

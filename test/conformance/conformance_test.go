@@ -147,7 +147,9 @@ func (r *Runner) skipScript(s *Script) {
 			continue
 		}
 		owner := StepOwner(s, st)
-		r.Report.Add(Result{Suite: s.Kind, Area: s.Area, Name: fmt.Sprintf("%s/%d/%s", s.Name, i+1, st.Name), Owner: owner, Outcome: NotYet, Reason: "not run: issue " + owner})
+		r.Report.Add(Result{
+			Suite: s.Kind, Area: s.Area, Name: fmt.Sprintf("%s/%d/%s", s.Name, i+1, st.Name), Owner: owner, Outcome: NotYet, Reason: "not run: issue " + owner,
+		})
 	}
 }
 
@@ -155,7 +157,9 @@ func (r *Runner) skipDNS(f *DNSFile) {
 	for _, p := range f.Phases {
 		for i := range p.Cases {
 			owner := DNSOwner(f, &p.Cases[i])
-			r.Report.Add(Result{Suite: "dns", Area: f.Area, Name: f.Name + "/" + p.Cases[i].ID, Owner: owner, Outcome: NotYet, Reason: "not run: issue " + owner})
+			r.Report.Add(Result{
+				Suite: "dns", Area: f.Area, Name: f.Name + "/" + p.Cases[i].ID, Owner: owner, Outcome: NotYet, Reason: "not run: issue " + owner,
+			})
 		}
 	}
 }

@@ -384,7 +384,8 @@ func (x *dnsFixture) runCase(c *DNSCase) {
 		if owed(res.Owner) {
 			res.Outcome = Failed
 			if c.Quirk && dev == nil {
-				res.Detail += fmt.Sprintf("\n      (recorded as a quirk, %s: %s; to differ, list it in testdata/deviations.json)", c.Kind, c.Why)
+				res.Detail += fmt.Sprintf("\n      (recorded as a quirk, %s: %s; to differ, list it in testdata/deviations.json)",
+					c.Kind, c.Why)
 			}
 			res.Detail = x.withLog(res.Detail)
 		} else {

@@ -223,7 +223,10 @@ func TestDNSJudge(t *testing.T) {
 }
 
 func TestQueryBuild(t *testing.T) {
-	q := &DNSQuery{Name: "${n}.consul.", Type: "TYPE65", Class: "CLASS42", CD: true, NoRD: true, Opcode: "NOTIFY", EDNS: &EDNSSpec{Size: 1400, ECS: "10.0.0.0/8", Version: 1}}
+	q := &DNSQuery{
+		Name: "${n}.consul.", Type: "TYPE65", Class: "CLASS42", CD: true, NoRD: true,
+		Opcode: "NOTIFY", EDNS: &EDNSSpec{Size: 1400, ECS: "10.0.0.0/8", Version: 1},
+	}
 	wire, id, err := q.build(expandWith(t, "n", "web"))
 	if err != nil {
 		t.Fatal(err)
@@ -233,7 +236,8 @@ func TestQueryBuild(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := m.Question[0]
-	if m.Id != id || m.RecursionDesired || !m.CheckingDisabled || m.Opcode != dns.OpcodeNotify || got.Name != "web.consul." || got.Qtype != 65 || got.Qclass != 42 {
+	if m.Id != id || m.RecursionDesired || !m.CheckingDisabled || m.Opcode != dns.OpcodeNotify ||
+		got.Name != "web.consul." || got.Qtype != 65 || got.Qclass != 42 {
 		t.Errorf("built %v", m)
 	}
 	if o := m.IsEdns0(); o == nil || o.UDPSize() != 1400 || o.Version() != 1 || len(o.Option) != 1 {
@@ -247,8 +251,9 @@ func TestQueryBuild(t *testing.T) {
 
 func TestRecursor(t *testing.T) {
 	r, err := startRecursor(RecursorSpec{Name: "r", RA: true,
-		Records:   []string{"a.example. 5 IN CNAME b.example.", "b.example. 6 IN A 192.0.2.1"},
-		Overrides: []RecursorOverride{{Name: "bad.example.", Rcode: "SERVFAIL"}, {Name: "drop.example.", Drop: true}, {Name: "tc.example.", TC: true}}}, "127.0.0.1")
+		Records: []string{"a.example. 5 IN CNAME b.example.", "b.example. 6 IN A 192.0.2.1"},
+		Overrides: []RecursorOverride{{Name: "bad.example.", Rcode: "SERVFAIL"},
+			{Name: "drop.example.", Drop: true}, {Name: "tc.example.", TC: true}}}, "127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,8 @@ func DNSOwner(f *DNSFile, c *DNSCase) string {
 	if slices.Contains(labels, "query") {
 		owner = latest(owner, "D")
 	}
-	if (f.Name == "connect" || strings.HasPrefix(f.Name, "acl-")) && c.Kind != "better" && slices.Contains(labels, "ingress") || f.Name == "mesh-virtual" && labels[0] == "outside" {
+	if (f.Name == "connect" || strings.HasPrefix(f.Name, "acl-")) && c.Kind != "better" && slices.Contains(labels, "ingress") ||
+		f.Name == "mesh-virtual" && labels[0] == "outside" {
 		owner = later // gateways
 	}
 	if f.Name == "reload" && strings.HasSuffix(strings.ToLower(c.Query.Name), "example.com.") {
@@ -79,7 +80,10 @@ var areaOwners = map[string]string{
 }
 
 // scriptOwners overrides areaOwners for individual scripts.
-var scriptOwners = map[string]string{"agent-connect": "J", "cli-connect-errors": "J", "authorize": "I", "intentions-acl": "I", "connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I"}
+var scriptOwners = map[string]string{
+	"agent-connect": "J", "cli-connect-errors": "J", "authorize": "I", "intentions-acl": "I",
+	"connect-off": "I", "cli-ca": "I", "cli-connect": "I", "connect-intentions": "I", "cli-intention": "I",
+}
 
 // pathOwners maps endpoints to the issue that implements them. The first matching prefix wins.
 var pathOwners = []struct{ prefix, owner string }{

@@ -52,7 +52,8 @@ func TestParsedOnly(t *testing.T) {
 }
 
 // programs lists the other programs that blocks which are not run may call.
-var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture", "dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault"}
+var programs = []string{"apt", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
+	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault"}
 
 func judgeCommand(t *testing.T, at string, words []string, known map[string][]string, targets []string) {
 	t.Helper()

@@ -92,7 +92,8 @@ func (w *world) nextService(ctx context.Context, random *rand.Rand) {
 		w.try(ctx, server, http.MethodPut, "/v1/catalog/deregister", object{"Node": node})
 		if random.IntN(2) == 0 {
 			w.try(ctx, server, http.MethodPut, "/v1/catalog/register", object{
-				"Node": node, "Address": "10.9.0.1", "Service": object{"Service": newService(n), "Address": address(dc, newServiceBlock, n)},
+				"Node": node, "Address": "10.9.0.1",
+				"Service": object{"Service": newService(n), "Address": address(dc, newServiceBlock, n)},
 			})
 		}
 	}

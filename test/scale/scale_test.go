@@ -234,6 +234,7 @@ func (c *cluster) measureRestart() {
 	for i := range at {
 		at[i] = (began + at[i]).Round(time.Millisecond)
 	}
-	fmt.Printf("  all servers restarted: first write after %v, first agent fresh after %v, 50, 99, 100 %% after %v, %v, %v; %d bytes an agent; %d elections after the first\n",
+	fmt.Printf("  all servers restarted: first write after %v, first agent fresh after %v, 50, 99, 100 %% after %v, %v, %v; "+
+		"%d bytes an agent; %d elections after the first\n",
 		wrote, first, at[0], at[1], at[2], (traffic.Load()-bytes)/int64(len(c.agents)), c.servers[0].term(c.b)-term)
 }

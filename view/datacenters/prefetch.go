@@ -60,7 +60,8 @@ func (w *Views) prefetchNames(ctx context.Context, dc string, m *view.Mirror) {
 			continue
 		}
 		if err := pf.pin(p.name); err != nil {
-			w.deps.Logger.Warn("could not prefetch a service for DNS; it is fetched when it is first asked for", zap.String("name", p.name), zap.String("datacenter", dc), zap.Error(err))
+			w.deps.Logger.Warn("could not prefetch a service for DNS; it is fetched when it is first asked for",
+				zap.String("name", p.name), zap.String("datacenter", dc), zap.Error(err))
 		}
 	}
 	if len(prefixes) > 0 {

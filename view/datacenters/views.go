@@ -95,7 +95,8 @@ type remoteView struct {
 
 // New returns a Views that initially has no mirrors of remote datacenters.
 func New(cfg Config, deps Deps) (*Views, error) {
-	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil || deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
+	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil ||
+		deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
 	}
 	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}, removed: map[string]time.Time{}}
@@ -242,7 +243,8 @@ func (w *Views) relay(ctx context.Context, dc string) (*view.Relay, error) {
 
 func (w *Views) warn(dc string, err error) {
 	if err != nil && w.life.Err() == nil {
-		w.deps.Logger.Error("could not subscribe to the services and nodes of a datacenter; the next query for them tries again", zap.String("datacenter", dc), zap.Error(err))
+		w.deps.Logger.Error("could not subscribe to the services and nodes of a datacenter; the next query for them tries again",
+			zap.String("datacenter", dc), zap.Error(err))
 	}
 }
 
@@ -322,7 +324,9 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 // checkAge returns an error for an answer that is older than SetMaxStale permits.
 func (w *Views) checkAge(st view.State) error {
 	if limit := time.Duration(w.maxStale.Load()); limit > 0 && st.Stale && st.Age > limit {
-		return fault.Newf(fault.Unavailable, "the last known DNS answer is %v old, more than max_stale (%v): check the connection to the servers", st.Age.Round(time.Second), limit)
+		return fault.Newf(fault.Unavailable,
+			"the last known DNS answer is %v old, more than max_stale (%v): check the connection to the servers",
+			st.Age.Round(time.Second), limit)
 	}
 	return nil
 }
@@ -378,7 +382,9 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 	if err == nil && v == nil && !connected(ctx, r.mirror, st) {
 		// A known name can be served stale, but a missing name may have been registered since the
 		// connection was lost.
-		err = fault.Newf(fault.Unavailable, "datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: check \"consul members -wan\"", dc)
+		err = fault.Newf(fault.Unavailable,
+			"datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: "+
+				"check \"consul members -wan\"", dc)
 	}
 	if err != nil {
 		return nil, st, err

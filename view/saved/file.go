@@ -80,7 +80,9 @@ func (c codec) encode(b []byte, r *body) ([]byte, error) {
 		return b, err
 	}
 	if len(content) > maxRecord {
-		return b, fault.Newf(fault.Invalid, "%s is too large to be saved in the DNS cache file: %d bytes; after a restart it is fetched from a server", r.key().subject, len(content))
+		return b, fault.Newf(fault.Invalid,
+			"%s is too large to be saved in the DNS cache file: %d bytes; after a restart it is fetched from a server",
+			r.key().subject, len(content))
 	}
 	b = append(b, recordMagic...)
 	start := len(b)

@@ -131,7 +131,8 @@ func (s *Saved) read() {
 		return
 	}
 	if err != nil {
-		s.log.Warn("could not read the DNS cache file; the agent starts without it and fetches the answers from the servers", zap.String("file", s.cfg.Path), zap.Error(err))
+		s.log.Warn("could not read the DNS cache file; the agent starts without it and fetches the answers from the servers",
+			zap.String("file", s.cfg.Path), zap.Error(err))
 		s.rewrite = true
 		return
 	}
@@ -275,7 +276,8 @@ func (s *Saved) Close() error {
 	case <-s.done:
 		return nil
 	case <-time.After(limit):
-		return fault.Newf(fault.Unavailable, "timed out writing the DNS cache file %s: check its disk; the next start fetches the missing answers from the servers", s.cfg.Path)
+		return fault.Newf(fault.Unavailable,
+			"timed out writing the DNS cache file %s: check its disk; the next start fetches the missing answers from the servers", s.cfg.Path)
 	}
 }
 
@@ -305,7 +307,8 @@ func (s *Saved) run() {
 	}
 	if s.out != nil {
 		if err := s.out.Close(); err != nil {
-			s.log.Warn("could not close the DNS cache file; the next start fetches any missing answers from the servers", zap.String("file", s.cfg.Path), zap.Error(err))
+			s.log.Warn("could not close the DNS cache file; the next start fetches any missing answers from the servers",
+				zap.String("file", s.cfg.Path), zap.Error(err))
 		}
 	}
 }
@@ -354,7 +357,8 @@ func (s *Saved) append(changes map[key]*entry) error {
 		start := len(buf)
 		var err error
 		if buf, err = s.codec.encode(buf, e.body(k)); err != nil {
-			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers", zap.String("name", k.subject.String()), zap.Error(err))
+			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers",
+				zap.String("name", k.subject.String()), zap.Error(err))
 			continue
 		}
 		if e == nil {
@@ -417,7 +421,8 @@ func (s *Saved) writeAll(all map[key]*entry) (err error) {
 	for _, k := range keys[:min(len(keys), s.cfg.Records)] {
 		buf, err = s.codec.encode(buf[:0], all[k].body(k))
 		if err != nil {
-			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers", zap.String("name", k.subject.String()), zap.Error(err))
+			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers",
+				zap.String("name", k.subject.String()), zap.Error(err))
 			continue
 		}
 		if _, err = f.Write(buf); err != nil {

@@ -49,12 +49,14 @@ after adding a service to the files: the token is kept and its policy is rewritt
 			return failed(c, "Failed to ask the agent for its tokens", err)
 		}
 		if !strings.EqualFold(agent.Node, args[0]) {
-			c.Fail("This is the agent of %q, not of %q; nothing was changed. Run the command on that machine, or give its agent's address with -http-addr.", agent.Node, args[0])
+			c.Fail("This is the agent of %q, not of %q; nothing was changed. "+
+				"Run the command on that machine, or give its agent's address with -http-addr.", agent.Node, args[0])
 			return 1
 		}
 		token, err := equip(client, agent)
 		if err != nil {
-			c.Fail("Failed to give %q its token: %v\nThe command needs acl:write and agent:write, and can be repeated safely.", agent.Node, err)
+			c.Fail("Failed to give %q its token: %v\nThe command needs acl:write and agent:write, and can be repeated safely.",
+				agent.Node, err)
 			return 1
 		}
 		return reportAgentToken(c, client, agent, token)
@@ -181,7 +183,9 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 			return nil
 		}
 		if time.Since(start) > replicationWait {
-			return fmt.Errorf("the token %s was not set, because it does not work in the agent's datacenter (check its policies, and /v1/acl/replication): %w", token.AccessorID, err)
+			return fmt.Errorf(
+				"the token %s was not set, because it does not work in the agent's datacenter (check its policies, "+
+					"and /v1/acl/replication): %w", token.AccessorID, err)
 		}
 	}
 }
@@ -200,8 +204,10 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 		}
 	}
 	if !before.Persistent {
-		c.Fail("Warning: the token will not survive a restart of the agent. Set acl.enable_token_persistence = true, restart and repeat this command;\n"+
-			"or write the secret (consul acl token read -accessor-id %s) into acl.tokens: %s.", token.AccessorID, strings.Join(agentKinds(), ", "))
+		c.Fail("Warning: the token will not survive a restart of the agent. "+
+			"Set acl.enable_token_persistence = true, restart and repeat this command;\n"+
+			"or write the secret (consul acl token read -accessor-id %s) into acl.tokens: %s.",
+			token.AccessorID, strings.Join(agentKinds(), ", "))
 	}
 	after, err := reviewAgent(client)
 	if err != nil {

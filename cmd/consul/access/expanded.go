@@ -21,7 +21,9 @@ func printExpandedToken(c *command.Command, x *api.ACLTokenExpanded, meta bool) 
 		for i := range x.ExpandedRoles {
 			roles[x.ExpandedRoles[i].ID] = &x.ExpandedRoles[i]
 		}
-		e.say("", x.Policies, &api.ACLRole{ServiceIdentities: x.ServiceIdentities, NodeIdentities: x.NodeIdentities, TemplatedPolicies: x.TemplatedPolicies})
+		e.say("", x.Policies, &api.ACLRole{
+			ServiceIdentities: x.ServiceIdentities, NodeIdentities: x.NodeIdentities, TemplatedPolicies: x.TemplatedPolicies,
+		})
 		if len(x.Roles) > 0 {
 			c.Say("Roles:")
 		}
@@ -36,7 +38,8 @@ func printExpandedToken(c *command.Command, x *api.ACLTokenExpanded, meta bool) 
 			e.say("      ", r.Policies, r)
 		}
 		if x.AgentACLDefaultPolicy != "" {
-			c.Say("Defaults, from the configuration of the agent that answered:\n   Resolved By Agent: %q\n   Default Policy: %s\n   Down Policy: %s",
+			c.Say("Defaults, from the configuration of the agent that answered:\n   Resolved By Agent: %q\n   Default Policy: "+
+				"%s\n   Down Policy: %s",
 				x.ResolvedByAgent, x.AgentACLDefaultPolicy, x.AgentACLDownPolicy)
 		}
 	}

@@ -44,7 +44,8 @@ func (g *grants) flags(c *command.Command, roles bool, prefix, what string) {
 	c.Flags.Var(&g.services, prefix+"service-identity", "Service identity (NAME or NAME:DC1,DC2,...)"+more)
 	c.Flags.Var(&g.nodes, prefix+"node-identity", "Node identity (NAME:DATACENTER)"+more)
 	c.Flags.Var(&g.templates, prefix+"templated-policy", "Name of a templated policy"+what+".")
-	c.Flags.StringVar(&g.templateFile, prefix+"templated-policy-file", "", "File with templated policies and their variables"+what+", in HCL or JSON.")
+	c.Flags.StringVar(&g.templateFile, prefix+"templated-policy-file", "",
+		"File with templated policies and their variables"+what+", in HCL or JSON.")
 }
 
 // empty reports whether none of the flags is set.

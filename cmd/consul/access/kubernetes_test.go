@@ -33,18 +33,22 @@ func TestKubernetesLogin(t *testing.T) {
 	}
 	flags := []string{"-kubernetes-host", cluster.URL, "-kubernetes-ca-cert", "@ca.crt", "-kubernetes-service-account-jwt", "@token"}
 	run(t, 0, append([]string{"acl", "auth-method", "create", "-name", "pods", "-type", "kubernetes"}, flags...)...)
-	if out := run(t, 1, append([]string{"acl", "auth-method", "create", "-name", "ci", "-type", "jwt"}, flags...)...); !strings.Contains(out, "type kubernetes") {
+	if out := run(t, 1,
+		append([]string{"acl", "auth-method", "create", "-name", "ci", "-type", "jwt"}, flags...)...); !strings.Contains(out, "type kubernetes") {
 		t.Errorf("the flags for another type: %s", out)
 	}
 	// An update keeps the fields without flags.
 	run(t, 0, "acl", "auth-method", "update", "-name", "pods", "-kubernetes-host", cluster.URL+"/")
-	if out := run(t, 1, "acl", "binding-rule", "create", "-method", "pods", "-bind-type", "service", "-bind-name", "${value.name}"); !strings.Contains(out, "unknown variable") {
+	if out := run(t, 1, "acl", "binding-rule", "create", "-method", "pods", "-bind-type",
+		"service", "-bind-name", "${value.name}"); !strings.Contains(out, "unknown variable") {
 		t.Errorf("a rule for another type: %s", out)
 	}
-	run(t, 0, "acl", "binding-rule", "create", "-method", "pods", "-bind-type", "service", "-bind-name", "${serviceaccount.name}", "-selector", "serviceaccount.namespace == prod")
+	run(t, 0, "acl", "binding-rule", "create", "-method", "pods", "-bind-type", "service",
+		"-bind-name", "${serviceaccount.name}", "-selector", "serviceaccount.namespace == prod")
 	t.Setenv("CONSUL_HTTP_TOKEN", "")
 	run(t, 0, "login", "-method", "pods", "-bearer-token-file", "pod", "-token-sink-file", "consul.token")
-	if out := run(t, 0, "acl", "token", "read", "-self", "-token-file", "consul.token"); !strings.Contains(out, "shop (Datacenters: all)") || field(t, out, "Auth Method") != "pods" {
+	if out := run(t, 0, "acl", "token", "read", "-self", "-token-file", "consul.token"); !strings.Contains(out,
+		"shop (Datacenters: all)") || field(t, out, "Auth Method") != "pods" {
 		t.Errorf("the token of the login: %s", out)
 	}
 	run(t, 0, "logout", "-token-file", "consul.token")

@@ -57,9 +57,11 @@ func newMethodFlags(c *command.Command) *methodFlags {
 		config:      c.Flags.String("config", "", "Configuration as JSON, @FILE, or - for standard input."),
 		ttl:         c.Flags.Duration("max-token-ttl", 0, "Lifetime of the tokens it issues, such as 8h."),
 		kubernetes: map[string]*string{
-			"Host":              c.Flags.String("kubernetes-host", "", "For type kubernetes: address of the Kubernetes API server."),
-			"CACert":            c.Flags.String("kubernetes-ca-cert", "", "For type kubernetes: certificate authority of the API server in PEM form, or @FILE."),
-			"ServiceAccountJWT": c.Flags.String("kubernetes-service-account-jwt", "", "For type kubernetes: service account token for requests to the API server, or @FILE."),
+			"Host": c.Flags.String("kubernetes-host", "", "For type kubernetes: address of the Kubernetes API server."),
+			"CACert": c.Flags.String("kubernetes-ca-cert", "",
+				"For type kubernetes: certificate authority of the API server in PEM form, or @FILE."),
+			"ServiceAccountJWT": c.Flags.String("kubernetes-service-account-jwt", "",
+				"For type kubernetes: service account token for requests to the API server, or @FILE."),
 		},
 	}
 }
@@ -249,7 +251,8 @@ func methodList(a *command.App) *command.Command {
 }
 
 func printRule(c *command.Command, indent string, r *api.ACLBindingRule, meta bool) {
-	c.Say("%sAuthMethod:   %s\n%sDescription:  %s\n%sBindType:     %s\n%sBindName:     %s", indent, r.AuthMethod, indent, r.Description, indent, r.BindType, indent, r.BindName)
+	c.Say("%sAuthMethod:   %s\n%sDescription:  %s\n%sBindType:     %s\n%sBindName:     %s",
+		indent, r.AuthMethod, indent, r.Description, indent, r.BindType, indent, r.BindName)
 	if r.BindVars != nil && r.BindVars.Name != "" {
 		c.Say("%sBindVars:\n%s   - Name: %s", indent, indent, r.BindVars.Name)
 	}
@@ -270,11 +273,15 @@ type ruleFlags struct {
 func newRuleFlags(c *command.Command) *ruleFlags {
 	f := &ruleFlags{
 		description: c.Flags.String("description", "", "Description."),
-		kind:        c.Flags.String("bind-type", "", "What the rule grants: service (the default), node, role, policy or templated-policy."),
-		name:        c.Flags.String("bind-name", "", "Name of the service, node, role or policy. ${value.NAME} is replaced by a mapped JWT claim, ${serviceaccount.name} by the name of the Kubernetes service account."),
-		selector:    c.Flags.String("selector", "", "Expression that a login must match, such as 'value.role == web and list.groups contains admin'."),
-		meta:        c.Flags.Bool("meta", false, "Also print the indexes."),
-		form:        formatFlag(c),
+		kind: c.Flags.String("bind-type", "",
+			"What the rule grants: service (the default), node, role, policy or templated-policy."),
+		name: c.Flags.String("bind-name", "",
+			"Name of the service, node, role or policy. "+
+				"${value.NAME} is replaced by a mapped JWT claim, ${serviceaccount.name} by the name of the Kubernetes service account."),
+		selector: c.Flags.String("selector", "",
+			"Expression that a login must match, such as 'value.role == web and list.groups contains admin'."),
+		meta: c.Flags.Bool("meta", false, "Also print the indexes."),
+		form: formatFlag(c),
 	}
 	c.Flags.Var(&f.vars, "bind-vars", "Variable of the templated policy: name=VALUE.")
 	return f
@@ -357,7 +364,8 @@ func findRule(client *api.Client, c *command.Command, id string) (*api.ACLBindin
 }
 
 // ruleCommand returns a command that passes the binding rule selected by -id to the do callback.
-func ruleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLBindingRule) int) *command.Command {
+func ruleCommand(a *command.App, verb, what string, flags func(*command.Command),
+	do func(*command.Command, *api.Client, *api.ACLBindingRule) int) *command.Command {
 	c := a.New("consul acl binding-rule "+verb+" -id ID [options]", what, what+".\nA unique prefix of the ID is enough.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the binding rule, or a unique prefix of it.")
 	if flags != nil {
@@ -415,7 +423,8 @@ func ruleDelete(a *command.App) *command.Command {
 }
 
 func ruleList(a *command.App) *command.Command {
-	c := a.New("consul acl binding-rule list [options]", "Lists binding rules", "Lists all binding rules, or those of one auth method.").WithClient(true)
+	c := a.New("consul acl binding-rule list [options]", "Lists binding rules",
+		"Lists all binding rules, or those of one auth method.").WithClient(true)
 	method := c.Flags.String("method", "", "Only binding rules of this auth method.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)

@@ -66,8 +66,10 @@ func policyID(client *api.Client, c *command.Command, id, name string) (string, 
 
 // policyCommand returns a command that resolves -id or -name to a policy ID and passes it to the
 // do callback.
-func policyCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
-	c := a.New("consul acl policy "+verb+" [options]", what, what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
+func policyCommand(a *command.App, verb, what string, flags func(*command.Command),
+	do func(*command.Command, *api.Client, string) int) *command.Command {
+	c := a.New("consul acl policy "+verb+" [options]", what,
+		what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the policy, or a unique prefix of it.")
 	name := c.Flags.String("name", "", "Name of the policy.")
 	c.Exclusive("id", "name")
@@ -115,7 +117,8 @@ func policyList(a *command.App) *command.Command {
 		}
 		return f.print(all, func() {
 			for _, p := range all {
-				c.Say("%s:\n   ID:           %s\n   Description:  %s\n   Datacenters:  %s", p.Name, p.ID, p.Description, strings.Join(p.Datacenters, ", "))
+				c.Say("%s:\n   ID:           %s\n   Description:  %s\n   Datacenters:  %s",
+					p.Name, p.ID, p.Description, strings.Join(p.Datacenters, ", "))
 			}
 		})
 	})

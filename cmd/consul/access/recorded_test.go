@@ -188,7 +188,8 @@ func TestTokens(t *testing.T) {
 	t.Setenv("CONSUL_HTTP_TOKEN", field(run(0, "bootstrap"), "SecretID"))
 	run(0, "policy", "create", "-name", "p", "-rules", `acl = "read"`)
 	run(0, "role", "create", "-name", "r", "-policy-name", "p")
-	made := run(0, "token", "create", "-description", "d", "-role-name", "r", "-service-identity", "web", "-templated-policy", "builtin/node", "-var", "name:n1", "-expires-ttl", "1h")
+	made := run(0, "token", "create", "-description", "d", "-role-name", "r", "-service-identity",
+		"web", "-templated-policy", "builtin/node", "-var", "name:n1", "-expires-ttl", "1h")
 	id := field(made, "AccessorID")
 	for _, want := range []string{"- r", "web (Datacenters: all)", "builtin/node (Name: n1)", "Expiration Time:"} {
 		if !strings.Contains(made, want) {
@@ -238,7 +239,8 @@ func TestTokenAppend(t *testing.T) {
 	t.Setenv("CONSUL_HTTP_TOKEN", field(run(0, "bootstrap"), "SecretID"))
 	ids := map[string]string{}
 	for _, name := range []string{"p1", "p2", "p3"} {
-		ids[name] = field(run(0, "policy", "create", "-name", name, "-description", "about "+name, "-rules", `key_prefix "`+name+`/" { policy = "read" }`), "ID")
+		ids[name] = field(run(0, "policy", "create", "-name", name, "-description",
+			"about "+name, "-rules", `key_prefix "`+name+`/" { policy = "read" }`), "ID")
 	}
 	for _, name := range []string{"r1", "r2"} {
 		ids[name] = field(run(0, "role", "create", "-name", name, "-policy-name", "p3", "-service-identity", "in-"+name), "ID")
@@ -279,14 +281,21 @@ TemplatedPolicies {
 		{[]string{"-append-policy-name", "p3", "-append-policy-name", "p1"}, []string{"- p1", "- p2", "- p3", "- r1", "web (", "n1 ("}},
 		{[]string{"-policy-id", ids["p2"]}, []string{"- p2", "- r1", "web (", "n1 ("}},
 		{[]string{"-append-role-id", ids["r2"], "-append-role-name", "r1"}, []string{"- p2", "- r1", "- r2", "web (", "n1 ("}},
-		{[]string{"-append-service-identity", "db:dc1", "-append-node-identity", "n2:dc2"}, []string{"- p2", "- r1", "- r2", "web (", "db (Datacenters: dc1)", "n1 (", "n2 (Datacenter: dc2)"}},
-		{[]string{"-service-identity", "api", "-merge-service-identities", "-node-identity", "n3:dc1"}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 ("}},
-		{[]string{"-templated-policy", "builtin/service", "-var", "name:web"}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: web)"}},
-		{[]string{"-append-templated-policy", "builtin/dns"}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: web)", "builtin/dns"}},
-		{[]string{"-templated-policy-file", file}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: a)", "builtin/service (Name: b)", "builtin/node (Name: n1)"}},
+		{[]string{"-append-service-identity", "db:dc1", "-append-node-identity", "n2:dc2"},
+			[]string{"- p2", "- r1", "- r2", "web (", "db (Datacenters: dc1)", "n1 (", "n2 (Datacenter: dc2)"}},
+		{[]string{"-service-identity", "api", "-merge-service-identities", "-node-identity", "n3:dc1"},
+			[]string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 ("}},
+		{[]string{"-templated-policy", "builtin/service", "-var", "name:web"},
+			[]string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: web)"}},
+		{[]string{"-append-templated-policy", "builtin/dns"},
+			[]string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: web)", "builtin/dns"}},
+		{[]string{"-templated-policy-file", file},
+			[]string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (",
+				"builtin/service (Name: a)", "builtin/service (Name: b)", "builtin/node (Name: n1)"}},
 		{[]string{"-replace-templated-policy-file", list}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: c)"}},
 		{[]string{"-append-templated-policy-file", list}, []string{"- p2", "- r1", "- r2", "web (", "db (", "api (", "n3 (", "builtin/service (Name: c)"}},
-		{[]string{"-replace-templated-policy", "builtin/dns", "-role-id", ids["r2"][:13]}, []string{"- p2", "- r2", "web (", "db (", "api (", "n3 (", "builtin/dns"}},
+		{[]string{"-replace-templated-policy", "builtin/dns", "-role-id", ids["r2"][:13]},
+			[]string{"- p2", "- r2", "web (", "db (", "api (", "n3 (", "builtin/dns"}},
 	} {
 		out := run(0, append([]string{"token", "update", "-id", id[:8]}, c.args...)...)
 		if n := strings.Count(out, "\n   "); n != len(c.has) || slices.ContainsFunc(c.has, func(want string) bool { return !strings.Contains(out, want) }) {
@@ -311,7 +320,8 @@ TemplatedPolicies {
 	run(1, "token", "update", "-id", id, "-append-node-identity", "n")
 
 	all := run(0, "token", "read", "-id", id, "-expanded")
-	for _, want := range []string{"Policy Name: p2", "about p2", `key_prefix "p2/"`, "Role Name: r2", "Policy Name: p3", `key_prefix "p3/"`, "in-r2 (Datacenters: all)", "api (", "Default Policy: allow"} {
+	for _, want := range []string{"Policy Name: p2", "about p2", `key_prefix "p2/"`, "Role Name: r2",
+		"Policy Name: p3", `key_prefix "p3/"`, "in-r2 (Datacenters: all)", "api (", "Default Policy: allow"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no %q in\n%s", want, all)
 		}

@@ -28,7 +28,8 @@ func roleCreate(a *command.App) *command.Command {
 			return c.UsageError("Missing required '-name' flag")
 		}
 		if g.empty() {
-			c.Fail("Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, -templated-policy-file or -templated-policy at least once")
+			c.Fail("Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, " +
+				"-templated-policy-file or -templated-policy at least once")
 			return 1
 		}
 		t, err := g.token(client, c)
@@ -75,8 +76,10 @@ func findRole(client *api.Client, c *command.Command, id, name string) (*api.ACL
 
 // roleCommand returns a command that passes the role selected by -id or -name to the do callback.
 // If both flags are given, -name is the role's new name.
-func roleCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, *api.ACLRole) int) *command.Command {
-	c := a.New("consul acl role "+verb+" [options]", what, what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
+func roleCommand(a *command.App, verb, what string, flags func(*command.Command),
+	do func(*command.Command, *api.Client, *api.ACLRole) int) *command.Command {
+	c := a.New("consul acl role "+verb+" [options]", what,
+		what+".\nSelect it by -id (a unique prefix is enough) or by -name.").WithClient(true)
 	id := c.Flags.String("id", "", "ID of the role, or a unique prefix of it.")
 	name := c.Flags.String("name", "", "Name of the role.")
 	if verb != "update" { // "update" takes both flags to rename a role

@@ -22,7 +22,8 @@ func printTemplate(c *command.Command, t *api.ACLTemplatedPolicyResponse) {
 }
 
 func templateList(a *command.App) *command.Command {
-	c := a.New("consul acl templated-policy list [options]", "Lists templated policies", "Lists the names of all templated policies.").WithClient(true)
+	c := a.New("consul acl templated-policy list [options]", "Lists templated policies",
+		"Lists the names of all templated policies.").WithClient(true)
 	f := formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) int {
 		all, _, err := client.ACL().TemplatedPolicyList(c.Query())
@@ -38,7 +39,8 @@ func templateList(a *command.App) *command.Command {
 }
 
 func templateRead(a *command.App) *command.Command {
-	c := a.New("consul acl templated-policy read -name NAME [options]", "Shows a templated policy", "Shows a templated policy.").WithClient(true)
+	c := a.New("consul acl templated-policy read -name NAME [options]",
+		"Shows a templated policy", "Shows a templated policy.").WithClient(true)
 	name := c.Flags.String("name", "", "Name of the templated policy.")
 	f := formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) int {
@@ -57,7 +59,8 @@ func templateRead(a *command.App) *command.Command {
 }
 
 func templatePreview(a *command.App) *command.Command {
-	c := a.New("consul acl templated-policy preview (-name NAME [-var name:VALUE] | -file FILE) [options]", "Shows the policy that a template produces",
+	c := a.New("consul acl templated-policy preview (-name NAME [-var name:VALUE] | -file FILE) [options]",
+		"Shows the policy that a template produces",
 		`Shows the policy that a template and its variables produce.
 
     $ consul acl templated-policy preview -name builtin/service -var name:web`).WithClient(true)

@@ -23,12 +23,15 @@ func metaFlag(c *command.Command) *bool {
 func printToken(c *command.Command, t *api.ACLToken, meta bool) func() {
 	return func() {
 		printTokenHeader(c, t, meta)
-		printGrants(c, "", t.Policies, t.Roles, &api.ACLRole{ServiceIdentities: t.ServiceIdentities, NodeIdentities: t.NodeIdentities, TemplatedPolicies: t.TemplatedPolicies})
+		printGrants(c, "", t.Policies, t.Roles, &api.ACLRole{
+			ServiceIdentities: t.ServiceIdentities, NodeIdentities: t.NodeIdentities, TemplatedPolicies: t.TemplatedPolicies,
+		})
 	}
 }
 
 func printTokenHeader(c *command.Command, t *api.ACLToken, meta bool) {
-	c.Say("AccessorID:       %s\nSecretID:         %s\nDescription:      %s\nLocal:            %t", t.AccessorID, t.SecretID, t.Description, t.Local)
+	c.Say("AccessorID:       %s\nSecretID:         %s\nDescription:      %s\nLocal:            %t",
+		t.AccessorID, t.SecretID, t.Description, t.Local)
 	if t.AuthMethod != "" {
 		c.Say("Auth Method:      %s (Namespace: %s)", t.AuthMethod, t.AuthMethodNamespace)
 	}
@@ -68,7 +71,8 @@ func tokenCreate(a *command.App) *command.Command {
 	g, meta, f := grantFlags(c, true), metaFlag(c), formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) int {
 		if g.empty() {
-			c.Fail("Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, -service-identity, -node-identity, -templated-policy-file or -templated-policy at least once")
+			c.Fail("Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, " +
+				"-service-identity, -node-identity, -templated-policy-file or -templated-policy at least once")
 			return 1
 		}
 		r, err := g.token(client, c)
@@ -87,10 +91,12 @@ func tokenCreate(a *command.App) *command.Command {
 
 // tokenCommand returns a command that resolves -accessor-id to a full accessor ID and passes it to
 // the do callback. With -self, it passes "".
-func tokenCommand(a *command.App, verb, what string, flags func(*command.Command), do func(*command.Command, *api.Client, string) int) *command.Command {
+func tokenCommand(a *command.App, verb, what string, flags func(*command.Command),
+	do func(*command.Command, *api.Client, string) int) *command.Command {
 	about := what + ".\nA unique prefix of the accessor ID is enough; \"anonymous\" selects the token used\nfor requests that supply none."
 	if verb == "update" {
-		about += "\n\nThe given policies, roles and identities replace the token's existing ones of that kind;\nthe -append-... flags add to them."
+		about += "\n\nThe given policies, roles and identities replace the token's existing ones of that kind;\nthe " +
+			"-append-... flags add to them."
 	}
 	c := a.New("consul acl token "+verb+" [options]", what, about).WithClient(true)
 	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or a unique prefix of it.")
@@ -198,7 +204,8 @@ func tokenList(a *command.App) *command.Command {
 					c.Say("")
 				}
 				printToken(c, &api.ACLToken{AccessorID: t.AccessorID, SecretID: t.SecretID, Description: t.Description, Local: t.Local,
-					AuthMethod: t.AuthMethod, CreateTime: t.CreateTime, ExpirationTime: t.ExpirationTime, Policies: t.Policies, Roles: t.Roles,
+					AuthMethod: t.AuthMethod, CreateTime: t.CreateTime,
+					ExpirationTime: t.ExpirationTime, Policies: t.Policies, Roles: t.Roles,
 					ServiceIdentities: t.ServiceIdentities, NodeIdentities: t.NodeIdentities, TemplatedPolicies: t.TemplatedPolicies,
 					Hash: t.Hash, CreateIndex: t.CreateIndex, ModifyIndex: t.ModifyIndex}, *meta)()
 			}

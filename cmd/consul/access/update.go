@@ -20,7 +20,8 @@ func newMergeFlags(c *command.Command) mergeFlags {
 		return c.Flags.Bool("merge-"+name, false, "Deprecated: use "+instead+".")
 	}
 	return mergeFlags{
-		policies: flag("policies", "-append-policy-id and -append-policy-name"), roles: flag("roles", "-append-role-id and -append-role-name"),
+		policies: flag("policies", "-append-policy-id and -append-policy-name"),
+		roles:    flag("roles", "-append-role-id and -append-role-name"),
 		services: flag("service-identities", "-append-service-identity"), nodes: flag("node-identities", "-append-node-identity"),
 	}
 }
@@ -60,7 +61,8 @@ func (f *tokenChanges) apply(t *api.ACLToken, client *api.Client, c *command.Com
 		t.NodeIdentities = join(was.NodeIdentities, by.NodeIdentities, same)
 	}
 	t.Policies, t.Roles = join(t.Policies, add.Policies, sameLink), join(t.Roles, add.Roles, sameLink)
-	t.ServiceIdentities, t.NodeIdentities = join(t.ServiceIdentities, add.ServiceIdentities, same), join(t.NodeIdentities, add.NodeIdentities, same)
+	t.ServiceIdentities, t.NodeIdentities = join(t.ServiceIdentities, add.ServiceIdentities, same),
+		join(t.NodeIdentities, add.NodeIdentities, same)
 	t.TemplatedPolicies = join(t.TemplatedPolicies, add.TemplatedPolicies, same)
 	return nil
 }

@@ -32,7 +32,8 @@ func TestSyslogSeverities(t *testing.T) {
 			t.Errorf("%q: %d, %v", line, n, err)
 		}
 	}
-	want := fakeSyslog{"info|agent: hello: k=v", "warning|agent: careful", "err|agent: bad [TRACE]", "debug|agent: fine", `err|{"@level":"error","@message":"x"}`, "info|no level", "info|"}
+	want := fakeSyslog{"info|agent: hello: k=v", "warning|agent: careful", "err|agent: bad [TRACE]",
+		"debug|agent: fine", `err|{"@level":"error","@message":"x"}`, "info|no level", "info|"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

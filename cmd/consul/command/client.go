@@ -25,7 +25,9 @@ func (c *Command) WithClient(read bool) *Command {
 		c.Flags.StringVar(p, name, "", usage)
 		f.names[name] = true
 	}
-	text(&f.addr, "http-addr", "Address of the agent: host:port, a URL, or unix:///path for a Unix socket. Can also be set with CONSUL_HTTP_ADDR. Default: http://127.0.0.1:8500.")
+	text(&f.addr, "http-addr",
+		"Address of the agent: host:port, a URL, or unix:///path for a Unix socket. Can also be set with CONSUL_HTTP_ADDR. "+
+			"Default: http://127.0.0.1:8500.")
 	text(&f.token, "token", "ACL token to send. Can also be set with CONSUL_HTTP_TOKEN. Without one the agent uses its own default token.")
 	text(&f.tokenFile, "token-file", "File that holds the ACL token. Can also be set with CONSUL_HTTP_TOKEN_FILE.")
 	text(&f.caFile, "ca-file", "CA file for verifying the agent's certificate. Can also be set with CONSUL_CACERT.")

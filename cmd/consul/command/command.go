@@ -47,7 +47,9 @@ func (a *App) New(usage, synopsis, about string) *Command {
 	if i := strings.IndexAny(name, "[<"); i >= 0 {
 		name = strings.TrimSpace(name[:i])
 	}
-	c := &Command{App: a, synopsis: synopsis, usage: usage, about: about, Flags: flag.NewFlagSet(name, flag.ContinueOnError), listFlags: true}
+	c := &Command{
+		App: a, synopsis: synopsis, usage: usage, about: about, Flags: flag.NewFlagSet(name, flag.ContinueOnError), listFlags: true,
+	}
 	c.Flags.SetOutput(a.Err)
 	c.Flags.Usage = func() { c.Fail("Usage:"); c.Flags.PrintDefaults() }
 	return c

@@ -18,7 +18,8 @@ const Manual = "manual"
 // each command in the set.
 func (a *App) ManualCommand(set func() Set, version string) *Command {
 	c := a.New("consul "+Manual+" DIRECTORY", "Writes manual pages and completions",
-		"Writes a manual page (section 1) for each command, generated from its help, and\ncompletion scripts for bash, zsh and fish into a directory.")
+		"Writes a manual page (section 1) for each command, generated from its help, and\ncompletion scripts for bash, "+
+			"zsh and fish into a directory.")
 	c.Do = func(args []string) int {
 		if len(args) != 1 {
 			return c.UsageError("One directory must be specified.")
@@ -109,7 +110,8 @@ func roff(text string) string {
 func completions() map[string]string {
 	return map[string]string{
 		filepath.Join("bash-completion", "completions", "consul"): "complete -C consul consul\n",
-		filepath.Join("zsh", "site-functions", "_consul"):         "#compdef consul\nautoload -U +X bashcompinit && bashcompinit\ncomplete -o nospace -C consul consul\n",
+		filepath.Join("zsh", "site-functions",
+			"_consul"): "#compdef consul\nautoload -U +X bashcompinit && bashcompinit\ncomplete -o nospace -C consul consul\n",
 		filepath.Join("fish", "vendor_completions.d", "consul.fish"): `function __complete_consul
     set -lx COMP_LINE (commandline -cp)
     test -z (commandline -ct)

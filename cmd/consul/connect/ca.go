@@ -14,10 +14,12 @@ import (
 func Commands() command.Set {
 	return command.Set{
 		"connect": func(a *command.App) *command.Command {
-			return a.Parent("consul connect <subcommand> [options] [args]", "Operates the service mesh", "The mesh issues certificates that services use to prove their identity to each other.")
+			return a.Parent("consul connect <subcommand> [options] [args]", "Operates the service mesh",
+				"The mesh issues certificates that services use to prove their identity to each other.")
 		},
 		"connect ca": func(a *command.App) *command.Command {
-			return a.Parent("consul connect ca <subcommand> [options] [args]", "Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/ca.md.")
+			return a.Parent("consul connect ca <subcommand> [options] [args]",
+				"Reads and changes the mesh's certificate authority", "Both subcommands need operator:write. See docs/ca.md.")
 		},
 		"connect ca get-config": getConfigCommand,
 		"connect ca set-config": setConfigCommand,
@@ -50,7 +52,8 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 
     $ consul connect ca set-config -config-file=ca.json`).WithClient(true)
 	file := c.Flags.String("config-file", "", "JSON file with Provider and Config, as get-config prints it.")
-	force := c.Flags.Bool("force-without-cross-signing", false, "Rotate without having the current root cross-sign the new one. Connections fail until both sides have the new one.")
+	force := c.Flags.Bool("force-without-cross-signing", false,
+		"Rotate without having the current root cross-sign the new one. Connections fail until both sides have the new one.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *file == "" {
 			c.Fail("The -config-file flag is required")

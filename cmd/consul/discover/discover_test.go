@@ -65,8 +65,11 @@ func TestCatalogCommands(t *testing.T) {
 	}{
 		{[]string{"datacenters"}, "dc1\ndc2\n", "", "/v1/catalog/datacenters"},
 		{[]string{"nodes", "-node-meta=os=linux", "-near=_agent", "-datacenter=dc2", "-stale", "-token=t", "-filter=Node==n1"},
-			"Node  ID        Address   DC\nn1    aaaaaaaa  10.0.0.1  dc1\n", "", "GET /v1/catalog/nodes?dc=dc2&filter=Node%3D%3Dn1&near=_agent&node-meta=os%3Alinux&stale= t"},
-		{[]string{"nodes", "-detailed"}, "Node  ID             Address   DC   TaggedAddresses            Meta\nn1    aaaaaaaa-1111  10.0.0.1  dc1  lan=10.0.0.1, wan=1.2.3.4  os=linux\n", "", ""},
+			"Node  ID        Address   DC\nn1    aaaaaaaa  10.0.0.1  dc1\n", "",
+			"GET /v1/catalog/nodes?dc=dc2&filter=Node%3D%3Dn1&near=_agent&node-meta=os%3Alinux&stale= t"},
+		{[]string{"nodes", "-detailed"},
+			"Node  ID             Address   DC   TaggedAddresses            Meta\nn1    aaaaaaaa-1111  10.0.0.1  dc1  " +
+				"lan=10.0.0.1, wan=1.2.3.4  os=linux\n", "", ""},
 		{[]string{"nodes", "--service=web"}, "Node  ID        Address   DC\nn1    aaaaaaaa  10.0.0.1  dc1\n", "", ""},
 		{[]string{"nodes", "-service=no"}, "", "No nodes match the given query - try expanding your search.\n", ""},
 		{[]string{"services"}, "consul\nweb\n", "", ""},
@@ -137,13 +140,15 @@ services { name = "two" id = "t2" ports = [{ name = "a" port = 1 }, { name = "b"
 	if check := bodies[1]["Checks"].([]any)[0].(map[string]any); check["HTTP"] != "http://x" || check["Interval"] != "10s" {
 		t.Errorf("check %v", check)
 	}
-	if ports, err := json.Marshal(bodies[1]["Ports"]); err != nil || string(ports) != `[{"Default":false,"Name":"a","Port":1},{"Default":true,"Name":"b","Port":2}]` {
+	if ports, err := json.Marshal(bodies[1]["Ports"]); err != nil ||
+		string(ports) != `[{"Default":false,"Name":"a","Port":1},{"Default":true,"Name":"b","Port":2}]` {
 		t.Errorf("ports %s, %v", ports, err)
 	}
 	if code, out, _ = execute(t, "services", "deregister", file); code != 0 || out != "Deregistered service: one\nDeregistered service: t2\n" {
 		t.Errorf("exit %d, %q", code, out)
 	}
-	if code, _, errs = execute(t, "services", "register", "nothere.json"); code != 1 || !strings.HasPrefix(errs, "Error: config: Open failed on nothere.json. open nothere.json: no such file or directory") {
+	if code, _, errs = execute(t, "services", "register", "nothere.json"); code != 1 ||
+		!strings.HasPrefix(errs, "Error: config: Open failed on nothere.json. open nothere.json: no such file or directory") {
 		t.Errorf("exit %d, %q", code, errs)
 	}
 }
@@ -183,9 +188,20 @@ func TestRTT(t *testing.T) {
 		{Args: []string{"rtt", "-wan", "n2.dc2"}, Out: "Estimated n2.dc2 <-> n1.dc1 rtt: 1.020 ms (using WAN coordinates)\n"},
 		{Args: []string{"rtt", "-wan", "n1"}, Code: 1, Errs: "Node names must be specified as <node name>.<datacenter> with -wan, but \"n1\" is not\n"},
 		{Args: []string{"rtt", "nobody"}, Code: 1, Errs: "Could not find a coordinate for node \"nobody\"\n"},
-		{Args: []string{"rtt", "n1", "n3"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"n3\": they are in different network segments, or their coordinates are incompatible\n"},
-		{Args: []string{"rtt", "n1", "odd"}, Code: 1, Errs: "Could not find a common coordinate for nodes \"n1\" and \"odd\": they are in different network segments, or their coordinates are incompatible\n"},
-		{Args: []string{"rtt"}, Code: 1, Errs: "One or two node names must be specified\n\nUsage: consul rtt [options] node1 [node2]\n", ErrsPrefix: true, NotAsked: true},
+		{
+			Args: []string{"rtt", "n1", "n3"}, Code: 1,
+			Errs: "Could not find a common coordinate for nodes \"n1\" and \"n3\": " +
+				"they are in different network segments, or their coordinates are incompatible\n",
+		},
+		{
+			Args: []string{"rtt", "n1", "odd"}, Code: 1,
+			Errs: "Could not find a common coordinate for nodes \"n1\" and \"odd\": " +
+				"they are in different network segments, or their coordinates are incompatible\n",
+		},
+		{
+			Args: []string{"rtt"}, Code: 1,
+			Errs: "One or two node names must be specified\n\nUsage: consul rtt [options] node1 [node2]\n", ErrsPrefix: true, NotAsked: true,
+		},
 	} {
 		tt.Check(t, Commands(), seen)
 	}

@@ -33,7 +33,8 @@ type explanation struct {
 }
 
 func explainCommand(a *command.App) *command.Command {
-	c := a.New("consul explain [options] name [type] | source destination", "Explains a DNS answer or a connection, or lists the most queried names",
+	c := a.New("consul explain [options] name [type] | source destination",
+		"Explains a DNS answer or a connection, or lists the most queried names",
 		`Shows how the agent answers a DNS query: which instances of the service it returns,
 and which it omits because of a check, tag, ACL or limit; the in-memory data it
 used, with its age and source; and the answer as dig prints it. The type is A by default.
@@ -100,7 +101,9 @@ func printExplanation(c *command.Command, e *explanation) {
 		c.Say("")
 		table := [][]string{{"View", "Datacenter", "Name", "Index", "Stale", "Age", "Source"}}
 		for _, v := range e.Views {
-			table = append(table, []string{v.Kind, v.Datacenter, v.Name, fmt.Sprint(v.Index), fmt.Sprint(v.Stale), fmt.Sprintf("%dms", v.AgeMillis), cmp.Or(v.Error, v.Source)})
+			table = append(table,
+				[]string{v.Kind, v.Datacenter, v.Name, fmt.Sprint(v.Index), fmt.Sprint(v.Stale),
+					fmt.Sprintf("%dms", v.AgeMillis), cmp.Or(v.Error, v.Source)})
 		}
 		c.Table(table)
 	}
@@ -108,7 +111,8 @@ func printExplanation(c *command.Command, e *explanation) {
 		c.Say("")
 		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "State", "Healthy", "Reason"}}
 		for _, t := range e.Targets {
-			table = append(table, []string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), t.State, fmt.Sprint(t.Healthy), t.Why})
+			table = append(table,
+				[]string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), t.State, fmt.Sprint(t.Healthy), t.Why})
 		}
 		c.Table(table)
 	}
@@ -165,7 +169,8 @@ func showTop(c *command.Command, n int, args []string) int {
 		if v.Surplus > 0 {
 			count = fmt.Sprintf("%d to %d", v.Questions-v.Surplus, v.Questions)
 		}
-		table = append(table, []string{v.Name, v.Type, count, fmt.Sprintf("%.1f%%", 100*float64(v.Questions)/float64(top.Questions)), v.Status})
+		table = append(table,
+			[]string{v.Name, v.Type, count, fmt.Sprintf("%.1f%%", 100*float64(v.Questions)/float64(top.Questions)), v.Status})
 	}
 	c.Table(table)
 	return 0

@@ -110,7 +110,8 @@ func memberRow(m *api.AgentMember, addr, state string) []string {
 	if partition == "" {
 		partition = "default"
 	}
-	return []string{m.Name, addr, state, kind, cmp.Or(build, "unknown"), protocol, cmp.Or(m.Tags["dc"], "-"), partition, cmp.Or(segment, "-")}
+	return []string{m.Name, addr, state, kind, cmp.Or(build, "unknown"),
+		protocol, cmp.Or(m.Tags["dc"], "-"), partition, cmp.Or(segment, "-")}
 }
 
 func joinTags(tags map[string]string) string {

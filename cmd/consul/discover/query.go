@@ -71,7 +71,8 @@ or, for "-", from standard input.
 
 func queryUpdateCommand(a *command.App) *command.Command {
 	c := a.New("consul query update [options] NAME_OR_ID FILE", "Replaces a prepared query",
-		"Replaces the whole definition of a prepared query; FILE is as for create. The query\nkeeps its ID, and its name unless the definition has one.")
+		"Replaces the whole definition of a prepared query; FILE is as for create. "+
+			"The query\nkeeps its ID, and its name unless the definition has one.")
 	return queryAction(c, 2, "updating the query", func(client *api.Client, args []string) error {
 		def, err := loadQuery(c, args[1])
 		if err != nil {
@@ -138,7 +139,8 @@ func queryListCommand(a *command.App) *command.Command {
 }
 
 func queryExecuteCommand(a *command.App) *command.Command {
-	c := a.New("consul query execute [options] NAME_OR_ID", "Executes a prepared query", "Lists the instances that a prepared query selects.")
+	c := a.New("consul query execute [options] NAME_OR_ID", "Executes a prepared query",
+		"Lists the instances that a prepared query selects.")
 	asJSON := jsonFormat(c)
 	near := c.Flags.String("near", "", "Sort by the round-trip time from this node; _agent is the agent's own.")
 	return queryAction(c, 1, "executing the query", func(client *api.Client, args []string) error {

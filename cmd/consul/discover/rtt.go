@@ -52,7 +52,8 @@ coordinates. The second node is the agent's own by default.`).WithClient(false)
 			c.Say("Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)", args[0], args[1], ms, kind)
 			return 0
 		}
-		c.Fail("Could not find a common coordinate for nodes %q and %q: they are in different network segments, or their coordinates are incompatible", args[0], args[1])
+		c.Fail("Could not find a common coordinate for nodes %q and %q: "+
+			"they are in different network segments, or their coordinates are incompatible", args[0], args[1])
 		return 1
 	}
 	return c

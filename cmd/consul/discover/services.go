@@ -39,7 +39,8 @@ type serviceFlags struct {
 
 func servicesRegisterCommand(a *command.App) *command.Command {
 	c := a.New("consul services register [options] [FILE...]", "Registers services",
-		"Registers the services in definition files (HCL or JSON, as in the agent's\nconfiguration), or one service that the flags describe.").WithClient(false)
+		"Registers the services in definition files (HCL or JSON, as in the agent's\nconfiguration), "+
+			"or one service that the flags describe.").WithClient(false)
 	var f serviceFlags
 	c.Flags.StringVar(&f.kind, "kind", "", "Kind of the service. Default: an ordinary service.")
 	c.Flags.StringVar(&f.id, "id", "", "ID of the service. Default: its name.")

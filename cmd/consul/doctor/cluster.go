@@ -66,14 +66,16 @@ func (p *examination) remoteClocks(ctx context.Context) {
 		compared++
 		if off.Abs() > maxClockDifference {
 			good = false
-			p.fault("clock", "synchronise the clocks of both machines: timedatectl set-ntp true", "the clock of %s differs from this one by %s", m.Name, off.Round(time.Second))
+			p.fault("clock", "synchronise the clocks of both machines: timedatectl set-ntp true",
+				"the clock of %s differs from this one by %s", m.Name, off.Round(time.Second))
 		}
 	}
 	switch {
 	case compared == 0:
 		p.ok("clock", "not compared: no other server accepts HTTP requests from this machine")
 	case good:
-		p.ok("clock", "agrees with %d of %d other servers (the others do not accept HTTP requests from this machine)", compared, len(p.servers()))
+		p.ok("clock", "agrees with %d of %d other servers (the others do not accept HTTP requests from this machine)",
+			compared, len(p.servers()))
 	}
 }
 
@@ -108,7 +110,8 @@ func (p *examination) roundTrips(ctx context.Context) {
 	}
 	entries, _, err := p.client.Coordinate().Nodes(new(api.QueryOptions).WithContext(ctx))
 	if err != nil {
-		p.fault("raft", "check whether there is a leader: consul operator raft list-peers", "could not read the round-trip times between servers: %v", err)
+		p.fault("raft", "check whether there is a leader: consul operator raft list-peers",
+			"could not read the round-trip times between servers: %v", err)
 		return
 	}
 	names := map[string]bool{}
@@ -134,8 +137,11 @@ func (p *examination) roundTrips(ctx context.Context) {
 	switch {
 	case worst > good:
 		need := min(int((worst+maxRoundTrip-1)/maxRoundTrip), maxMultiplier)
-		p.fault("raft", fmt.Sprintf("set performance { raft_multiplier = %d } on all servers and restart them one by one; it is better to place the servers of a datacenter closer together", need),
-			"the round-trip time is %s between %s and %s, but raft_multiplier = %d allows only %s", worst.Round(time.Millisecond), a, b, max(p.Raft.Multiplier, 1), good)
+		p.fault("raft", fmt.Sprintf(
+			"set performance { raft_multiplier = %d } on all servers and restart them one by one; "+
+				"it is better to place the servers of a datacenter closer together", need),
+			"the round-trip time is %s between %s and %s, but raft_multiplier = %d allows only %s",
+			worst.Round(time.Millisecond), a, b, max(p.Raft.Multiplier, 1), good)
 	case worst > 0:
 		p.ok("raft", "the longest round-trip time between servers is %s", worst.Round(time.Microsecond))
 	}
@@ -175,7 +181,9 @@ func (p *examination) dialServer(ctx context.Context, m *api.AgentMember) {
 	for _, port := range ports {
 		at := net.JoinHostPort(m.Addr, port)
 		if err := p.dial(ctx, at); err != nil {
-			p.fault("wan", fmt.Sprintf("allow TCP (and UDP to port %d, for gossip) from %s to %s; if that address is private, set advertise_addr_wan there", m.Port, p.Addresses.AdvertiseWAN, at),
+			p.fault("wan", fmt.Sprintf(
+				"allow TCP (and UDP to port %d, for gossip) from %s to %s; "+
+					"if that address is private, set advertise_addr_wan there", m.Port, p.Addresses.AdvertiseWAN, at),
 				"%s cannot be reached at %s: %v", m.Name, at, err)
 		}
 	}
@@ -200,7 +208,9 @@ func (p *examination) checkReturnPath(ctx context.Context, dc string, deadline t
 	if decided {
 		return
 	}
-	p.fault("wan", fmt.Sprintf("allow TCP and UDP from there to %s port %d, and TCP to port %d; behind address translation set advertise_addr_wan", p.Addresses.AdvertiseWAN, p.Ports.SerfWAN, p.Ports.Server),
+	p.fault("wan", fmt.Sprintf(
+		"allow TCP and UDP from there to %s port %d, and TCP to port %d; behind address translation set advertise_addr_wan",
+		p.Addresses.AdvertiseWAN, p.Ports.SerfWAN, p.Ports.Server),
 		"the servers of %s do not reach this server: they have no round-trip time for it", dc)
 }
 
@@ -219,7 +229,10 @@ func (p *examination) protections(context.Context) {
 		p.gossipVerification()
 		return
 	}
-	p.advise("gossip", "encrypt = \"...\" with a key of: consul keygen, the same on all agents; docs/cluster.md describes how to do it without an interruption", "is not encrypted: everybody who can connect to its port can join")
+	p.advise("gossip",
+		"encrypt = \"...\" with a key of: consul keygen, the same on all agents; "+
+			"docs/cluster.md describes how to do it without an interruption",
+		"is not encrypted: everybody who can connect to its port can join")
 }
 
 // gossipVerification reports settings that allow unencrypted gossip even though a key is set. It
@@ -231,10 +244,12 @@ func (p *examination) gossipVerification() {
 		on                   bool
 	}{
 		{"encrypt_verify_outgoing", "GossipVerifyOutgoing", "this agent sends plain text", p.Gossip.VerifyOutgoing},
-		{"encrypt_verify_incoming", "GossipVerifyIncoming", "this agent accepts messages from anybody without the key", p.Gossip.VerifyIncoming},
+		{"encrypt_verify_incoming", "GossipVerifyIncoming",
+			"this agent accepts messages from anybody without the key", p.Gossip.VerifyIncoming},
 	} {
 		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || known && !running {
-			p.fault("gossip", "once all agents have the key, remove "+s.key+` and run consul reload, in the order of "Encrypting gossip" in docs/cluster.md`,
+			p.fault("gossip", "once all agents have the key, remove "+s.key+
+				` and run consul reload, in the order of "Encrypting gossip" in docs/cluster.md`,
 				"%s is false: %s", s.key, s.effect)
 		}
 	}

@@ -156,7 +156,9 @@ func (p *examination) configuration(warnings []string) {
 	clean := true
 	for _, w := range warnings {
 		if text, network := strings.CutSuffix(w, checkedHere); network {
-			p.fault("addresses", "add the address to an interface, or set the key to an address of this machine (a template such as {{ GetPrivateIP }} finds one)", "%s", text)
+			p.fault("addresses",
+				"add the address to an interface, or set the key to an address of this machine (a template such as {{ "+
+					"GetPrivateIP }} finds one)", "%s", text)
 			continue
 		}
 		clean = false
@@ -194,7 +196,8 @@ func (p *examination) agent(ctx context.Context) {
 			p.ok("agent", "no agent runs here; the checks that need one are skipped")
 		} else if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusForbidden {
 			p.answers = true
-			p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); an agent without servers accepts only acl.tokens.agent_recovery",
+			p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); "+
+				"an agent without servers accepts only acl.tokens.agent_recovery",
 				"the agent refuses to describe itself, so some checks are skipped: %v", err)
 		} else {
 			p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)",
@@ -208,11 +211,13 @@ func (p *examination) agent(ctx context.Context) {
 	switch {
 	case name == p.Node.Name && dc == p.Node.Datacenter:
 	case p.ownsData(self):
-		p.advise("agent", "if flags such as -node set them, write node_name and datacenter into the files; otherwise the next restart changes them",
+		p.advise("agent", "if flags such as -node set them, write node_name and datacenter into the files; "+
+			"otherwise the next restart changes them",
 			"the agent runs as %s in %s, but the files alone make it %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		p.Node.Name, p.Node.Datacenter = name, dc
 	default:
-		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir and -data-dir to its own; if the files have changed, restart the agent",
+		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir and -data-dir to its own; "+
+			"if the files have changed, restart the agent",
 			"the agent that answers is %s in %s, but the configuration is for %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		return
 	}

@@ -231,7 +231,9 @@ func TestPlantedFaults(t *testing.T) {
 		}, "ports", Fault, "no permission to listen at udp 127.0.0.1:53 (DNS)", "CAP_NET_BIND_SERVICE"},
 		"an address of another machine": {func(w *ward) { w.config = `bind_addr = "192.0.2.7"` }, "addresses", Fault, "192.0.2.7", "10.0.0.5"},
 		"loopback advertised":           {func(w *ward) { w.config = `bind_addr = "127.0.0.1"` }, "addresses", Fault, "advertises 127.0.0.1", "advertise_addr"},
-		"an unsynchronised clock":       {func(w *ward) { w.m.synced = func() (bool, error) { return false, nil } }, "clock", Advice, "not synchronised", "timedatectl set-ntp true"},
+		"an unsynchronised clock": {func(w *ward) {
+			w.m.synced = func() (bool, error) { return false, nil }
+		}, "clock", Advice, "not synchronised", "timedatectl set-ntp true"},
 		"a clock that differs": {func(w *ward) {
 			w.running()
 			s := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
@@ -240,10 +242,16 @@ func TestPlantedFaults(t *testing.T) {
 			w.t.Cleanup(s.Close)
 			w.config = fmt.Sprintf("ports { http = %d }", s.Listener.Addr().(*net.TCPAddr).Port)
 		}, "clock", Fault, "n2 differs from this one by -1h", "timedatectl"},
-		"few files":         {func(w *ward) { w.m.files = func(int) (uint64, error) { return 256, nil } }, "limits", Fault, "256 files", "LimitNOFILE=65536"},
-		"joining itself":    {func(w *ward) { w.config = `retry_join = ["10.0.0.5"]` }, "joining", Fault, "only this agent's own address", "name the other servers"},
-		"joining one":       {func(w *ward) { w.config = `retry_join = ["10.0.0.6", "10.0.0.6:8301"]` }, "joining", Advice, "one other address", "add a second"},
-		"joining nobody":    {func(w *ward) { w.config = `retry_join = ["nowhere.invalid", "10.0.0.6"]`; w.m.lookup = lost }, "joining", Fault, "nowhere.invalid does not resolve", "/etc/hosts"},
+		"few files": {func(w *ward) { w.m.files = func(int) (uint64, error) { return 256, nil } }, "limits", Fault, "256 files", "LimitNOFILE=65536"},
+		"joining itself": {func(w *ward) { w.config = `retry_join = ["10.0.0.5"]` },
+			"joining", Fault, "only this agent's own address", "name the other servers"},
+		"joining one": {func(w *ward) {
+			w.config = `retry_join = ["10.0.0.6", "10.0.0.6:8301"]`
+		}, "joining", Advice, "one other address", "add a second"},
+		"joining nobody": {func(w *ward) {
+			w.config = `retry_join = ["nowhere.invalid", "10.0.0.6"]`
+			w.m.lookup = lost
+		}, "joining", Fault, "nowhere.invalid does not resolve", "/etc/hosts"},
 		"data for everyone": {func(w *ward) { w.must(os.Chmod(w.dir, 0o777)) }, "data", Fault, "changed by other users (mode 0777)", "chmod 700"},
 		"data of root": {func(w *ward) {
 			if os.Geteuid() != 0 {
@@ -255,19 +263,31 @@ func TestPlantedFaults(t *testing.T) {
 		"a full disk": {func(w *ward) {
 			w.m.room = func(string) (room, error) { return room{bytes: 5 << 20, files: 1 << 20}, nil }
 		}, "data", Fault, "5 MiB of free space", "free space"},
-		"no inodes":            {func(w *ward) { w.m.room = func(string) (room, error) { return room{bytes: 5 << 40, files: 3}, nil } }, "data", Fault, "free inodes for 3 files", "df -i"},
-		"an empty mark":        {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "consul agent -restore"},
-		"interrupted writes":   {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
-		"no data directory":    {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
-		"an old certificate":   {func(w *ward) { w.config = w.certificate("dc1", time.Now().Add(-time.Hour)) }, "certificates", Fault, "expired on", "consul tls cert create"},
-		"an aging certificate": {func(w *ward) { w.config = w.certificate("dc1", time.Now().Add(100*time.Hour)) }, "certificates", Advice, "in 4 days", "consul tls cert create"},
+		"no inodes": {func(w *ward) {
+			w.m.room = func(string) (room, error) { return room{bytes: 5 << 40, files: 3}, nil }
+		}, "data", Fault, "free inodes for 3 files", "df -i"},
+		"an empty mark":      {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "consul agent -restore"},
+		"interrupted writes": {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
+		"no data directory":  {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
+		"an old certificate": {func(w *ward) {
+			w.config = w.certificate("dc1", time.Now().Add(-time.Hour))
+		}, "certificates", Fault, "expired on", "consul tls cert create"},
+		"an aging certificate": {func(w *ward) {
+			w.config = w.certificate("dc1", time.Now().Add(100*time.Hour))
+		}, "certificates", Advice, "in 4 days", "consul tls cert create"},
 		"a foreign certificate": {func(w *ward) { w.config = w.certificate("dc9", time.Now().Add(5000*time.Hour)) },
 			"certificates", Fault, "is not valid for the name server.dc1.consul", "-server -dc dc1"},
-		"a certificate that is gone": {func(w *ward) { w.config = `tls { internal_rpc { ca_file = "/nonexistent/ca.pem" } }` }, "certificates", Fault, "/nonexistent/ca.pem", "consul tls ca create"},
-		"dnsmasq with a wrong port":  {func(w *ward) { w.etc("etc/dnsmasq.d/consul", "server=/consul/127.0.0.1#8601\n") }, "dns", Fault, "127.0.0.1#8601", "server=/consul/127.0.0.1#8600"},
+		"a certificate that is gone": {func(w *ward) {
+			w.config = `tls { internal_rpc { ca_file = "/nonexistent/ca.pem" } }`
+		}, "certificates", Fault, "/nonexistent/ca.pem", "consul tls ca create"},
+		"dnsmasq with a wrong port": {func(w *ward) {
+			w.etc("etc/dnsmasq.d/consul", "server=/consul/127.0.0.1#8601\n")
+		}, "dns", Fault, "127.0.0.1#8601", "server=/consul/127.0.0.1#8600"},
 		"systemd-resolved without forwarding": {func(w *ward) { w.etc("etc/resolv.conf", "nameserver 127.0.0.53\n") },
 			"dns", Advice, "systemd-resolved does not forward consul", "[Resolve]\nDNS=127.0.0.1:8600\nDNSSEC=false\nDomains=~consul\n"},
-		"no resolver": {func(w *ward) { w.must(os.RemoveAll(w.m.root + "/etc/dnsmasq.d")) }, "dns", Advice, "dig @127.0.0.1 -p 8600", "server=/consul/127.0.0.1#8600"},
+		"no resolver": {func(w *ward) {
+			w.must(os.RemoveAll(w.m.root + "/etc/dnsmasq.d"))
+		}, "dns", Advice, "dig @127.0.0.1 -p 8600", "server=/consul/127.0.0.1#8600"},
 		"a resolver that ignores its configuration": {func(w *ward) { w.running(); w.m.lookup = lost },
 			"dns", Fault, "names do not resolve", "systemctl restart dnsmasq"},
 		"another agent": {func(w *ward) {

@@ -43,7 +43,8 @@ func (p *examination) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
 		i := slices.IndexFunc(all, func(f rpc.FollowedDatacenter) bool { return f.Datacenter == cfg.Datacenter })
 		if i < 0 || all[i].Publish != cfg.Publish {
-			p.fault("federation", "give all servers the same block, and run there: consul reload", "%s: the leader runs without this block, or with another value of publish", cfg.Datacenter)
+			p.fault("federation", "give all servers the same block, and run there: consul reload",
+				"%s: the leader runs without this block, or with another value of publish", cfg.Datacenter)
 		} else if len(all[i].Problems) > 0 {
 			p.fault("federation", "for all problems run: consul federation status", "%s: %s", cfg.Datacenter, all[i].Problems[0])
 		}
@@ -62,10 +63,12 @@ func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Clien
 	}
 	switch {
 	case err != nil:
-		p.fault("federation", "check address, certificates and token in its block, and client_addr of that agent", "%s: %s", where, bridge.Explain(err))
+		p.fault("federation", "check address, certificates and token in its block, and client_addr of that agent",
+			"%s: %s", where, bridge.Explain(err))
 		return
 	case len(services) == 0 || meta.Filtered:
-		p.fault("federation", "set a token of that cluster that reads all nodes and services", "%s: ACLs hide services from the token", where)
+		p.fault("federation", "set a token of that cluster that reads all nodes and services",
+			"%s: ACLs hide services from the token", where)
 	default:
 		p.ok("federation", "%s answers with %d services", where, len(services))
 	}
@@ -76,8 +79,10 @@ func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Clien
 		p.advise("federation", "use its HTTPS port, with ca_file", "%s: the token crosses the network unencrypted", where)
 	}
 	var token struct{ ExpirationTime time.Time }
-	if _, err := agent.Do(ctx, http.MethodGet, "/v1/acl/token/self", nil, &token); err == nil && !token.ExpirationTime.IsZero() && token.ExpirationTime.Sub(p.now()) < tokenNotice {
-		p.advise("federation", "set a token that does not expire, and run: consul reload", "%s: the token expires at %s", where, token.ExpirationTime.Format(time.RFC3339))
+	if _, err := agent.Do(ctx, http.MethodGet, "/v1/acl/token/self", nil, &token); err == nil &&
+		!token.ExpirationTime.IsZero() && token.ExpirationTime.Sub(p.now()) < tokenNotice {
+		p.advise("federation", "set a token that does not expire, and run: consul reload",
+			"%s: the token expires at %s", where, token.ExpirationTime.Format(time.RFC3339))
 	}
 }
 

@@ -47,7 +47,9 @@ func (p *examination) blockedGossip(ctx context.Context) map[*api.AgentMember]bo
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	if len(blocked) > 0 {
-		cure := fmt.Sprintf(`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`, p.Ports.SerfLAN)
+		cure := fmt.Sprintf(
+			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`,
+			p.Ports.SerfLAN)
 		p.fault("gossip", cure, "does not reach members that the leader finds alive: %s", strings.Join(names, ", "))
 	}
 	return blocked

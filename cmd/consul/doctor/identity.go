@@ -40,7 +40,8 @@ func (p *examination) judgeIdentity(status ca.Status, now time.Time) {
 			p.fault("mesh", `see "Troubleshooting" in docs/ca.md`, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
 		}
 		if s.Upkeep != "" {
-			p.advise("mesh", `see "Troubleshooting" in docs/ca.md`, "server %s cannot keep the certificate authority up to date: %s", s.Server, s.Upkeep)
+			p.advise("mesh", `see "Troubleshooting" in docs/ca.md`,
+				"server %s cannot keep the certificate authority up to date: %s", s.Server, s.Upkeep)
 		}
 		if i != first {
 			continue
@@ -49,14 +50,16 @@ func (p *examination) judgeIdentity(status ca.Status, now time.Time) {
 			p.judgeLifetime(l, now)
 		}
 		if len(s.Behind) > 0 {
-			p.advise("mesh", "reconnect them; for one that is gone for good run: consul federation forget NAME", "earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
+			p.advise("mesh", "reconnect them; for one that is gone for good run: consul federation forget NAME",
+				"earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
 		}
 	}
 	for _, l := range status.Leaves {
 		p.judgeLifetime(l, now)
 	}
 	if first >= 0 && len(p.found) == before {
-		p.ok("mesh", "all servers can sign, this agent's certificates are renewed, and the root is valid until %s", ca.Stamp(status.Servers[first].Certificates[0].NotAfter))
+		p.ok("mesh", "all servers can sign, this agent's certificates are renewed, and the root is valid until %s",
+			ca.Stamp(status.Servers[first].Certificates[0].NotAfter))
 	}
 }
 

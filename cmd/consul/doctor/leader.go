@@ -46,7 +46,8 @@ func (p *examination) leader(ctx context.Context) {
 		p.ok("leader", "%s", leader)
 		return
 	}
-	text, cure := "none", `start the missing servers; if most are lost for good, see "Most servers are lost" in docs/recovery.md. Delete no data directory`
+	text, cure := "none",
+		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/recovery.md. Delete no data directory`
 	if err != nil {
 		p.noServer = true
 		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
@@ -84,7 +85,8 @@ func (p *examination) membership(ctx context.Context) {
 		p.advise("agent", cure, "member %s at %s has failed", m.Name, m.Addr)
 	}
 	if all := command.Clusters(p.members); len(all) > 1 {
-		p.fault("cluster", `keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/cluster.md`,
+		p.fault("cluster",
+			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; see "Two clusters in one pool" in docs/cluster.md`,
 			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
 	}
 }
@@ -117,10 +119,12 @@ func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) b
 	open := p.reachableOf(ctx, targets)
 	switch {
 	case len(open) > 0:
-		p.fault("joining", `most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster.md`,
+		p.fault("joining",
+			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) into encrypt and restart; see "Encrypting gossip" in docs/cluster.md`,
 			"this agent has joined nobody, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
-		p.fault("joining", `start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster.md`,
+		p.fault("joining",
+			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/cluster.md`,
 			"this agent is alone, and no address of retry_join can be reached: %v", targets)
 	default: // the first server of a cluster that will grow
 		return false

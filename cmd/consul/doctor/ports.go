@@ -56,16 +56,19 @@ func (p *examination) ports(context.Context) {
 		err := p.listen(d.network, d.at.String())
 		switch {
 		case err == nil && p.self != nil:
-			p.fault("ports", "restart the agent if the configuration has changed; otherwise read its log", "the agent runs, but nothing listens at %s (%s)", where, d.name)
+			p.fault("ports", "restart the agent if the configuration has changed; otherwise read its log",
+				"the agent runs, but nothing listens at %s (%s)", where, d.name)
 		case err == nil:
 			free++
 		case errors.Is(err, syscall.EADDRINUSE) && p.answers:
 			held++
 		case errors.Is(err, syscall.EADDRINUSE):
-			p.fault("ports", "find the program with: ss -lnp 'sport = :"+strconv.Itoa(int(d.at.Port()))+"' and stop it, or give the agent another port with "+d.key,
+			p.fault("ports", "find the program with: ss -lnp 'sport = :"+strconv.Itoa(int(d.at.Port()))+
+				"' and stop it, or give the agent another port with "+d.key,
 				"%s (%s) is used by another program", where, d.name)
 		case errors.Is(err, syscall.EACCES):
-			p.fault("ports", "run the agent with the packaged unit, which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), or choose a higher one with "+d.key,
+			p.fault("ports", "run the agent with the packaged unit, "+
+				"which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), or choose a higher one with "+d.key,
 				"this user has no permission to listen at %s (%s)", where, d.name)
 		case errors.Is(err, syscall.EADDRNOTAVAIL): // already reported by p.addresses
 		default:
@@ -76,7 +79,8 @@ func (p *examination) ports(context.Context) {
 		p.ok("ports", "%d are free", free)
 	}
 	if held > 0 && p.self == nil {
-		p.advise("ports", "mend the fault of the check \"agent\", and run consul doctor again", "%d are in use, probably by the consul agent that answers", held)
+		p.advise("ports", "mend the fault of the check \"agent\", and run consul doctor again",
+			"%d are in use, probably by the consul agent that answers", held)
 	} else if held > 0 {
 		p.ok("ports", "the agent listens at all %d", held)
 	}
@@ -98,7 +102,8 @@ func (p *examination) addresses(context.Context) {
 	}
 	if a := p.Addresses.AdvertiseLAN; a.IsLoopback() && slices.ContainsFunc(p.Joining.LAN, func(s string) bool { return !loopback(s) }) {
 		bad = true
-		p.fault("addresses", "set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
+		p.fault("addresses",
+			"set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
 			"the agent advertises %s, which other machines cannot reach", a)
 	}
 	if !bad {
@@ -155,7 +160,8 @@ func (p *examination) joining(ctx context.Context) {
 		p.ok("joining", "retry_join is empty, but the agent knows %d other members", len(p.members)-1)
 		return
 	}
-	p.advise("joining", "set retry_join to two or more servers, or run: consul join ADDRESS", "retry_join is empty: this agent is alone until another one joins it")
+	p.advise("joining", "set retry_join to two or more servers, or run: consul join ADDRESS",
+		"retry_join is empty: this agent is alone until another one joins it")
 }
 
 // joinAddresses resolves each address in list. It reports names that do not resolve, and lists
@@ -185,7 +191,8 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 			addrs, err := p.resolve(ctx, hostOf(one))
 			if err != nil {
 				unknown++
-				p.fault("joining", "correct the name in "+key+", or its entry in DNS or /etc/hosts", "%s: %s does not resolve: %v", key, hostOf(one), err)
+				p.fault("joining", "correct the name in "+key+", or its entry in DNS or /etc/hosts",
+					"%s: %s does not resolve: %v", key, hostOf(one), err)
 			}
 			for _, a := range addrs {
 				if a = a.Unmap(); !seen[a] && a != self {
@@ -201,7 +208,8 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 	case others > 1 || unknown > 0 && others > 0:
 		p.ok("joining", "%s has %d other addresses", key, others)
 	case others == 1:
-		p.advise("joining", "add a second server to "+key, "%s has only one other address: while that machine is down, this agent cannot join", key)
+		p.advise("joining", "add a second server to "+key,
+			"%s has only one other address: while that machine is down, this agent cannot join", key)
 	case unknown == 0 && !p.onePerPort(list):
 		p.fault("joining", "name the other servers in "+key, "%s has only this agent's own address", key)
 	}
@@ -211,7 +219,8 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 // indicates another agent on the same machine.
 func (p *examination) onePerPort(list []string) bool {
 	for _, s := range list {
-		if _, port, err := net.SplitHostPort(s); err == nil && port != strconv.Itoa(p.Ports.SerfLAN) && port != strconv.Itoa(p.Ports.SerfWAN) {
+		if _, port, err := net.SplitHostPort(s); err == nil &&
+			port != strconv.Itoa(p.Ports.SerfLAN) && port != strconv.Itoa(p.Ports.SerfWAN) {
 			return true
 		}
 	}

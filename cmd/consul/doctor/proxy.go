@@ -29,7 +29,8 @@ func (p *examination) builtinProxy(ctx context.Context) {
 	}
 	switch status.Names {
 	case "missing":
-		p.advise("proxy", "systemctl enable --now consul-mesh; if it is active, restart it", "connections to virtual addresses do not reach the proxy at %s: only explicit upstreams work", p.Connect.Proxy.Redirect)
+		p.advise("proxy", "systemctl enable --now consul-mesh; if it is active, restart it",
+			"connections to virtual addresses do not reach the proxy at %s: only explicit upstreams work", p.Connect.Proxy.Redirect)
 	case "on":
 		p.ok("proxy", "%d sidecars; connections to virtual addresses reach the proxy", len(status.Sidecars))
 	default:

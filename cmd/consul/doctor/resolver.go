@@ -50,8 +50,12 @@ func (p *examination) localResolver(ctx context.Context) {
 	}
 	r := p.resolver(servers, at, domain)
 	if r == nil {
-		p.advise("dns", fmt.Sprintf("install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\nor set ports { dns = 53 } and recursors for the agent, and write into /etc/resolv.conf:\nnameserver %s",
-			dnsmasqLine(at, domain), at.Addr()), "names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them", domain, at.Addr(), at.Port())
+		p.advise("dns", fmt.Sprintf(
+			"install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\nor set ports { dns = 53 } and recursors for the "+
+				"agent, and write into /etc/resolv.conf:\nnameserver %s",
+			dnsmasqLine(at, domain), at.Addr()),
+			"names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them",
+			domain, at.Addr(), at.Port())
 		return
 	}
 	cure := fmt.Sprintf("write into %s:\n%s\nthen: %s", r.write, r.text, r.reload)
@@ -80,8 +84,10 @@ func (p *examination) resolver(servers []netip.Addr, at netip.AddrPort, domain s
 	case slices.Contains(servers, netip.AddrFrom4([4]byte{127, 0, 0, 53})) || p.exists("/run/systemd/resolve/stub-resolv.conf"):
 		return &resolver{
 			name: "systemd-resolved", files: []string{"/etc/systemd/resolved.conf", "/etc/systemd/resolved.conf.d/*.conf"},
-			line:  regexp.MustCompile(`(?ms)^\s*DNS=(\S+)\s*$.*^\s*Domains=[^\n]*~` + quoted + `(?:\s|$)|^\s*Domains=[^\n]*~` + quoted + `(?:\s.*?|$).*?^\s*DNS=(\S+)`),
-			write: "/etc/systemd/resolved.conf.d/consul.conf", text: fmt.Sprintf("[Resolve]\nDNS=%s\nDNSSEC=false\nDomains=~%s", at, domain),
+			line: regexp.MustCompile(`(?ms)^\s*DNS=(\S+)\s*$.*^\s*Domains=[^\n]*~` + quoted +
+				`(?:\s|$)|^\s*Domains=[^\n]*~` + quoted + `(?:\s.*?|$).*?^\s*DNS=(\S+)`),
+			write:  "/etc/systemd/resolved.conf.d/consul.conf",
+			text:   fmt.Sprintf("[Resolve]\nDNS=%s\nDNSSEC=false\nDomains=~%s", at, domain),
 			reload: "systemctl restart systemd-resolved",
 		}
 	case p.exists("/etc/dnsmasq.conf") || p.exists("/etc/dnsmasq.d"):
@@ -109,7 +115,8 @@ func (p *examination) forwardsTo(r *resolver, at netip.AddrPort, domain string) 
 			}
 			for _, m := range r.line.FindAllStringSubmatch(string(text), -1) {
 				target := strings.Join(m[1:], "")
-				if target == at.String() || target == fmt.Sprintf("%s#%d", at.Addr(), at.Port()) || at.Port() == dnsPort && target == at.Addr().String() {
+				if target == at.String() || target == fmt.Sprintf("%s#%d", at.Addr(), at.Port()) ||
+					at.Port() == dnsPort && target == at.Addr().String() {
 					return true, ""
 				}
 				wrong = target

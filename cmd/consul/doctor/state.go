@@ -132,7 +132,8 @@ func (p *examination) checkOwner(dir string, info fs.FileInfo) {
 	}
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
-		p.fault("data", "run the agent as the user who owns it, or: chown -R "+strconv.Itoa(me)+" "+dir, "%s belongs to user %d, but this is user %d", dir, owner, me)
+		p.fault("data", "run the agent as the user who owns it, or: chown -R "+strconv.Itoa(me)+" "+dir,
+			"%s belongs to user %d, but this is user %d", dir, owner, me)
 		return
 	}
 	var strange []string
@@ -151,7 +152,9 @@ func (p *examination) checkOwner(dir string, info fs.FileInfo) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist): // a running agent may delete files during the walk
 		p.fault("data", "run the doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
 	case len(strange) > 0:
-		p.fault("data", "chown -R --reference="+dir+" "+dir, "%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?", len(strange), dir, strange[0])
+		p.fault("data", "chown -R --reference="+dir+" "+dir,
+			"%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?",
+			len(strange), dir, strange[0])
 	}
 }
 
@@ -195,9 +198,13 @@ func (p *examination) checkDamage(dir string) {
 			leftover++
 		case info.Size() > 0:
 		case name == "node-id":
-			p.fault("data", "write this node's ID into it (consul operator raft list-peers on another server shows it); on a client agent remove the file", "%s is empty", path)
-		case slices.Contains([]string{"mark", "cluster", "members", "meta"}, name) && strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
-			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+" and start it, and it copies the data from them; if this is the only server, start it from a backup (consul agent -restore, see docs/backup.md)",
+			p.fault("data", "write this node's ID into it (consul operator raft list-peers on another server shows it); "+
+				"on a client agent remove the file", "%s is empty", path)
+		case slices.Contains([]string{"mark", "cluster", "members", "meta"}, name) &&
+			strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
+			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+
+				" and start it, and it copies the data from them; "+
+				"if this is the only server, start it from a backup (consul agent -restore, see docs/backup.md)",
 				"%s is empty: this server's raft log is damaged", path)
 		case filepath.Ext(name) == ".json":
 			p.fault("data", "remove the file and register its service or check again", "%s is empty", path)
@@ -208,7 +215,8 @@ func (p *examination) checkDamage(dir string) {
 		p.fault("data", "check the disk (dmesg), and make a backup of the files that can be read", "%s: %v", dir, err)
 	}
 	if leftover > 0 && p.self == nil {
-		p.advise("data", "find "+dir+" -name '.*.tmp-*' -delete, while the agent is stopped", "%s has %d temporary files of writes that a crash interrupted; they do no harm", dir, leftover)
+		p.advise("data", "find "+dir+" -name '.*.tmp-*' -delete, while the agent is stopped",
+			"%s has %d temporary files of writes that a crash interrupted; they do no harm", dir, leftover)
 	}
 }
 
@@ -216,7 +224,9 @@ func (p *examination) checkDamage(dir string) {
 // dates.
 func (p *examination) certificates(context.Context) {
 	part := func(file, key, ca, path string, in, out, name bool) tlsx.Part {
-		return tlsx.Part{CertFile: file, KeyFile: key, CAFile: ca, CAPath: path, VerifyIncoming: in, VerifyOutgoing: out, VerifyServerHostname: name}
+		return tlsx.Part{
+			CertFile: file, KeyFile: key, CAFile: ca, CAPath: path, VerifyIncoming: in, VerifyOutgoing: out, VerifyServerHostname: name,
+		}
 	}
 	r, h := p.TLS.InternalRPC, p.TLS.HTTPS
 	cfg := tlsx.Config{
@@ -226,12 +236,15 @@ func (p *examination) certificates(context.Context) {
 	}
 	cfg.InternalRPC.UseAutoCert, cfg.HTTPS.UseAutoCert = r.UseAutoCert, h.UseAutoCert
 	if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
-		p.advise("certificates", "consul tls ca create, consul tls cert create, and a tls block", "TLS is off: everybody on the network can read the traffic and connect")
+		p.advise("certificates", "consul tls ca create, consul tls cert create, and a tls block",
+			"TLS is off: everybody on the network can read the traffic and connect")
 		return
 	}
 	settings, err := tlsx.New(cfg)
 	if err != nil {
-		p.fault("certificates", "correct the file, or create new certificates: consul tls ca create; consul tls cert create -server -dc "+p.Node.Datacenter, "%v", err)
+		p.fault("certificates",
+			"correct the file, or create new certificates: consul tls ca create; consul tls cert create -server -dc "+
+				p.Node.Datacenter, "%v", err)
 		return
 	}
 	bad := false
@@ -239,7 +252,9 @@ func (p *examination) certificates(context.Context) {
 		switch {
 		case strings.Contains(w, ": cert_file "):
 			bad = true
-			p.fault("certificates", "create a new one: consul tls cert create -server -dc "+p.Node.Datacenter+" (-client on client agents), replace the file and run: consul reload", "%s", w)
+			p.fault("certificates",
+				"create a new one: consul tls cert create -server -dc "+p.Node.Datacenter+
+					" (-client on client agents), replace the file and run: consul reload", "%s", w)
 		default:
 			p.advise("certificates", "see the tls block of the configuration", "%s", w)
 		}
@@ -253,7 +268,8 @@ func (p *examination) certificates(context.Context) {
 			continue
 		}
 		if left := end.Sub(p.now()); left < expiryNotice {
-			p.advise("certificates", "create a new one: consul tls cert create, replace the file and run: consul reload", "the certificate of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(left.Hours()/24))
+			p.advise("certificates", "create a new one: consul tls cert create, replace the file and run: consul reload",
+				"the certificate of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(left.Hours()/24))
 		} else {
 			p.ok("certificates", "the certificate of %s is valid until %s", d.name, end.UTC().Format(time.DateOnly))
 		}

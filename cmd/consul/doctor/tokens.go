@@ -23,12 +23,14 @@ func (p *examination) tokens(ctx context.Context) {
 		case http.StatusUnauthorized:
 			p.fault("acl", "restart the agent; see docs/acl.md", "enabled in the configuration, but not in the running agent")
 		default:
-			p.fault("tokens", "enable ACLs on all servers, and check that they run; see docs/acl.md", "could not check the agent's tokens: %v", err)
+			p.fault("tokens", "enable ACLs on all servers, and check that they run; see docs/acl.md",
+				"could not check the agent's tokens: %v", err)
 		}
 		return
 	}
 	if review.DefaultAllow != (p.ACL.DefaultPolicy == "allow") {
-		p.fault("acl", "run: consul reload; see docs/acl.md", "default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
+		p.fault("acl", "run: consul reload; see docs/acl.md",
+			"default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
 	}
 	before := len(p.found)
 	for _, duty := range review.Duties {

@@ -63,7 +63,8 @@ func explainProxy(c *command.Command, client *api.Client, source, destination st
 	}
 	for _, p := range status.Traffic {
 		if strings.EqualFold(p.Source, source) && strings.EqualFold(p.Destination, destination) {
-			c.Say("  %s: %d connections, %d open, %d errors, %s sent, %s received", p.Side, p.Connections, p.Open, p.Errors, command.ByteSize(int(p.Sent)), command.ByteSize(int(p.Received)))
+			c.Say("  %s: %d connections, %d open, %d errors, %s sent, %s received", p.Side, p.Connections,
+				p.Open, p.Errors, command.ByteSize(int(p.Sent)), command.ByteSize(int(p.Received)))
 			if p.LastError != "" {
 				c.Say("    last error: %s", p.LastError)
 			}

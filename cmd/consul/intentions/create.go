@@ -62,7 +62,8 @@ func create(c *command.Command, client *api.Connect, i *api.Intention, replace b
 		case err != nil:
 			return err
 		case old != nil && old.ID == "":
-			return fmt.Errorf("the intentions of %q have no IDs, so that this command cannot replace one: use consul config write", i.DestinationName)
+			return fmt.Errorf(
+				"the intentions of %q have no IDs, so that this command cannot replace one: use consul config write", i.DestinationName)
 		case old != nil:
 			i.ID = old.ID
 			//lint:ignore SA1019 only the older endpoints have IDs
@@ -89,7 +90,8 @@ func serviceNames(args []string) (names [2]string, err error) {
 			return names, fmt.Errorf("%q is invalid: %w", arg, err)
 		}
 		if peer != "" {
-			return names, fmt.Errorf("%q is invalid: cannot specify a peer here; write intentions for peers with \"consul config write\"", arg)
+			return names, fmt.Errorf(
+				"%q is invalid: cannot specify a peer here; write intentions for peers with \"consul config write\"", arg)
 		}
 	}
 	return names, nil
@@ -97,7 +99,10 @@ func serviceNames(args []string) (names [2]string, err error) {
 
 func fromArguments(args []string, deny bool, meta map[string]string) ([]*api.Intention, error) {
 	names, err := serviceNames(args)
-	i := &api.Intention{SourceName: names[0], DestinationName: names[1], SourceType: api.IntentionSourceConsul, Action: api.IntentionActionAllow, Meta: meta}
+	i := &api.Intention{
+		SourceName: names[0], DestinationName: names[1], SourceType: api.IntentionSourceConsul,
+		Action: api.IntentionActionAllow, Meta: meta,
+	}
 	if deny {
 		i.Action = api.IntentionActionDeny
 	}

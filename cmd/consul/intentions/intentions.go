@@ -75,7 +75,8 @@ func getCommand(a *command.App) *command.Command {
 
 func show(c *command.Command, i *api.Intention) int {
 	rows := slices.DeleteFunc([][]string{
-		{"Source:", sourceOf(i)}, {"Destination:", i.DestinationString()}, {"Action:", string(i.Action)}, {"ID:", i.ID}, {"Description:", i.Description},
+		{"Source:", sourceOf(i)}, {"Destination:", i.DestinationString()},
+		{"Action:", string(i.Action)}, {"ID:", i.ID}, {"Description:", i.Description},
 	}, func(row []string) bool { return row[1] == "" })
 	for _, k := range slices.Sorted(maps.Keys(i.Meta)) {
 		rows = append(rows, []string{"Meta[" + k + "]:", i.Meta[k]})

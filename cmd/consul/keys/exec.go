@@ -58,8 +58,10 @@ of the job by gossip, so a node may miss it.
     $ consul exec -service=web -tag=canary systemctl reload nginx`).WithClient(true)
 	x := &execution{Command: c, filter: nodeFilterFlags(c), seen: map[string]bool{}, acked: map[string]bool{}, exited: map[string]string{}}
 	c.Flags.StringVar(&x.prefix, "prefix", remoteexec.DefaultPrefix, "Prefix of the keys that hold the job and its output.")
-	c.Flags.DurationVar(&x.wait, "wait", defaultExecWait, "Exit after this long without output from any node, or twice as long while programs are still running.")
-	c.Flags.DurationVar(&x.replicate, "wait-repl", defaultExecReplicate, "Time to let the job replicate to all servers before the agents are notified.")
+	c.Flags.DurationVar(&x.wait, "wait", defaultExecWait,
+		"Exit after this long without output from any node, or twice as long while programs are still running.")
+	c.Flags.DurationVar(&x.replicate, "wait-repl", defaultExecReplicate,
+		"Time to let the job replicate to all servers before the agents are notified.")
 	c.Flags.BoolVar(&x.verbose, "verbose", false, "Print the progress of the job.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell.")
 	c.Do = func(args []string) int {
@@ -141,7 +143,8 @@ func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 	}
 	x.Say("%d / %d node(s) completed / acknowledged", len(x.exited), len(x.acked))
 	if len(x.acked) == 0 {
-		x.Fail("No node has accepted the job. Nodes accept jobs only with disable_remote_exec = false in their configuration. Also check -node, -service and -tag, or try a longer -wait.")
+		x.Fail("No node has accepted the job. Nodes accept jobs only with disable_remote_exec = false in their configuration. " +
+			"Also check -node, -service and -tag, or try a longer -wait.")
 	}
 	for _, exit := range x.exited {
 		if exit != "0" {

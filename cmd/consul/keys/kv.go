@@ -68,9 +68,11 @@ exist, the exit code is 1.
 	g := &getter{Command: c}
 	c.Flags.BoolVar(&g.base64, "base64", false, "Print values in base64.")
 	c.Flags.BoolVar(&g.detailed, "detailed", false, "Also print the indexes, flags and session of each key.")
-	keys := c.Flags.Bool("keys", false, "List the names of keys that begin with a prefix, up to the next separator; with -recurse, list full names.")
+	keys := c.Flags.Bool("keys", false,
+		"List the names of keys that begin with a prefix, up to the next separator; with -recurse, list full names.")
 	recurse := c.Flags.Bool("recurse", false, "Print all keys that begin with a prefix, with their values.")
-	separator := c.Flags.String("separator", "/", "With -keys: truncate names after the first separator that follows the prefix. If empty, list full names.")
+	separator := c.Flags.String("separator", "/",
+		"With -keys: truncate names after the first separator that follows the prefix. If empty, list full names.")
 	c.Exclusive("keys", "detailed")
 	c.Exclusive("keys", "base64")
 	c.Exclusive("recurse", "separator")
@@ -186,7 +188,8 @@ empty.
     $ consul kv put redis/config/password @password.txt
     $ consul kv put -cas -modify-index=844 redis/config/connections 6`).WithClient(true)
 	p := &putter{Command: c}
-	c.Flags.BoolVar(&p.cas, "cas", false, "Write only if the key has not changed since -modify-index; with index 0 only if it does not exist.")
+	c.Flags.BoolVar(&p.cas, "cas", false,
+		"Write only if the key has not changed since -modify-index; with index 0 only if it does not exist.")
 	c.Flags.Uint64Var(&p.index, "modify-index", 0, "With -cas: the expected ModifyIndex of the key.")
 	c.Flags.Uint64Var(&p.flags, "flags", 0, "Number to store with the key, for your own use.")
 	c.Flags.BoolVar(&p.base64, "base64", false, "DATA is in base64.")
@@ -281,7 +284,8 @@ func (p *putter) writer(kv *api.KV, pair *api.KVPair) (write func() (bool, error
 	case p.release:
 		return conditional(kv.Release), "Lock released on", "Did not release lock"
 	case p.cas && p.index == 0:
-		return conditional(kv.CAS), "Data written to", "Did not write to " + pair.Key + ": CAS performed with index=0 and key already exists."
+		return conditional(kv.CAS), "Data written to",
+			"Did not write to " + pair.Key + ": CAS performed with index=0 and key already exists."
 	case p.cas:
 		return conditional(kv.CAS), "Data written to", "Did not write to " + pair.Key + ": CAS failed"
 	}

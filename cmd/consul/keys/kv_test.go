@@ -60,8 +60,10 @@ func words(s string) []string { return strings.Fields(s) }
 
 func TestGet(t *testing.T) {
 	seen := keeper(t)
-	const details = "CreateIndex      5\nFlags            42\nKey              web/a\nLockIndex        1\nModifyIndex      7\nSession          s1\nValue            one\n"
-	const second = "CreateIndex      6\nFlags            0\nKey              web/b\nLockIndex        0\nModifyIndex      6\nSession          -\nValue            \n"
+	const details = "CreateIndex      5\nFlags            42\nKey              web/a\nLockIndex        1\nModifyIndex      " +
+		"7\nSession          s1\nValue            one\n"
+	const second = "CreateIndex      6\nFlags            0\nKey              web/b\nLockIndex        0\nModifyIndex      " +
+		"6\nSession          -\nValue            \n"
 	for _, tt := range []commandtest.Case{
 		{Args: words("kv get web/a"), Out: "one\n", Asked: "GET /v1/kv/web/a "},
 		{Args: words("kv get /web/a"), Out: "one\n", Asked: "GET /v1/kv/web/a "},
@@ -100,7 +102,10 @@ func TestPut(t *testing.T) {
 		{Args: words("kv put -base64 foo -"), Stdin: "aGVsbG8=\n", Out: "Success! Data written to: foo\n", Asked: "PUT /v1/kv/foo hello"},
 		{Args: words("kv put -cas -modify-index=0 foo x"), Out: "Success! Data written to: foo\n", Asked: "PUT /v1/kv/foo?cas=0 x"},
 		{Args: words("kv put -cas -modify-index=9 foo x"), Out: "Success! Data written to: foo\n", Asked: "PUT /v1/kv/foo?cas=9 x"},
-		{Args: words("kv put -modify-index=9 foo x"), Out: "Success! Data written to: foo\n", Errs: "Warning: -modify-index has no effect without -cas\n", Asked: "PUT /v1/kv/foo x"},
+		{
+			Args: words("kv put -modify-index=9 foo x"), Out: "Success! Data written to: foo\n",
+			Errs: "Warning: -modify-index has no effect without -cas\n", Asked: "PUT /v1/kv/foo x",
+		},
 		{Args: words("kv put -acquire -session=s1 foo x"), Out: "Success! Lock acquired on: foo\n", Asked: "PUT /v1/kv/foo?acquire=s1 x"},
 		{Args: words("kv put -release -session=s1 foo x"), Out: "Success! Lock released on: foo\n", Asked: "PUT /v1/kv/foo?release=s1 x"},
 		{Args: words("kv put -cas refused x"), Code: 1, Errs: "Error! Did not write to refused: CAS performed with index=0 and key already exists.\n"},
@@ -112,7 +117,10 @@ func TestPut(t *testing.T) {
 		{Args: words("kv put -release foo"), Code: 1, Errs: "Error! Missing -session (required with -release)\n", NotAsked: true},
 		{Args: words("kv put -acquire -release -session=s foo"), Code: 1, Errs: "Error! Cannot specify both -acquire and -release\n", NotAsked: true},
 		{Args: words("kv put foo @nothere.txt"), Code: 1, Errs: "Error! Failed to read file: open nothere.txt: no such file or directory\n", NotAsked: true},
-		{Args: words("kv put -base64 foo ***"), Code: 1, Errs: "Error! The value is not valid base64, which -base64 requires: ", ErrsPrefix: true, NotAsked: true},
+		{
+			Args: words("kv put -base64 foo ***"), Code: 1,
+			Errs: "Error! The value is not valid base64, which -base64 requires: ", ErrsPrefix: true, NotAsked: true,
+		},
 		{Args: words("kv put"), Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: []string{"kv", "put", "", "x"}, Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: words("kv put a b c"), Code: 1, Errs: "Error! Too many arguments (expected 1 or 2, got 3)\n", NotAsked: true},
@@ -132,7 +140,10 @@ func TestDelete(t *testing.T) {
 		{Args: words("kv delete broken"), Code: 1, Errs: "Error! Failed deleting key broken: ", ErrsPrefix: true},
 		{Args: words("kv delete -recurse"), Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
 		{Args: words("kv delete"), Code: 1, Errs: "Error! Missing KEY argument\n", NotAsked: true},
-		{Args: words("kv delete -cas foo"), Code: 1, Errs: "Cannot delete a key that does not exist. Provide a -modify-index greater than 0.\n", NotAsked: true},
+		{
+			Args: words("kv delete -cas foo"), Code: 1,
+			Errs: "Cannot delete a key that does not exist. Provide a -modify-index greater than 0.\n", NotAsked: true,
+		},
 		{Args: words("kv delete -cas -recurse -modify-index=1 foo"), Code: 1, Errs: "Cannot specify both -cas and -recurse.\n", NotAsked: true},
 		{Args: words("kv delete -modify-index=1 foo"), Code: 1, Errs: "Cannot specify -modify-index without -cas.\n", NotAsked: true},
 	} {
@@ -142,7 +153,8 @@ func TestDelete(t *testing.T) {
 
 func TestExportAndImport(t *testing.T) {
 	seen := keeper(t)
-	const exported = "[\n\t{\n\t\t\"key\": \"web/a\",\n\t\t\"flags\": 42,\n\t\t\"value\": \"b25l\"\n\t},\n\t{\n\t\t\"key\": \"web/b\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t}\n]\n"
+	const exported = "[\n\t{\n\t\t\"key\": \"web/a\",\n\t\t\"flags\": 42,\n\t\t\"value\": \"b25l\"\n\t},\n\t{\n\t\t\"key\": " +
+		"\"web/b\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t}\n]\n"
 	var list []entry
 	if err := json.Unmarshal([]byte(exported), &list); err != nil {
 		t.Fatal(err)
@@ -159,11 +171,24 @@ func TestExportAndImport(t *testing.T) {
 		{Args: words("kv import -"), Stdin: exported, Out: "Imported: web/a\nImported: web/b\n", Asked: "PUT /v1/kv/web/a?flags=42 one\nPUT /v1/kv/web/b "},
 		{Args: words("kv import -prefix=old/ @dump.json"), Out: "Imported: old/web/a\nImported: old/web/b\n", Asked: "PUT /v1/kv/old/web/a?flags=42 one"},
 		{Args: []string{"kv", "import", `[{"key":"k","flags":0,"value":"eA=="}]`}, Out: "Imported: k\n", Asked: "PUT /v1/kv/k x"},
-		{Args: []string{"kv", "import", `[{"key":"k","value":"eA=="},{"key":"broken"}]`}, Code: 1, Out: "Imported: k\n", Errs: "Error! Failed writing data for key broken: ", ErrsPrefix: true},
-		{Args: words("kv import -"), Stdin: "zzz\n", Code: 1, Errs: "Cannot unmarshal data: invalid character 'z' looking for beginning of value\n", NotAsked: true},
-		{Args: words("kv import dump.json"), Code: 1, Errs: "Cannot unmarshal data: invalid character 'd' looking for beginning of value (dump.json is a file: write @dump.json for its content)\n", NotAsked: true},
+		{
+			Args: []string{"kv", "import", `[{"key":"k","value":"eA=="},{"key":"broken"}]`}, Code: 1,
+			Out: "Imported: k\n", Errs: "Error! Failed writing data for key broken: ", ErrsPrefix: true,
+		},
+		{
+			Args: words("kv import -"), Stdin: "zzz\n", Code: 1,
+			Errs: "Cannot unmarshal data: invalid character 'z' looking for beginning of value\n", NotAsked: true,
+		},
+		{
+			Args: words("kv import dump.json"), Code: 1,
+			Errs: "Cannot unmarshal data: invalid character 'd' looking for beginning of value (dump.json is a file: " +
+				"write @dump.json for its content)\n", NotAsked: true,
+		},
 		{Args: words("kv import @nothere.json"), Code: 1, Errs: "Error! Failed to read file: open nothere.json: no such file or directory\n", NotAsked: true},
-		{Args: words("kv import"), Code: 1, Errs: "Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin\n", NotAsked: true},
+		{
+			Args: words("kv import"), Code: 1,
+			Errs: "Error! Missing DATA argument: give the JSON of \"consul kv export\", @FILE, or - for stdin\n", NotAsked: true,
+		},
 		{Args: words("kv import a b"), Code: 1, Errs: "Error! Too many arguments (expected 1, got 2)\n", NotAsked: true},
 	} {
 		tt.Check(t, Commands(), seen)
@@ -174,9 +199,15 @@ func TestEvent(t *testing.T) {
 	seen := commandtest.Answering(t, map[string]string{"/v1/event/fire/deploy": `{"ID":"e1"}`})
 	for _, tt := range []commandtest.Case{
 		{Args: words("event -name=deploy payload"), Out: "Event ID: e1\n", Asked: "PUT /v1/event/fire/deploy "},
-		{Args: words("event -name=deploy -node=n.* -service=web -tag=x"), Out: "Event ID: e1\n", Asked: "PUT /v1/event/fire/deploy?node=n.%2A&service=web&tag=x "},
+		{
+			Args: words("event -name=deploy -node=n.* -service=web -tag=x"), Out: "Event ID: e1\n",
+			Asked: "PUT /v1/event/fire/deploy?node=n.%2A&service=web&tag=x ",
+		},
 		{Args: words("event"), Code: 1, Errs: "Event name must be specified\n\nUsage: consul event [options] [payload]\n", ErrsPrefix: true, NotAsked: true},
-		{Args: words("event -name=deploy -node=["), Code: 1, Errs: "Failed to compile node filter regexp: error parsing regexp: missing closing ]: `[`\n", NotAsked: true},
+		{
+			Args: words("event -name=deploy -node=["), Code: 1,
+			Errs: "Failed to compile node filter regexp: error parsing regexp: missing closing ]: `[`\n", NotAsked: true,
+		},
 		{Args: words("event -name=deploy -tag=x"), Code: 1, Errs: "Cannot provide tag filter without service filter.\n", NotAsked: true},
 		{Args: words("event -name=deploy a b"), Code: 1, Errs: "Too many command line arguments.\n", ErrsPrefix: true, NotAsked: true},
 		{Args: words("event -name=other"), Code: 1, Errs: "Error firing event: ", ErrsPrefix: true},

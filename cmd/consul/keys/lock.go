@@ -51,7 +51,8 @@ killed, so is the program.
 	l := &locker{Command: c}
 	c.Flags.IntVar(&l.limit, "n", 1, "Number of simultaneous holders of the lock. Must be the same for all users of the prefix.")
 	c.Flags.StringVar(&l.name, "name", "", "Name of the session. Default: derived from the program and the prefix.")
-	c.Flags.IntVar(&l.retries, "monitor-retry", lockRetries, "Number of times to retry after a server error, one second apart, before the lock is considered lost.")
+	c.Flags.IntVar(&l.retries, "monitor-retry", lockRetries,
+		"Number of times to retry after a server error, one second apart, before the lock is considered lost.")
 	c.Flags.BoolVar(&l.shell, "shell", true, "Run the program in a shell: $SHELL, or /bin/sh.")
 	c.Flags.DurationVar(&l.timeout, "timeout", 0, "How long to wait for the lock, such as 30s. 0 waits forever.")
 	c.Flags.DurationVar(&l.try, "try", 0, "Deprecated alias for -timeout.")
@@ -124,7 +125,8 @@ func (l *locker) lock(client *api.Client, prefix, session string) (*heldLock, er
 	key := path.Join(prefix, api.DefaultSemaphoreKey)
 	if l.limit == 1 {
 		lock, err := client.LockOpts(&api.LockOptions{
-			Key: key, Session: session, LockTryOnce: wait > 0, LockWaitTime: wait, MonitorRetries: l.retries, MonitorRetryTime: lockRetryTime,
+			Key: key, Session: session, LockTryOnce: wait > 0, LockWaitTime: wait,
+			MonitorRetries: l.retries, MonitorRetryTime: lockRetryTime,
 		})
 		if err != nil {
 			return nil, err
@@ -132,7 +134,8 @@ func (l *locker) lock(client *api.Client, prefix, session string) (*heldLock, er
 		return &heldLock{"lock at " + key, lock.Lock, lock.Unlock, lock.Destroy, api.ErrLockInUse}, nil
 	}
 	s, err := client.SemaphoreOpts(&api.SemaphoreOptions{
-		Prefix: prefix, Limit: l.limit, Session: session, SemaphoreTryOnce: wait > 0, SemaphoreWaitTime: wait, MonitorRetries: l.retries, MonitorRetryTime: lockRetryTime,
+		Prefix: prefix, Limit: l.limit, Session: session, SemaphoreTryOnce: wait > 0,
+		SemaphoreWaitTime: wait, MonitorRetries: l.retries, MonitorRetryTime: lockRetryTime,
 	})
 	if err != nil {
 		return nil, err

@@ -28,8 +28,10 @@ could not be converted.`)
 	list(&o.With, "with", "File with settings of the new cluster, such as encrypt and retry_join, which take precedence.")
 	list(&o.Join, "retry-join", "Agent to join in the new cluster.")
 	c.Flags.StringVar(&o.DataDir, "data-dir", "", "The old agent's data directory. Default: its data_dir.")
-	c.Flags.StringVar(&o.NewConfigDir, "new-config-dir", "/etc/consul@new.d", "Directory for the new configuration; must be empty or not exist yet.")
-	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new", "The new agent's data directory; must be empty or not exist yet.")
+	c.Flags.StringVar(&o.NewConfigDir, "new-config-dir", "/etc/consul@new.d",
+		"Directory for the new configuration; must be empty or not exist yet.")
+	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new",
+		"The new agent's data directory; must be empty or not exist yet.")
 	c.Flags.BoolVar(&o.DryRun, "dry-run", false, "Report the differences without writing anything.")
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {

@@ -52,10 +52,12 @@ or changed during the copy.`).WithClient(false)
 	m := &migration{Command: c}
 	c.Flags.BoolVar(&m.dryRun, "dry-run", false, "Show the plan, and write nothing.")
 	c.Flags.StringVar(&m.only, "only", "", "Kinds to copy, separated by commas: "+strings.Join(kindNames(), ", ")+". Default: all.")
-	c.Flags.BoolVar(&m.prune, "prune", false, "Delete the entries that the source does not have, including those created in the destination. Needs -only.")
+	c.Flags.BoolVar(&m.prune, "prune", false,
+		"Delete the entries that the source does not have, including those created in the destination. Needs -only.")
 	c.Flags.BoolVar(&m.verbose, "verbose", false, "List every entry that differs, instead of ten per kind and action.")
 	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Timeout for each request. All keys are read in a single request.")
-	c.Flags.StringVar(&m.tokenFile, "source-token-file", "", "File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
+	c.Flags.StringVar(&m.tokenFile, "source-token-file", "",
+		"File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
 	c.Flags.StringVar(&m.datacenter, "source-datacenter", "", "Datacenter to copy. Default: that of the agent at SOURCE.")
 	c.Flags.StringVar(&m.tls.CAFile, "source-ca-file", "", "CA file for verifying the source's certificate.")
 	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "Client certificate file, if the source requires one.")
@@ -70,7 +72,9 @@ or changed during the copy.`).WithClient(false)
 		if _, ok := c.OpenWith(cfg); !ok {
 			return 1
 		}
-		m.to = m.cluster("destination", consulhttp.Client{URL: cfg.Scheme + "://" + cfg.Address + cfg.PathPrefix, Token: cfg.Token, Transport: cfg.HttpClient.Transport})
+		m.to = m.cluster("destination", consulhttp.Client{
+			URL: cfg.Scheme + "://" + cfg.Address + cfg.PathPrefix, Token: cfg.Token, Transport: cfg.HttpClient.Transport,
+		})
 		if strings.HasPrefix(cfg.Address, "/") { // a Unix socket, which the transport dials
 			m.to.Client.URL = "http://localhost"
 		}
@@ -145,7 +149,9 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 		return false, err
 	}
 	defer transport.CloseIdleConnections()
-	m.from = m.cluster("source", consulhttp.Client{URL: url, Token: strings.TrimSpace(token), Datacenter: m.datacenter, Transport: transport})
+	m.from = m.cluster("source", consulhttp.Client{
+		URL: url, Token: strings.TrimSpace(token), Datacenter: m.datacenter, Transport: transport,
+	})
 	if err := clustercopy.Check(ctx, m.from, m.to); err != nil {
 		return false, err
 	}

@@ -32,7 +32,9 @@ func (m *migration) printPlan(plans []*clustercopy.Plan) {
 		rows[0][5] = "Delete"
 	}
 	for _, p := range plans {
-		rows = append(rows, row(p.Kind.Name, p.Total, p.Count(clustercopy.Create), p.Count(clustercopy.Update), p.Count(clustercopy.Skip, clustercopy.Blocked), p.Count(clustercopy.Extra)))
+		rows = append(rows,
+			row(p.Kind.Name, p.Total, p.Count(clustercopy.Create), p.Count(clustercopy.Update),
+				p.Count(clustercopy.Skip, clustercopy.Blocked), p.Count(clustercopy.Extra)))
 	}
 	m.Table(rows)
 }
@@ -43,7 +45,8 @@ func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, c
 	total := len(failures)
 	for _, p := range plans {
 		total += p.Count(counted...)
-		for _, action := range []clustercopy.Action{clustercopy.Create, clustercopy.Update, clustercopy.Remove, clustercopy.Extra, clustercopy.Skip, clustercopy.Blocked} {
+		for _, action := range []clustercopy.Action{clustercopy.Create, clustercopy.Update,
+			clustercopy.Remove, clustercopy.Extra, clustercopy.Skip, clustercopy.Blocked} {
 			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *clustercopy.Change) bool { return c.Action != action })
 			for i, c := range changes {
 				if i == shown && !m.verbose {
@@ -128,5 +131,6 @@ func (b *bar) draw(end string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.drawn = time.Now()
-	_, _ = fmt.Fprintf(b.w, "%-14s [%-*s] %d/%d%s", b.name, width, strings.Repeat("#", width*b.done/b.total), b.done, b.total, end) // write errors are ignored, as in App.Fail
+	// write errors are ignored, as in App.Fail
+	_, _ = fmt.Fprintf(b.w, "%-14s [%-*s] %d/%d%s", b.name, width, strings.Repeat("#", width*b.done/b.total), b.done, b.total, end)
 }

@@ -46,10 +46,12 @@ func autopilotSetCommand(a *command.App) *command.Command {
 	c := a.New("consul operator autopilot set-config [options]", "Changes autopilot's configuration",
 		"Updates only the settings given as flags.").WithClient(true)
 	cleanup := c.Flags.Bool("cleanup-dead-servers", true, "Remove dead servers once new ones have replaced them (true or false).")
-	contact := c.Flags.Duration("last-contact-threshold", 0, "How long a server can be out of contact with the leader and still count as healthy, such as 200ms.")
+	contact := c.Flags.Duration("last-contact-threshold", 0,
+		"How long a server can be out of contact with the leader and still count as healthy, such as 200ms.")
 	trailing := c.Flags.Uint64("max-trailing-logs", 0, "Maximum number of log entries by which a healthy server may trail the leader.")
 	quorum := c.Flags.Uint("min-quorum", 0, "Autopilot never shrinks the cluster below this number of servers.")
-	stable := c.Flags.Duration("server-stabilization-time", 0, "How long a new server must be healthy before it becomes a voter, such as 10s.")
+	stable := c.Flags.Duration("server-stabilization-time", 0,
+		"How long a new server must be healthy before it becomes a voter, such as 10s.")
 	migration := c.Flags.Bool("disable-upgrade-migration", false, "Accepted for compatibility; has no effect.")
 	zone := c.Flags.String("redundancy-zone-tag", "", "Accepted for compatibility; has no effect.")
 	upgrade := c.Flags.String("upgrade-version-tag", "", "Accepted for compatibility; has no effect.")
@@ -98,7 +100,8 @@ func autopilotSetCommand(a *command.App) *command.Command {
 
 func autopilotStateCommand(a *command.App) *command.Command {
 	c := a.New("consul operator autopilot state [options]", "Shows the health of the servers",
-		"Shows which servers are healthy and which are voters, as the leader sees them, and\nhow many may fail before the cluster does.").WithClient(true)
+		"Shows which servers are healthy and which are voters, as the leader sees them, "+
+			"and\nhow many may fail before the cluster does.").WithClient(true)
 	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *format != "pretty" && *format != "json" {

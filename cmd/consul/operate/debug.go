@@ -89,7 +89,8 @@ it before you share it.
 	c.Flags.DurationVar(&b.duration, "duration", 2*time.Minute, "Duration of the recording, at least 10s.")
 	c.Flags.DurationVar(&b.interval, "interval", 30*time.Second, "Time between two memory profiles, at least 5s.")
 	c.Flags.Var(&b.capture, "capture", "What to record: "+strings.Join(targets, ", ")+". May be repeated. Default: all.")
-	c.Flags.StringVar(&b.output, "output", "", "Path of the archive, without .tar.gz. Default: consul-debug-<time> in the working directory.")
+	c.Flags.StringVar(&b.output, "output", "",
+		"Path of the archive, without .tar.gz. Default: consul-debug-<time> in the working directory.")
 	c.Flags.BoolVar(&b.archive, "archive", true, "Write a .tar.gz archive instead of a directory.")
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {
@@ -304,7 +305,8 @@ func (b *bundle) snapshots(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(filepath.Join(dir, "heap.prof"), heap, 0o600), os.WriteFile(filepath.Join(dir, "goroutine.prof"), goroutines, 0o600))
+	return errors.Join(os.WriteFile(filepath.Join(dir, "heap.prof"), heap, 0o600),
+		os.WriteFile(filepath.Join(dir, "goroutine.prof"), goroutines, 0o600))
 }
 
 // profile has the agent record the named pprof profile for the given duration, and saves it to file.
@@ -383,7 +385,9 @@ func (b *bundle) logs(ctx context.Context) error {
 			return f.Close()
 		case line, ok := <-lines:
 			if !ok || line == "" {
-				return errors.Join(unlessDone(ctx, errors.New("the agent closed the log stream before the capture ended, so the captured log is incomplete: check that the agent still runs")), f.Close())
+				return errors.Join(unlessDone(ctx,
+					errors.New("the agent closed the log stream before the capture ended, so the captured log is incomplete: "+
+						"check that the agent still runs")), f.Close())
 			}
 			if _, err := f.WriteString(line + "\n"); err != nil {
 				return errors.Join(err, f.Close())

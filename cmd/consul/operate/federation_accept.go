@@ -38,7 +38,8 @@ copies, so run "consul snapshot save" first.`).WithClient(true)
 			c.Say("Replication continues, and replaces the copies of the former data.")
 		}
 		if out.NamesKept != "" {
-			c.Fail("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: %s", args[0], out.NamesKept)
+			c.Fail("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: %s",
+				args[0], out.NamesKept)
 			return 1
 		}
 		return 0

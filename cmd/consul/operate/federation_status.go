@@ -41,7 +41,9 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			if f.PublishedUnknown {
 				published = "?"
 			}
-			rows = append(rows, []string{f.Datacenter, cmp.Or(f.Address, "-"), state, strconv.Itoa(f.Nodes), strconv.Itoa(f.Services), strconv.Itoa(f.Instances), published})
+			rows = append(rows,
+				[]string{f.Datacenter, cmp.Or(f.Address, "-"), state, strconv.Itoa(f.Nodes),
+					strconv.Itoa(f.Services), strconv.Itoa(f.Instances), published})
 		}
 		c.Table(rows)
 		for _, f := range all {

@@ -29,7 +29,8 @@ transfers leadership.
 
 func raftListPeersCommand(a *command.App) *command.Command {
 	c := a.New("consul operator raft list-peers [options]", "Lists the servers of the raft cluster",
-		"Lists the servers of the raft cluster, which of them is the leader, and how far the\nothers are behind. If there is no leader, use -stale.").WithClient(true)
+		"Lists the servers of the raft cluster, which of them is the leader, and how far the\nothers are behind. "+
+			"If there is no leader, use -stale.").WithClient(true)
 	return c.DoWithClient(func(client *api.Client) int {
 		conf, err := client.Operator().RaftGetConfiguration(c.Query())
 		if err != nil {
@@ -70,7 +71,8 @@ func raftListPeersCommand(a *command.App) *command.Command {
 		}
 		c.Table(rows)
 		if !hasLeader {
-			c.Fail("The cluster has no leader, so the State column shows each server's status in the gossip pool. docs/recovery.md has the next steps.")
+			c.Fail("The cluster has no leader, so the State column shows each server's status in the gossip pool. " +
+				"docs/recovery.md has the next steps.")
 		}
 		return 0
 	})

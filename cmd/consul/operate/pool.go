@@ -12,7 +12,8 @@ import (
 
 func joinCommand(a *command.App) *command.Command {
 	c := a.New("consul join [options] address ...", "Makes the agent join a cluster",
-		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. To join at every start, set retry_join in the configuration.").WithClient(false)
+		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. "+
+			"To join at every start, set retry_join in the configuration.").WithClient(false)
 	wan := c.Flags.Bool("wan", false, "Join the WAN pool, which connects datacenters. The agent must be a server.")
 	c.Do = func(args []string) int {
 		if len(args) == 0 {

@@ -27,7 +27,8 @@ inspects snapshots. A snapshot contains secrets.
 func snapshotSaveCommand(a *command.App) *command.Command {
 	c := a.New("consul snapshot save [options] FILE", "Saves the servers' state in a file",
 		"Saves the servers' state in a file. The file appears only after the snapshot has\nbeen verified.").WithClient(true)
-	appended := c.Flags.String("append-filename", "", "Values to add to the file name, before the extension: any of version,dc,node,status (leader or follower).")
+	appended := c.Flags.String("append-filename", "",
+		"Values to add to the file name, before the extension: any of version,dc,node,status (leader or follower).")
 	c.Do = func(args []string) int {
 		file, ok := c.FileArgument(args)
 		if !ok {

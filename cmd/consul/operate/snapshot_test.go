@@ -133,11 +133,20 @@ func TestSnapshotFailures(t *testing.T) {
 		{Args: []string{"snapshot", "save", "no/such/x.snap"}, Errs: "Error writing unverified snapshot file: open no/such/x.snap.unverified.tmp"},
 		{Args: []string{"snapshot", "save"}, Errs: "Missing FILE argument\n", NotAsked: true},
 		{Args: []string{"snapshot", "save", "a", "b"}, Errs: "Too many arguments (expected 1, got 2)\n", NotAsked: true},
-		{Args: []string{"snapshot", "save", "-append-filename=weather", "x"}, Errs: "Error naming snapshot file: -append-filename accepts version, dc, node, status, not \"weather\"", NotAsked: true},
+		{
+			Args: []string{"snapshot", "save", "-append-filename=weather", "x"},
+			Errs: "Error naming snapshot file: -append-filename accepts version, dc, node, status, not \"weather\"", NotAsked: true,
+		},
 		{Args: []string{"snapshot", "save", "-http-addr=127.0.0.1:1", "x"}, Errs: "Error saving snapshot: "},
-		{Args: []string{"snapshot", "restore", "nothere.snap"}, Errs: "Error opening snapshot file: open nothere.snap: no such file or directory\n", NotAsked: true},
+		{
+			Args: []string{"snapshot", "restore", "nothere.snap"},
+			Errs: "Error opening snapshot file: open nothere.snap: no such file or directory\n", NotAsked: true,
+		},
 		{Args: []string{"snapshot", "restore", "-http-addr=127.0.0.1:1", "bad.snap"}, Errs: "Error restoring snapshot: "},
-		{Args: []string{"snapshot", "inspect", "nothere.snap"}, Errs: "Error opening snapshot file: open nothere.snap: no such file or directory\n", NotAsked: true},
+		{
+			Args: []string{"snapshot", "inspect", "nothere.snap"},
+			Errs: "Error opening snapshot file: open nothere.snap: no such file or directory\n", NotAsked: true,
+		},
 		{Args: []string{"snapshot", "inspect", "bad.snap"}, Errs: "Error reading snapshot: failed to decompress snapshot: unexpected EOF\n", NotAsked: true},
 		{Args: []string{"snapshot", "inspect", "-format=xml", "bad.snap"}, Errs: "Unknown format: xml\n", NotAsked: true},
 		{Args: []string{"snapshot", "inspect"}, Errs: "Missing FILE argument\n", NotAsked: true},
@@ -171,13 +180,15 @@ func TestSnapshotInspect(t *testing.T) {
 		"-kvdetails -kvfilter=app/web/b":    ` Key Name +Count +Size\n ---- +---- +----\n app/web +1 +\d+B\n ----`,
 		"-kvdetails -kvfilter=nothing/here": ` Key Name +Count +Size\n ---- +---- +----\n ---- +---- +----\n Total +0B\n$`,
 	} {
-		if code, out, errs := execute(t, append(append([]string{"snapshot", "inspect"}, strings.Fields(args)...), file)...); code != 0 || !regexp.MustCompile(want).MatchString(out) {
+		if code, out, errs := execute(t,
+			append(append([]string{"snapshot", "inspect"}, strings.Fields(args)...), file)...); code != 0 || !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("%s: exit %d, %q\n%s", args, code, errs, out)
 		}
 	}
 	_, out, _ = execute(t, "snapshot", "inspect", "-format=JSON", "-kvdetails", file)
 	var in snapfile.Inspection
-	if err := json.Unmarshal([]byte(out), &in); err != nil || in.Meta.Index != 17 || len(in.Stats) != 2 || in.Stats[0].Name != "Register" || len(in.StatsKV) != 2 || in.TotalSizeKV == 0 {
+	if err := json.Unmarshal([]byte(out), &in); err != nil || in.Meta.Index != 17 || len(in.Stats) != 2 ||
+		in.Stats[0].Name != "Register" || len(in.StatsKV) != 2 || in.TotalSizeKV == 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
 

@@ -29,7 +29,9 @@ const (
 
 func tlsCommand(a *command.App) *command.Command {
 	return a.Parent("consul tls <subcommand> <subcommand> [options]", "Creates certificates for agents",
-		"Creates a certificate authority and agent certificates as files. The commands\ndo not need a running agent.\n\n    consul tls ca create\n    consul tls cert create -server\n    consul tls cert create -client")
+		"Creates a certificate authority and agent certificates as files. "+
+			"The commands\ndo not need a running agent.\n\n    consul tls ca create\n    consul tls cert create -server\n    "+
+			"consul tls cert create -client")
 }
 
 func tlsCACommand(a *command.App) *command.Command {
@@ -39,17 +41,22 @@ func tlsCACommand(a *command.App) *command.Command {
 
 func tlsCertCommand(a *command.App) *command.Command {
 	return a.Parent("consul tls cert <subcommand> [options]", "Creates certificates",
-		"Creates certificates that are signed by the certificate authority.\n\n    consul tls cert create -server\n    consul tls cert create -client\n    consul tls cert create -cli")
+		"Creates certificates that are signed by the certificate authority.\n\n    consul tls cert create -server\n    consul "+
+			"tls cert create -client\n    consul tls cert create -cli")
 }
 
 func tlsCACreateCommand(a *command.App) *command.Command {
 	c := a.New("consul tls ca create [options]", "Creates a certificate authority",
-		"Creates a certificate authority in DOMAIN-agent-ca.pem and its key in\nDOMAIN-agent-ca-key.pem, in the current directory. Existing files are not replaced.\nCopy DOMAIN-agent-ca.pem to every agent. Keep the key in a safe place, not on agents.")
+		"Creates a certificate authority in DOMAIN-agent-ca.pem and its key in\nDOMAIN-agent-ca-key.pem, "+
+			"in the current directory. Existing files are not replaced.\nCopy DOMAIN-agent-ca.pem to every agent. "+
+			"Keep the key in a safe place, not on agents.")
 	days := c.Flags.Int("days", authorityDays, "Lifetime in days. Default: 1825.")
 	domain := c.Flags.String("domain", "consul", "DNS domain of the cluster, also used as the file name prefix. Default: consul.")
 	name := c.Flags.String("common-name", "", "Common name of the authority. Default: Consul Agent CA with a number.")
 	cluster := c.Flags.String("cluster-id", "", "ID of the cluster, which adds a SPIFFE ID to the authority.")
-	constrain := c.Flags.Bool("name-constraint", false, "Restrict the authority to names under localhost, -domain and -additional-name-constraint. This cannot be changed later, so include the names that clients use for HTTPS.")
+	constrain := c.Flags.Bool("name-constraint", false,
+		"Restrict the authority to names under localhost, -domain and -additional-name-constraint. "+
+			"This cannot be changed later, so include the names that clients use for HTTPS.")
 	var more command.List
 	c.Flags.Var(&more, "additional-name-constraint", "Additional domain for -name-constraint. May be repeated.")
 	c.Do = func(args []string) int {
@@ -83,7 +90,10 @@ func tlsCACreateCommand(a *command.App) *command.Command {
 
 func tlsCertCreateCommand(a *command.App) *command.Command {
 	c := a.New("consul tls cert create [options]", "Creates a certificate",
-		"Creates a CA-signed certificate and its private key in the current\ndirectory: DC-server-DOMAIN-0.pem and DC-server-DOMAIN-0-key.pem, or with client\nor cli instead of server. The lowest unused number is chosen.\n\nA server certificate is valid for server.DC.DOMAIN. Anyone with its key can run a\nserver and read or change all data, so copy it to servers only.")
+		"Creates a CA-signed certificate and its private key in the current\ndirectory: "+
+			"DC-server-DOMAIN-0.pem and DC-server-DOMAIN-0-key.pem, or with client\nor cli instead of server. "+
+			"The lowest unused number is chosen.\n\nA server certificate is valid for server.DC.DOMAIN. "+
+			"Anyone with its key can run a\nserver and read or change all data, so copy it to servers only.")
 	server := c.Flags.Bool("server", false, "Create a certificate for a server.")
 	client := c.Flags.Bool("client", false, "Create a certificate for a client agent.")
 	person := c.Flags.Bool("cli", false, "Create a certificate for people and programs that call an agent.")

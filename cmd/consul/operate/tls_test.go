@@ -52,7 +52,8 @@ func TestTLSCreate(t *testing.T) {
 	}{
 		{"-server", "dc1-server-consul-0", []string{"server.dc1.consul", "localhost"}},
 		{"-server", "dc1-server-consul-1", []string{"server.dc1.consul", "localhost"}},
-		{"-server -dc=dc2 -node=n1 -additional-dnsname=x.org -additional-ipaddress=10.0.0.1", "dc2-server-consul-0", []string{"server.dc2.consul", "n1.server.dc2.consul", "localhost", "x.org"}},
+		{"-server -dc=dc2 -node=n1 -additional-dnsname=x.org -additional-ipaddress=10.0.0.1",
+			"dc2-server-consul-0", []string{"server.dc2.consul", "n1.server.dc2.consul", "localhost", "x.org"}},
 		{"-client -days=7", "dc1-client-consul-0", []string{"client.dc1.consul", "localhost"}},
 		{"-cli", "dc1-cli-consul-0", []string{"cli.dc1.consul", "localhost"}},
 		{"-cli -domain=Example -ca=consul-agent-ca.pem -key=consul-agent-ca-key.pem", "dc1-cli-example-0", []string{"cli.dc1.example", "localhost"}},
@@ -82,7 +83,8 @@ func TestTLSCreate(t *testing.T) {
 	}
 	// The agent's TLS configuration accepts the certificates.
 	_, err := tlsx.New(tlsx.Config{Datacenter: "dc1", Domain: "consul", InternalRPC: tlsx.Part{
-		CAFile: "consul-agent-ca.pem", CertFile: "dc1-server-consul-0.pem", KeyFile: "dc1-server-consul-0-key.pem", VerifyIncoming: true, VerifyServerHostname: true,
+		CAFile: "consul-agent-ca.pem", CertFile: "dc1-server-consul-0.pem",
+		KeyFile: "dc1-server-consul-0-key.pem", VerifyIncoming: true, VerifyServerHostname: true,
 	}})
 	if err != nil {
 		t.Error(err)

@@ -85,10 +85,12 @@ func waitHealthy(a *command.App, timeout time.Duration, observe func(context.Con
 			a.Say("Cluster is healthy: %s", now.summary)
 			return 0
 		case steady && now.denied: // fail only on a steady denial: a new leader may still be creating the token
-			a.Fail("Error: the token was refused, so the cluster's health cannot be read. Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
+			a.Fail("Error: the token was refused, so the cluster's health cannot be read. " +
+				"Give an ACL token with the permissions that -h lists, by -token-file or CONSUL_HTTP_TOKEN")
 			return 1
 		case timeout > 0 && time.Now().After(deadline) && (missing != "" || since.After(deadline.Add(waitSteady))):
-			a.Fail("Cluster is not healthy after %s: %s\nRestart no other server. \"consul doctor\" and docs/recovery.md help to find the cause.",
+			a.Fail("Cluster is not healthy after %s: %s\nRestart no other server. "+
+				"\"consul doctor\" and docs/recovery.md help to find the cause.",
 				timeout, cmp.Or(missing, "the leader keeps changing"))
 			return 1
 		}

@@ -105,7 +105,8 @@ func TestWithoutLeader(t *testing.T) {
 	}))
 	defer s.Close()
 	t.Setenv("CONSUL_HTTP_ADDR", s.URL)
-	for _, args := range []string{"raft list-peers", "raft remove-peer -id=a", "raft transfer-leader", "autopilot state", "autopilot get-config", "autopilot set-config"} {
+	for _, args := range []string{"raft list-peers", "raft remove-peer -id=a",
+		"raft transfer-leader", "autopilot state", "autopilot get-config", "autopilot set-config"} {
 		code, _, errs := execute(t, strings.Fields("operator "+args)...)
 		if code != 1 || !strings.Contains(errs, "list-peers -stale") || !strings.Contains(errs, "recovery.md") {
 			t.Errorf("%s: exit %d, %q", args, code, errs)

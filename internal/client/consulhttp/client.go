@@ -56,7 +56,8 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 	}
 	const connectTimeout = 10 * time.Second
 	return &http.Transport{
-		TLSClientConfig: cfg, TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
+		TLSClientConfig: cfg, TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: 32,
+		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 			defer cancel()
@@ -71,7 +72,8 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 // ParseAddress converts "HOST", "HOST:PORT" or a URL to the base URL of an HTTP API.
 func ParseAddress(text string) (string, error) {
 	if strings.ContainsAny(text, "@?#") { // don't echo text: it may contain a password or token
-		return "", errors.New("the address has a user or parameters: write http://HOST:PORT or https://HOST:PORT, and give the token separately")
+		return "", errors.New(
+			"the address has a user or parameters: write http://HOST:PORT or https://HOST:PORT, and give the token separately")
 	}
 	full, bare := text, !strings.Contains(text, "://")
 	if bare {
@@ -135,7 +137,8 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) (Meta
 		return Meta{}, err
 	}
 	defer resp.Body.Close()
-	meta := Meta{Filtered: resp.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true", DefaultAllow: resp.Header.Get("X-Consul-Default-Acl-Policy") == "allow"}
+	meta := Meta{Filtered: resp.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true",
+		DefaultAllow: resp.Header.Get("X-Consul-Default-Acl-Policy") == "allow"}
 	meta.Index, _ = strconv.ParseUint(resp.Header.Get("X-Consul-Index"), 10, 64) // 0 if it is missing
 	if resp.StatusCode != http.StatusOK {
 		return meta, c.refusal(resp)
@@ -185,5 +188,7 @@ func (c *Client) refusal(resp *http.Response) error {
 		text = strings.ReplaceAll(text, c.Token, "hidden")
 	}
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if the value is an HTTP date
-	return &StatusError{Code: resp.StatusCode, Text: text[:min(len(text), 400)], RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second}
+	return &StatusError{
+		Code: resp.StatusCode, Text: text[:min(len(text), 400)], RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second,
+	}
 }

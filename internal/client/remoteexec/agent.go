@@ -58,13 +58,15 @@ func (a *Agent) Run(ctx context.Context) {
 				select {
 				case places <- struct{}{}:
 				default:
-					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent; repeat it later", zap.String("event", e.ID))
+					a.Log.Warn("did not run a job of consul exec, because too many others are running on this agent; "+
+						"repeat it later", zap.String("event", e.ID))
 					continue
 				}
 				wg.Go(func() {
 					defer func() { <-places }()
 					if err := a.take(ctx, e.Payload); err != nil && ctx.Err() == nil {
-						a.Log.Warn("could not run a job of consul exec; it is not retried, so check this node and repeat the command", zap.String("event", e.ID), zap.Error(err))
+						a.Log.Warn("could not run a job of consul exec; "+
+							"it is not retried, so check this node and repeat the command", zap.String("event", e.ID), zap.Error(err))
 					}
 				})
 			}
@@ -89,7 +91,8 @@ func (a *Agent) take(ctx context.Context, payload []byte) error {
 	if err := w.put(ctx, ackName, nil); err != nil {
 		return fmt.Errorf("could not acknowledge the job of consul exec (session %s): %w", n.Session, err)
 	}
-	a.Log.Info("running a job of consul exec", zap.String("session", n.Session), zap.String("command", job.Command), zap.Strings("args", job.Args))
+	a.Log.Info("running a job of consul exec", zap.String("session", n.Session),
+		zap.String("command", job.Command), zap.Strings("args", job.Args))
 	code := a.run(ctx, job, w)
 	return w.put(ctx, exitName, []byte(code))
 }
@@ -157,7 +160,8 @@ func (a *Agent) run(ctx context.Context, job *Job, w *writer) string {
 func (a *Agent) refuse(ctx context.Context, w *writer, err error) string {
 	_, _ = w.Write([]byte(err.Error() + "\n")) // never fails
 	if err := w.flush(ctx); err != nil {
-		a.Log.Warn("could not report why a job of consul exec was not run; the command shows no reason for this node", zap.String("session", w.session), zap.Error(err))
+		a.Log.Warn("could not report why a job of consul exec was not run; the command shows no reason for this node",
+			zap.String("session", w.session), zap.Error(err))
 	}
 	return failed
 }
@@ -211,7 +215,8 @@ func (w *writer) keepFlushing(ctx context.Context, stop context.CancelFunc, done
 		select {
 		case <-done:
 			if err := w.flush(ctx); err != nil {
-				w.agent.Log.Warn("could not send the last output of a job of consul exec; the command shows incomplete output for this node", zap.String("session", w.session), zap.Error(err))
+				w.agent.Log.Warn("could not send the last output of a job of consul exec; "+
+					"the command shows incomplete output for this node", zap.String("session", w.session), zap.Error(err))
 			}
 			return
 		case <-tick.C:
@@ -222,7 +227,8 @@ func (w *writer) keepFlushing(ctx context.Context, stop context.CancelFunc, done
 			err = w.wanted(ctx)
 		}
 		if err != nil {
-			w.agent.Log.Warn("stopped a job of consul exec, because its output can no longer be sent", zap.String("session", w.session), zap.Error(err))
+			w.agent.Log.Warn("stopped a job of consul exec, because its output can no longer be sent",
+				zap.String("session", w.session), zap.Error(err))
 			stop()
 			<-done
 			return

@@ -64,7 +64,8 @@ func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 		index = len(s.events) + 1
 		var list []string
 		for i, p := range s.events {
-			list = append(list, fmt.Sprintf(`{"ID":"00000000-0000-0000-0000-%012x","Name":"_rexec","Payload":%q}`, i+2, base64.StdEncoding.EncodeToString([]byte(p))))
+			list = append(list,
+				fmt.Sprintf(`{"ID":"00000000-0000-0000-0000-%012x","Name":"_rexec","Payload":%q}`, i+2, base64.StdEncoding.EncodeToString([]byte(p))))
 		}
 		body = "[" + strings.Join(list, ",") + "]"
 	case strings.HasPrefix(r.URL.Path, "/v1/session/info/"):
@@ -91,7 +92,8 @@ func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 		body = fmt.Sprintf(`[{"Key":%q,"Value":%q,"Session":%q}]`, key, base64.StdEncoding.EncodeToString([]byte(value)), session)
 	}
 	s.mu.Unlock()
-	return &http.Response{StatusCode: code, Header: http.Header{"X-Consul-Index": {fmt.Sprint(index)}}, Body: io.NopCloser(strings.NewReader(body)), Request: r}, r.Context().Err()
+	return &http.Response{StatusCode: code, Header: http.Header{"X-Consul-Index": {fmt.Sprint(index)}},
+		Body: io.NopCloser(strings.NewReader(body)), Request: r}, r.Context().Err()
 }
 
 func (s *servers) agent(t *testing.T) *Agent {
@@ -137,8 +139,12 @@ func TestTake(t *testing.T) {
 		{"a script", Job{Script: []byte("#!/bin/sh\necho script\n")}, map[string]string{"ack": "", "out/00000": "script\n", "exit": "0"}},
 		{"no output", Job{Command: "true"}, map[string]string{"ack": "", "exit": "0"}},
 		{"nothing to run", Job{}, map[string]string{"ack": "", "out/00000": "the job of consul exec has neither a command nor a script\n", "exit": "255"}},
-		{"no such program", Job{Args: []string{"/nothing/here"}}, map[string]string{"ack": "", "out/00000": "fork/exec /nothing/here: no such file or directory\n", "exit": "255"}},
-		{"pieces", Job{Command: "head -c 6000 /dev/zero | tr '\\0' x"}, map[string]string{"ack": "", "out/00000": strings.Repeat("x", pieceSize), "out/00001": strings.Repeat("x", 6000-pieceSize), "exit": "0"}},
+		{"no such program", Job{Args: []string{"/nothing/here"}}, map[string]string{
+			"ack": "", "out/00000": "fork/exec /nothing/here: no such file or directory\n", "exit": "255",
+		}},
+		{"pieces", Job{Command: "head -c 6000 /dev/zero | tr '\\0' x"}, map[string]string{
+			"ack": "", "out/00000": strings.Repeat("x", pieceSize), "out/00001": strings.Repeat("x", 6000-pieceSize), "exit": "0",
+		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			text, err := json.Marshal(tt.job)

@@ -18,7 +18,8 @@ type CutError struct{ Lacks acl.Permission }
 
 func (e *CutError) Error() string {
 	return fmt.Sprintf("ACLs cut the answer, so the handler is not called: the token lacks %s. "+
-		"Give the watch a token with this permission (its own, or the agent's default token), or restart the watch to accept fewer items", e.Lacks)
+		"Give the watch a token with this permission (its own, or the agent's default token), "+
+		"or restart the watch to accept fewer items", e.Lacks)
 }
 
 // checkRights returns a CutError if the token can no longer read an item in the previous result,
@@ -61,7 +62,8 @@ func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value
 // continue without the check.
 func unsupported(err error) bool {
 	status, ok := errors.AsType[api.StatusError](err)
-	return ok && status.Code < http.StatusInternalServerError && status.Code != http.StatusTooManyRequests && !strings.Contains(status.Body, "ACL not found")
+	return ok && status.Code < http.StatusInternalServerError &&
+		status.Code != http.StatusTooManyRequests && !strings.Contains(status.Body, "ACL not found")
 }
 
 func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {

@@ -54,13 +54,14 @@ func TestCutAnswers(t *testing.T) {
 		bodies, rules []string
 		want          string // numbers of items that the handler gets
 	}{
-		"rights lost and back":        {nodes, []string{two, `[]`, one, one}, []string{all, "", all, all}, "2 cut 1"},
-		"rights back after the read":  {nodes, []string{two, `[]`, `[]`, two}, []string{all, "", all, all}, "2 cut"},
-		"some rights lost":            {nodes, []string{two, one}, []string{all, some}, "2 cut"},
-		"never any rights":            {nodes, []string{`[]`}, []string{""}, "cut"},
-		"always a part":               {nodes, []string{`[]`, one, `[]`}, []string{some, some, some}, "0 1 0"},
-		"an earlier release":          {nodes, []string{two, `[]`}, nil, "2 0"},
-		"keys":                        {Query{Type: "keyprefix", Prefix: "k/"}, []string{`[{"Key":"k/a"},{"Key":"k/b"}]`, `[{"Key":"k/a"}]`}, []string{all, some}, "2 cut"},
+		"rights lost and back":       {nodes, []string{two, `[]`, one, one}, []string{all, "", all, all}, "2 cut 1"},
+		"rights back after the read": {nodes, []string{two, `[]`, `[]`, two}, []string{all, "", all, all}, "2 cut"},
+		"some rights lost":           {nodes, []string{two, one}, []string{all, some}, "2 cut"},
+		"never any rights":           {nodes, []string{`[]`}, []string{""}, "cut"},
+		"always a part":              {nodes, []string{`[]`, one, `[]`}, []string{some, some, some}, "0 1 0"},
+		"an earlier release":         {nodes, []string{two, `[]`}, nil, "2 0"},
+		"keys": {Query{Type: "keyprefix", Prefix: "k/"},
+			[]string{`[{"Key":"k/a"},{"Key":"k/b"}]`, `[{"Key":"k/a"}]`}, []string{all, some}, "2 cut"},
 		"keys, rights for a part":     {Query{Type: "keyprefix", Prefix: "k/"}, []string{`[]`}, []string{some}, "0"},
 		"keys, rights for other ones": {Query{Type: "keyprefix", Prefix: "x/"}, []string{`[]`}, []string{some}, "cut"},
 		"services":                    {Query{Type: "services"}, []string{`{"a":[],"b":[]}`, `{"a":[]}`}, []string{all, some}, "2 cut"},

@@ -109,18 +109,27 @@ func TestFollow(t *testing.T) {
 		want  []string
 		asked string // parts of the requests, in order
 	}{
-		{"changes", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 6, body: two}}, []string{"5 " + nodes(one), "6 " + nodes(two)}, "nodes index=5 index=6"},
-		{"a wait without news", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 5, body: one}}, []string{"5 " + nodes(one)}, "nodes index=5 index=5"},
-		{"another index, the same answer", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 9, body: one}}, []string{"5 " + nodes(one)}, "nodes index=5 index=9"},
-		{"an index that falls", Query{Type: "nodes"}, []step{{index: 50, body: one}, {index: 3, body: two}, {index: 3, body: two}}, []string{"50 " + nodes(one), "0 " + nodes(two)}, "nodes index=50 nodes index=3"},
-		{"no index", Query{Type: "nodes"}, []step{{body: one}, {body: one}, {index: 2, body: two}}, []string{"1 " + nodes(one), "2 " + nodes(two)}, "nodes index=1 nodes index=2"},
+		{"changes", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 6, body: two}},
+			[]string{"5 " + nodes(one), "6 " + nodes(two)}, "nodes index=5 index=6"},
+		{"a wait without news", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 5, body: one}},
+			[]string{"5 " + nodes(one)}, "nodes index=5 index=5"},
+		{"another index, the same answer", Query{Type: "nodes"}, []step{{index: 5, body: one}, {index: 9, body: one}},
+			[]string{"5 " + nodes(one)}, "nodes index=5 index=9"},
+		{"an index that falls", Query{Type: "nodes"},
+			[]step{{index: 50, body: one}, {index: 3, body: two}, {index: 3, body: two}},
+			[]string{"50 " + nodes(one), "0 " + nodes(two)}, "nodes index=50 nodes index=3"},
+		{"no index", Query{Type: "nodes"}, []step{{body: one}, {body: one}, {index: 2, body: two}},
+			[]string{"1 " + nodes(one), "2 " + nodes(two)}, "nodes index=1 nodes index=2"},
 		{"failures", Query{Type: "nodes"}, []step{{code: 500}, {index: 5, body: one}, {code: 500}, {code: 500}, {index: 5, body: one}, {index: 7, body: two}},
 			[]string{"failed", "5 " + nodes(one), "failed", "failed", "7 " + nodes(two)}, "nodes nodes index=5 index=5 index=5 index=5 index=7"},
-		{"a key that is not there", Query{Type: "key", Key: "a"}, []step{{index: 5, code: 404}, {index: 6, body: `[{"Key":"a","Value":"eA=="}]`}, {index: 8, code: 404}},
+		{"a key that is not there", Query{Type: "key", Key: "a"},
+			[]step{{index: 5, code: 404}, {index: 6, body: `[{"Key":"a","Value":"eA=="}]`}, {index: 8, code: 404}},
 			[]string{"5 null", `6 {"Key":"a","CreateIndex":0,"ModifyIndex":0,"LockIndex":0,"Flags":0,"Value":"eA==","Session":""}`, "8 null"}, "kv/a index=5"},
-		{"keys", Query{Type: "keyprefix", Prefix: "a/", Datacenter: "dc2", Stale: true}, []step{{index: 5, code: 404}}, []string{"5 null"}, "kv/a/?dc=dc2&recurse=&stale="},
+		{"keys", Query{Type: "keyprefix", Prefix: "a/", Datacenter: "dc2", Stale: true},
+			[]step{{index: 5, code: 404}}, []string{"5 null"}, "kv/a/?dc=dc2&recurse=&stale="},
 		{"services", Query{Type: "services", Filter: "x"}, []step{{index: 5, body: `{"web":["a"]}`}}, []string{`5 {"web":["a"]}`}, "catalog/services?filter=x"},
-		{"service", Query{Type: "service", Service: "web", Tags: []string{"a", "b"}, PassingOnly: true}, []step{{index: 5, body: `[]`}}, []string{"5 []"}, "health/service/web?passing=1&tag=a&tag=b"},
+		{"service", Query{Type: "service", Service: "web", Tags: []string{"a", "b"}, PassingOnly: true},
+			[]step{{index: 5, body: `[]`}}, []string{"5 []"}, "health/service/web?passing=1&tag=a&tag=b"},
 		{"checks", Query{Type: "checks"}, []step{{index: 5, body: `[]`}}, []string{"5 []"}, "health/state/any"},
 		{"checks in a state", Query{Type: "checks", State: "passing"}, []step{{index: 5, body: `[]`}}, []string{"5 []"}, "health/state/passing"},
 		{"checks of a service", Query{Type: "checks", Service: "web"}, []step{{index: 5, body: `[]`}}, []string{"5 []"}, "health/checks/web"},
@@ -271,7 +280,8 @@ func TestURL(t *testing.T) {
 	var got string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
-		got = strings.Join([]string{r.Method, r.Host, r.Header.Get("X-Consul-Index"), r.Header.Get("Content-Type"), strings.Join(r.Header["X-Foo"], "+"), string(body)}, " ")
+		got = strings.Join([]string{r.Method, r.Host, r.Header.Get("X-Consul-Index"),
+			r.Header.Get("Content-Type"), strings.Join(r.Header["X-Foo"], "+"), string(body)}, " ")
 		if err != nil || r.URL.Path == "/refused" {
 			http.Error(w, "no", http.StatusTeapot)
 			return

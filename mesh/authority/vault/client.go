@@ -129,7 +129,8 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		reason := strings.ReplaceAll(strings.Join(strings.Fields(strings.Join(out.Errors, "; ")), " "), p.s.Token, "hidden")
-		return nil, &refusal{resp.StatusCode, fmt.Sprintf("Vault at %s answered %s %s with status %d %.300q", p.s.Address, method, path, resp.StatusCode, reason)}
+		return nil, &refusal{resp.StatusCode,
+			fmt.Sprintf("Vault at %s answered %s %s with status %d %.300q", p.s.Address, method, path, resp.StatusCode, reason)}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not read Vault's answer to %s %s: %w", method, path, err)

@@ -28,7 +28,9 @@ func (p *Provider) mount(ctx context.Context, namespace, path string, ttl time.D
 	_, err := p.send(ctx, namespace, "sys/mounts/"+path, nil)
 	switch statusOf(err) {
 	case http.StatusBadRequest, http.StatusNotFound:
-		_, err = p.call(ctx, namespace, "sys/mounts/"+path, params{"type": "pki", "description": "certificate authority of the service mesh", "config": params{"max_lease_ttl": seconds(ttl)}})
+		_, err = p.call(ctx, namespace, "sys/mounts/"+path, params{
+			"type": "pki", "description": "certificate authority of the service mesh", "config": params{"max_lease_ttl": seconds(ttl)},
+		})
 	case http.StatusForbidden, http.StatusMethodNotAllowed: // Vault before 1.10 cannot read an individual mount
 		return nil
 	}
@@ -78,19 +80,23 @@ func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Sig
 // NewIntermediate generates a key in the intermediate mount and imports the certificate returned
 // by sign. SignLeaf selects its issuer explicitly, so the old intermediate keeps working until
 // the new one is stored in the CA state.
-func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certificate, sign func(csr string) (string, error)) (ca.Signer, error) {
+func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certificate,
+	sign func(csr string) (string, error)) (ca.Signer, error) {
 	if err := p.mount(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath, max(p.s.IntermediateCertTTL, ca.MaxLeafTTL)); err != nil {
 		return ca.Signer{}, err
 	}
 	_, err := p.atIntermediate(ctx, "roles/"+role, params{
-		"allow_any_name": true, "enforce_hostnames": false, "allowed_uri_sans": "spiffe://*", "key_type": "any", "max_ttl": seconds(ca.MaxLeafTTL),
-		"require_cn": false, "use_csr_common_name": false, "use_csr_sans": false, "no_store": true, "basic_constraints_valid_for_non_ca": true,
+		"allow_any_name": true, "enforce_hostnames": false, "allowed_uri_sans": "spiffe://*",
+		"key_type": "any", "max_ttl": seconds(ca.MaxLeafTTL),
+		"require_cn": false, "use_csr_common_name": false, "use_csr_sans": false,
+		"no_store": true, "basic_constraints_valid_for_non_ca": true,
 	})
 	if err != nil {
 		return ca.Signer{}, err
 	}
 	out, err := p.atIntermediate(ctx, "intermediate/generate/internal", params{
-		"common_name": template.Subject.CommonName, "exclude_cn_from_sans": true, "key_type": p.s.PrivateKeyType, "key_bits": p.s.PrivateKeyBits,
+		"common_name": template.Subject.CommonName, "exclude_cn_from_sans": true,
+		"key_type": p.s.PrivateKeyType, "key_bits": p.s.PrivateKeyBits,
 	})
 	if err != nil {
 		return ca.Signer{}, err
@@ -114,12 +120,14 @@ func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certifica
 // deleteKey removes a key that was never certified, so that retries do not fill the mount.
 func (p *Provider) deleteKey(ctx context.Context, id string) {
 	if id != "" {
-		_, _ = p.request(ctx, http.MethodDelete, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/key/"+id, nil) // an unused key does no harm
+		// an unused key does no harm
+		_, _ = p.request(ctx, http.MethodDelete, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/key/"+id, nil)
 	}
 }
 
 // SignIntermediate signs an intermediate with the root.
-func (p *Provider) SignIntermediate(ctx context.Context, _ ca.Signer, csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
+func (p *Provider) SignIntermediate(ctx context.Context, _ ca.Signer,
+	csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
 	body := names(template)
 	body["csr"], body["max_path_length"] = ca.EncodeCSR(csr), 0
 	return certificate(p.atRoot(ctx, "root/sign-intermediate", body))

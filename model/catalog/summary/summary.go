@@ -107,7 +107,9 @@ func Of(inventory []*catalog.Inventory) (c Catalog) {
 		}
 		for _, s := range n.Services {
 			name := catalog.Fold(s.Name)
-			byName[name] = append(byName[name], &catalog.Instance{Node: n.Node, Service: s, Checks: slices.Concat(checks[""], checks[catalog.Fold(s.ID)])})
+			byName[name] = append(byName[name], &catalog.Instance{
+				Node: n.Node, Service: s, Checks: slices.Concat(checks[""], checks[catalog.Fold(s.ID)]),
+			})
 		}
 	}
 	for _, name := range slices.SortedFunc(maps.Keys(byName), catalog.CompareFold) {

@@ -22,7 +22,8 @@ func TestClients(t *testing.T) {
 		want string // regular expression
 	}{
 		{"dig", []string{"dig", "@ADDR", name, "A"}, `status: NOERROR[\s\S]*\sA\s+10\.1\.1\.2\s[\s\S]*\(UDP\)`},
-		{"dig SRV", []string{"dig", "@ADDR", name, "SRV"}, `SRV\s+1 1 8080 0a010102\.addr\.dc1\.consul\.[\s\S]*0a010102\.addr\.dc1\.consul\.\s+0\s+IN\s+A\s+10\.1\.1\.2`},
+		{"dig SRV", []string{"dig", "@ADDR", name, "SRV"},
+			`SRV\s+1 1 8080 0a010102\.addr\.dc1\.consul\.[\s\S]*0a010102\.addr\.dc1\.consul\.\s+0\s+IN\s+A\s+10\.1\.1\.2`},
 		{"dig +tcp", []string{"dig", "+tcp", "@ADDR", name, "A"}, `\sA\s+10\.1\.1\.2\s[\s\S]*\(TCP\)`},
 		{"dig +tls", []string{"dig", "+tls", "@ADDR", name, "A"}, `\sA\s+10\.1\.1\.2\s[\s\S]*\(TLS\)`},
 		{"dig +https", []string{"dig", "+https", "-p", "8501", "@ADDR", name, "A"}, `\sA\s+10\.1\.1\.2\s[\s\S]*\(HTTPS\)`},

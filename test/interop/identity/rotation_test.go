@@ -39,7 +39,8 @@ func TestRotation(t *testing.T) {
 
 func openssl(t *testing.T, p, verifier peer, purpose string) error {
 	chain := file(t, p.CertPEM)
-	if out, err := exec.Command("openssl", "verify", "-x509_strict", "-purpose", purpose, "-CAfile", file(t, verifier.roots), "-untrusted", chain, chain).CombinedOutput(); err != nil {
+	if out, err := exec.Command("openssl", "verify", "-x509_strict", "-purpose", purpose, "-CAfile",
+		file(t, verifier.roots), "-untrusted", chain, chain).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil

@@ -32,7 +32,8 @@ func TestTraefik(t *testing.T) {
 		Tags: []string{"traefik.enable=true", "traefik.http.routers.web.rule=PathPrefix(`/`)"},
 	}))
 	const provider = "--providers.consulcatalog."
-	start(t, "traefik", "--global.checkNewVersion=false", "--log.level=DEBUG", "--entrypoints.web.address=127.0.0.1:8080", provider+"endpoint.address=127.0.0.1:8500",
+	start(t, "traefik", "--global.checkNewVersion=false", "--log.level=DEBUG",
+		"--entrypoints.web.address=127.0.0.1:8080", provider+"endpoint.address=127.0.0.1:8500",
 		provider+"connectAware=true", provider+"connectByDefault=true", provider+"exposedByDefault=false", provider+"refreshInterval=1s")
 	reach := func() error { return get("http://127.0.0.1:8080", nil, "hello traefik") }
 	eventually(t, reach)

@@ -39,7 +39,8 @@ func TestCallers(t *testing.T) {
 
 	for _, addr := range []string{byName, byPort, socket} {
 		program := []string{"mesh.test", "call", addr}
-		for name, args := range map[string][]string{"user B": as(userB, program...), "B's unit": within("system.slice/web.service/child", as(61003, program...)...)} {
+		for name, args := range map[string][]string{"user B": as(userB, program...),
+			"B's unit": within("system.slice/web.service/child", as(61003, program...)...)} {
 			if _, err := run(args...); err != nil {
 				t.Errorf("%s at %s: %v", name, addr, err)
 			}
@@ -66,7 +67,8 @@ func TestCallers(t *testing.T) {
 	must(run(as(userB, "mesh.test", "drop", socket, "from B")...))
 	must(0, machine.cmd.Process.Signal(syscall.SIGCONT))
 	eventually(t, "B's message by the socket", func() error { _, ok := received.Load("from B"); return expect(ok, "it is missing") })
-	for _, line := range []string{"has closed its socket already", "user 61002, unit docker-0123.scope", "is other, but this upstream belongs to web", "acl.default_policy is deny"} {
+	for _, line := range []string{"has closed its socket already", "user 61002, unit docker-0123.scope",
+		"is other, but this upstream belongs to web", "acl.default_policy is deny"} {
 		machine.logs(t, line)
 	}
 
@@ -143,7 +145,8 @@ func TestDefaults(t *testing.T) {
 				return
 			}
 			server.put("/v1/acl/policy", `{"Name":"p","Rules":"service \"db\" { policy = \"read\" intentions = \"deny\" }"}`)
-			secret := decode[struct{ SecretID string }](server.put("/v1/acl/token", `{"Policies":[{"Name":"p"}],"TemplatedPolicies":[{"TemplateName":"builtin/dns"}]}`)).SecretID
+			secret := decode[struct{ SecretID string }](server.put("/v1/acl/token",
+				`{"Policies":[{"Name":"p"}],"TemplatedPolicies":[{"TemplateName":"builtin/dns"}]}`)).SecretID
 			machine.put("/v1/agent/token/dns", `{"Token":"`+secret+`"}`)
 			refused("the intentions of db are not known")
 			machine.put("/v1/agent/token/dns", `{"Token":"`+root+`"}`)

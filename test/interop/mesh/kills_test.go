@@ -130,7 +130,8 @@ func TestKills(t *testing.T) {
 	}
 	done.Store(true)
 	wg.Wait()
-	t.Logf("%d kills, %d clients right after them; %d streams of 1 MiB, of which %d were open to the killed instance and broke", kills, asked, streams.Load(), broken.Load())
+	t.Logf("%d kills, %d clients right after them; %d streams of 1 MiB, of which %d were open to the killed instance and broke",
+		kills, asked, streams.Load(), broken.Load())
 }
 
 // stream is call with 1 MiB, from a source address that identifies it in the proxy's log.

@@ -315,7 +315,8 @@ func decode[T any](data []byte) (v T) {
 // pem returns the options of HAProxy for mutual TLS as a service.
 func (a *agent) pem(service string) string {
 	leaf := decode[struct{ CertPEM, PrivateKeyPEM string }](a.get("/v1/agent/connect/ca/leaf/" + service))
-	return fmt.Sprintf("ssl verify required crt %s ca-file %s", file("leaf.pem", leaf.CertPEM+leaf.PrivateKeyPEM), file("roots.pem", string(a.get("/v1/connect/ca/roots?pem=true"))))
+	return fmt.Sprintf("ssl verify required crt %s ca-file %s", file("leaf.pem", leaf.CertPEM+leaf.PrivateKeyPEM),
+		file("roots.pem", string(a.get("/v1/connect/ca/roots?pem=true"))))
 }
 
 func haproxy(t *testing.T, bind, server string) *process {

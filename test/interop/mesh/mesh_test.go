@@ -168,10 +168,12 @@ func TestHAProxy(t *testing.T) {
 func TestOwnProcess(t *testing.T) {
 	server, web, _ := pair(t)
 	must(server.request(root, "POST", "/v1/query", `{"Name":"q","Service":{"Service":"db"}}`))
-	alone := start(t, "consul", "connect", "proxy", "-service", "tool", "-upstream", "db:9100", "-upstream", "q.query:9101", "-listen", "127.0.0.1:9102", "-service-addr", "127.0.0.1:7000", "-register")
+	alone := start(t, "consul", "connect", "proxy", "-service", "tool", "-upstream", "db:9100", "-upstream",
+		"q.query:9101", "-listen", "127.0.0.1:9102", "-service-addr", "127.0.0.1:7000", "-register")
 	plain := newAgent(t, 4, `connect { builtin_proxy = false } ports { sidecar_min_port = 21200 }`, service("api", 7000))
 	start(t, "consul", "connect", "proxy", "-http-addr", plain.url, "-sidecar-for", "api")
-	web.put("/v1/agent/service/register", `{"Name":"x","Connect":{"SidecarService":{"Proxy":{"Upstreams":[{"DestinationType":"prepared_query","DestinationName":"q","LocalBindPort":9103}]}}}}`)
+	web.put("/v1/agent/service/register",
+		`{"Name":"x","Connect":{"SidecarService":{"Proxy":{"Upstreams":[{"DestinationType":"prepared_query","DestinationName":"q","LocalBindPort":9103}]}}}}`)
 	for _, addr := range []string{"127.0.0.1:9100", "127.0.0.1:9101", "tool.virtual.consul:1", "api.virtual.consul:1", "127.0.0.1:9103"} {
 		reaches(t, addr, 'a')
 	}
@@ -222,9 +224,12 @@ func TestIdle(t *testing.T) {
 func TestTraefik(t *testing.T) {
 	program := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") }))
 	defer program.Close()
-	server := newAgent(t, 1, fmt.Sprintf(`service { name = "site" port = %d tags = ["traefik.enable=true"] connect { sidecar_service {} } }`, program.Listener.Addr().(*net.TCPAddr).Port))
+	server := newAgent(t, 1,
+		fmt.Sprintf(`service { name = "site" port = %d tags = ["traefik.enable=true"] connect { sidecar_service {} } }`,
+			program.Listener.Addr().(*net.TCPAddr).Port))
 	const provider = "--providers.consulcatalog."
-	start(t, os.Getenv("TRAEFIK"), "--global.checkNewVersion=false", "--log.level=DEBUG", "--entrypoints.web.address=127.0.0.1:8080", provider+"endpoint.address=127.0.0.1:8500",
+	start(t, os.Getenv("TRAEFIK"), "--global.checkNewVersion=false", "--log.level=DEBUG",
+		"--entrypoints.web.address=127.0.0.1:8080", provider+"endpoint.address=127.0.0.1:8500",
 		provider+"connectAware=true", provider+"connectByDefault=true", provider+"exposedByDefault=false", provider+"refreshInterval=1s")
 	for _, action := range []string{"allow", "deny", "allow"} {
 		server.intend("traefik", "site", action)
@@ -241,7 +246,8 @@ func TestHalfOpen(t *testing.T) {
 	_, web, db := pair(t)
 	c, _, err := greeted(byName)
 	must(0, err)
-	must(run("nft", "add table ip cut; add chain ip cut in { type filter hook input priority 0; }; add rule ip cut in tcp dport 21000 drop; add rule ip cut in tcp sport 21000 drop"))
+	must(run("nft", "add table ip cut; add chain ip cut in { type filter hook input priority 0; }; "+
+		"add rule ip cut in tcp dport 21000 drop; add rule ip cut in tcp sport 21000 drop"))
 	defer run("nft", "delete table ip cut")
 	began := time.Now()
 	if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {

@@ -162,10 +162,12 @@ func TestSpeed(t *testing.T) {
 	web, db := newAgent(t, 2, caller("db")), newAgent(t, 3, service("db", 7000))
 	paths := []path{
 		{byPort, [2]*process{web.process, db.process}},
-		{"127.0.0.1:9100", [2]*process{haproxy(t, "127.0.0.1:9100", "127.0.0.1:9101 "+web.pem("web")), haproxy(t, "127.0.0.1:9101 "+db.pem("db"), "127.0.0.1:7000")}},
+		{"127.0.0.1:9100",
+			[2]*process{haproxy(t, "127.0.0.1:9100", "127.0.0.1:9101 "+web.pem("web")), haproxy(t, "127.0.0.1:9101 "+db.pem("db"), "127.0.0.1:7000")}},
 		{"127.0.0.1:9102", [2]*process{haproxy(t, "127.0.0.1:9102", "127.0.0.1:9103"), haproxy(t, "127.0.0.1:9103", "127.0.0.1:7000")}},
 	}
-	probe := haproxy(t, "127.0.0.1:9104\n log stdout format raw daemon\n log-format resumed=%[ssl_bc_is_resumed]\n option logasap", "127.0.0.1:9101 "+web.pem("web"))
+	probe := haproxy(t,
+		"127.0.0.1:9104\n log stdout format raw daemon\n log-format resumed=%[ssl_bc_is_resumed]\n option logasap", "127.0.0.1:9101 "+web.pem("web"))
 	for _, p := range append(paths, path{"127.0.0.1:9104", [2]*process{probe, probe}}) {
 		eventually(t, p.addr, func() error {
 			c, err := dial(p.addr)
@@ -212,5 +214,6 @@ func TestSpeed(t *testing.T) {
 	sealing := fastest(func() { must(gcm.Open(record[:0], nonce, gcm.Seal(record[:0], nonce, record, nil), nil)) })
 	peer := must(ecdh.P256().GenerateKey(rand.Reader)).PublicKey()
 	exchange := fastest(func() { must(must(ecdh.P256().GenerateKey(rand.Reader)).ECDH(peer)) })
-	fmt.Printf("bare ciphers at both ends: AES-128-GCM %.0f ms per GB, P-256 key exchange %.0f µs per connection\n", sealing*1e6/float64(len(record)), 2*exchange)
+	fmt.Printf("bare ciphers at both ends: AES-128-GCM %.0f ms per GB, P-256 key exchange %.0f µs per connection\n",
+		sealing*1e6/float64(len(record)), 2*exchange)
 }

@@ -145,7 +145,8 @@ func scrapes(t *testing.T, way string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.must(http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(`{"Name": "web", "Address": %q, "Port": %s, "Check": {"TTL": "1h", "Status": "passing"}}`, host, port))
+	a.must(http.MethodPut, "/v1/agent/service/register",
+		fmt.Sprintf(`{"Name": "web", "Address": %q, "Port": %s, "Check": {"TTL": "1h", "Status": "passing"}}`, host, port))
 
 	dir := t.TempDir()
 	full, err := filepath.Abs(rules)
@@ -281,7 +282,8 @@ func start(t *testing.T) agent {
 	t.Helper()
 	dir := t.TempDir()
 	a := agent{t, fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))}
-	run(t, dir, binary, "agent", "-server", "-bootstrap-expect=1", "-data-dir="+filepath.Join(dir, "data"), "-bind="+a.addr, "-client="+a.addr, "-dns-port="+dnsPort())
+	run(t, dir, binary, "agent", "-server", "-bootstrap-expect=1", "-data-dir="+filepath.Join(dir, "data"),
+		"-bind="+a.addr, "-client="+a.addr, "-dns-port="+dnsPort())
 	eventually(t, "a leader", func() error {
 		leader, err := a.ask(http.MethodGet, "/v1/status/leader", "")
 		if err == nil && len(leader) < 5 {

@@ -29,7 +29,9 @@ func TestCalm(t *testing.T) {
 	})
 	b.login(s.base, rootToken)
 	b.step("a random order is no change", func(t *testing.T) {
-		for _, open := range []func(){func() { b.open(dc1 + "dns?name=web.service.consul&type=SRV") }, func() { b.open(dc1 + "queries"); b.follow("nearest-web") }} {
+		for _, open := range []func(){func() {
+			b.open(dc1 + "dns?name=web.service.consul&type=SRV")
+		}, func() { b.open(dc1 + "queries"); b.follow("nearest-web") }} {
 			open()
 			b.sees("web-3")
 			var updates int
@@ -41,7 +43,8 @@ func TestCalm(t *testing.T) {
 	})
 	b.step("nothing covers a node without checks", func(*testing.T) {
 		b.open(dc1 + "nodes?q=bare")
-		b.await("the name on top", `const a = document.querySelector('td.first a'), r = a.getBoundingClientRect(); return document.elementFromPoint(r.x + 2, r.y + 8) === a`)
+		b.await("the name on top",
+			`const a = document.querySelector('td.first a'), r = a.getBoundingClientRect(); return document.elementFromPoint(r.x + 2, r.y + 8) === a`)
 	})
 	b.step("headings do not wrap", func(*testing.T) {
 		b.open(dc1 + "services")
@@ -60,7 +63,8 @@ func TestCalm(t *testing.T) {
 		b.lists("billing,cache,mail,web,db,consul,web-sidecar-proxy")
 		w.put("/v1/agent/check/pass/web-2", "")
 		b.lists("billing,cache,mail,db,consul,web,web-sidecar-proxy")
-		b.await("no other content changed", `return !['billing', 'cache', 'mail', 'consul', 'web-sidecar-proxy'].some(n => touched.has(n)) && touched.has('web')`)
+		b.await("no other content changed",
+			`return !['billing', 'cache', 'mail', 'consul', 'web-sidecar-proxy'].some(n => touched.has(n)) && touched.has('web')`)
 	})
 	b.step("selection, focus and scroll position stay", func(*testing.T) {
 		w.put("/v1/agent/check/fail/web-2?note=first+error", "")

@@ -37,7 +37,8 @@ func TestTasks(t *testing.T) {
 	})
 	b.step("search", func(*testing.T) {
 		b.open(dc1 + "events")
-		for text, page := range map[string]string{"db": "services/db", "127.0.7.8": "nodes/bare", "host-0": "nodes/host-07", "color": "color/edit", "schedul": "sessions", "pipel": s.token, "tester": "tester"} {
+		for text, page := range map[string]string{"db": "services/db", "127.0.7.8": "nodes/bare",
+			"host-0": "nodes/host-07", "color": "color/edit", "schedul": "sessions", "pipel": s.token, "tester": "tester"} {
 			b.controlK()
 			b.keys(text + "\ue007")
 			b.await(page, `return location.pathname.endsWith(arguments[0]) && document.readyState === 'complete'`, page)
@@ -76,7 +77,8 @@ func TestTasks(t *testing.T) {
 		b.await("the download", `return fetch('?download=1').then(r => r.text()).then(t => t.length === 500003)`)
 	})
 	b.step("maintenance", func(*testing.T) {
-		for page, node := range map[string]string{"nodes/worker": "worker", "nodes/bare": "bare", "services/web/instances/worker/web-1": "worker", "services/mail/instances/host-07/mail": "host-07"} {
+		for page, node := range map[string]string{"nodes/worker": "worker", "nodes/bare": "bare",
+			"services/web/instances/worker/web-1": "worker", "services/mail/instances/host-07/mail": "host-07"} {
 			b.open(dc1 + page)
 			b.press("Start maintenance")
 			b.write("input[name=reason]", "new kernel")

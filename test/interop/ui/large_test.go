@@ -79,7 +79,8 @@ func TestLarge(t *testing.T) {
 		viewers.Go(func() { view(t, a.url("/ui/dc1/services")) })
 	}
 	ten := share(30)
-	t.Logf("interactive after %.0f ms, %d updates; the whole agent uses %.2f %% of a core without viewers, %.2f %% with one, %.2f %% with ten", ready, updates, unseen, one, ten)
+	t.Logf("interactive after %.0f ms, %d updates; "+
+		"the whole agent uses %.2f %% of a core without viewers, %.2f %% with one, %.2f %% with ten", ready, updates, unseen, one, ten)
 	if ready > 1000 || one > 2 {
 		t.Error("want at most 1000 ms, and 2 % with one viewer")
 	}

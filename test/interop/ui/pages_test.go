@@ -24,7 +24,8 @@ func federation(t *testing.T, secret, common string) []*agent {
 			return name, text
 		}
 	}
-	all := newAgents(t, secret, "log_level = \"INFO\"\nprimary_datacenter = \"dc1\"\nretry_interval = \"1s\"\nretry_interval_wan = \"1s\"\nports { dns = 8600 }\n"+common,
+	all := newAgents(t, secret,
+		"log_level = \"INFO\"\nprimary_datacenter = \"dc1\"\nretry_interval = \"1s\"\nretry_interval_wan = \"1s\"\nports { dns = 8600 }\n"+common,
 		server("alpha", "dc1", 3, 0, -1), server("beta", "dc1", 3, 0, -1), server("gamma", "dc1", 3, 0, -1),
 		func(addrs []string) (string, string) {
 			return "worker", fmt.Sprintf("datacenter = \"dc1\"\nretry_join = [%q]\n", addrs[0])
@@ -41,7 +42,8 @@ func services(a []*agent) {
 		worker.put("/v1/agent/service/register", fmt.Sprintf(`{"ID":"web-%d","Name":"web","Port":80%02d,"Tags":["v%d","http"],"Meta":{"rack":"r%d"},
 			"Checks":[{"CheckID":"web-%d","Name":"answers","TTL":"1h","Status":"passing","Notes":"asks for /health"}]}`, i, i, i, i, i))
 	}
-	worker.put("/v1/agent/service/register", `{"Name":"db","Port":5432,"Tags":["primary"],"Checks":[{"CheckID":"db","Name":"replication","TTL":"1h","Status":"warning"}]}`)
+	worker.put("/v1/agent/service/register",
+		`{"Name":"db","Port":5432,"Tags":["primary"],"Checks":[{"CheckID":"db","Name":"replication","TTL":"1h","Status":"warning"}]}`)
 	worker.put("/v1/agent/service/register", `{"Name":"cache","Port":6379}`)
 	worker.put("/v1/agent/check/warn/db?note=lag+is+12+s", "")
 	delta.put("/v1/agent/service/register", `{"Name":"web","Port":8080,"Tags":["v3"]}`)
@@ -118,9 +120,12 @@ func TestPages(t *testing.T) {
 		b.sees("delta")
 		for _, section := range []string{"Services", "Nodes", "Key/value", "DNS", "Queries", "Access", "Config entries", "Events", "Datacenters", "Servers"} {
 			b.click("xpath", fmt.Sprintf("//nav[@aria-label='Pages']//a[normalize-space()=%q]", section))
-			b.await(section, "return document.querySelector('nav [aria-current=page]')?.textContent === arguments[0] && location.pathname.startsWith('/ui/dc2/')", section)
+			b.await(section, "return document.querySelector('nav [aria-current=page]')?.textContent === arguments[0] && "+
+				"location.pathname.startsWith('/ui/dc2/')", section)
 		}
-		for old, now := range map[string]string{"dc1/nodes": "dc1/nodes", "dc1/services/web/instances": "dc1/services/web/instances", "dc1/kv/app/name/edit": "dc1/kv/app/name/edit", "dc2": "dc2/services", "": "", "dc1/overview/server-status": "dc1/servers"} {
+		for old, now := range map[string]string{"dc1/nodes": "dc1/nodes",
+			"dc1/services/web/instances": "dc1/services/web/instances", "dc1/kv/app/name/edit": "dc1/kv/app/name/edit",
+			"dc2": "dc2/services", "": "", "dc1/overview/server-status": "dc1/servers"} {
 			b.open(base + old)
 			if at := b.url(); at != base+now {
 				t.Errorf("%s led to %s", old, at)

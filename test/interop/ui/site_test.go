@@ -53,7 +53,8 @@ acl { enabled = true default_policy = "deny" tokens { initial_management = %q ag
 	s := &site{server: a[0], worker: w, base: w.url("/ui/")}
 	s.policy = w.create(http.MethodPut, "/v1/acl/policy", `{"Name":"app","Rules":"# for deployments\nkey_prefix \"app/\" {\n  policy = \"write\"\n}"}`).ID
 	s.role = w.create(http.MethodPut, "/v1/acl/role", `{"Name":"deployers","Policies":[{"Name":"app"}]}`).ID
-	s.token = w.create(http.MethodPut, "/v1/acl/token", `{"Description":"pipeline","Roles":[{"Name":"deployers"}],"ServiceIdentities":[{"ServiceName":"web","Datacenters":["dc1"]}]}`).AccessorID
+	s.token = w.create(http.MethodPut, "/v1/acl/token",
+		`{"Description":"pipeline","Roles":[{"Name":"deployers"}],"ServiceIdentities":[{"ServiceName":"web","Datacenters":["dc1"]}]}`).AccessorID
 	s.query = w.create(http.MethodPost, "/v1/query", `{"Name":"any-db","Token":"`+rootToken+`","Service":{"Service":"db"}}`).ID
 	return s
 }

@@ -27,10 +27,13 @@ type options struct {
 }
 
 func (o *options) declare(f *flag.FlagSet) {
-	f.StringVar(&o.sidecarFor, "sidecar-for", "", "Run the sidecar proxy registered for the service with this ID. Can also be set with CONNECT_SIDECAR_FOR.")
+	f.StringVar(&o.sidecarFor, "sidecar-for", "",
+		"Run the sidecar proxy registered for the service with this ID. Can also be set with CONNECT_SIDECAR_FOR.")
 	f.StringVar(&o.proxyID, "proxy-id", "", "ID of the registered proxy. Can also be set with CONNECT_PROXY_ID.")
 	f.StringVar(&o.service, "service", "", "Name of the service, when the proxy is configured with flags.")
-	f.Func("upstream", "With -service: upstream service and its local listener, as name:port or name:host:port; name.query is a prepared query. May be repeated.", o.addUpstream)
+	f.Func("upstream",
+		"With -service: upstream service and its local listener, as name:port or name:host:port; "+
+			"name.query is a prepared query. May be repeated.", o.addUpstream)
 	f.StringVar(&o.listen, "listen", "", "With -service: host:port for connections from the mesh.")
 	f.StringVar(&o.serviceAddr, "service-addr", "", "With -listen: host:port of the local application.")
 	f.BoolVar(&o.register, "register", false, "With -listen: register the proxy with the agent while it runs.")
@@ -62,7 +65,9 @@ func (o *options) addUpstream(text string) error {
 	if name, ok = strings.CutSuffix(strings.TrimSuffix(name, ".service"), ".query"); ok {
 		kind = definition.UpstreamQuery
 	}
-	o.upstreams = append(o.upstreams, map[string]any{"DestinationType": kind, "DestinationName": name, "LocalBindAddress": host, "LocalBindPort": port})
+	o.upstreams = append(o.upstreams, map[string]any{
+		"DestinationType": kind, "DestinationName": name, "LocalBindAddress": host, "LocalBindPort": port,
+	})
 	return err
 }
 
@@ -94,12 +99,16 @@ func (o *options) registeredID(client *api.Client) (string, error) {
 	case 1:
 		return ids[0], nil
 	}
-	return "", fmt.Errorf("More than one sidecar proxy registered for %s: use -proxy-id with one of %s", o.sidecarFor, strings.Join(ids, ", "))
+	return "", fmt.Errorf("More than one sidecar proxy registered for %s: use -proxy-id with one of %s",
+		o.sidecarFor, strings.Join(ids, ", "))
 }
 
 // fromFlags returns the proxy that -service and its flags describe.
 func (o *options) fromFlags() (svc *catalog.Service, err error) {
-	svc = &catalog.Service{Kind: definition.KindProxy, Name: o.service + "-proxy", Proxy: catalog.Proxy{DestinationServiceName: o.service, Upstreams: o.upstreams}}
+	svc = &catalog.Service{
+		Kind: definition.KindProxy, Name: o.service + "-proxy",
+		Proxy: catalog.Proxy{DestinationServiceName: o.service, Upstreams: o.upstreams},
+	}
 	svc.ID = strings.TrimSuffix(svc.Name+"-"+o.registerID, "-")
 	switch {
 	case o.listen == "" && o.register:

@@ -209,7 +209,9 @@ func (p *process) stayRegistered(ctx context.Context) error {
 	reg := &api.AgentServiceRegistration{
 		Kind: api.ServiceKindConnectProxy, ID: svc.ID, Name: svc.Name, Address: svc.Address, Port: svc.Port,
 		Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: p.service},
-		Check: &api.AgentServiceCheck{CheckID: svc.ID + "-ttl", Name: "proxy heartbeat", TTL: (3 * heartbeat).String(), Status: api.HealthPassing},
+		Check: &api.AgentServiceCheck{
+			CheckID: svc.ID + "-ttl", Name: "proxy heartbeat", TTL: (3 * heartbeat).String(), Status: api.HealthPassing,
+		},
 	}
 	report := func() error {
 		return cmp.Or(agent.ServiceRegister(reg), agent.UpdateTTL(reg.Check.CheckID, "", api.HealthPassing))

@@ -163,7 +163,8 @@ func (s *source) entries(ctx context.Context, kind, service string) (*entries, e
 // Policy implements proxy.Source.
 func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, err error) {
 	var all [len(s.madeOf)]*entries
-	for i, kind := range []string{configentry.KindServiceIntentions, configentry.KindServiceDefaults, configentry.KindProxyDefaults, configentry.KindMesh} {
+	for i, kind := range []string{configentry.KindServiceIntentions,
+		configentry.KindServiceDefaults, configentry.KindProxyDefaults, configentry.KindMesh} {
 		if all[i], err = s.entries(ctx, kind, service); err != nil {
 			return nil, err
 		}
@@ -171,7 +172,8 @@ func (s *source) Policy(ctx context.Context, service string) (_ *proxy.Policy, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if all != s.madeOf {
-		s.madeOf, s.policy = all, proxy.NewPolicy(service, slices.Concat(all[0].list, all[1].list, all[2].list, all[3].list), all[0].fallback)
+		s.madeOf, s.policy = all,
+			proxy.NewPolicy(service, slices.Concat(all[0].list, all[1].list, all[2].list, all[3].list), all[0].fallback)
 	}
 	return s.policy, nil
 }
@@ -188,12 +190,13 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 		ctx, cancel = context.WithTimeout(ctx, 0)
 		defer cancel()
 	}
-	instances, err := follow(ctx, s, "health/"+datacenter+"/"+service, func(q *api.QueryOptions) (*[]*catalog.Instance, *api.QueryMeta, error) {
-		var list []*catalog.Instance
-		q.Datacenter = datacenter
-		meta, err := s.client.Raw().Query("/v1/health/connect/"+service, &list, q)
-		return &list, meta, err
-	})
+	instances, err := follow(ctx, s, "health/"+datacenter+"/"+service,
+		func(q *api.QueryOptions) (*[]*catalog.Instance, *api.QueryMeta, error) {
+			var list []*catalog.Instance
+			q.Datacenter = datacenter
+			meta, err := s.client.Raw().Query("/v1/health/connect/"+service, &list, q)
+			return &list, meta, err
+		})
 	if err != nil {
 		return nil, st, err
 	}
@@ -213,7 +216,8 @@ func (s *source) Query(ctx context.Context, datacenter, name, _ string) (proxy.R
 		Datacenter, Service string
 		Nodes               []*catalog.Instance
 	}
-	_, err := s.client.Raw().Query("/v1/query/"+name+"/execute", &out, (&api.QueryOptions{Datacenter: datacenter, AllowStale: true, Connect: true}).WithContext(ctx))
+	_, err := s.client.Raw().Query("/v1/query/"+name+"/execute", &out,
+		(&api.QueryOptions{Datacenter: datacenter, AllowStale: true, Connect: true}).WithContext(ctx))
 	if status := statusOf(err); status == http.StatusNotFound || status == http.StatusForbidden {
 		err = fault.With(fault.NotFound, err)
 	}

@@ -23,11 +23,12 @@ func byName(_ *Cluster, e *entry) {
 func always(object) bool { return true }
 
 func policies() Kind {
-	return resource{name: "policies", listPath: "/v1/acl/policies", path: "/v1/acl/policy", idField: "ID", brief: always, describe: func(c *Cluster, e *entry) {
-		if !acl.IsBuiltin(e.id) {
-			byName(c, e)
-		}
-	}}.kind()
+	return resource{name: "policies", listPath: "/v1/acl/policies", path: "/v1/acl/policy",
+		idField: "ID", brief: always, describe: func(c *Cluster, e *entry) {
+			if !acl.IsBuiltin(e.id) {
+				byName(c, e)
+			}
+		}}.kind()
 }
 
 func roles() Kind {
@@ -53,16 +54,20 @@ func linkByName(o object) {
 }
 
 func authMethods() Kind {
-	return resource{name: "auth-methods", listPath: "/v1/acl/auth-methods", path: "/v1/acl/auth-method", idField: "Name", brief: always, describe: byName}.kind()
+	return resource{
+		name: "auth-methods", listPath: "/v1/acl/auth-methods",
+		path: "/v1/acl/auth-method", idField: "Name", brief: always, describe: byName,
+	}.kind()
 }
 
 // bindingRules returns the Kind for ACL binding rules. Rules have no names, so they are matched by
 // auth method and description. A rule that was tightened thus replaces its earlier copy.
 func bindingRules() Kind {
-	return resource{name: "binding-rules", listPath: "/v1/acl/binding-rules", path: "/v1/acl/binding-rule", idField: "ID", numbered: true, describe: func(_ *Cluster, e *entry) {
-		e.name = strings.TrimSpace(e.body.text("AuthMethod") + " " + e.body.text("Description"))
-		e.key = e.name
-	}}.kind()
+	return resource{name: "binding-rules", listPath: "/v1/acl/binding-rules", path: "/v1/acl/binding-rule",
+		idField: "ID", numbered: true, describe: func(_ *Cluster, e *entry) {
+			e.name = strings.TrimSpace(e.body.text("AuthMethod") + " " + e.body.text("Description"))
+			e.key = e.name
+		}}.kind()
 }
 
 // tokens returns the Kind for ACL tokens. Tokens are matched by secret, because clusters that share

@@ -79,15 +79,19 @@ func entriesOf(n *catalog.Inventory) []*entry {
 	}
 	node := catalog.Fold(n.Name)
 	out := []*entry{{key: node, node: node, name: n.Name, body: asJSON(object{
-		"ID": n.ID, "Node": n.Name, "Address": n.Address, "TaggedAddresses": n.TaggedAddresses, "NodeMeta": n.Meta, "Locality": n.Locality, "Checks": checks[""],
+		"ID": n.ID, "Node": n.Name, "Address": n.Address, "TaggedAddresses": n.TaggedAddresses,
+		"NodeMeta": n.Meta, "Locality": n.Locality, "Checks": checks[""],
 	})}}
 	slices.SortFunc(n.Services, func(a, b *catalog.Service) int { return cmp.Compare(a.ID, b.ID) })
 	for _, s := range slices.DeleteFunc(n.Services, (*catalog.Service).Followed) {
 		s.CreateIndex, s.ModifyIndex, s.Weights = 0, 0, cmp.Or(s.Weights, catalog.DefaultWeights)
-		maps.DeleteFunc(s.TaggedAddresses, func(tag string, _ catalog.ServiceAddress) bool { return strings.HasPrefix(tag, "consul-virtual") }) // each cluster assigns its own virtual IPs
-		out = append(out, &entry{key: node + "\x00" + catalog.Fold(s.ID), node: node, name: n.Name + "/" + s.ID, id: s.ID, body: asJSON(object{
-			"Node": n.Name, "Address": n.Address, "SkipNodeUpdate": true, "Service": s, "Checks": checks[catalog.Fold(s.ID)],
-		})})
+		// each cluster assigns its own virtual IPs
+		maps.DeleteFunc(s.TaggedAddresses,
+			func(tag string, _ catalog.ServiceAddress) bool { return strings.HasPrefix(tag, "consul-virtual") })
+		out = append(out,
+			&entry{key: node + "\x00" + catalog.Fold(s.ID), node: node, name: n.Name + "/" + s.ID, id: s.ID, body: asJSON(object{
+				"Node": n.Name, "Address": n.Address, "SkipNodeUpdate": true, "Service": s, "Checks": checks[catalog.Fold(s.ID)],
+			})})
 	}
 	return out
 }

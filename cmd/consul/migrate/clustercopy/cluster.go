@@ -68,7 +68,8 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 		meta, err := c.Client.Do(bounded, method, path, in, out)
 		if err != nil && bounded.Err() != nil {
 			timeouts++
-			err = fmt.Errorf("the cluster's agent did not answer within %v; check it, or raise -timeout: %w", c.Timeout, context.DeadlineExceeded)
+			err = fmt.Errorf("the cluster's agent did not answer within %v; check it, or raise -timeout: %w",
+				c.Timeout, context.DeadlineExceeded)
 		}
 		cancel()
 		status := consulhttp.Status(err)
@@ -78,12 +79,14 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 		case ctx.Err() != nil:
 			return meta, unusable{ctx.Err()}
 		case c.tokenEnded(ctx, path, status):
-			return meta, unusable{fmt.Errorf("the %s does not know the token (%w): it has expired, was deleted, or is that of the other cluster", c.Name, err)}
+			return meta, unusable{fmt.Errorf(
+				"the %s does not know the token (%w): it has expired, was deleted, or is that of the other cluster", c.Name, err)}
 		case !temporary(err):
 			return meta, fmt.Errorf("the %s: %w", c.Name, err)
 		}
 		err = fmt.Errorf("the %s at %s: %w", c.Name, c.Client.URL, err)
-		noEffect := status.Code == http.StatusTooManyRequests || strings.Contains(status.Text, "No cluster leader") && !strings.Contains(status.Text, "may or may not")
+		noEffect := status.Code == http.StatusTooManyRequests ||
+			strings.Contains(status.Text, "No cluster leader") && !strings.Contains(status.Text, "may or may not")
 		if attempt == attempts || timeouts == 2 || !repeatable && !noEffect {
 			return meta, unusable{err}
 		}
@@ -110,7 +113,8 @@ func temporary(err error) bool {
 		_, network := errors.AsType[net.Error](err)
 		return network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	case http.StatusInternalServerError: // Consul also returns 500 for invalid entries
-		for _, text := range []string{"No cluster leader", "leadership lost", "No known Consul servers", "may or may not have happened", "rpc error getting client"} {
+		for _, text := range []string{"No cluster leader", "leadership lost",
+			"No known Consul servers", "may or may not have happened", "rpc error getting client"} {
 			if strings.Contains(status.Text, text) {
 				return true
 			}
@@ -129,7 +133,9 @@ func Check(ctx context.Context, from, to *Cluster) error {
 		if _, err := c.Do(ctx, http.MethodGet, "/v1/status/leader", nil, &leader); Fatal(err) {
 			return err
 		} else if err != nil {
-			return fmt.Errorf("%w: check that %s has the scheme and port of an agent's HTTP API, no path of a web page, and that the TLS options fit", err, c.Client.URL)
+			return fmt.Errorf(
+				"%w: check that %s has the scheme and port of an agent's HTTP API, no path of a web page, "+
+					"and that the TLS options fit", err, c.Client.URL)
 		}
 		// Leaders in separate networks may have the same address, so compare a server's node ID too.
 		var servers []struct{ ID string }

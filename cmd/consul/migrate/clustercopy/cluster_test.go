@@ -48,7 +48,8 @@ func TestBadInput(t *testing.T) {
 		want     string
 	}{
 		{"slow once", keys(), scripted{kv: "slow|" + a}, nil, "create a;"},
-		{"slow", keys(), scripted{kv: "slow"}, nil, "fatal the source at http://x: the cluster's agent did not answer within 1m0s; check it, or raise -timeout"},
+		{"slow", keys(), scripted{kv: "slow"}, nil,
+			"fatal the source at http://x: the cluster's agent did not answer within 1m0s; check it, or raise -timeout"},
 		{"429 for a while", keys(), scripted{kv: "429|429|500 No cluster leader|" + a}, nil, "create a;"},
 		{"429", keys(), scripted{kv: "429"}, nil, "fatal the source at http://x: status 429"},
 		{"token expires", keys(), scripted{kv: "403 ACL not found"}, nil, "fatal the source does not know the token"},
@@ -62,15 +63,23 @@ func TestBadInput(t *testing.T) {
 		{"one key is refused", keys(), scripted{kv: ab}, scripted{"/v1/txn": "409|409 long|200"}, `create a the destination: status 409 "long"; create b;`},
 		{"name is not UTF-8", keys(), scripted{kv: `200 [{"Key":"\ufffd"}]`, "/v1/txn": "409"}, nil, "blocked \uFFFD the key's name is not UTF-8"},
 		{"locked here", keys(), scripted{kv: a}, scripted{kv: `200 [{"Key":"a","Flags":1,"Session":"s"}]`}, "blocked a in the destination a session"},
-		{"403 for one policy", policies(), scripted{"/v1/acl/policies": `200 [{"ID":"1","Name":"a"},{"ID":"2","Name":"b"}]`, "/v1/acl/policy/1": "403", "/v1/acl/policy/2": "200 {}"}, nil,
+		{"403 for one policy", policies(),
+			scripted{"/v1/acl/policies": `200 [{"ID":"1","Name":"a"},{"ID":"2","Name":"b"}]`, "/v1/acl/policy/1": "403", "/v1/acl/policy/2": "200 {}"}, nil,
 			`blocked a the source: status 403 ""; create b; partial`},
-		{"older list of tokens", tokens(), scripted{"/v1/acl/tokens": `200 [{"AccessorID":"1"}]`, "/v1/acl/token/1": `200 {"SecretID":"s3cret"}`}, scripted{"/v1/acl/token": "500 bad s3cret"},
+		{"older list of tokens", tokens(),
+			scripted{"/v1/acl/tokens": `200 [{"AccessorID":"1"}]`, "/v1/acl/token/1": `200 {"SecretID":"s3cret"}`}, scripted{"/v1/acl/token": "500 bad s3cret"},
 			`create 1 the destination: status 500 "bad hidden";`},
-		{"legacy token", tokens(), scripted{"/v1/acl/tokens": `200 [{"AccessorID":"1","SecretID":"s","Legacy":true}]`}, nil, "blocked 1 the ACL token is a legacy token"},
-		{"no ACLs here", roles(), scripted{"/v1/acl/roles": `200 [{"Name":"a"}]`}, scripted{"/v1/acl/roles": "401 ACL support disabled"}, "the destination has no ACLs"},
-		{"metadata of an intention", configEntries(), scripted{"/v1/config/service-intentions": `200 [{"Name":"db","Sources":[{"Name":"web","LegacyMeta":{"a":"b"}}]}]`}, nil,
-			"skip metadata of the intention web => db a config entry has no metadata for single sources; the intention is copied without it; create service-intentions/db;"},
-		{"older kinds", configEntries(), scripted{"/v1/config/mesh": "500 invalid config entry kind: mesh", "/v1/config/service-defaults": `200 [{"Name":"a"}]`}, nil, "create service-defaults/a;"},
+		{"legacy token", tokens(), scripted{"/v1/acl/tokens": `200 [{"AccessorID":"1","SecretID":"s","Legacy":true}]`},
+			nil, "blocked 1 the ACL token is a legacy token"},
+		{"no ACLs here", roles(), scripted{"/v1/acl/roles": `200 [{"Name":"a"}]`},
+			scripted{"/v1/acl/roles": "401 ACL support disabled"}, "the destination has no ACLs"},
+		{"metadata of an intention", configEntries(),
+			scripted{"/v1/config/service-intentions": `200 [{"Name":"db","Sources":[{"Name":"web","LegacyMeta":{"a":"b"}}]}]`}, nil,
+			"skip metadata of the intention web => db a config entry has no metadata for single sources; " +
+				"the intention is copied without it; create service-intentions/db;"},
+		{"older kinds", configEntries(),
+			scripted{"/v1/config/mesh": "500 invalid config entry kind: mesh",
+				"/v1/config/service-defaults": `200 [{"Name":"a"}]`}, nil, "create service-defaults/a;"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := func(name string, s scripted) *Cluster {

@@ -27,10 +27,13 @@ func configEntries() Kind {
 func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	l := new(listing)
 	for _, kind := range []string{ // in dependency order; bound-api-gateway is omitted because it is derived
-		configentry.KindMesh, configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindJWTProvider, configentry.KindSamenessGroup,
+		configentry.KindMesh, configentry.KindProxyDefaults, configentry.KindServiceDefaults,
+		configentry.KindJWTProvider, configentry.KindSamenessGroup,
 		configentry.KindServiceResolver, configentry.KindServiceSplitter, configentry.KindServiceRouter, configentry.KindServiceIntentions,
-		configentry.KindIngressGateway, configentry.KindTerminatingGateway, configentry.KindExportedServices, configentry.KindInlineCertificate,
-		configentry.KindFileCertificate, configentry.KindAPIGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute, configentry.KindRequestLimit,
+		configentry.KindIngressGateway, configentry.KindTerminatingGateway,
+		configentry.KindExportedServices, configentry.KindInlineCertificate,
+		configentry.KindFileCertificate, configentry.KindAPIGateway,
+		configentry.KindHTTPRoute, configentry.KindTCPRoute, configentry.KindRequestLimit,
 	} {
 		var all []object
 		err := l.get(ctx, c, "/v1/config/"+kind, &all)
@@ -52,11 +55,17 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 			for _, source := range o.children("Sources") {
 				if len(source.child("LegacyMeta")) > 0 {
 					what := fmt.Sprintf("metadata of the intention %s => %s", source.text("Name"), name)
-					l.entries = append(l.entries, &entry{key: what, name: what, skip: "a config entry has no metadata for single sources; the intention is copied without it"})
+					l.entries = append(l.entries, &entry{
+						key: what, name: what,
+						skip: "a config entry has no metadata for single sources; the intention is copied without it",
+					})
 				}
 				source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
 			}
-			l.entries = append(l.entries, &entry{key: kind + "/" + strings.ToLower(name), name: kind + "/" + name, id: kind + "/" + url.PathEscape(name), body: o.strip("Status")})
+			l.entries = append(l.entries, &entry{
+				key: kind + "/" + strings.ToLower(name), name: kind + "/" + name,
+				id: kind + "/" + url.PathEscape(name), body: o.strip("Status"),
+			})
 		}
 	}
 	return l, nil

@@ -40,7 +40,8 @@ func markSessionKeys(ctx context.Context, from *Cluster, l *listing) error {
 		switch b, known := behavior[e.session]; {
 		case e.session == "" || e.err != nil:
 		case !known:
-			e.err = errors.New("its session has just ended, or the source's token lacks session:read for it: repeat the command with a management token")
+			e.err = errors.New(
+				"its session has just ended, or the source's token lacks session:read for it: repeat the command with a management token")
 		case b == "delete":
 			e.skip, e.noCopy = "it is deleted when its session ends", true
 		}
@@ -75,8 +76,10 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 			if Fatal(e.err) {
 				return nil, e.err
 			}
-			if consulhttp.Status(e.err).Code == http.StatusConflict || len(found.Results) == 1 && found.Results[0].KV.CreateIndex != k.CreateIndex {
-				e.key, e.err = "\xff"+e.key, errors.New("the key's name is not UTF-8, so the API cannot list it: copy it with \"consul kv get\" and \"put\"")
+			if consulhttp.Status(e.err).Code == http.StatusConflict ||
+				len(found.Results) == 1 && found.Results[0].KV.CreateIndex != k.CreateIndex {
+				e.key, e.err = "\xff"+e.key,
+					errors.New("the key's name is not UTF-8, so the API cannot list it: copy it with \"consul kv get\" and \"put\"")
 			}
 		}
 		l.entries = append(l.entries, e)
@@ -89,7 +92,9 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
 	ops := make([]object, len(batch))
 	for i, c := range batch {
-		ops[i] = object{"KV": object{"Verb": "cas", "Key": c.from.key, "Index": casIndex(c.to), "Value": c.from.value, "Flags": c.from.flags}}
+		ops[i] = object{"KV": object{
+			"Verb": "cas", "Key": c.from.key, "Index": casIndex(c.to), "Value": c.from.value, "Flags": c.from.flags,
+		}}
 	}
 	return to.write(ctx, http.MethodPut, "/v1/txn", ops)
 }

@@ -26,9 +26,10 @@ type resource struct {
 }
 
 func (r resource) kind() Kind {
-	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered, remove: func(ctx context.Context, to *Cluster, e *entry) error {
-		return to.write(ctx, http.MethodDelete, r.pathOf(e), nil)
-	}}
+	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered,
+		remove: func(ctx context.Context, to *Cluster, e *entry) error {
+			return to.write(ctx, http.MethodDelete, r.pathOf(e), nil)
+		}}
 }
 
 func (r resource) pathOf(e *entry) string { return r.path + "/" + url.PathEscape(e.id) }

@@ -144,7 +144,8 @@ func (c *conversion) belongsToOld(key string, v *hclconf.Node) bool {
 			c.differs("the old agent is a server, the new one a client: take over the servers last, after \"consul migrate\"")
 		}
 	case "bootstrap", "bootstrap_expect", "retry_join_wan", "read_replica", "non_voting_server", "config_entries", "restore", "federation",
-		"auto_encrypt.allow_tls", "connect.ca_provider", "connect.ca_config", "acl.tokens.initial_management", "acl.tokens.master", "acl.tokens.replication":
+		"auto_encrypt.allow_tls", "connect.ca_provider", "connect.ca_config",
+		"acl.tokens.initial_management", "acl.tokens.master", "acl.tokens.replication":
 		c.differs("%s is left out: it is for servers", key)
 	case "encrypt_verify_incoming", "encrypt_verify_outgoing":
 		c.differs("%s is left out, so that the gossip key keeps the clusters apart", key)
@@ -196,7 +197,9 @@ func (c *conversion) addNewConfig() error {
 	}
 	for _, f := range with {
 		if slices.ContainsFunc(c.files, func(old configFile) bool { return sameFile(old.origin, f.origin) }) {
-			return fmt.Errorf("%s of -with is also a file of the old agent, which would join the new cluster at its next start: move it to another directory", f.origin)
+			return fmt.Errorf(
+				"%s of -with is also a file of the old agent, which would join the new cluster at its next start: "+
+					"move it to another directory", f.origin)
 		}
 		f.name, f.with = "zz-with-"+f.name, true
 		c.files = append(c.files, f)

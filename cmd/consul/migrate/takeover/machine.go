@@ -53,7 +53,8 @@ func readOpened(f *os.File, err error) ([]byte, error) {
 func (c *conversion) readData(name string) ([]byte, error) {
 	text, err := readBelow(c.DataDir, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("could not read %s; run the command as root, and replace a link by a copy: %w", filepath.Join(c.DataDir, name), err)
+		return nil, fmt.Errorf("could not read %s; run the command as root, and replace a link by a copy: %w",
+			filepath.Join(c.DataDir, name), err)
 	}
 	return text, nil
 }
@@ -64,7 +65,8 @@ func (c *conversion) readNodeID() error {
 		return err
 	}
 	if c.nodeID = strings.TrimSpace(string(text)); c.nodeID == "" {
-		c.differs("%s has no node-id: unless the old agent has node_id, this is not its data directory, and its registrations are missing; check -data-dir", c.DataDir)
+		c.differs("%s has no node-id: unless the old agent has node_id, this is not its data directory, "+
+			"and its registrations are missing; check -data-dir", c.DataDir)
 	} else if _, err := uuid.ParseUUID(c.nodeID); err != nil {
 		return fmt.Errorf("%s has no UUID: write the node's ID into it, or remove it for a new ID", filepath.Join(c.DataDir, "node-id"))
 	}
@@ -105,7 +107,8 @@ func (c *conversion) checkUnit(s *configs.Settings) {
 		}
 	}
 	if c.owner != nil && c.owner.Uid == 0 {
-		c.differs("the new directories belong to root, like the old data: for the unit consul@.service, run \"chgrp -R consul %s\"", c.NewConfigDir)
+		c.differs("the new directories belong to root, like the old data: "+
+			"for the unit consul@.service, run \"chgrp -R consul %s\"", c.NewConfigDir)
 	}
 }
 

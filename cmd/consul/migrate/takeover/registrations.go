@@ -30,7 +30,8 @@ type oldService struct {
 // sidecar returns the sidecar settings if the service came from a sidecar_service block, as its ID
 // shows, and nil otherwise. Such a service is run by the built-in proxy and removed with its parent.
 func (old *oldService) sidecar() *definition.Sidecar {
-	if s := old.Service; old.Format == 0 && s.Kind == definition.KindProxy && s.ID == s.Proxy.DestinationServiceID+definition.SidecarSuffix {
+	if s := old.Service; old.Format == 0 && s.Kind == definition.KindProxy &&
+		s.ID == s.Proxy.DestinationServiceID+definition.SidecarSuffix {
 		return new(definition.Sidecar)
 	}
 	return old.Sidecar
@@ -88,7 +89,8 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 		}),
 		eachFile(c, "checks", func(old *oldCheck, _ time.Time) error {
 			if name := old.Check.Node; name != "" && !catalog.EqualFold(name, c.Node) {
-				c.differs("the node is named %q instead of %q: put the old agent's flags, such as -node and -datacenter, as keys into a file of -with", c.Node, name)
+				c.differs("the node is named %q instead of %q: "+
+					"put the old agent's flags, such as -node and -datacenter, as keys into a file of -with", c.Node, name)
 			}
 			d := old.definition()
 			if !services[d.ServiceID] {
@@ -96,7 +98,10 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 			}
 			if err := p.Check(d); err != nil {
 				// Substitute a critical check; with no check, a failed service would count as healthy.
-				closed := checks.Definition{ID: d.ID, Name: cmp.Or(d.Name, d.ID), ServiceID: d.ServiceID, Token: d.Token, TTL: time.Hour, Notes: "not converted by consul migrate agent: register it again"}
+				closed := checks.Definition{
+					ID: d.ID, Name: cmp.Or(d.Name, d.ID), ServiceID: d.ServiceID, Token: d.Token,
+					TTL: time.Hour, Notes: "not converted by consul migrate agent: register it again",
+				}
 				if p.Check(closed) == nil {
 					return fmt.Errorf("check %q stays critical: %w", d.ID, err)
 				}
@@ -146,7 +151,8 @@ func eachFile[T any](c *conversion, sub string, convert func(content *T, modifie
 		return fmt.Errorf("could not read the old data directory; run the command as root or as the agent's user: %w", err)
 	}
 	for _, e := range entries {
-		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), "tmp") { // temporary files are left by interrupted writes
+		if e.IsDir() || strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), "tmp") {
+			// temporary files are left by interrupted writes
 			continue
 		}
 		path, content := filepath.Join(dir, e.Name()), new(T)

@@ -81,7 +81,8 @@ func Run(o Options) (*Report, error) {
 		return &c.Report, nil
 	}
 	if err := c.write(preload); err != nil {
-		return nil, errors.Join(fmt.Errorf("could not write the new directories (-new-config-dir, -new-data-dir): %w", err), empty(c.NewConfigDir), empty(c.NewDataDir))
+		return nil, errors.Join(fmt.Errorf("could not write the new directories (-new-config-dir, -new-data-dir): %w", err),
+			empty(c.NewConfigDir), empty(c.NewDataDir))
 	}
 	return &c.Report, nil
 }
@@ -130,7 +131,8 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	s, warnings, err := configs.Validate([]string{dir}, "", c.Host)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the new agent would not start; correct a copy of the old files, and name that: %s", c.withOrigins(dir, err.Error()))
+		return nil, fmt.Errorf("the new agent would not start; correct a copy of the old files, and name that: %s",
+			c.withOrigins(dir, err.Error()))
 	case s.Paths.DataDir != c.NewDataDir:
 		return nil, errors.New("a file of -with sets data_dir: use -new-data-dir instead")
 	case len(s.Joining.LAN) == 0:
@@ -140,13 +142,15 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	case len(c.oldKeys) > 0 && s.Gossip.Key == "":
 		c.differs("gossip is no longer encrypted: put the new cluster's encrypt into a file of -with")
 	case s.Gossip.Key == "":
-		c.differs("no gossip key keeps the clusters apart: end the old agent with \"consul leave\", so that its cluster does not contact this machine again")
+		c.differs("no gossip key keeps the clusters apart: " +
+			"end the old agent with \"consul leave\", so that its cluster does not contact this machine again")
 	}
 	if slices.ContainsFunc(s.Joining.LAN, func(item string) bool { return slices.Contains(c.oldJoin, item) }) {
 		c.differs("retry_join has an item of the old agent: it must lead to the new cluster only")
 	}
 	if s.TLS.InternalRPC.VerifyOutgoing {
-		c.differs("TLS: the new servers must have certificates of the authority in %s; certificates and keys are not copied", cmp.Or(s.TLS.InternalRPC.CAFile, s.TLS.InternalRPC.CAPath))
+		c.differs("TLS: the new servers must have certificates of the authority in %s; certificates and keys are not copied",
+			cmp.Or(s.TLS.InternalRPC.CAFile, s.TLS.InternalRPC.CAPath))
 	}
 	if err := c.compareSettings(dir); err != nil {
 		return nil, err

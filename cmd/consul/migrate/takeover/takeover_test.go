@@ -42,7 +42,9 @@ func convert(t *testing.T, old files) string {
 			t.Fatal(err)
 		}
 	}
-	out := fmt.Sprint(Run(Options{Config: []string{"etc"}, DataDir: "data", With: []string{"with.hcl"}, NewConfigDir: "new/etc", NewDataDir: "new/consul@new", Host: configs.SystemHost()}))
+	out := fmt.Sprint(Run(Options{
+		Config: []string{"etc"}, DataDir: "data", With: []string{"with.hcl"}, NewConfigDir: "new/etc", NewDataDir: "new/consul@new", Host: configs.SystemHost(),
+	}))
 	_ = filepath.WalkDir("new", func(path string, _ os.DirEntry, _ error) error {
 		text, _ := os.ReadFile(path) // empty for directories
 		out += fmt.Sprintf("\n%s: %s", path, text)
@@ -57,21 +59,23 @@ func TestOldFiles(t *testing.T) {
 		old       files
 		want, not string
 	}{
-		"node ID is a link":      {files{"root.token": someID, "data/node-id": "-> ../root.token"}, "replace a link", someID},
-		"node ID is a pipe":      {files{"data/node-id": "|"}, "not a regular file", ""},
-		"node ID is damaged":     {files{"data/node-id": "x"}, "has no UUID", ""},
-		"wrong data directory":   {files{"data/node-id": ""}, "check -data-dir", ""},
-		"service is a link":      {files{"other": `{"Token":"s3cret","Service":{"Service":"a"}}`, "data/services/1": "-> ../../other"}, "services/1", "s3cret"},
-		"environment":            {files{"etc/consul.env": "A=b"}, "new/etc/consul.env: A=b", ""},
-		"environment is a link":  {files{"other": "s3cret", "etc/consul.env": "-> ../other"}, "consul.env is not copied", "s3cret"},
-		"key in the keyring":     {files{"data/serf/local.keyring": `["` + someKey + `"]`, "with.hcl": `retry_join = ["127.0.0.1"], encrypt = "` + someKey + `"`}, "is the old one", someKey},
+		"node ID is a link":     {files{"root.token": someID, "data/node-id": "-> ../root.token"}, "replace a link", someID},
+		"node ID is a pipe":     {files{"data/node-id": "|"}, "not a regular file", ""},
+		"node ID is damaged":    {files{"data/node-id": "x"}, "has no UUID", ""},
+		"wrong data directory":  {files{"data/node-id": ""}, "check -data-dir", ""},
+		"service is a link":     {files{"other": `{"Token":"s3cret","Service":{"Service":"a"}}`, "data/services/1": "-> ../../other"}, "services/1", "s3cret"},
+		"environment":           {files{"etc/consul.env": "A=b"}, "new/etc/consul.env: A=b", ""},
+		"environment is a link": {files{"other": "s3cret", "etc/consul.env": "-> ../other"}, "consul.env is not copied", "s3cret"},
+		"key in the keyring": {files{"data/serf/local.keyring": `["` + someKey + `"]`,
+			"with.hcl": `retry_join = ["127.0.0.1"], encrypt = "` + someKey + `"`}, "is the old one", someKey},
 		"new file among the old": {files{"etc/new.hcl": "-> ../with.hcl"}, "also a file of the old agent", ""},
 		"secret of the CA":       {files{"etc/b.hcl": `connect { ca_config { token = "s3cret" } }`}, "connect.ca_config is left out", "s3cret"},
 		"repeated key":           {files{"etc/b.hcl": "server = false\nwatches = []\nwatches = []"}, `etc/b.hcl:3:1: "watches" is set twice`, ""},
-		"paths in the unit":      {files{"etc/b.hcl": `log_file = "/var/log/consul/", pid_file = "/run/consul@new/pid"`}, "below /var/log/consul@new/", "pid_file is"},
-		"name by flag":           {files{"data/checks/1": `{"Check":{"Node":"web-1","CheckID":"c"},"ChkType":{"TTL":1000000000}}`}, `named "n" instead of "web-1"`, ""},
-		"sidecar":                {files{"data/services/1": fmt.Sprintf(proxy, "web-sidecar-proxy")}, `"Sidecar":{}`, ""},
-		"other proxy":            {files{"data/services/1": fmt.Sprintf(proxy, "edge")}, `"ID":"edge"`, `"Sidecar"`},
+		"paths in the unit": {files{"etc/b.hcl": `log_file = "/var/log/consul/", pid_file = "/run/consul@new/pid"`},
+			"below /var/log/consul@new/", "pid_file is"},
+		"name by flag": {files{"data/checks/1": `{"Check":{"Node":"web-1","CheckID":"c"},"ChkType":{"TTL":1000000000}}`}, `named "n" instead of "web-1"`, ""},
+		"sidecar":      {files{"data/services/1": fmt.Sprintf(proxy, "web-sidecar-proxy")}, `"Sidecar":{}`, ""},
+		"other proxy":  {files{"data/services/1": fmt.Sprintf(proxy, "edge")}, `"ID":"edge"`, `"Sidecar"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := convert(t, c.old); !strings.Contains(got, c.want) || c.not != "" && strings.Contains(got, c.not) {
