@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/federation/bridge"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -46,7 +47,7 @@ func (d *Daemon) newFollowedCatalog(datacenter string) *followedCatalog {
 		// Use epoch 1, because 0 denotes a cluster that is waiting to be restored.
 		Origin: func() (string, uint64) { return history, 1 }, LeaderAge: c.silence, FilterFor: d.viewFilter(),
 	}, c.dir)
-	c.feed.Apply(catalog.Batch{Index: 1, Reset: true})
+	c.feed.Apply(changefeed.Batch{Index: 1, Reset: true})
 	c.state = state.New(c.feed.Apply)
 	c.caller = d.srv.Serve(server.Followed{Datacenter: datacenter, State: c.state, Loaded: c.dir.Ready, Silence: c.silence})
 	return c

@@ -7,6 +7,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/intention"
 	"consul.internal/view"
 )
@@ -59,7 +60,7 @@ func (d *Daemon) drainProxy(ctx context.Context) {
 
 // addDefaultIntention sets this server's default_intention_policy on the mesh-wide policy in b,
 // before b is pushed to subscribers.
-func (d *Daemon) addDefaultIntention(b catalog.Batch) {
+func (d *Daemon) addDefaultIntention(b changefeed.Batch) {
 	for _, c := range b.Changes {
 		if r := c.Resolver; r != nil && r.Mesh != nil && r.Mesh.Service == catalog.AllServices {
 			r.Mesh.DefaultIntention = d.settings.Operations.DefaultIntention

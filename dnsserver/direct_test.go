@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -47,11 +48,11 @@ func certificate(t *testing.T) *tls.Config {
 func shown(t *testing.T, change func(*Config)) *Server {
 	t.Helper()
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 7, Reset: true}
+	b := changefeed.Batch{Index: 7, Reset: true}
 	add := func(node, addr string, s *catalog.Service, status catalog.Status) {
 		i := &catalog.Instance{Node: &catalog.Node{Name: node, Address: addr}, Service: s}
 		i.Checks = []*catalog.Check{{Node: node, CheckID: "c-" + node, Status: status}}
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: i.Node}, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: i.Node}, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	web := func(tag string) *catalog.Service {
 		return &catalog.Service{ID: "web", Name: "web", Port: 80, Tags: []string{tag}, Weights: catalog.DefaultWeights}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -82,8 +83,8 @@ func manyShapes(r *rand.Rand) *view.Directory {
 
 // shapes returns changes with names of each shape that answers have, in random numbers
 // and with random content.
-func shapes(r *rand.Rand) catalog.Batch {
-	b := catalog.Batch{Index: 1 + r.Uint64N(1<<33), Reset: true}
+func shapes(r *rand.Rand) changefeed.Batch {
+	b := changefeed.Batch{Index: 1 + r.Uint64N(1<<33), Reset: true}
 	var nodes []*catalog.Node
 	for i := range 12 {
 		n := &catalog.Node{Name: fmt.Sprintf("node%d", i), Address: fmt.Sprintf("10.0.0.%d", i+1)}
@@ -100,7 +101,7 @@ func shapes(r *rand.Rand) catalog.Batch {
 			}
 		}
 		nodes = append(nodes, n)
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: n})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 	}
 	for _, name := range shapeNames {
 		n := r.IntN(8)
@@ -137,10 +138,10 @@ func shapes(r *rand.Rand) catalog.Batch {
 					Node: node.Name, CheckID: "c", Status: []catalog.Status{catalog.Passing, catalog.Warning, catalog.Critical}[r.IntN(3)],
 				}}
 			}
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: inst})
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: inst})
 		}
 		if rules := someRules(r, name); rules != nil {
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.ResolverSet, Resolver: rules})
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules})
 		}
 	}
 	return b
@@ -239,19 +240,19 @@ func TestPathsAgree(t *testing.T) {
 			if r.IntN(10) == 0 { // an instance is added, removed or changes its health
 				svc := dir.Service(catalog.Fold(shapeNames[r.IntN(len(shapeNames))]))
 				if svc != nil && r.IntN(8) == 0 {
-					c := catalog.Change{Op: catalog.ResolverGone, Resolver: &catalog.Resolver{Service: svc.Name}}
+					c := changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: svc.Name}}
 					if rules := someRules(r, svc.Name); rules != nil {
-						c = catalog.Change{Op: catalog.ResolverSet, Resolver: rules}
+						c = changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules}
 					}
-					dir.Apply(catalog.Batch{Index: dir.Index() + 1, Changes: []catalog.Change{c}})
+					dir.Apply(changefeed.Batch{Index: dir.Index() + 1, Changes: []changefeed.Change{c}})
 				} else if svc != nil && len(svc.Instances) > 0 {
 					i := *svc.Instances[r.IntN(len(svc.Instances))]
 					i.Checks = []*catalog.Check{{Node: i.Node.Name, CheckID: "c", Status: []catalog.Status{catalog.Passing, catalog.Critical}[r.IntN(2)]}}
-					op := catalog.InstanceSet
+					op := changefeed.InstanceSet
 					if r.IntN(6) == 0 {
-						op = catalog.InstanceGone
+						op = changefeed.InstanceGone
 					}
-					dir.Apply(catalog.Batch{Index: dir.Index() + 1, Changes: []catalog.Change{{Op: op, Instance: &i}}})
+					dir.Apply(changefeed.Batch{Index: dir.Index() + 1, Changes: []changefeed.Change{{Op: op, Instance: &i}}})
 				}
 			}
 			if req := shapeQuestion(r); req != nil {
@@ -339,8 +340,8 @@ func TestFastRenews(t *testing.T) {
 			set := func(i, port int) {
 				n := &catalog.Node{Name: fmt.Sprintf("n%d", i), Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}).String(), Datacenter: "dc1"}
 				s := &catalog.Service{ID: "w", Name: "w", Port: port, Weights: catalog.DefaultWeights}
-				p.feed.Apply(catalog.Batch{Index: p.dir.Index() + 1, Changes: []catalog.Change{
-					{Op: catalog.NodeSet, Node: n}, {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n, Service: s}},
+				p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: []changefeed.Change{
+					{Op: changefeed.NodeSet, Node: n}, {Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n, Service: s}},
 				}})
 			}
 			for i := range c.instances {

@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -267,12 +268,12 @@ func TestForward(t *testing.T) {
 // domain.
 func aliasSource() *testSource {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 7, Reset: true}
+	b := changefeed.Batch{Index: 7, Reset: true}
 	add := func(node, nodeAddr, service, addr string) {
 		n := &catalog.Node{Name: node, Address: nodeAddr, Meta: map[string]string{"k": "v"}}
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: n})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 		if service != "" {
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n,
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n,
 				Service: &catalog.Service{ID: service, Name: service, Address: addr, Port: 80, Weights: catalog.DefaultWeights}}})
 		}
 	}

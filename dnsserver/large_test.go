@@ -9,16 +9,17 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
 // largeSource returns a service "web" with n instances, each on a separate node.
 func largeSource(n int) (*view.Local, *view.Directory) {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 7, Reset: true}
+	b := changefeed.Batch{Index: 7, Reset: true}
 	for i := range n {
 		node := &catalog.Node{Name: fmt.Sprintf("node%04d", i), Address: fmt.Sprintf("10.0.%d.%d", i>>8, i&255)}
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: node}, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: node}, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: node, Service: &catalog.Service{ID: "web", Name: "web", Port: 8000, Weights: catalog.DefaultWeights},
 		}})
 	}
@@ -142,7 +143,7 @@ func TestLargePackingRests(t *testing.T) {
 		changed := *i.Service
 		changed.Port++
 		i.Service = &changed
-		dir.Apply(catalog.Batch{Index: dir.Index() + 1, Changes: []catalog.Change{{Op: catalog.InstanceSet, Instance: &i}}})
+		dir.Apply(changefeed.Batch{Index: dir.Index() + 1, Changes: []changefeed.Change{{Op: changefeed.InstanceSet, Instance: &i}}})
 	}
 	s.fast.packAfter.Store(time.Now().Add(time.Hour).UnixNano())
 	if !packed() {

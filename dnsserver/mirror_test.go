@@ -18,6 +18,7 @@ import (
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -55,20 +56,20 @@ func (p *place) change(r *rand.Rand) {
 		return
 	}
 	if r.IntN(8) == 0 {
-		c := catalog.Change{Op: catalog.ResolverGone, Resolver: &catalog.Resolver{Service: svc.Name}}
+		c := changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: svc.Name}}
 		if rules := someRules(r, svc.Name); rules != nil {
-			c = catalog.Change{Op: catalog.ResolverSet, Resolver: rules}
+			c = changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules}
 		}
-		p.feed.Apply(catalog.Batch{Index: p.dir.Index() + 1, Changes: []catalog.Change{c}})
+		p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: []changefeed.Change{c}})
 		return
 	}
 	i := *svc.Instances[r.IntN(len(svc.Instances))]
 	i.Checks = []*catalog.Check{{Node: i.Node.Name, CheckID: "c", Status: []catalog.Status{catalog.Passing, catalog.Critical}[r.IntN(2)]}}
-	op := catalog.InstanceSet
+	op := changefeed.InstanceSet
 	if r.IntN(6) == 0 {
-		op = catalog.InstanceGone
+		op = changefeed.InstanceGone
 	}
-	p.feed.Apply(catalog.Batch{Index: p.dir.Index() + 1, Changes: []catalog.Change{{Op: op, Instance: &i}}})
+	p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: []changefeed.Change{{Op: op, Instance: &i}}})
 }
 
 // reach cuts the servers off or restores the connection.
@@ -251,8 +252,8 @@ func steady() *place {
 	for i := range 3 {
 		n := &catalog.Node{Name: string(rune('a' + i)), Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}).String(), Datacenter: "dc"}
 		s := &catalog.Service{ID: "steady", Name: "steady", Port: 80, Weights: catalog.DefaultWeights}
-		p.feed.Apply(catalog.Batch{Index: p.dir.Index() + 1, Changes: []catalog.Change{
-			{Op: catalog.NodeSet, Node: n}, {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n, Service: s}},
+		p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: []changefeed.Change{
+			{Op: changefeed.NodeSet, Node: n}, {Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n, Service: s}},
 		}})
 	}
 	return p

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -46,12 +47,12 @@ func (s *testSource) Service(ctx context.Context, dc, name string) (*view.Servic
 // webSource returns a service web with n instances, each with a node and address.
 func webSource(n int) *testSource {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 7, Reset: true}
+	b := changefeed.Batch{Index: 7, Reset: true}
 	for i := range n {
 		node := &catalog.Node{Name: "node-" + string(rune('a'+i%26)) + string(rune('a'+i/26)),
 			Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}).String()}
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: node},
-			catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node,
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: node},
+			changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: node,
 				Service: &catalog.Service{ID: "web", Name: "web", Port: 8000 + i, Weights: catalog.DefaultWeights}}})
 	}
 	d.Apply(b)

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -387,9 +388,9 @@ func (x *fixture) deregister(node, id string) {
 
 func (x *fixture) apply() {
 	x.index++
-	b := catalog.Batch{Index: x.index, Reset: true}
+	b := changefeed.Batch{Index: x.index, Reset: true}
 	for _, n := range x.nodes {
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: n})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 	}
 	for k, s := range x.svcs {
 		i := &catalog.Instance{Node: x.nodes[k[0]], Service: s}
@@ -398,7 +399,7 @@ func (x *fixture) apply() {
 				i.Checks = append(i.Checks, c)
 			}
 		}
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	x.dir.Apply(b)
 	x.dir.SetReady()

@@ -12,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
@@ -79,8 +80,8 @@ func newMatrix(t *testing.T) *matrix {
 			Origin: func() (string, uint64) { return "c", 1 }, LeaderAge: func() time.Duration { return 0 },
 			FilterFor: func(ctx context.Context, secret string) (view.Filter, error) { return m.NameFilter(ctx, secret) },
 		}, dir)
-		d.Feed.Apply(catalog.Batch{Index: 1, Changes: []catalog.Change{
-			{Op: catalog.NodeSet, Node: n1()}, {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: n1(), Service: web()}},
+		d.Feed.Apply(changefeed.Batch{Index: 1, Changes: []changefeed.Change{
+			{Op: changefeed.NodeSet, Node: n1()}, {Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n1(), Service: web()}},
 		}})
 	})
 	m.BootstrapACL(t.Context())

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // compareTime is long enough for a leader to compare the states by itself.
@@ -29,7 +30,7 @@ func corrupt(t *testing.T, s *Store, name string) {
 }
 
 // formedLab returns a cluster of three servers with some records.
-func formedLab(t *testing.T, dir string, feed func(string, catalog.Batch)) (l *lab, leader *Store) {
+func formedLab(t *testing.T, dir string, feed func(string, changefeed.Batch)) (l *lab, leader *Store) {
 	t.Helper()
 	l = newLab(t, dir)
 	l.feed = feed
@@ -105,7 +106,7 @@ func TestFollowerDiverges(t *testing.T) {
 			}
 			synctest.Test(t, func(t *testing.T) {
 				all := map[string]*fedNames{"a": {}, "b": {}, "c": {}}
-				l, s := formedLab(t, dir, func(id string, b catalog.Batch) { all[id].apply(b) })
+				l, s := formedLab(t, dir, func(id string, b changefeed.Batch) { all[id].apply(b) })
 				f := l.followers()[0]
 				fed := all[f.cfg.NodeID]
 				corrupt(t, f, "stray")
@@ -215,7 +216,7 @@ func (f *fedNames) has(name string) bool {
 	return slices.Contains(f.names, name)
 }
 
-func (f *fedNames) apply(b catalog.Batch) {
+func (f *fedNames) apply(b changefeed.Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if b.Reset {
@@ -223,9 +224,9 @@ func (f *fedNames) apply(b catalog.Batch) {
 	}
 	for _, c := range b.Changes {
 		switch c.Op {
-		case catalog.NodeSet:
+		case changefeed.NodeSet:
 			f.names = append(f.names, c.Node.Name)
-		case catalog.NodeGone:
+		case changefeed.NodeGone:
 			f.names = slices.DeleteFunc(f.names, func(n string) bool { return n == c.Node.Name })
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
 )
@@ -28,7 +28,7 @@ type lab struct {
 	loss float64 // rate of lost pledge requests
 	tune func(*Config)
 	log  *zap.Logger
-	feed func(id string, b catalog.Batch)          // of each server, nil: nobody is fed
+	feed func(id string, b changefeed.Batch)       // of each server, nil: nobody is fed
 	wrap func(*raft.InmemTransport) raft.Transport // of each server, nil: as it is
 	stay bool                                      // servers keep their addresses when they restart
 
@@ -115,7 +115,7 @@ func (l *lab) tryStart(id string) (*Store, error) {
 		wire = l.wrap(n.wire)
 	}
 	s, err := New(n.cfg, Deps{
-		Feed: func(b catalog.Batch) {
+		Feed: func(b changefeed.Batch) {
 			if l.feed != nil {
 				l.feed(id, b)
 			}

@@ -15,7 +15,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/store/checkpoint"
@@ -35,7 +35,7 @@ type Deps struct {
 	// Transport carries raft messages between servers. The store closes it.
 	Transport raft.Transport
 	// Feed receives every catalog change in order and must return quickly. It may be nil.
-	Feed func(catalog.Batch)
+	Feed func(changefeed.Batch)
 
 	// The following fields are optional on a single server.
 

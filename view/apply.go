@@ -4,12 +4,13 @@ import (
 	"net/netip"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Apply updates the directory with a batch of changes. A batch whose index is not above the
 // directory's is ignored unless it is a reset, which replaces everything and may have a lower
 // index after a restore. Each name is updated atomically, but the batch as a whole is not.
-func (d *Directory) Apply(b catalog.Batch) {
+func (d *Directory) Apply(b changefeed.Batch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !b.Reset && b.Index <= d.index.Load() {
@@ -71,13 +72,13 @@ func (u *update) setRules(service string, r *Rules) {
 	u.rules[name] = r
 }
 
-func (u *update) change(c catalog.Change) {
+func (u *update) change(c changefeed.Change) {
 	switch c.Op {
-	case catalog.NodeSet:
+	case changefeed.NodeSet:
 		if c.Node != nil {
 			u.setNode(c.Node)
 		}
-	case catalog.NodeGone:
+	case changefeed.NodeGone:
 		if c.Node != nil {
 			name := catalog.Fold(c.Node.Name)
 			u.dropNode(name)
@@ -85,19 +86,19 @@ func (u *update) change(c catalog.Change) {
 				u.dropInstance(name, id)
 			}
 		}
-	case catalog.InstanceSet:
+	case changefeed.InstanceSet:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {
 			u.setInstance(i)
 		}
-	case catalog.InstanceGone:
+	case changefeed.InstanceGone:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {
 			u.dropInstance(catalog.Fold(i.Node.Name), catalog.Fold(i.Service.ID))
 		}
-	case catalog.ResolverSet:
+	case changefeed.ResolverSet:
 		if r := c.Resolver; r != nil {
 			u.setRules(r.Service, newRules(r))
 		}
-	case catalog.ResolverGone:
+	case changefeed.ResolverGone:
 		if r := c.Resolver; r != nil {
 			u.setRules(r.Service, nil)
 		}

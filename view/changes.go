@@ -4,16 +4,17 @@ import (
 	"slices"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // changes returns the changes needed to build s from scratch.
-func (s *Service) changes() []catalog.Change {
+func (s *Service) changes() []changefeed.Change {
 	if s == nil {
 		return nil
 	}
-	out := make([]catalog.Change, len(s.Instances), len(s.Instances)+1)
+	out := make([]changefeed.Change, len(s.Instances), len(s.Instances)+1)
 	for i, inst := range s.Instances {
-		out[i] = catalog.Change{Op: catalog.InstanceSet, Instance: inst}
+		out[i] = changefeed.Change{Op: changefeed.InstanceSet, Instance: inst}
 	}
 	if s.Rules != nil {
 		out = append(out, s.Rules.change(s.Name))
@@ -22,23 +23,23 @@ func (s *Service) changes() []catalog.Change {
 }
 
 // changes returns the changes needed to build the Address from scratch.
-func (a *Address) changes() []catalog.Change {
+func (a *Address) changes() []changefeed.Change {
 	if a == nil {
 		return nil
 	}
-	out := make([]catalog.Change, 0, len(a.Nodes)+len(a.Services))
+	out := make([]changefeed.Change, 0, len(a.Nodes)+len(a.Services))
 	for _, n := range a.Nodes {
-		out = append(out, catalog.Change{Op: catalog.NodeSet, Node: n})
+		out = append(out, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 	}
 	for _, i := range a.Services {
-		out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	return out
 }
 
 // goneInstance returns the change that removes an instance.
-func goneInstance(i *catalog.Instance) catalog.Change {
-	return catalog.Change{Op: catalog.InstanceGone, Instance: &catalog.Instance{
+func goneInstance(i *catalog.Instance) changefeed.Change {
+	return changefeed.Change{Op: changefeed.InstanceGone, Instance: &catalog.Instance{
 		Node:    &catalog.Node{Name: i.Node.Name},
 		Service: &catalog.Service{ID: i.Service.ID, Name: i.Service.Name},
 	}}
@@ -46,8 +47,8 @@ func goneInstance(i *catalog.Instance) catalog.Change {
 
 // difference returns the changes between two versions of a service. Instances are compared by
 // pointer.
-func difference(old, now *Service) []catalog.Change {
-	var out []catalog.Change
+func difference(old, now *Service) []changefeed.Change {
+	var out []changefeed.Change
 	if old.Rules != now.Rules {
 		out = append(out, now.Rules.change(now.Name))
 	}
@@ -62,10 +63,10 @@ func difference(old, now *Service) []catalog.Change {
 			out = append(out, goneInstance(a[0]))
 			a = a[1:]
 		case c > 0:
-			out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: b[0]})
+			out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: b[0]})
 			b = b[1:]
 		default:
-			out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: b[0]})
+			out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: b[0]})
 			a, b = a[1:], b[1:]
 		}
 	}
@@ -73,15 +74,15 @@ func difference(old, now *Service) []catalog.Change {
 		out = append(out, goneInstance(i))
 	}
 	for _, i := range b {
-		out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	return out
 }
 
 // memberChanges returns one change per key, carrying the instance's current content or its
 // removal. The zero key stands for the service's rules.
-func memberChanges(now *Service, keys map[key]struct{}) []catalog.Change {
-	out := make([]catalog.Change, 0, len(keys))
+func memberChanges(now *Service, keys map[key]struct{}) []changefeed.Change {
+	out := make([]changefeed.Change, 0, len(keys))
 	for k := range keys {
 		if k == (key{}) {
 			out = append(out, now.Rules.change(now.Name))
@@ -89,7 +90,7 @@ func memberChanges(now *Service, keys map[key]struct{}) []catalog.Change {
 		}
 		at, found := slices.BinarySearchFunc(now.Instances, k, func(i *catalog.Instance, k key) int { return instanceKey(i).compare(k) })
 		if found {
-			out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: now.Instances[at]})
+			out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: now.Instances[at]})
 			continue
 		}
 		out = append(out, goneInstance(&catalog.Instance{
@@ -135,7 +136,7 @@ func cut[T any](s []T, n int) (head, rest []T) {
 }
 
 // weigh estimates the memory used by c, in bytes.
-func weigh(c catalog.Change) int {
+func weigh(c changefeed.Change) int {
 	const change = 32 // the change itself, or its place in a list
 	n := change
 	if c.Node != nil {

@@ -14,28 +14,29 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
 func node(name, addr string) *catalog.Node { return &catalog.Node{Name: name, Address: addr} }
 
-func setNode(name, addr string) catalog.Change {
-	return catalog.Change{Op: catalog.NodeSet, Node: node(name, addr)}
+func setNode(name, addr string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.NodeSet, Node: node(name, addr)}
 }
 
-func goneNode(name string) catalog.Change {
-	return catalog.Change{Op: catalog.NodeGone, Node: node(name, "")}
+func goneNode(name string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.NodeGone, Node: node(name, "")}
 }
 
-func set(nodeName, id, service, addr string) catalog.Change {
-	return catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+func set(nodeName, id, service, addr string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 		Node:    node(nodeName, "10.0.0.1"),
 		Service: &catalog.Service{ID: id, Name: service, Address: addr},
 	}}
 }
 
-func gone(nodeName, id string) catalog.Change {
-	return catalog.Change{Op: catalog.InstanceGone, Instance: &catalog.Instance{
+func gone(nodeName, id string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.InstanceGone, Instance: &catalog.Instance{
 		Node: &catalog.Node{Name: nodeName}, Service: &catalog.Service{ID: id},
 	}}
 }
@@ -72,56 +73,56 @@ func dump(d *view.Directory, addrs ...string) string {
 }
 
 func TestApply(t *testing.T) {
-	type batches = []catalog.Batch
+	type batches = []changefeed.Batch
 	addrs := []string{"10.0.0.1", "10.0.0.2", "192.0.2.1", "192.0.2.2", "2001:db8::1"}
 	for _, tt := range []struct {
 		name string
 		in   batches
 		want string
 	}{
-		{"instances are sorted by node and ID", batches{{Index: 1, Changes: []catalog.Change{
+		{"instances are sorted by node and ID", batches{{Index: 1, Changes: []changefeed.Change{
 			set("b", "web2", "web", ""), set("b", "web1", "web", ""), set("A", "web", "web", ""),
 		}}}, "web@1: A/web b/web1 b/web2"},
 		{"a change keeps its place", batches{
-			{Index: 1, Changes: []catalog.Change{set("a", "w", "web", ""), set("b", "w", "web", ""), set("c", "w", "web", "")}},
-			{Index: 2, Changes: []catalog.Change{set("b", "w", "web", "192.0.2.1")}},
+			{Index: 1, Changes: []changefeed.Change{set("a", "w", "web", ""), set("b", "w", "web", ""), set("c", "w", "web", "")}},
+			{Index: 2, Changes: []changefeed.Change{set("b", "w", "web", "192.0.2.1")}},
 		}, "addr 192.0.2.1: web/w\nweb@2: a/w b/w c/w"},
 		{"the last instance takes the name with it", batches{
-			{Index: 1, Changes: []catalog.Change{set("a", "w", "web", "192.0.2.1")}},
-			{Index: 2, Changes: []catalog.Change{gone("A", "w")}},
+			{Index: 1, Changes: []changefeed.Change{set("a", "w", "web", "192.0.2.1")}},
+			{Index: 2, Changes: []changefeed.Change{gone("A", "w")}},
 		}, ""},
 		{"names are one without case", batches{
-			{Index: 1, Changes: []catalog.Change{set("a", "1", "Web", ""), set("b", "1", "wEB", "")}},
+			{Index: 1, Changes: []changefeed.Change{set("a", "1", "Web", ""), set("b", "1", "wEB", "")}},
 		}, "Web@1: a/1 b/1"},
 		{"an instance that is renamed leaves the old name", batches{
-			{Index: 1, Changes: []catalog.Change{set("a", "1", "old", "192.0.2.1"), set("b", "1", "old", "")}},
-			{Index: 2, Changes: []catalog.Change{set("a", "1", "new", "192.0.2.2")}},
+			{Index: 1, Changes: []changefeed.Change{set("a", "1", "old", "192.0.2.1"), set("b", "1", "old", "")}},
+			{Index: 2, Changes: []changefeed.Change{set("a", "1", "new", "192.0.2.2")}},
 		}, "addr 192.0.2.2: new/1\nnew@2: a/1\nold@2: b/1"},
 		{"an old batch is ignored", batches{
-			{Index: 5, Changes: []catalog.Change{set("a", "1", "web", "")}},
-			{Index: 5, Changes: []catalog.Change{gone("a", "1")}},
-			{Index: 4, Changes: []catalog.Change{set("a", "2", "web", "")}},
+			{Index: 5, Changes: []changefeed.Change{set("a", "1", "web", "")}},
+			{Index: 5, Changes: []changefeed.Change{gone("a", "1")}},
+			{Index: 4, Changes: []changefeed.Change{set("a", "2", "web", "")}},
 		}, "web@5: a/1"},
 		{"a reset voids what was", batches{
-			{Index: 5, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"),
+			{Index: 5, Changes: []changefeed.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"),
 				set("n1", "1", "web", "192.0.2.1"), set("n1", "2", "db", "")}},
-			{Index: 3, Reset: true, Changes: []catalog.Change{setNode("n2", "10.0.0.1"), set("n2", "1", "web", "")}},
+			{Index: 3, Reset: true, Changes: []changefeed.Change{setNode("n2", "10.0.0.1"), set("n2", "1", "web", "")}},
 		}, "addr 10.0.0.1: n2\nnode n2=10.0.0.1\nweb@3: n2/1"},
 		{"a node that goes takes its instances", batches{
-			{Index: 1, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), set("n1", "1", "web", "192.0.2.1"), set("n2", "1", "web", "")}},
-			{Index: 2, Changes: []catalog.Change{goneNode("N1")}},
+			{Index: 1, Changes: []changefeed.Change{setNode("n1", "10.0.0.1"), set("n1", "1", "web", "192.0.2.1"), set("n2", "1", "web", "")}},
+			{Index: 2, Changes: []changefeed.Change{goneNode("N1")}},
 		}, "web@2: n2/1"},
 		{"a node's address moves", batches{
-			{Index: 1, Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.1"), setNode("n3", "host.example.com")}},
-			{Index: 2, Changes: []catalog.Change{setNode("n1", "::ffff:10.0.0.2"), setNode("n3", "2001:db8::1")}},
+			{Index: 1, Changes: []changefeed.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.1"), setNode("n3", "host.example.com")}},
+			{Index: 2, Changes: []changefeed.Change{setNode("n1", "::ffff:10.0.0.2"), setNode("n3", "2001:db8::1")}},
 		}, "addr 10.0.0.1: n2\naddr 10.0.0.2: n1\naddr 2001:db8::1: n3\nnode n1=::ffff:10.0.0.2\nnode n2=10.0.0.1\nnode n3=2001:db8::1"},
 		{"twice in one batch, the last counts", batches{
-			{Index: 1, Changes: []catalog.Change{setNode("n", "10.0.0.1"), setNode("n", "10.0.0.2"),
+			{Index: 1, Changes: []changefeed.Change{setNode("n", "10.0.0.1"), setNode("n", "10.0.0.2"),
 				set("n", "1", "a", ""), set("n", "1", "b", "192.0.2.1"), set("n", "2", "b", ""), gone("n", "2")}},
 		}, "addr 10.0.0.2: n\naddr 192.0.2.1: b/1\nb@1: n/1\nnode n=10.0.0.2"},
 		{"changes without their values are nothing", batches{
-			{Index: 1, Changes: []catalog.Change{{Op: catalog.NodeSet},
-				{Op: catalog.InstanceSet, Instance: &catalog.Instance{}}, {Op: catalog.InstanceGone}, {Op: 99}}},
+			{Index: 1, Changes: []changefeed.Change{{Op: changefeed.NodeSet},
+				{Op: changefeed.InstanceSet, Instance: &catalog.Instance{}}, {Op: changefeed.InstanceGone}, {Op: 99}}},
 		}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -140,9 +141,9 @@ func TestApply(t *testing.T) {
 // has.
 func TestValuesNeverChange(t *testing.T) {
 	d := view.NewDirectory()
-	d.Apply(catalog.Batch{Index: 1, Changes: []catalog.Change{set("a", "1", "web", "192.0.2.1"), set("c", "1", "web", "192.0.2.1")}})
+	d.Apply(changefeed.Batch{Index: 1, Changes: []changefeed.Change{set("a", "1", "web", "192.0.2.1"), set("c", "1", "web", "192.0.2.1")}})
 	held, addr := d.Service("WEB"), d.Address(netip.MustParseAddr("192.0.2.1"))
-	d.Apply(catalog.Batch{Index: 2, Changes: []catalog.Change{set("b", "1", "web", "192.0.2.1"), gone("a", "1")}})
+	d.Apply(changefeed.Batch{Index: 2, Changes: []changefeed.Change{set("b", "1", "web", "192.0.2.1"), gone("a", "1")}})
 	if held.Instances[0].Node.Name != "a" || held.Instances[1].Node.Name != "c" || held.Index != 1 {
 		t.Errorf("a held service changed: %+v", held)
 	}
@@ -158,21 +159,21 @@ func TestValuesNeverChange(t *testing.T) {
 // resets contain, and never see half of a batch in one name.
 func TestReadersSeeWholeNames(t *testing.T) {
 	d := view.NewDirectory()
-	state := func(v string) []catalog.Change {
-		var out []catalog.Change
+	state := func(v string) []changefeed.Change {
+		var out []changefeed.Change
 		for n := range 50 {
 			out = append(out, set(fmt.Sprintf("n%02d", n), v, "web", v))
 		}
 		return out
 	}
-	swap := func(old, v string) []catalog.Change {
+	swap := func(old, v string) []changefeed.Change {
 		out := state(v)
 		for n := range 50 {
 			out = append(out, gone(fmt.Sprintf("n%02d", n), old))
 		}
 		return out
 	}
-	d.Apply(catalog.Batch{Index: 1, Changes: state("a")})
+	d.Apply(changefeed.Batch{Index: 1, Changes: state("a")})
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	for range 2 {
@@ -195,9 +196,9 @@ func TestReadersSeeWholeNames(t *testing.T) {
 	for i := range 300 {
 		old, v := names[i%2], names[(i+1)%2]
 		if i%3 == 0 {
-			d.Apply(catalog.Batch{Index: uint64(i + 2), Reset: true, Changes: state(v)})
+			d.Apply(changefeed.Batch{Index: uint64(i + 2), Reset: true, Changes: state(v)})
 		} else {
-			d.Apply(catalog.Batch{Index: uint64(i + 2), Changes: swap(old, v)})
+			d.Apply(changefeed.Batch{Index: uint64(i + 2), Changes: swap(old, v)})
 		}
 	}
 	close(stop)
@@ -210,14 +211,14 @@ func TestWaitIndex(t *testing.T) {
 		reached := make(chan error, 1)
 		go func() { reached <- d.WaitIndex(t.Context(), 7) }()
 		synctest.Wait()
-		d.Apply(catalog.Batch{Index: 6})
+		d.Apply(changefeed.Batch{Index: 6})
 		synctest.Wait()
 		select {
 		case err := <-reached:
 			t.Fatalf("returned at index 6: %v", err)
 		default:
 		}
-		d.Apply(catalog.Batch{Index: 7})
+		d.Apply(changefeed.Batch{Index: 7})
 		if err := <-reached; err != nil {
 			t.Error(err)
 		}
@@ -238,7 +239,7 @@ func TestLocal(t *testing.T) {
 	if _, err := l.State(t.Context(), "dc2"); !errors.Is(err, fault.NotFound) {
 		t.Errorf("another datacenter: %v", err)
 	}
-	d.Apply(catalog.Batch{Index: 9, Changes: []catalog.Change{set("n", "1", "web", "192.0.2.1"), setNode("n", "10.0.0.1")}})
+	d.Apply(changefeed.Batch{Index: 9, Changes: []changefeed.Change{set("n", "1", "web", "192.0.2.1"), setNode("n", "10.0.0.1")}})
 	if s, _, err := l.Service(t.Context(), "", "web"); s == nil || err != nil {
 		t.Errorf("what is there before all is: %+v, %v", s, err)
 	}

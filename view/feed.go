@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // FeedConfig sets the intervals and limits of a Feed.
@@ -94,7 +95,7 @@ func NewFeed(cfg FeedConfig, deps FeedDeps, dir *Directory) *Feed {
 
 // Apply writes a batch to the directory and notifies subscribers of the changed names. Call it
 // instead of Directory.Apply.
-func (f *Feed) Apply(b catalog.Batch) {
+func (f *Feed) Apply(b changefeed.Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !b.Reset && b.Index <= f.life.Index {
@@ -173,24 +174,24 @@ type touched struct {
 
 // touch returns the names that a batch will change, including former names of
 // instances.
-func (f *Feed) touch(b catalog.Batch) *touched {
+func (f *Feed) touch(b changefeed.Batch) *touched {
 	t := &touched{present: map[Subject]bool{}}
 	for _, c := range b.Changes {
 		if !sound(c) {
 			continue
 		}
 		switch c.Op {
-		case catalog.NodeSet, catalog.NodeGone:
+		case changefeed.NodeSet, changefeed.NodeGone:
 			f.touchNode(t, c)
-		case catalog.InstanceSet, catalog.InstanceGone:
+		case changefeed.InstanceSet, changefeed.InstanceGone:
 			node, id := catalog.Fold(c.Instance.Node.Name), catalog.Fold(c.Instance.Service.ID)
 			if old := f.dir.instance(node, id); old != nil {
 				f.touchInstance(t, old)
 			}
-			if c.Op == catalog.InstanceSet {
+			if c.Op == changefeed.InstanceSet {
 				f.touchInstance(t, c.Instance)
 			}
-		case catalog.ResolverSet, catalog.ResolverGone:
+		case changefeed.ResolverSet, changefeed.ResolverGone:
 			s := Subject{KindService, catalog.Fold(c.Resolver.Service)}
 			f.note(t, s)
 			t.members = append(t.members, member{service: s.Name})
@@ -199,13 +200,13 @@ func (f *Feed) touch(b catalog.Batch) *touched {
 	return t
 }
 
-func (f *Feed) touchNode(t *touched, c catalog.Change) {
+func (f *Feed) touchNode(t *touched, c changefeed.Change) {
 	name := catalog.Fold(c.Node.Name)
 	f.note(t, Subject{KindNode, name})
 	if old := f.dir.Node(name); old != nil {
 		f.noteAddr(t, old.Node.Address)
 	}
-	if c.Op == catalog.NodeSet {
+	if c.Op == changefeed.NodeSet {
 		f.noteAddr(t, c.Node.Address)
 		return
 	}

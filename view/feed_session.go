@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // feedSession is the server's side of a session with a Feed. feed.mu guards outbox and
@@ -295,7 +295,7 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 		if n == nil || sub.answered || !s.upToDate(sub, n.Index) {
 			e.Reset = true
 			if n != nil {
-				e.Changes = []catalog.Change{{Op: catalog.NodeSet, Node: n.Node}}
+				e.Changes = []changefeed.Change{{Op: changefeed.NodeSet, Node: n.Node}}
 			}
 		}
 	case KindAddress:
@@ -367,7 +367,7 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 		e.Changes = memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index))
 	case s.hasSum(sub) && sub.sum == now.sum():
 		if now.Rules != nil { // the sum does not cover the rules' content
-			e.Changes = []catalog.Change{now.Rules.change(now.Name)}
+			e.Changes = []changefeed.Change{now.Rules.change(now.Name)}
 		}
 	default:
 		e.Reset = true

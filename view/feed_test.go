@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -27,11 +27,11 @@ func show(events []view.Event) string {
 		var cs []string
 		for _, c := range e.Changes {
 			switch c.Op {
-			case catalog.InstanceSet:
+			case changefeed.InstanceSet:
 				cs = append(cs, "+"+c.Instance.Node.Name+"/"+c.Instance.Service.ID)
-			case catalog.InstanceGone:
+			case changefeed.InstanceGone:
 				cs = append(cs, "-"+c.Instance.Node.Name+"/"+c.Instance.Service.ID)
-			case catalog.NodeSet:
+			case changefeed.NodeSet:
 				cs = append(cs, "+"+c.Node.Name+"="+c.Node.Address)
 			}
 		}
@@ -230,7 +230,7 @@ func TestFeedNotReady(t *testing.T) {
 		f := view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{
 			Origin: func() (string, uint64) { return "c1", 1 }, LeaderAge: func() time.Duration { return 0 },
 		}, dir)
-		f.Apply(catalog.Batch{Index: 3, Reset: true, Changes: []catalog.Change{set("a", "w", "web", "")}})
+		f.Apply(changefeed.Batch{Index: 3, Reset: true, Changes: []changefeed.Change{set("a", "w", "web", "")}})
 		ses, _ := f.Session(t.Context())
 		defer ses.Close()
 		_ = ses.Send(view.Ask{Subject: svc("web")})
@@ -253,7 +253,7 @@ func TestFeedNotReady(t *testing.T) {
 func TestFeedParts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
-		var all []catalog.Change
+		var all []changefeed.Change
 		for i := range 1000 {
 			all = append(all, set(fmt.Sprintf("n%04d", i), "w", "web", ""))
 		}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -51,7 +51,7 @@ func filteredFeed(r *rights) *view.Feed {
 	f := view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{
 		Origin: func() (string, uint64) { return "c", 1 }, LeaderAge: func() time.Duration { return 0 }, FilterFor: r.judge,
 	}, dir)
-	f.Apply(catalog.Batch{Index: 5, Changes: []catalog.Change{
+	f.Apply(changefeed.Batch{Index: 5, Changes: []changefeed.Change{
 		setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "web1", "web", ""), set("n2", "web2", "web", ""), set("n1", "db1", "db", "10.9.9.9"),
 	}})
 	dir.SetReady()
@@ -72,7 +72,7 @@ func toldOf(t *testing.T, s view.Session) string {
 		var what []string
 		for _, c := range e.Changes {
 			switch {
-			case c.Op == catalog.InstanceGone:
+			case c.Op == changefeed.InstanceGone:
 				what = append(what, "-"+c.Instance.Service.ID)
 			case c.Instance != nil:
 				what = append(what, c.Instance.Service.ID)
@@ -156,7 +156,7 @@ func TestRightsChange(t *testing.T) {
 			}
 		}
 		follow("service web: all  web1")
-		f.Apply(catalog.Batch{Index: 6, Changes: []catalog.Change{set("n2", "web2", "web", "10.1.1.1")}}) // hidden, so there is no event
+		f.Apply(changefeed.Batch{Index: 6, Changes: []changefeed.Change{set("n2", "web2", "web", "10.1.1.1")}}) // hidden, so there is no event
 		if got := toldOf(t, s); got != "service web:" {
 			t.Errorf("a hidden instance changed: %q", got)
 		}
@@ -181,8 +181,8 @@ func TestRightsChange(t *testing.T) {
 // cached answers invalid.
 func TestFilteredLocal(t *testing.T) {
 	dir := view.NewDirectory()
-	dir.Apply(catalog.Batch{Index: 5,
-		Changes: []catalog.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "web1", "web", ""), set("n2", "web2", "web", "")}})
+	dir.Apply(changefeed.Batch{Index: 5,
+		Changes: []changefeed.Change{setNode("n1", "10.0.0.1"), setNode("n2", "10.0.0.2"), set("n1", "web1", "web", ""), set("n2", "web2", "web", "")}})
 	dir.SetReady()
 	l := view.NewLocal("dc1", dir).Filtered()
 	count := func() (int, uint64, error) {

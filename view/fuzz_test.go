@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // nobody is a Source without servers.
@@ -25,7 +26,7 @@ func FuzzEvent(f *testing.F) {
 	for _, e := range []Event{
 		{Heartbeat: true, Token: Token{"c1", 1, 5}},
 		{Subject: Subject{KindService, "web"}, Seq: 1, Token: Token{"c1", 1, 5}, Reset: true,
-			Changes: []catalog.Change{{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+			Changes: []changefeed.Change{{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: "a"}, Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{{Status: catalog.Warning}},
 			}}}},
 		{Subject: Subject{KindService, "web"}, Seq: 1, End: EndLimit},

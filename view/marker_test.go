@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -77,7 +78,7 @@ func TestManySubscribers(t *testing.T) {
 		const followers, changes = 1000, 50
 		instances, _ := many(t, s, followers)
 		for i := 1; i <= changes; i++ {
-			s.apply(uint64(i), catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+			s.apply(uint64(i), changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: "n" + strconv.Itoa(i)}, Service: &catalog.Service{ID: "web", Name: "web"},
 			}})
 		}
@@ -98,9 +99,9 @@ func TestNamesArePaced(t *testing.T) {
 		_, names := many(t, s, followers)
 		synctest.Wait()
 		for i := 1; i <= changes; i++ {
-			s.apply(uint64(i), catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+			s.apply(uint64(i), changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: "n" + strconv.Itoa(i)}, Service: &catalog.Service{ID: "web", Name: "web"},
-			}}, catalog.Change{Op: catalog.NodeSet, Node: &catalog.Node{Name: "n" + strconv.Itoa(i)}})
+			}}, changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "n" + strconv.Itoa(i)}})
 			<-time.After(time.Millisecond)
 		}
 		<-time.After(time.Second)

@@ -4,16 +4,17 @@ import (
 	"testing"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 func TestFilterOfDerivedNames(t *testing.T) {
-	dir, b := NewDirectory(), catalog.Batch{Index: 1}
+	dir, b := NewDirectory(), changefeed.Batch{Index: 1}
 	policy, all, owner, endpoints := catalog.Policy.Of("db"), catalog.Policy.Of("*"), catalog.Owner.Of("240.0.0.1"), catalog.Endpoints.Of("db")
 	for name, service := range map[string]string{policy: "db", all: "*", owner: "db", endpoints: "db"} {
 		b.Changes = append(b.Changes,
-			catalog.Change{Op: catalog.ResolverSet, Resolver: &catalog.Resolver{Service: name, Mesh: &catalog.Mesh{Service: service}}})
+			changefeed.Change{Op: changefeed.ResolverSet, Resolver: &catalog.Resolver{Service: name, Mesh: &catalog.Mesh{Service: service}}})
 	}
-	b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+	b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 		Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{ID: "p", Name: "p", Proxy: catalog.Proxy{DestinationServiceName: "DB"}},
 	}})
 	dir.Apply(b)

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -16,7 +16,7 @@ import (
 func BenchmarkMirrorService(b *testing.B) {
 	s := newServer()
 	const names = 1000
-	var all []catalog.Change
+	var all []changefeed.Change
 	for i := range names {
 		all = append(all, set("n", fmt.Sprint(i), fmt.Sprintf("service-%d", i), ""))
 	}
@@ -65,7 +65,7 @@ func BenchmarkFeedApply(b *testing.B) {
 		b.Run(fmt.Sprintf("sessions=%d", sessions), func(b *testing.B) {
 			s := newServer()
 			const names = 1000
-			var all []catalog.Change
+			var all []changefeed.Change
 			for i := range names {
 				all = append(all, set("n", fmt.Sprint(i), fmt.Sprintf("service-%d", i), ""))
 			}
@@ -89,7 +89,7 @@ func BenchmarkFeedApply(b *testing.B) {
 				})
 			}
 			b.ReportAllocs()
-			one := catalog.Batch{Index: 1}
+			one := changefeed.Batch{Index: 1}
 			for b.Loop() {
 				one.Index++
 				i := int(one.Index % names)

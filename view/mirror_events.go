@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
@@ -235,14 +236,14 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 }
 
 // belongs reports whether a change belongs to a subject.
-func belongs(c catalog.Change, s Subject) bool {
+func belongs(c changefeed.Change, s Subject) bool {
 	switch s.Kind {
 	case KindService:
 		if c.Resolver != nil {
 			return catalog.EqualFold(c.Resolver.Service, s.Name)
 		}
 		if c.Instance != nil && catalog.IsDerived(s.Name) {
-			return c.Op == catalog.InstanceGone || endpointsOf(c.Instance) == s.Name
+			return c.Op == changefeed.InstanceGone || endpointsOf(c.Instance) == s.Name
 		}
 		return c.Instance != nil && catalog.EqualFold(c.Instance.Service.Name, s.Name)
 	case KindNode:
@@ -346,7 +347,7 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 	case KindNode:
 		for _, c := range e.Changes {
 			now.node = nil
-			if c.Op == catalog.NodeSet {
+			if c.Op == changefeed.NodeSet {
 				now.node = &Node{Node: c.Node, Index: e.Token.Index}
 			}
 		}
@@ -359,8 +360,8 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 			was = &Address{}
 		}
 		a := &Address{
-			Nodes:    nextList(was.Nodes, e, func(c catalog.Change) *catalog.Node { return c.Node }, nodeKey),
-			Services: nextList(was.Services, e, func(c catalog.Change) *catalog.Instance { return c.Instance }, instanceKey),
+			Nodes:    nextList(was.Nodes, e, func(c changefeed.Change) *catalog.Node { return c.Node }, nodeKey),
+			Services: nextList(was.Services, e, func(c changefeed.Change) *catalog.Instance { return c.Instance }, instanceKey),
 		}
 		if slices.Equal(a.Nodes, was.Nodes) && slices.Equal(a.Services, was.Services) {
 			a = v.address
@@ -376,7 +377,7 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 }
 
 // nextList returns the result of applying e to a list. Unchanged members keep their pointers.
-func nextList[T any](old []*T, e *Event, of func(catalog.Change) *T, keyOf func(*T) key) []*T {
+func nextList[T any](old []*T, e *Event, of func(changefeed.Change) *T, keyOf func(*T) key) []*T {
 	known := make(map[key]*T, len(old))
 	if e.Reset {
 		for _, t := range old {
@@ -391,7 +392,7 @@ func nextList[T any](old []*T, e *Event, of func(catalog.Change) *T, keyOf func(
 			continue
 		}
 		k := keyOf(t)
-		if c.Op != catalog.InstanceSet && c.Op != catalog.NodeSet {
+		if c.Op != changefeed.InstanceSet && c.Op != changefeed.NodeSet {
 			ed[k] = nil
 			continue
 		}
@@ -404,12 +405,12 @@ func nextList[T any](old []*T, e *Event, of func(catalog.Change) *T, keyOf func(
 }
 
 // changes returns the changes needed to build v's content from scratch.
-func (v *value) changes() []catalog.Change {
+func (v *value) changes() []changefeed.Change {
 	switch {
 	case v.service != nil:
 		return v.service.changes()
 	case v.node != nil:
-		return []catalog.Change{{Op: catalog.NodeSet, Node: v.node.Node}}
+		return []changefeed.Change{{Op: changefeed.NodeSet, Node: v.node.Node}}
 	default:
 		return v.address.changes()
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -16,7 +16,7 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 	const names = 10000
 	bubble(t, func(t *testing.T) {
 		s := newServer()
-		changes := make([]catalog.Change, names)
+		changes := make([]changefeed.Change, names)
 		for i := range changes {
 			changes[i] = set("a", fmt.Sprint("i", i), fmt.Sprint("s", i), "")
 		}

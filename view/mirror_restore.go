@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 const (
@@ -36,7 +36,7 @@ func (m *Mirror) noteHistory(t Token) {
 	replaced := h.token != Token{}
 	h.token, h.until = t, time.Now().Add(restoreWait)
 	switch {
-	case t.Epoch == catalog.EpochAccepted:
+	case t.Epoch == changefeed.EpochAccepted:
 		h.until = time.Now()
 	case t.Epoch > 0:
 		h.until = time.Now().Add(resyncWait)

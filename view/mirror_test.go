@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 	"consul.internal/view/saved"
 )
@@ -351,7 +352,7 @@ func TestMirrorFlood(t *testing.T) {
 func TestMirrorBudget(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
-		var all []catalog.Change
+		var all []changefeed.Change
 		for i := range 100 {
 			all = append(all, set("n", fmt.Sprint(i), fmt.Sprintf("s%d", i), ""))
 		}
@@ -457,10 +458,10 @@ func TestMirrorDenied(t *testing.T) {
 // TestMirrorBadEvents checks that an invalid event ends the session and changes
 // nothing.
 func TestMirrorBadEvents(t *testing.T) {
-	for name, bad := range map[string]catalog.Change{
-		"no instance": {Op: catalog.InstanceSet},
-		"half of one": {Op: catalog.InstanceSet, Instance: &catalog.Instance{Node: node("a", "")}},
-		"no check": {Op: catalog.InstanceSet, Instance: &catalog.Instance{
+	for name, bad := range map[string]changefeed.Change{
+		"no instance": {Op: changefeed.InstanceSet},
+		"half of one": {Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: node("a", "")}},
+		"no check": {Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: node("a", ""), Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{nil},
 		}},
 		"another service": set("a", "x", "other", ""),
@@ -474,7 +475,7 @@ func TestMirrorBadEvents(t *testing.T) {
 				net := newNetwork(s)
 				net.edit = func(e *view.Event) bool {
 					if e.Subject == svc("web") {
-						e.Changes = []catalog.Change{bad}
+						e.Changes = []changefeed.Change{bad}
 					}
 					return true
 				}

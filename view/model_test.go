@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -92,9 +93,9 @@ func (x *model) record() {
 
 // batch returns a random batch. Ports and metadata number the versions, so that no two
 // states of an instance are equal.
-func (x *model) batch() catalog.Batch {
+func (x *model) batch() changefeed.Batch {
 	x.index += 1 + x.r.Uint64N(3)
-	b := catalog.Batch{Index: x.index}
+	b := changefeed.Batch{Index: x.index}
 	for range 1 + x.r.IntN(4) {
 		nodeName, id := fmt.Sprintf("n%d", x.r.IntN(modelNodes)), fmt.Sprint(x.r.IntN(3))
 		switch x.r.IntN(12) {
@@ -108,10 +109,10 @@ func (x *model) batch() catalog.Batch {
 			b.Changes = append(b.Changes, gone(nodeName, id))
 		case 10:
 			r := &catalog.Resolver{Service: fmt.Sprintf("S%d", x.r.IntN(modelNames)), DefaultSubset: fmt.Sprint(x.index, len(b.Changes))}
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.ResolverSet, Resolver: r})
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.ResolverSet, Resolver: r})
 		case 11:
 			r := &catalog.Resolver{Service: fmt.Sprintf("s%d", x.r.IntN(modelNames))}
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.ResolverGone, Resolver: r})
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.ResolverGone, Resolver: r})
 		default:
 			c := set(nodeName, id, fmt.Sprintf("s%d", x.r.IntN(modelNames)), "")
 			if x.r.IntN(2) == 0 {
@@ -195,7 +196,7 @@ func modelRun(t *testing.T, seed uint64) {
 		}
 		return time.Duration(random(3)) * time.Millisecond
 	}
-	late := make(chan catalog.Batch, 4096)
+	late := make(chan changefeed.Batch, 4096)
 	var wg sync.WaitGroup
 	wg.Go(func() { // the server that is behind
 		for b := range late {

@@ -3,7 +3,7 @@ package view
 import (
 	"time"
 
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Storage persists mirrors' last known answers across restarts. Its methods never block on disk
@@ -22,9 +22,9 @@ type Record struct {
 	Datacenter string
 	Subject    Subject
 	Token      Token
-	Changed    uint64           // index of the last change
-	Learned    time.Time        // when the answer was last known to be current
-	Changes    []catalog.Change // changes that rebuild the content from scratch
+	Changed    uint64              // index of the last change
+	Learned    time.Time           // when the answer was last known to be current
+	Changes    []changefeed.Change // changes that rebuild the content from scratch
 }
 
 // Sound reports whether r is well formed. Use it on records read from outside the process.
@@ -33,7 +33,7 @@ func (r *Record) Sound() bool {
 		return false
 	}
 	for _, c := range r.Changes {
-		if !sound(c) || !belongs(c, r.Subject) || c.Op != catalog.NodeSet && c.Op != catalog.InstanceSet && c.Op != catalog.ResolverSet {
+		if !sound(c) || !belongs(c, r.Subject) || c.Op != changefeed.NodeSet && c.Op != changefeed.InstanceSet && c.Op != changefeed.ResolverSet {
 			return false
 		}
 	}

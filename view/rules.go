@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Rules is a service resolver with its subset filters compiled. It is immutable.
@@ -73,11 +74,11 @@ func (r *Rules) equal(o *Rules) bool {
 
 // change returns the change that gives a service these rules, or removes its rules if r
 // is nil.
-func (r *Rules) change(service string) catalog.Change {
+func (r *Rules) change(service string) changefeed.Change {
 	if r == nil {
-		return catalog.Change{Op: catalog.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
+		return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
 	}
-	return catalog.Change{Op: catalog.ResolverSet, Resolver: r.Resolver}
+	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: r.Resolver}
 }
 
 func weighResolver(r *catalog.Resolver) int {
@@ -126,15 +127,15 @@ func (s *Service) next(e *Event) *Service {
 		old = &Service{}
 	}
 	now := &Service{Index: e.Token.Index, Rules: old.Rules}
-	now.Instances = nextList(old.Instances, e, func(c catalog.Change) *catalog.Instance { return c.Instance }, instanceKey)
+	now.Instances = nextList(old.Instances, e, func(c changefeed.Change) *catalog.Instance { return c.Instance }, instanceKey)
 	if e.Reset {
 		now.Rules = nil
 	}
 	for _, c := range e.Changes {
 		switch c.Op {
-		case catalog.ResolverSet:
+		case changefeed.ResolverSet:
 			now.Rules = newRules(c.Resolver)
-		case catalog.ResolverGone:
+		case changefeed.ResolverGone:
 			now.Rules = nil
 		}
 	}

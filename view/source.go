@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Kind identifies what a Subject refers to.
@@ -134,7 +135,7 @@ type Event struct {
 	Token     Token         // position after this event
 	LeaderAge time.Duration // time since the server heard from a leader; 0 on the leader
 	Reset     bool          // the event carries the full content, replacing any earlier state
-	Changes   []catalog.Change
+	Changes   []changefeed.Change
 	Added     []uint64 // for KindIndex: hashes of added names
 	Removed   []uint64 // for KindIndex: hashes of removed names
 	End       string   // if set, why the subscription ended; one of the End constants
@@ -206,13 +207,13 @@ func (e *LaterError) Unwrap() error { return e.Err }
 
 // sound reports whether every pointer that readers dereference is non-nil in c, which may come
 // from another process.
-func sound(c catalog.Change) bool {
+func sound(c changefeed.Change) bool {
 	switch c.Op {
-	case catalog.NodeSet, catalog.NodeGone:
+	case changefeed.NodeSet, changefeed.NodeGone:
 		return c.Node != nil
-	case catalog.ResolverSet, catalog.ResolverGone:
+	case changefeed.ResolverSet, changefeed.ResolverGone:
 		return c.Resolver != nil
-	case catalog.InstanceSet, catalog.InstanceGone:
+	case changefeed.InstanceSet, changefeed.InstanceGone:
 		i := c.Instance
 		if i == nil || i.Node == nil || i.Service == nil {
 			return false

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -47,15 +47,15 @@ func newServer(change ...func(*view.FeedConfig)) *server {
 	return s
 }
 
-func (s *server) apply(index uint64, changes ...catalog.Change) {
-	s.feed.Apply(catalog.Batch{Index: index, Changes: changes})
+func (s *server) apply(index uint64, changes ...changefeed.Change) {
+	s.feed.Apply(changefeed.Batch{Index: index, Changes: changes})
 }
 
-func (s *server) restore(index uint64, changes ...catalog.Change) {
+func (s *server) restore(index uint64, changes ...changefeed.Change) {
 	s.mu.Lock()
 	s.epoch++
 	s.mu.Unlock()
-	s.feed.Apply(catalog.Batch{Index: index, Reset: true, Changes: changes})
+	s.feed.Apply(changefeed.Batch{Index: index, Reset: true, Changes: changes})
 }
 
 func (s *server) leaderLost(age time.Duration) { s.mu.Lock(); s.age = age; s.mu.Unlock() }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
 // TestMirrorResumesService checks that a restarted server, which does not know what has
 // changed before its start, sends a service again only if the agent's copy differs.
 func TestMirrorResumesService(t *testing.T) {
-	web := func(name string, node, service uint64, checks ...uint64) catalog.Change {
+	web := func(name string, node, service uint64, checks ...uint64) changefeed.Change {
 		c := set(name, "w", "web", "")
 		c.Instance.Node.ModifyIndex, c.Instance.Service.ModifyIndex = node, service
 		for _, index := range checks {
@@ -21,10 +22,10 @@ func TestMirrorResumesService(t *testing.T) {
 		}
 		return c
 	}
-	rules := func(subset string) catalog.Change {
-		return catalog.Change{Op: catalog.ResolverSet, Resolver: &catalog.Resolver{Service: "web", DefaultSubset: subset}}
+	rules := func(subset string) changefeed.Change {
+		return changefeed.Change{Op: changefeed.ResolverSet, Resolver: &catalog.Resolver{Service: "web", DefaultSubset: subset}}
 	}
-	type changes = []catalog.Change
+	type changes = []changefeed.Change
 	a, b := web("a", 1, 2, 3), web("b", 1, 2, 3)
 	for name, tt := range map[string]struct {
 		before, after   changes

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -26,13 +27,13 @@ type version struct {
 
 // inbox holds the batches that the follower has yet to apply.
 type inbox struct {
-	batches []catalog.Batch
+	batches []changefeed.Batch
 	changes int
 	rebuild bool // rebuild from a full snapshot instead of applying batches
 }
 
 // Apply queues a batch of catalog changes without blocking. Batches must be passed in order.
-func (s *Server) Apply(b catalog.Batch) {
+func (s *Server) Apply(b changefeed.Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.run == nil {
@@ -108,14 +109,14 @@ func (f *follower) rebuild(opt zone.Options, visible *rights) {
 		}
 	})
 	index := f.s.deps.Index() // read before taking the snapshot; later changes arrive in the inbox
-	f.builder.dir.Apply(catalog.Batch{Index: index, Reset: true, Changes: f.s.deps.Snapshot()})
+	f.builder.dir.Apply(changefeed.Batch{Index: index, Reset: true, Changes: f.s.deps.Snapshot()})
 	f.dirty[view.Subject{Kind: view.KindService, Name: catalog.ServiceConsul}] = true // force the apex records to be built
 	f.refresh()
 	f.journal = journal{oldest: index + 1}
 }
 
 // apply applies a batch and reports whether any record changed.
-func (f *follower) apply(b catalog.Batch) bool {
+func (f *follower) apply(b changefeed.Batch) bool {
 	if b.Index <= f.builder.dir.Index() {
 		return false // already included in the snapshot
 	}

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -105,7 +106,7 @@ func TestRights(t *testing.T) {
 func TestRightsEndTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newGuarded(t, allowed(), true, nil)
-		var many []catalog.Change
+		var many []changefeed.Change
 		for i := range 2000 {
 			many = append(many, node("n"+strings.Repeat("x", i%20)+string(rune('a'+i%26)), "10.0.1.1", map[string]string{"k": strings.Repeat("v", 200)}))
 		}

@@ -13,7 +13,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -21,7 +21,7 @@ import (
 type Deps struct {
 	Logger *zap.Logger
 	// Snapshot returns the entire catalog as a list of changes.
-	Snapshot func() []catalog.Change
+	Snapshot func() []changefeed.Change
 	// Ready blocks until the catalog is fully loaded.
 	Ready func(context.Context) error
 	// Index returns the index of the latest batch visible in DNS answers. Both Index and Snapshot

@@ -17,6 +17,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -70,47 +71,47 @@ func newGuarded(t *testing.T, cfg Config, guarded bool, change func(*Server)) *s
 }
 
 // total returns the state as changes.
-func (st *state) whole() []catalog.Change {
+func (st *state) whole() []changefeed.Change {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	var out []catalog.Change
+	var out []changefeed.Change
 	for n := range st.dir.Nodes() {
-		out = append(out, catalog.Change{Op: catalog.NodeSet, Node: n.Node})
+		out = append(out, changefeed.Change{Op: changefeed.NodeSet, Node: n.Node})
 	}
 	for svc := range st.dir.Services() {
 		if svc.Rules != nil {
-			out = append(out, catalog.Change{Op: catalog.ResolverSet, Resolver: svc.Rules.Resolver})
+			out = append(out, changefeed.Change{Op: changefeed.ResolverSet, Resolver: svc.Rules.Resolver})
 		}
 		for _, i := range svc.Instances {
-			out = append(out, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+			out = append(out, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
 	}
 	return out
 }
 
 // apply applies a batch of changes.
-func (st *state) apply(changes ...catalog.Change) {
+func (st *state) apply(changes ...changefeed.Change) {
 	st.mu.Lock()
 	st.index += 2 // indexes are not consecutive
-	b := catalog.Batch{Index: st.index, Changes: changes}
+	b := changefeed.Batch{Index: st.index, Changes: changes}
 	st.dir.Apply(b)
 	st.mu.Unlock()
 	st.s.Apply(b)
 }
 
-func node(name, addr string, meta map[string]string) catalog.Change {
-	return catalog.Change{Op: catalog.NodeSet, Node: &catalog.Node{Name: name, Address: addr, Meta: meta}}
+func node(name, addr string, meta map[string]string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: name, Address: addr, Meta: meta}}
 }
 
-func instance(on, addr, id, service string, status catalog.Status, tags ...string) catalog.Change {
-	return catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+func instance(on, addr, id, service string, status catalog.Status, tags ...string) changefeed.Change {
+	return changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 		Node:    &catalog.Node{Name: on, Address: addr},
 		Service: &catalog.Service{ID: id, Name: service, Port: 8080, Tags: tags},
 		Checks:  []*catalog.Check{{Node: on, CheckID: id, ServiceID: id, Status: status}},
 	}}
 }
 
-func at(c catalog.Change, addr string) catalog.Change {
+func at(c changefeed.Change, addr string) changefeed.Change {
 	c.Instance.Service.Address = addr
 	return c
 }
@@ -230,7 +231,7 @@ func (c copyOf) sorted() []string {
 }
 
 // churn returns a random batch.
-func churn(r *rand.Rand) (out []catalog.Change) {
+func churn(r *rand.Rand) (out []changefeed.Change) {
 	name := func(of string) string { return fmt.Sprintf("%s%d", of, r.IntN(4)) }
 	addr := func(net string) string { return fmt.Sprintf("10.%s.0.%d", net, 1+r.IntN(3)) }
 	status := []catalog.Status{catalog.Passing, catalog.Warning, catalog.Critical}
@@ -240,9 +241,9 @@ func churn(r *rand.Rand) (out []catalog.Change) {
 		case 0:
 			out = append(out, node(on, addr("1"), map[string]string{"v": name("")}))
 		case 1:
-			out = append(out, catalog.Change{Op: catalog.NodeGone, Node: &catalog.Node{Name: on}})
+			out = append(out, changefeed.Change{Op: changefeed.NodeGone, Node: &catalog.Node{Name: on}})
 		case 2:
-			out = append(out, catalog.Change{Op: catalog.InstanceGone, Instance: &catalog.Instance{
+			out = append(out, changefeed.Change{Op: changefeed.InstanceGone, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: on}, Service: &catalog.Service{ID: name("id"), Name: "s"}}})
 		default:
 			c := instance(on, addr("1"), name("id"), name("Svc"), status[r.IntN(3)], "v1", name("t"))

@@ -18,6 +18,7 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -132,7 +133,7 @@ func TestIncremental(t *testing.T) {
 func TestIncrementalEnds(t *testing.T) {
 	st := newState(t, allowed(), func(s *Server) { s.limits.journalBytes = 3000 })
 	_, _ = st.full(t) // wait for the follower
-	filler := make([]catalog.Change, 0, 40)
+	filler := make([]changefeed.Change, 0, 40)
 	for i := range 40 { // otherwise the changes would be larger than the zone
 		filler = append(filler, node(fmt.Sprintf("filler%d", i), "10.3.0.1", nil))
 	}
@@ -173,14 +174,14 @@ func TestIncrementalEnds(t *testing.T) {
 	if a := kind(third); a != "whole" {
 		t.Errorf("from before another TTL: %s", a)
 	}
-	st.s.Apply(catalog.Batch{Index: st.index, Reset: true})
+	st.s.Apply(changefeed.Batch{Index: st.index, Reset: true})
 	_, _ = st.full(t)
 }
 
 // TestOneSerial tests that a transfer does not have later changes.
 func TestOneSerial(t *testing.T) {
 	st := newState(t, allowed(), nil)
-	var many []catalog.Change
+	var many []changefeed.Change
 	for i := range 2000 {
 		many = append(many, node(fmt.Sprintf("n%d", i), "10.5.0.1", nil))
 	}
@@ -210,7 +211,7 @@ func TestOneSerial(t *testing.T) {
 func TestDependents(t *testing.T) {
 	st := newState(t, allowed(), nil)
 	st.apply(instance("n1", "10.0.1.1", "api", "api", catalog.Passing),
-		catalog.Change{Op: catalog.ResolverSet, Resolver: &catalog.Resolver{Service: "web", Redirect: &catalog.Target{Service: "api"}}})
+		changefeed.Change{Op: changefeed.ResolverSet, Resolver: &catalog.Resolver{Service: "web", Redirect: &catalog.Target{Service: "api"}}})
 	first, serial := st.full(t)
 	if !first["web.service.consul.\t7\tIN\tA\t10.0.1.1"] {
 		t.Fatalf("the redirect is not followed: %v", first.sorted())

@@ -10,6 +10,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -71,10 +72,10 @@ func (p planet) Below(ctx context.Context, dc, name string) bool {
 
 func localOf(dc string, instances ...*catalog.Instance) *view.Local {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 42, Reset: true}
+	b := changefeed.Batch{Index: 42, Reset: true}
 	for _, i := range instances {
 		i.Node.Datacenter = dc
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: i.Node}, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: i.Node}, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	d.Apply(b)
 	d.SetReady()

@@ -10,19 +10,20 @@ import (
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
 // ruled returns a datacenter with instances and resolvers.
 func ruled(dc string, rules []*catalog.Resolver, instances ...*catalog.Instance) *view.Local {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 42, Reset: true}
+	b := changefeed.Batch{Index: 42, Reset: true}
 	for _, i := range instances {
 		i.Node.Datacenter = dc
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: i.Node}, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: i.Node}, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 	}
 	for _, r := range rules {
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.ResolverSet, Resolver: r})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.ResolverSet, Resolver: r})
 	}
 	d.Apply(b)
 	d.SetReady()

@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -22,11 +23,11 @@ func keepOrder(int, func(i, j int)) {}
 
 func newZone(opt zone.Options, instances ...*catalog.Instance) *zone.Zone {
 	d := view.NewDirectory()
-	b := catalog.Batch{Index: 42, Reset: true}
+	b := changefeed.Batch{Index: 42, Reset: true}
 	for _, i := range instances {
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.NodeSet, Node: i.Node})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: i.Node})
 		if i.Service != nil {
-			b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+			b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
 	}
 	d.Apply(b)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -41,14 +41,14 @@ type answer struct {
 // content is the part of an Event that is the same for all subscribers in the same
 // state.
 type content struct {
-	Kind    view.Kind        `cbor:"k,omitempty"`
-	Name    string           `cbor:"n,omitempty"`
-	Reset   bool             `cbor:"r,omitempty"`
-	Changes []catalog.Change `cbor:"c,omitempty"`
-	Added   []uint64         `cbor:"a,omitempty"`
-	Removed []uint64         `cbor:"d,omitempty"`
-	End     string           `cbor:"e,omitempty"`
-	Refused string           `cbor:"f,omitempty"`
+	Kind    view.Kind           `cbor:"k,omitempty"`
+	Name    string              `cbor:"n,omitempty"`
+	Reset   bool                `cbor:"r,omitempty"`
+	Changes []changefeed.Change `cbor:"c,omitempty"`
+	Added   []uint64            `cbor:"a,omitempty"`
+	Removed []uint64            `cbor:"d,omitempty"`
+	End     string              `cbor:"e,omitempty"`
+	Refused string              `cbor:"f,omitempty"`
 }
 
 var errFrame = fault.Newf(fault.Invalid, "the server sent a catalog update with an invalid header; the agent connects again")

@@ -20,6 +20,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/rpc/push"
 	"consul.internal/view"
 )
@@ -124,9 +125,9 @@ func (d *datacenter) open(t *testing.T, heartbeat time.Duration) *push.Session {
 }
 
 func (d *datacenter) register(index uint64, service string, nodes ...string) {
-	b := catalog.Batch{Index: index}
+	b := changefeed.Batch{Index: index}
 	for _, n := range nodes {
-		b.Changes = append(b.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: &catalog.Node{Name: n}, Service: &catalog.Service{ID: service, Name: service},
 		}})
 	}

@@ -12,13 +12,14 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/store/state"
 )
 
 // fedState is the catalog as built from the feed alone.
 type fedState map[string]string
 
-func (f fedState) take(t *testing.T, b catalog.Batch) {
+func (f fedState) take(t *testing.T, b changefeed.Batch) {
 	t.Helper()
 	text := func(v any) string {
 		raw, err := json.Marshal(v)
@@ -39,16 +40,16 @@ func (f fedState) take(t *testing.T, b catalog.Batch) {
 			node = "node " + catalog.Fold(c.Node.Name) + "/"
 		}
 		switch c.Op {
-		case catalog.NodeSet:
+		case changefeed.NodeSet:
 			f[node] = text(c.Node)
-		case catalog.NodeGone:
+		case changefeed.NodeGone:
 			maps.DeleteFunc(f, func(k, _ string) bool { return strings.HasPrefix(k, node) })
-		case catalog.InstanceSet:
+		case changefeed.InstanceSet:
 			if f[node] == "" {
 				t.Fatalf("batch %d: %s has no node", b.Index, instance)
 			}
 			f[instance] = text(c.Instance)
-		case catalog.InstanceGone:
+		case changefeed.InstanceGone:
 			delete(f, instance)
 		}
 	}
@@ -60,8 +61,8 @@ func TestApplyTogether(t *testing.T) {
 	for seed := range uint64(5) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		alone, together := fedState{}, fedState{}
-		one := state.New(func(b catalog.Batch) { alone.take(t, b) })
-		many := state.New(func(b catalog.Batch) { together.take(t, b) })
+		one := state.New(func(b changefeed.Batch) { alone.take(t, b) })
+		many := state.New(func(b changefeed.Batch) { together.take(t, b) })
 		a, b := newFSM(t, one), newFSM(t, many)
 		var sums [2][]string
 		for i, f := range []*FSM{a, b} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -72,11 +73,11 @@ func (t *Txn) SetSource(id string) {
 	t.putCluster(c)
 }
 
-// RuleOutRestore gives a cluster that was never restored the epoch catalog.EpochAccepted. The feed
+// RuleOutRestore gives a cluster that was never restored the epoch changefeed.EpochAccepted. The feed
 // hears of it, so that it reaches every subscriber.
 func (t *Txn) RuleOutRestore() {
 	if c := t.cluster(); c.Epoch == 0 {
-		c.Epoch, t.newEpoch = catalog.EpochAccepted, true
+		c.Epoch, t.newEpoch = changefeed.EpochAccepted, true
 		t.putCluster(c)
 	}
 }

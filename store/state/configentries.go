@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -124,13 +125,13 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 
 // resolverChange builds the feed change for a service's resolver entry e, which is nil after a
 // deletion.
-func resolverChange(e *configentry.Entry, service string) catalog.Change {
+func resolverChange(e *configentry.Entry, service string) changefeed.Change {
 	if e != nil {
 		if r := e.Names(); r != nil {
-			return catalog.Change{Op: catalog.ResolverSet, Resolver: r}
+			return changefeed.Change{Op: changefeed.ResolverSet, Resolver: r}
 		}
 	}
-	return catalog.Change{Op: catalog.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
+	return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
 }
 
 // configSet reads the entries within a transaction. It implements configentry.Set.

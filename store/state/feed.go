@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -33,32 +34,32 @@ func (s *State) feedAll() {
 		s.history.Reset() // the history has missed changes
 	}
 	if !s.feedHeld {
-		s.feed(catalog.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
+		s.feed(changefeed.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
 	}
 }
 
 // AllChanges returns the current state as changes for the feed. Any goroutine may call it.
-func (s *State) AllChanges() []catalog.Change { return allChanges(s.read(nil)) }
+func (s *State) AllChanges() []changefeed.Change { return allChanges(s.read(nil)) }
 
 // allChanges returns the whole state as changes. Nodes, services and checks are each sorted by
 // node, then service ID, so a single pass joins them.
-func allChanges(tx *memdb.Txn) []catalog.Change {
+func allChanges(tx *memdb.Txn) []changefeed.Change {
 	rows := newCursor[*serviceRow](tx, tableServices, primary)
 	checks := newCursor[*catalog.Check](tx, tableChecks, byTarget)
-	var changes, instances []catalog.Change
+	var changes, instances []changefeed.Change
 	for n := range withPrefix[*catalog.Node](tx, tableNodes, primary, "") {
-		changes = append(changes, catalog.Change{Op: catalog.NodeSet, Node: n})
+		changes = append(changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 		own := slices.Clip(slices.AppendSeq([]*catalog.Check{}, checksAt(checks, n.Name, "")))
 		for rows.ok && catalog.EqualFold(rows.rec.Node, n.Name) {
 			i := &catalog.Instance{Node: n, Service: rows.rec.Service}
 			i.Checks = slices.AppendSeq(own, checksAt(checks, n.Name, i.Service.ID))
-			instances = append(instances, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+			instances = append(instances, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 			rows.next()
 		}
 	}
 	changes = append(changes, instances...)
 	for e := range withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(configentry.KindServiceResolver)) {
-		if c := resolverChange(e, e.Name); c.Op == catalog.ResolverSet {
+		if c := resolverChange(e, e.Name); c.Op == changefeed.ResolverSet {
 			changes = append(changes, c)
 		}
 	}

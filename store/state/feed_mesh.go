@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -27,23 +28,23 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 }
 
 // changes returns the feed changes for the derived names of r's service. r may be nil.
-func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []catalog.Change {
+func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []changefeed.Change {
 	if r == nil {
 		return nil
 	}
-	set := func(d catalog.Derived, name string, rules *catalog.Resolver, mesh catalog.Mesh) catalog.Change {
+	set := func(d catalog.Derived, name string, rules *catalog.Resolver, mesh catalog.Mesh) changefeed.Change {
 		mesh.Service, rules = r.Service, cmp.Or(rules, new(catalog.Resolver))
 		rules.Service, rules.Mesh = d.Of(name), &mesh
-		return catalog.Change{Op: catalog.ResolverSet, Resolver: rules}
+		return changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules}
 	}
-	policy := func(entries ...*configentry.Entry) catalog.Change {
+	policy := func(entries ...*configentry.Entry) changefeed.Change {
 		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
 		// on error, text is empty and proxies fail closed
 		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil }))
 		return set(catalog.Policy, r.Service, nil, catalog.Mesh{Entries: string(text)})
 	}
 	if r.Number == 0 {
-		return []catalog.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
+		return []changefeed.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
 			onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
 	}
 	var rules *catalog.Resolver
@@ -51,7 +52,7 @@ func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) [
 	if e := entry(configentry.KindServiceResolver, r.Service); e != nil {
 		rules, endpoints.ConnectTimeout = e.Names(), time.Duration(e.Body.ServiceResolver.ConnectTimeout)
 	}
-	return []catalog.Change{
+	return []changefeed.Change{
 		policy(entry(configentry.KindServiceDefaults, r.Service)),
 		set(catalog.Owner, r.address(), nil, catalog.Mesh{}),
 		set(catalog.Endpoints, r.Service, rules, endpoints),

@@ -15,6 +15,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // model is a naive catalog of maps without indexes.
@@ -140,27 +141,27 @@ type follower struct {
 	instances map[string]*catalog.Instance
 }
 
-func (f *follower) take(t *testing.T, b catalog.Batch) {
+func (f *follower) take(t *testing.T, b changefeed.Batch) {
 	if b.Reset || f.nodes == nil {
 		f.nodes, f.instances = map[string]*catalog.Node{}, map[string]*catalog.Instance{}
 	}
 	for _, c := range b.Changes {
 		switch c.Op {
-		case catalog.NodeSet:
+		case changefeed.NodeSet:
 			f.nodes[nodeKey(c.Node.Name)] = c.Node
-		case catalog.NodeGone:
+		case changefeed.NodeGone:
 			delete(f.nodes, nodeKey(c.Node.Name))
 			for key := range f.instances {
 				if strings.HasPrefix(key, nodeKey(c.Node.Name)) {
 					t.Errorf("node %s was removed before its instance %q", c.Node.Name, key)
 				}
 			}
-		case catalog.InstanceSet:
+		case changefeed.InstanceSet:
 			if f.nodes[nodeKey(c.Instance.Node.Name)] == nil {
 				t.Errorf("an instance of %s was added before its node", c.Instance.Node.Name)
 			}
 			f.instances[f.key(c.Instance)] = c.Instance
-		case catalog.InstanceGone:
+		case changefeed.InstanceGone:
 			if f.instances[f.key(c.Instance)] == nil {
 				t.Errorf("instance %s on %s was removed before it was added", c.Instance.Service.ID, c.Instance.Node.Name)
 			}
@@ -250,13 +251,13 @@ func TestAgainstModel(t *testing.T) {
 					f.take(t, b)
 				}
 				if step%100 == 99 {
-					restored := New(func(b catalog.Batch) { f.take(t, b) })
+					restored := New(func(b changefeed.Batch) { f.take(t, b) })
 					copyState(t, fx.State, restored)
 					if got, want := asJSON(t, fx.dump()), asJSON(t, (&fixture{State: restored}).dump()); got != want {
 						t.Fatalf("step %d: restored\n%s\nwant\n%s", step, want, got)
 					}
 					fx.State = restored
-					fx.State.feed = func(b catalog.Batch) { fx.batches = append(fx.batches, b) }
+					fx.State.feed = func(b changefeed.Batch) { fx.batches = append(fx.batches, b) }
 				}
 				compare(t, step, m, fx.State, &f)
 			}

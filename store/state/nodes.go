@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 const (
@@ -154,7 +155,7 @@ func (t *Txn) deleteNode(n *catalog.Node) {
 	SessionWriter{t}.destroyOfNode(n.Name)
 	t.remove(tableNodes, nodeKey(n.Name), n)
 	t.counts.Nodes--
-	t.removed = append(t.removed, catalog.Change{Op: catalog.NodeGone, Node: n})
+	t.removed = append(t.removed, changefeed.Change{Op: changefeed.NodeGone, Node: n})
 	t.raise(keyNodes)
 	t.tombstone(keyNode + catalog.Fold(n.Name))
 	if key := keyNodeChecks + catalog.Fold(n.Name); t.hasRow(key) {

@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/kv"
 )
 
@@ -44,7 +45,7 @@ func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
 		ops[f.OpIndex] = kv.Op{}
 	}
 	db := r.s.db.Load()
-	copied := &State{feed: func(catalog.Batch) {}}
+	copied := &State{feed: func(changefeed.Batch) {}}
 	trial := &database{MemDB: db.Snapshot(), immediate: db.immediate}
 	trial.counts.Store(db.counts.Load())
 	copied.db.Store(trial)

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // serviceRow pairs a service instance with the name of its node.
@@ -140,7 +141,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 		s.CreateIndex = old.Service.CreateIndex
 		if nameKey(old.Service.Name) != nameKey(s.Name) {
 			t.instanceChanged(old, true)
-			t.removed = append(t.removed, catalog.Change{Op: catalog.InstanceGone, Instance: t.bareInstance(old)})
+			t.removed = append(t.removed, changefeed.Change{Op: changefeed.InstanceGone, Instance: t.bareInstance(old)})
 		} else if old.Service.MeshService() != s.MeshService() {
 			t.instanceChanged(old, true)
 		}
@@ -192,7 +193,7 @@ func (t *Txn) deleteService(row *serviceRow) {
 		t.deleteCheck(c)
 	}
 	t.instanceChanged(row, true)
-	t.removed = append(t.removed, catalog.Change{Op: catalog.InstanceGone, Instance: t.bareInstance(row)})
+	t.removed = append(t.removed, changefeed.Change{Op: changefeed.InstanceGone, Instance: t.bareInstance(row)})
 	t.remove(tableServices, row.key(), row)
 	t.updateNames(row, nil)
 	t.raise(keyServices)

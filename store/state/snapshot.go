@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Snapshot is an immutable, point-in-time view of the state.
@@ -98,7 +99,7 @@ func (r *Restore) Add(table string, record any) error {
 			return err
 		}
 		if r.s.feedEarly {
-			r.s.feed(catalog.Batch{Reset: true, Changes: allChanges(r.tx)})
+			r.s.feed(changefeed.Batch{Reset: true, Changes: allChanges(r.tx)})
 		}
 	}
 	switch rec := record.(type) {

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/history"
 )
 
@@ -14,7 +15,7 @@ import (
 type State struct {
 	db       atomic.Pointer[database]
 	index    atomic.Uint64
-	feed     func(catalog.Batch)
+	feed     func(changefeed.Batch)
 	feedHeld bool // set by HoldFeed; used by the writer only
 	// feedEarly is set by FeedCatalogEarly; used by the writer only.
 	feedEarly bool
@@ -34,9 +35,9 @@ type database struct {
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed
 // nodes, services, checks or resolvers, in commit order and in the writer's goroutine. feed
 // must return quickly.
-func New(feed func(catalog.Batch)) *State {
+func New(feed func(changefeed.Batch)) *State {
 	if feed == nil {
-		feed = func(catalog.Batch) {}
+		feed = func(changefeed.Batch) {}
 	}
 	s := &State{feed: feed}
 	s.db.Store(newDatabase())

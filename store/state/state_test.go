@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // fixture is a state with a recorded feed.
@@ -17,12 +18,12 @@ type fixture struct {
 	*State
 	t       testing.TB
 	next    uint64
-	batches []catalog.Batch
+	batches []changefeed.Batch
 }
 
 func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t, next: 10}
-	f.State = New(func(b catalog.Batch) { f.batches = append(f.batches, b) })
+	f.State = New(func(b changefeed.Batch) { f.batches = append(f.batches, b) })
 	return f
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/changefeed"
 )
 
 // maxOutdated limits how many changed names are tracked. Beyond it, commits stop tracking names,
@@ -24,7 +25,7 @@ type summaryCache struct {
 }
 
 // commit commits t and records which services and nodes it changed.
-func (c *summaryCache) commit(t *Txn, changes []catalog.Change) {
+func (c *summaryCache) commit(t *Txn, changes []changefeed.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t.tx.Commit()

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -21,7 +22,7 @@ type Txn struct {
 	counts catalog.Counts
 
 	names   map[string]*nameRow // previous rows of the service names that this log entry changed
-	removed []catalog.Change    // deletions, for the feed
+	removed []changefeed.Change // deletions, for the feed
 	// Keys of changed records, whose final values are sent to the feed.
 	nodes, instances ordered
 	resolvers        ordered // by service name
@@ -117,27 +118,27 @@ func (t *Txn) Commit() {
 	t.s.db.Load().summary.commit(t, changes)
 	t.s.index.Store(t.index)
 	if len(changes) > 0 || t.newEpoch && !t.s.feedHeld {
-		t.s.feed(catalog.Batch{Index: t.index, Changes: changes})
+		t.s.feed(changefeed.Batch{Index: t.index, Changes: changes})
 	}
 }
 
 // changes returns the changes for the feed: deletions first, then nodes, then instances, so
 // that no reader sees an instance without its node.
-func (t *Txn) changes() []catalog.Change {
+func (t *Txn) changes() []changefeed.Change {
 	if t.s.feedHeld {
 		return nil
 	}
 	changes := t.removed
 	for _, key := range t.nodes.list {
 		if n, ok := get[*catalog.Node](t, tableNodes, key); ok {
-			changes = append(changes, catalog.Change{Op: catalog.NodeSet, Node: n})
+			changes = append(changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 		}
 	}
 	for _, key := range t.instances.list {
 		if row, ok := get[*serviceRow](t, tableServices, key); ok {
 			i := t.bareInstance(row)
 			i.Checks = checksOf(t.reader(tableChecks), row)
-			changes = append(changes, catalog.Change{Op: catalog.InstanceSet, Instance: i})
+			changes = append(changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
 	}
 	for _, service := range t.resolvers.list {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -14,18 +15,18 @@ import (
 // without the mesh. Afterwards each service of the mesh has an address of its own, and the feed
 // agrees with the state.
 func TestVirtual(t *testing.T) {
-	derived := func(into map[string]*catalog.Resolver, changes []catalog.Change) map[string]*catalog.Resolver {
+	derived := func(into map[string]*catalog.Resolver, changes []changefeed.Change) map[string]*catalog.Resolver {
 		for _, c := range changes {
-			if c.Op == catalog.ResolverGone {
+			if c.Op == changefeed.ResolverGone {
 				delete(into, c.Resolver.Service)
-			} else if c.Op == catalog.ResolverSet && catalog.IsDerived(c.Resolver.Service) {
+			} else if c.Op == changefeed.ResolverSet && catalog.IsDerived(c.Resolver.Service) {
 				into[c.Resolver.Service] = c.Resolver
 			}
 		}
 		return into
 	}
 	fed, random := map[string]*catalog.Resolver{}, rand.New(rand.NewPCG(7, 22))
-	s := New(func(b catalog.Batch) { derived(fed, b.Changes) })
+	s := New(func(b changefeed.Batch) { derived(fed, b.Changes) })
 	change := func(tx *Txn) (err error) {
 		n, name := fmt.Sprint("n", random.IntN(4)), []string{"a", "A", "b", "c", "d"}[random.IntN(5)]
 		svc := &catalog.Service{ID: "x", Name: name, Connect: catalog.Connect{Native: random.IntN(2) == 0}}

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 	"go.uber.org/zap/zaptest"
@@ -59,7 +60,7 @@ func (s *session) Send(a view.Ask) error {
 	e := view.Event{Subject: a.Subject, Seq: a.Seq, Token: token(), Reset: true}
 	if addr := s.r.services[a.Subject.Name]; addr != "" {
 		n := &catalog.Node{Name: "n", Address: addr, Datacenter: "dc2"}
-		e.Changes = []catalog.Change{{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+		e.Changes = []changefeed.Change{{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: n, Service: &catalog.Service{ID: a.Subject.Name, Name: a.Subject.Name},
 		}}}
 	}

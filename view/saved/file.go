@@ -10,7 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -26,15 +26,15 @@ const (
 
 // body is the content of a record: a name with its last known answer, or its removal.
 type body struct {
-	Datacenter string           `cbor:"d"`
-	Kind       view.Kind        `cbor:"k"`
-	Name       string           `cbor:"n"`
-	Owner      string           `cbor:"o,omitempty"` // see Config.Owner
-	Gone       bool             `cbor:"g,omitempty"`
-	Token      view.Token       `cbor:"t"`
-	Changed    uint64           `cbor:"x,omitempty"`
-	Learned    int64            `cbor:"l,omitempty"` // Unix nanoseconds
-	Changes    []catalog.Change `cbor:"c,omitempty"`
+	Datacenter string              `cbor:"d"`
+	Kind       view.Kind           `cbor:"k"`
+	Name       string              `cbor:"n"`
+	Owner      string              `cbor:"o,omitempty"` // see Config.Owner
+	Gone       bool                `cbor:"g,omitempty"`
+	Token      view.Token          `cbor:"t"`
+	Changed    uint64              `cbor:"x,omitempty"`
+	Learned    int64               `cbor:"l,omitempty"` // Unix nanoseconds
+	Changes    []changefeed.Change `cbor:"c,omitempty"`
 }
 
 func (b *body) key() key { return key{b.Datacenter, view.Subject{Kind: b.Kind, Name: b.Name}} }

@@ -20,6 +20,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -28,7 +29,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func recordOf(name string, index uint64, nodes ...string) view.Record {
 	r := view.Record{Datacenter: "dc1", Subject: service(name), Token: view.Token{Cluster: "c1", Epoch: 2, Index: index}, Changed: index, Learned: time.Now()}
 	for _, n := range nodes {
-		r.Changes = append(r.Changes, catalog.Change{Op: catalog.InstanceSet, Instance: &catalog.Instance{
+		r.Changes = append(r.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: &catalog.Node{Name: n, Address: "10.0.0.1", Meta: map[string]string{"a": "b"}},
 			Service: &catalog.Service{ID: name, Name: name, Tags: []string{"x"}, Proxy: catalog.Proxy{
 				Config: map[string]any{"deep": map[string]any{"list": []any{"a"}}}}},

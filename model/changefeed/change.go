@@ -1,4 +1,6 @@
-package catalog
+package changefeed
+
+import "consul.internal/model/catalog"
 
 // Op is the kind of a Change.
 type Op uint8
@@ -24,9 +26,9 @@ const (
 // is idempotent.
 type Change struct {
 	Op       Op
-	Node     *Node     // NodeSet, NodeGone
-	Instance *Instance // InstanceSet, InstanceGone
-	Resolver *Resolver `cbor:",omitempty"` // ResolverSet, ResolverGone
+	Node     *catalog.Node     // NodeSet, NodeGone
+	Instance *catalog.Instance // InstanceSet, InstanceGone
+	Resolver *catalog.Resolver `cbor:",omitempty"` // ResolverSet, ResolverGone
 }
 
 // Batch groups the changes made by one transaction. Views receive batches in index order.
