@@ -88,6 +88,12 @@ contents:
   - src: ../ARCHITECTURE.md
     dst: /usr/share/doc/consul/ARCHITECTURE.md
     file_info: {mode: 0644}
+  - src: ../CONTRIBUTING.md
+    dst: /usr/share/doc/consul/CONTRIBUTING.md
+    file_info: {mode: 0644}
+  - src: ../SECURITY.md
+    dst: /usr/share/doc/consul/SECURITY.md
+    file_info: {mode: 0644}
   - src: ../docs/*.md # as they stand here, so that their links lead where they should
     dst: /usr/share/doc/consul/docs/
     file_info: {mode: 0644}

@@ -165,7 +165,8 @@ func makeTargets(t *testing.T) (out []string) {
 // TestLinks checks that the files and headings exist to which the pages link, and that
 // docs/README.md links to every page.
 func TestLinks(t *testing.T) {
-	all := append(pages(t), "ARCHITECTURE.md", "CHANGELOG.md", "docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md")
+	all := append(pages(t), "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md",
+		"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md")
 	anchors := map[string][]string{}
 	for _, page := range all {
 		text, err := os.ReadFile(filepath.Join(top, page))
