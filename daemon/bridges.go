@@ -258,7 +258,7 @@ func (b *bridges) status() (out []rpc.FollowedDatacenter) {
 		if running := all[dc].bridge.Load(); running != nil {
 			status = running.Status()
 		}
-		if all[dc].memory != nil && slices.Contains(b.d.pools.wanDatacenters(), dc) {
+		if all[dc].memory != nil && slices.Contains(b.d.pools.WANDatacenters(), dc) {
 			status.Problems = append(status.Problems,
 				"the block hides a datacenter of the same name in the WAN pool: move the block to the servers of that datacenter")
 		}

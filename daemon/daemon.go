@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/federation"
+	"consul.internal/federation/pools"
 	"consul.internal/httpapi"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/metrics"
@@ -63,7 +64,7 @@ type Daemon struct {
 	identity
 	mux    *wire.Mux
 	router *federation.Router
-	pools  *pools
+	pools  *pools.Pools
 	views  views
 	store  *store.Store   // nil on a client
 	srv    *server.Server // nil on a client
@@ -221,14 +222,13 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 func (d *Daemon) openServer(ctx, life context.Context) error {
 	s, log := d.settings, d.log.Named("server")
 	layer := raftLayer{d.mux.Raft(), netip.AddrPortFrom(s.Addresses.AdvertiseLAN, uint16(s.Ports.Server))}
-	cluster := d.pools.Cluster()
 	raftConfig := s.Raft
 	raftConfig.NodeID = d.nodeID
 	var err error
 	d.store, err = store.New(raftConfig, store.Deps{
 		Logger: log, Transport: transport.New(layer, log), Feed: d.applyBatch,
-		Address: func(id store.ServerID) (string, bool) { return cluster.Address(string(id)) },
-		Pool:    cluster.Candidates, Peers: peers{d}, Forget: cluster.Forget, Metrics: d.opts.Metrics,
+		Address: func(id store.ServerID) (string, bool) { return d.pools.Address(string(id)) },
+		Pool:    d.raftCandidates, Peers: peers{d}, Forget: d.forgetServer, Metrics: d.opts.Metrics,
 		Demote: func(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 			return rpc.Call(ctx, d.router, rpc.RaftDemote, in)
 		},
@@ -253,9 +253,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	d.views.savedRights = d.loadRights(primary)
 	d.srv = server.New(cfg, server.Deps{
-		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.otherServers, Ping: d.ping,
-		Store: d.store, Feed: d.views.feed, Pools: d.pools.Operations(),
-		Datacenters: remoteDatacenters{d.pools.Operations(), &d.views}, Log: log,
+		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.pools.Peers, Ping: d.ping,
+		Store: d.store, Feed: d.views.feed, Pools: d.pools,
+		Datacenters: remoteDatacenters{d.pools, &d.views}, Log: log,
 		Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
@@ -271,15 +271,17 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		return err
 	}
 	d.store.RunLeader(func(ctx context.Context) {
-		opened, ok := cluster.Opened(ctx)
+		opened, ok := d.pools.Opened(ctx)
 		if !ok {
 			return
 		}
 		pool := d.pools.LAN()
 		r := &leader.Reconciler{
 			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(),
-			ClusterID: d.store.ClusterID, Members: cluster.Members, Changed: cluster.Changed(),
-			Reachable: cluster.Reachable, Suspects: pool.Suspects(), Unresponsive: pool.Unresponsive,
+			ClusterID: d.store.ClusterID, Changed: d.pools.Changed(),
+			Members:   func() []leader.Member { return leader.MembersOf(pool.Members()) },
+			Reachable: func(ctx context.Context, m leader.Member) bool { return pool.Reachable(ctx, m.Name, m.Address) },
+			Suspects:  pool.Suspects(), Unresponsive: pool.Unresponsive,
 			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
 			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 		}
@@ -328,6 +330,7 @@ func (d *Daemon) openClient(life context.Context) error {
 // newLocal creates the registry of local services and checks, and the Caller used for all of this
 // agent's requests.
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
+	d.pools.Use(d.router, d.views.all)
 	way := d.callLimits.wrap(d.router, d.settings.Server.Enabled)
 	if d.views.names != nil {
 		way = cachedHealth{way, d.views.names, d.settings.Node.Datacenter,
@@ -342,13 +345,13 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	}
 	d.publish()
 	deps := agent.Deps{
-		Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable, ClusterSize: d.pools.Size,
+		Caller: d.caller, Logger: d.log, Tokens: d.tokens, CheckTLS: d.checkTLS(), Reachable: d.router.Reachable,
+		ClusterSize: d.pools.Size, HasLeader: d.hasLeader(),
 	}
 	if d.store != nil {
-		deps.HasLeader = func() bool { return d.store.LeaderID() != "" }
 		deps.Shown = d.store.WaitIndex
 	} else {
-		deps.HasLeader, deps.Shown = d.views.names.HasLeader, d.views.names.WaitIndex
+		deps.Shown = d.views.names.WaitIndex
 	}
 	d.local, err = agent.New(agentConfig(d.settings, d.nodeID), deps)
 	if err != nil {
@@ -362,6 +365,14 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 		d.watch.token.update(d.tokens.Default)
 	})
 	return d.openGuard()
+}
+
+// hasLeader returns the function that reports whether the datacenter has a leader, as far as this agent knows.
+func (d *Daemon) hasLeader() func() bool {
+	if s := d.store; s != nil {
+		return func() bool { return s.LeaderID() != "" }
+	}
+	return d.views.names.HasLeader
 }
 
 // openStore opens the store. DNS already answers while the log is replayed: an unknown name gets
@@ -405,7 +416,8 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	var err error
 	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
 		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
-		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.currentDatacenters, Near: near.byNode,
+		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
+		Near:     near.byNode,
 		Services: newServiceNames(d.caller, d.tokens.DNS).list, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
 	})
@@ -426,7 +438,7 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
-		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools.MemberList(),
+		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools,
 		Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
 		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),

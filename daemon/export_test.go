@@ -33,7 +33,7 @@ func (d *Daemon) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resu
 }
 
 // Datacenters lists the datacenters as the DNS server gets them.
-func (d *Daemon) Datacenters() []string { return d.currentDatacenters() }
+func (d *Daemon) Datacenters() []string { return d.pools.CurrentDatacenters(d.hasLeader())() }
 
 // Joining reports what zone.Options.Joining does.
 func (d *Daemon) Joining() bool { return d.pools.Joining() }

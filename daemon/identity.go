@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"slices"
@@ -34,8 +33,6 @@ type identity struct {
 	leaves *leaf.Manager
 	// identityOpen is set once the components needed to serve auto_encrypt requests exist.
 	identityOpen atomic.Bool
-	// ownServers lists the other servers in the local datacenter, shuffled, with failed servers last.
-	ownServers atomic.Pointer[[]federation.Server]
 }
 
 var errStarting = errors.New("this server cannot handle certificates while it is starting; the agent tries again")
@@ -51,49 +48,14 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 		cfg.Agent, cfg.DNSNames, cfg.IPs = s.Node.Name, append([]string{"localhost"}, a.DNSSAN...),
 			append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, a.IPSAN...)
 	}
-	d.ownServers.Store(new([]federation.Server))
 	d.leaves = leaf.New(cfg, leaf.Deps{
-		Caller: d.caller, Enroll: enroll.Client{Servers: d.serverAddrs, Dial: d.mux.DialEnroll},
-		AgentToken: d.tokens.Agent, Peers: d.otherServers, Log: d.log.Named("connect"),
+		Caller: d.caller, Enroll: enroll.Client{Servers: d.pools.OtherAddrs, Dial: d.mux.DialEnroll},
+		AgentToken: d.tokens.Agent, Peers: d.pools.Peers, Log: d.log.Named("connect"),
 	})
 	d.onClose("certificates", d.leaves.Close)
 	d.opts.Metrics.OnCollect(d.certificateMetrics())
 	d.identityOpen.Store(true)
 	return d.leaves.Open(ctx)
-}
-
-// setServers gives the router and the certificate manager the current server list, which covers
-// all datacenters.
-func (d *Daemon) setServers(all []federation.Server) {
-	d.router.SetServers(all)
-	own := slices.DeleteFunc(slices.Clone(all), func(sv federation.Server) bool {
-		return sv.Datacenter != d.settings.Node.Datacenter || sv.ID == d.nodeID
-	})
-	rand.Shuffle(len(own), func(i, j int) { own[i], own[j] = own[j], own[i] })
-	slices.SortStableFunc(own, func(a, b federation.Server) int { return cmp.Compare(flag(a.Failed), flag(b.Failed)) })
-	d.ownServers.Store(&own)
-	d.leaves.RetryAgent()
-}
-
-func (d *Daemon) serverAddrs() (addrs []string) {
-	for _, sv := range *d.ownServers.Load() {
-		addrs = append(addrs, sv.Addr)
-	}
-	return addrs
-}
-
-// otherServers returns a Caller for each other live server in the local datacenter. It returns nil
-// on a client agent.
-func (d *Daemon) otherServers() (others []rpc.Caller) {
-	if !d.identityOpen.Load() {
-		return nil
-	}
-	for _, sv := range *d.ownServers.Load() {
-		if d.srv != nil && !sv.Failed {
-			others = append(others, d.router.To(sv.ID))
-		}
-	}
-	return others
 }
 
 // meshTLS returns tlsConfig(s) extended to present and verify auto_encrypt certificates.
@@ -131,19 +93,14 @@ func (d *Daemon) serveEnroll(ctx context.Context, c net.Conn) error {
 }
 
 func (d *Daemon) connectDeps() connect.Deps {
-	return connect.Deps{Leaves: d.leaves, Servers: d.authorityStatus, HasLeader: func() bool {
-		if d.store != nil {
-			return d.store.LeaderID() != ""
-		}
-		return d.views.names.HasLeader()
-	}}
+	return connect.Deps{Leaves: d.leaves, Servers: d.authorityStatus, HasLeader: d.hasLeader()}
 }
 
 // authorityStatus asks each server in the datacenter whether it can sign certificates.
 func (d *Daemon) authorityStatus(ctx context.Context, token string) ([]ca.ServerStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	servers := slices.Clone(*d.ownServers.Load())
+	servers := slices.Clone(d.pools.OtherServers())
 	if d.srv != nil {
 		servers = append(servers, federation.Server{ID: d.nodeID, Name: d.settings.Node.Name})
 	}

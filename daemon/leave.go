@@ -56,7 +56,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 				d.log.Warn("could not leave the cluster completely: "+what, zap.Error(err))
 			}
 		}
-		note("this agent may return to its servers when it is started again", d.pools.forgetServers())
+		note("this agent may return to its servers when it is started again", d.pools.ForgetServers())
 		if alone {
 			d.noteUnheard(ctx)
 			return
@@ -136,7 +136,7 @@ func (d *Daemon) AnnounceRestart(ctx context.Context) {
 	if err := d.pools.LAN().AnnounceRestart(); err != nil {
 		d.log.Warn("could not announce the restart; this agent's services may leave DNS until it is back", zap.Error(err))
 	}
-	if d.store != nil && d.store.IsLeader() && d.pools.MemberList().Servers() > 1 {
+	if d.store != nil && d.store.IsLeader() && len(d.pools.Servers()) > 1 {
 		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 		defer cancel()
 		if err := d.store.Members().TransferLeadership(ctx, ""); err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/configs"
+	"consul.internal/gossip"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
@@ -111,8 +112,8 @@ func (d *Daemon) publishRaft(r *metrics.Registry) {
 
 func (d *Daemon) publishMembers(r *metrics.Registry) {
 	alive := map[string]int{}
-	for _, m := range d.pools.MemberList().Members(false) {
-		if m.Status == statusAlive {
+	for _, m := range d.pools.Members(false) {
+		if m.Status == int(gossip.StatusAlive) {
 			alive[m.Tags["role"]]++
 		}
 	}

@@ -147,7 +147,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	}
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
-		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.connectionLost,
+		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
 		MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {

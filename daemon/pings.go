@@ -28,7 +28,7 @@ func (d *Daemon) ping(node, nodeID string) (push.Heard, bool) {
 		pong := d.pong()
 		return push.Heard{At: time.Now(), Synced: pong.Synced}, pong.NodeID != "" && strings.EqualFold(node, d.settings.Node.Name)
 	}
-	if _, isServer := (*d.pools.servers.Load())[nodeID]; isServer {
+	if _, isServer := d.pools.Servers()[nodeID]; isServer {
 		return d.pingServer(rpc.PingNode{Name: node, ID: nodeID})
 	}
 	if names := d.pushServer.Load(); names != nil {
@@ -57,7 +57,7 @@ func (d *Daemon) mayWriteNode(ctx context.Context, token, node string) bool {
 // liveServers returns a Caller for each live server of the datacenter, this one included, by node ID.
 func (d *Daemon) liveServers() map[string]rpc.Caller {
 	out := map[string]rpc.Caller{}
-	for id, sv := range *d.pools.servers.Load() {
+	for id, sv := range d.pools.Servers() {
 		if sv.Status == gossip.StatusAlive {
 			out[id] = d.router.To(id)
 		}

@@ -33,14 +33,14 @@ func (p process) Self() httpapi.Self {
 		},
 		DebugConfig: debugConfig(d.withSecurityOf(d.latest.Load()), d.nodeID),
 		Coord:       coordinates{d}.now(),
-		Member:      d.pools.MemberList().Self(false),
+		Member:      d.pools.Self(false),
 		Stats:       p.stats(),
 		Meta:        d.local.Node().Meta,
 	}
 }
 
 func (p process) stats() map[string]map[string]string {
-	d, s, pools := p.d, p.d.settings, p.d.pools.MemberList()
+	d, s := p.d, p.d.settings
 	ttls, monitors := 0, 0
 	checks := d.local.Checks()
 	for _, c := range checks {
@@ -67,7 +67,7 @@ func (p process) stats() map[string]map[string]string {
 			"cpu_count": strconv.Itoa(runtime.NumCPU()),
 		},
 	}
-	maps.Copy(stats, pools.Stats())
+	maps.Copy(stats, d.pools.Stats())
 	if d.store != nil {
 		stats["consul"]["bootstrap"] = strconv.FormatBool(s.Server.Bootstrap)
 		stats["consul"]["known_datacenters"] = strconv.Itoa(len(d.pools.Datacenters()))
@@ -75,7 +75,7 @@ func (p process) stats() map[string]map[string]string {
 		stats["consul"]["leader_addr"] = d.store.LeaderAddr()
 		stats["raft"] = d.store.Stats()
 	} else {
-		stats["consul"]["known_servers"] = strconv.Itoa(pools.Servers())
+		stats["consul"]["known_servers"] = strconv.Itoa(len(d.pools.Servers()))
 	}
 	return stats
 }

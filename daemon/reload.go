@@ -61,7 +61,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	for reason, n := range d.tls.CloseRefused() {
 		d.log.Info("Closed connections that the new TLS settings refuse", zap.Int("connections", n), zap.String("reason", reason))
 	}
-	d.pools.setVerify(&next.Gossip)
+	d.pools.SetVerify(next.Gossip.VerifyIncoming, next.Gossip.VerifyOutgoing)
 	for _, w := range append(httpsWarnings(secured), d.tls.Warnings()...) {
 		d.log.Warn(w)
 	}
@@ -128,14 +128,4 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "encrypt" })
 	}
 	return httpapi.Reloaded{Changed: append([]string{}, changed...), NeedRestart: append([]string{}, restart...)}
-}
-
-// setVerify applies encrypt_verify_incoming and encrypt_verify_outgoing.
-func (p *pools) setVerify(g *configs.Gossip) {
-	if pool := p.LAN(); pool != nil {
-		pool.SetVerify(g.VerifyIncoming, g.VerifyOutgoing)
-	}
-	if pool := p.WAN(); pool != nil {
-		pool.SetVerify(g.VerifyIncoming, g.VerifyOutgoing)
-	}
 }

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 
+	"consul.internal/federation/pools"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -16,7 +17,7 @@ type names struct{ d *Daemon }
 
 // remoteDatacenters implements server.Datacenters using the gossip pools and the views.
 type remoteDatacenters struct {
-	poolOperations
+	*pools.Pools
 	views *views
 }
 

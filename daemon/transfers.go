@@ -27,6 +27,6 @@ func (d *Daemon) applyBatch(b changefeed.Batch) {
 	d.views.bridges.changed()
 	if b.Reset { // a restored snapshot may lack recent members and services
 		d.local.SyncNow()
-		d.pools.notifyLeader()
+		d.pools.NotifyLeader()
 	}
 }

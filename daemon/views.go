@@ -181,7 +181,7 @@ func (v *views) openRemote(ctx context.Context, d *Daemon, own datacenters.Own, 
 		Refused: d.dnsRefused(),
 	}
 	if !server {
-		deps.Members, deps.Removed = d.pools.Size, d.pools.known.remove
+		deps.Members, deps.Removed = d.pools.Size, d.pools.DatacenterRemoved
 	}
 	if disk != nil {
 		verdicts := readVerdicts(filepath.Join(d.viewsDir(), "lost"), deps.Logger)

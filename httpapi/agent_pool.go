@@ -8,6 +8,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 
@@ -20,20 +21,8 @@ type Pool interface {
 	Join(ctx context.Context, addrs []string, wan bool) (int, error)
 }
 
-// Member describes a gossip pool member, as returned by /v1/agent/members.
-type Member struct {
-	Name        string
-	Addr        string
-	Port        uint16
-	Tags        map[string]string
-	Status      int // as in serf: 1 alive, 2 leaving, 3 left, 4 failed
-	ProtocolMin uint8
-	ProtocolMax uint8
-	ProtocolCur uint8
-	DelegateMin uint8
-	DelegateMax uint8
-	DelegateCur uint8
-}
+// Member describes a gossip pool member.
+type Member = catalog.Member
 
 func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	q := r.URL.Query()

@@ -20,8 +20,9 @@ type Event struct {
 // Pool is the agent's membership in the LAN pool.
 type Pool struct {
 	*gossip.AgentPool
-	cfg    Config
-	events chan Event
+	cfg     Config
+	events  chan Event
+	network gossip.Network // nil for the system's network
 }
 
 // New returns a Pool that does nothing until Open is called.
@@ -29,7 +30,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	p := &Pool{cfg: cfg, events: make(chan Event)}
+	p := &Pool{cfg: cfg, events: make(chan Event), network: deps.Network}
 	port := cfg.Gossip.Bind.Port()
 	if port == 0 {
 		port = DefaultPort

@@ -102,3 +102,30 @@ func (p *Pool) Joining() bool {
 	p.removed.mu.Unlock()
 	return marks == 0 && len(p.Datacenters()) == 1
 }
+
+// DatacenterNames returns the names of Datacenters, in the same order.
+func (p *Pool) DatacenterNames() (names []string) {
+	for _, dc := range p.Datacenters() {
+		names = append(names, dc.Name)
+	}
+	return names
+}
+
+// RemoteServer is a server of another datacenter.
+type RemoteServer struct {
+	gossip.ServerMember
+	RTT    time.Duration // 0 if unknown
+	Failed bool
+}
+
+// RemoteServers returns the servers in remote datacenters. It includes failed servers, because
+// after a partition heals, RPCs succeed before gossip notices the recovery.
+func (p *Pool) RemoteServers() (out []RemoteServer) {
+	for _, m := range p.Members() {
+		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) &&
+			sv.Datacenter != p.cfg.Identity.Datacenter {
+			out = append(out, RemoteServer{ServerMember: *sv, RTT: p.RTT(m.Name), Failed: m.Status == gossip.StatusFailed})
+		}
+	}
+	return out
+}

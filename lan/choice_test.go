@@ -1,4 +1,4 @@
-package daemon
+package lan
 
 import (
 	"strings"
@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/lan"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -48,12 +47,12 @@ func TestClusterChoice(t *testing.T) {
 	}
 }
 
-func parseServers(text string) (out []lan.Server) {
+func parseServers(text string) (out []Server) {
 	states := map[string]gossip.Status{"": gossip.StatusAlive, "failed": gossip.StatusFailed, "left": gossip.StatusLeft}
 	for word := range strings.FieldsSeq(text) {
 		word, state, _ := strings.Cut(word, ":")
 		name, cluster, _ := strings.Cut(word, "=")
-		out = append(out, lan.Server{Name: name, Cluster: cluster, Status: states[state]})
+		out = append(out, Server{Name: name, Cluster: cluster, Status: states[state]})
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-package daemon
+package lan
 
 import (
 	"cmp"
@@ -14,7 +14,6 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/durable"
-	"consul.internal/lan"
 	"go.uber.org/zap"
 )
 
@@ -35,7 +34,7 @@ const maxRemembered = 64
 // switches to a cluster it has not seen before, such as one rebuilt after a total loss. It switches
 // to a cluster in Foreign only once all of c.Servers have left or changed clusters, so that a mere
 // outage does not send writes to the wrong cluster.
-func (c clusterChoice) next(servers []lan.Server) clusterChoice {
+func (c clusterChoice) next(servers []Server) clusterChoice {
 	c.Servers, c.Foreign = slices.Clone(c.Servers), slices.Clone(c.Foreign)
 	alive := map[string]int{} // number of live servers per cluster
 	for _, sv := range servers {
@@ -101,7 +100,7 @@ func newClusterChooser(dataDir string, log *zap.Logger) *clusterChooser {
 }
 
 // choose returns the ID of the cluster to use, or "" if no server has one yet.
-func (c *clusterChooser) choose(servers []lan.Server) string {
+func (c *clusterChooser) choose(servers []Server) string {
 	was := c.current
 	c.current = was.next(servers)
 	if time.Since(c.changed) < choiceSettles {
@@ -125,13 +124,13 @@ func (c *clusterChooser) choose(servers []lan.Server) string {
 }
 
 // withoutForeign returns the live servers, excluding any that belong to a different raft cluster.
-// It logs each foreign server once. p.refreshing must be held.
-func (p *pools) withoutForeign(servers []lan.Server) (usable []lan.Server) {
+// It logs each foreign server once. l.mu must be held.
+func (l *ServerList) withoutForeign(servers []Server) (usable []Server) {
 	var own string
-	if p.cfg.Server.Enabled {
-		own = p.deps.ClusterID()
+	if l.self.Server {
+		own = l.deps.ClusterID()
 	} else {
-		own = p.chooser.choose(servers)
+		own = l.chooser.choose(servers)
 	}
 	foreign := map[string]bool{}
 	for _, sv := range servers {
@@ -141,12 +140,13 @@ func (p *pools) withoutForeign(servers []lan.Server) (usable []lan.Server) {
 			usable = append(usable, sv)
 		default:
 			foreign[sv.ID] = true
-			if !p.foreign[sv.ID] {
-				p.log.Warn(`a server of another raft cluster is in the gossip pool, and this agent does not use it; see "Two clusters in one pool" in docs/cluster.md`,
+			if !l.foreign[sv.ID] {
+				l.log.Warn(`a server of another raft cluster is in the gossip pool, and this agent does not use it; `+
+					`see "Two clusters in one pool" in docs/cluster.md`,
 					zap.String("server", sv.Name), zap.String("cluster", sv.Cluster), zap.String("own_cluster", own))
 			}
 		}
 	}
-	p.foreign = foreign
+	l.foreign = foreign
 	return usable
 }

@@ -1,4 +1,4 @@
-package daemon
+package pools
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func (a *knownDatacenters) init() {
 }
 
 // keep refreshes the datacenter list periodically until ctx is done.
-func (a *knownDatacenters) keep(ctx context.Context, p *pools) {
+func (a *knownDatacenters) keep(ctx context.Context, p *Pools) {
 	for ctx.Err() == nil {
 		wait := datacentersInterval
 		if a.ask(ctx, p) != nil {
@@ -63,7 +63,7 @@ func (a *knownDatacenters) keep(ctx context.Context, p *pools) {
 }
 
 // ask fetches the datacenter list from a server, unless it is still fresh. Calls are serialized.
-func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
+func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	select {
 	case a.busy <- struct{}{}:
 		defer func() { <-a.busy }()
@@ -73,14 +73,14 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 	if a.fresh() {
 		return nil // another goroutine has just asked
 	}
-	out, err := rpc.Call(ctx, p.deps.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{})
+	out, err := rpc.Call(ctx, p.router, rpc.CatalogDatacenters, &rpc.DatacentersRequest{})
 	if err != nil {
 		return err
 	}
 	now := time.Now()
 	a.mu.Lock()
 	if a.asked.IsZero() { // datacenters with saved names expire like the others
-		for _, dc := range p.deps.Mirrored() {
+		for _, dc := range p.views.Mirrored() {
 			a.seen[dc] = now
 		}
 	}
@@ -103,16 +103,8 @@ func (a *knownDatacenters) ask(ctx context.Context, p *pools) error {
 		known = append(known, dc)
 	}
 	a.mu.Unlock()
-	p.deps.Tell.Datacenters(known)
+	p.views.SetDatacenters(known)
 	return nil
-}
-
-// remove drops a datacenter that a server has called removed, without waiting for datacentersExpiry.
-func (a *knownDatacenters) remove(dc string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.seen, dc)
-	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == dc })
 }
 
 // due reports whether the list is no longer fresh and no refresh has been tried for as long. The caller then tries one.
@@ -125,17 +117,6 @@ func (a *knownDatacenters) due() bool {
 	}
 	a.tried = now
 	return true
-}
-
-// currentDatacenters is like pools.Datacenters, but a client agent that has servers first refreshes a list that is
-// older than a second. A name that covers all datacenters must not miss one that has just joined.
-func (d *Daemon) currentDatacenters() []string {
-	if d.views.names != nil && d.views.names.HasLeader() && d.pools.known.due() {
-		ctx, cancel := context.WithTimeout(context.Background(), datacentersQuick)
-		defer cancel()
-		_ = d.pools.known.ask(ctx, d.pools) // the former list is the next best
-	}
-	return d.pools.Datacenters()
 }
 
 func (a *knownDatacenters) fresh() bool {
@@ -158,8 +139,8 @@ func (a *knownDatacenters) list() []string {
 }
 
 // Known reports whether a datacenter exists. On a cache miss, a client agent asks its servers.
-func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
-	if p.cfg.Server.Enabled {
+func (p *Pools) Known(ctx context.Context, dc string) (bool, error) {
+	if p.self.Server {
 		return p.certain(slices.Contains(p.serverDatacenters(), dc))
 	}
 	if p.known.has(dc) {
@@ -174,7 +155,7 @@ func (p *pools) Known(ctx context.Context, dc string) (bool, error) {
 }
 
 // certain returns an error in place of "not known" while the list of datacenters may be incomplete.
-func (p *pools) certain(known bool) (bool, error) {
+func (p *Pools) certain(known bool) (bool, error) {
 	if !known && p.Joining() {
 		return false, view.ErrJoining
 	}
@@ -182,8 +163,8 @@ func (p *pools) certain(known bool) (bool, error) {
 }
 
 // Joining reports whether the servers have retry_join_wan, but know no remote datacenter yet.
-func (p *pools) Joining() bool {
-	if !p.cfg.Server.Enabled {
+func (p *Pools) Joining() bool {
+	if !p.self.Server {
 		p.known.mu.Lock()
 		defer p.known.mu.Unlock()
 		return p.known.joining
@@ -191,37 +172,49 @@ func (p *pools) Joining() bool {
 	if pool := p.wan.Load(); pool != nil {
 		return pool.Joining()
 	}
-	return len(p.cfg.Joining.WAN) > 0 && len(p.saved) == 0 && p.cfg.Addresses.SerfWAN.Port() != 0
+	return len(p.cfg.WAN.RetryJoin) > 0 && len(p.saved) == 0 && p.inWAN()
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.
-func (p *pools) Datacenters() []string {
-	if p.cfg.Server.Enabled {
+func (p *Pools) Datacenters() []string {
+	if p.self.Server {
 		return p.serverDatacenters()
 	}
 	if names := p.known.list(); len(names) > 0 {
 		return names
 	}
-	return append([]string{p.cfg.Node.Datacenter}, p.deps.Mirrored()...)
+	return append([]string{p.self.Datacenter}, p.views.Mirrored()...)
 }
 
 // serverDatacenters returns the datacenters of the WAN pool, then the followed ones.
-func (p *pools) serverDatacenters() []string {
-	if p.deps.Followed == nil {
-		return p.wanDatacenters()
+func (p *Pools) serverDatacenters() []string { return p.deps.Followed(p.WANDatacenters()) }
+
+// WANDatacenters returns the datacenters of the WAN pool.
+func (p *Pools) WANDatacenters() []string {
+	if pool := p.wan.Load(); pool != nil {
+		return pool.DatacenterNames()
 	}
-	return p.deps.Followed(p.wanDatacenters())
+	return append([]string{p.self.Datacenter}, p.saved...)
 }
 
-// wanDatacenters returns the datacenters of the WAN pool.
-func (p *pools) wanDatacenters() []string {
-	pool := p.wan.Load()
-	if pool == nil {
-		return append([]string{p.cfg.Node.Datacenter}, p.saved...)
+// CurrentDatacenters returns a function like Datacenters. On a client agent whose servers have a leader, the function first
+// refreshes a list that is older than a second. A name that covers all datacenters must not miss one that has just joined.
+func (p *Pools) CurrentDatacenters(hasLeader func() bool) func() []string {
+	return func() []string {
+		if !p.self.Server && hasLeader() && p.known.due() {
+			ctx, cancel := context.WithTimeout(context.Background(), datacentersQuick)
+			defer cancel()
+			_ = p.known.ask(ctx, p) // the former list is the next best
+		}
+		return p.Datacenters()
 	}
-	var names []string
-	for _, dc := range pool.Datacenters() {
-		names = append(names, dc.Name)
-	}
-	return names
+}
+
+// DatacenterRemoved drops a datacenter that a server has called removed, without waiting for datacentersExpiry.
+func (p *Pools) DatacenterRemoved(dc string) {
+	a := &p.known
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.seen, dc)
+	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == dc })
 }

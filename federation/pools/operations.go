@@ -1,0 +1,113 @@
+package pools
+
+import (
+	"context"
+	"slices"
+
+	"consul.internal/gossip"
+	"consul.internal/internal/fault"
+	"consul.internal/lan"
+	"consul.internal/rpc"
+)
+
+// Keyring implements server.Pools.
+func (p *Pools) Keyring(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
+	if in.Op == rpc.KeyringRemove {
+		if refusal := p.checkRemoval(ctx, in); refusal != nil {
+			return refusal
+		}
+	}
+	op := map[rpc.KeyringOp]gossip.KeyOp{
+		rpc.KeyringList: gossip.ListKeys, rpc.KeyringInstall: gossip.InstallKey,
+		rpc.KeyringUse: gossip.UseKey, rpc.KeyringRemove: gossip.RemoveKey,
+	}[in.Op]
+	var out []rpc.KeyringPool
+	ask := func(pool keyed, isWAN bool) {
+		one := rpc.KeyringPool{Datacenter: p.self.Datacenter, WAN: isWAN}
+		res, err := pool.Keyring(ctx, op, in.Key, in.RelayFactor)
+		one.Keys, one.PrimaryKeys, one.Messages, one.NumNodes = res.Keys, res.PrimaryKeys, res.Messages, res.NumNodes
+		if err != nil {
+			one.Error = err.Error()
+		}
+		out = append(out, one)
+	}
+	if w := p.wan.Load(); w != nil && !in.LocalOnly {
+		ask(w, true)
+	}
+	if pool := p.lan.Load(); pool != nil {
+		ask(pool, false)
+	}
+	return out
+}
+
+// checkRemoval returns nil if the key can be removed safely, or else the refusal from the first
+// pool that still needs it.
+func (p *Pools) checkRemoval(ctx context.Context, in *rpc.KeyringRequest) []rpc.KeyringPool {
+	answer := rpc.KeyringPool{Datacenter: p.self.Datacenter}
+	var err error
+	if pool := p.lan.Load(); pool != nil {
+		answer.Messages, err = pool.CheckRemoval(ctx, in.Key, in.RelayFactor)
+	}
+	if w := p.wan.Load(); err == nil && w != nil && !in.LocalOnly {
+		answer.WAN = true
+		answer.Messages, err = w.CheckRemoval(ctx, in.Key, in.RelayFactor)
+	}
+	if err == nil {
+		return nil
+	}
+	answer.Error = err.Error()
+	return []rpc.KeyringPool{answer}
+}
+
+// keyed is the keyring interface shared by the LAN and WAN pools.
+type keyed interface {
+	Keyring(ctx context.Context, op gossip.KeyOp, key string, relay uint8) (gossip.KeyResult, error)
+}
+
+// ForceLeave implements server.Pools.
+func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
+	pool, w := p.lan.Load(), p.wan.Load()
+	if pool == nil || in.WAN && w == nil {
+		return errNotOpen()
+	}
+	known := func(members []lan.Member, name string) bool {
+		return slices.ContainsFunc(members, func(m lan.Member) bool { return m.Name == name })
+	}
+	found := false
+	// Remove a server from both pools, unless the request is limited to the WAN pool.
+	if !in.WAN && known(pool.Members(), in.Node) {
+		found = true
+		if err := pool.ForceLeave(in.Node, in.Prune); err != nil {
+			return err
+		}
+	}
+	if w != nil {
+		for _, name := range []string{in.Node, in.Node + "." + p.self.Datacenter} {
+			if known(w.Members(), name) {
+				return w.ForceLeave(name, in.Prune)
+			}
+		}
+	}
+	if !found {
+		return fault.Newf(fault.NotFound, "agent: No node found with name '%s'", in.Node)
+	}
+	return nil
+}
+
+// Fire implements server.Pools. It broadcasts a user event to the LAN pool.
+func (p *Pools) Fire(name string, payload []byte) error {
+	pool := p.lan.Load()
+	if pool == nil {
+		return fault.Newf(fault.Unavailable, "the event was not fired, because this agent is starting; try again in a few seconds")
+	}
+	return pool.UserEvent(name, payload, false)
+}
+
+// ForgetDatacenter removes a datacenter permanently.
+func (p *Pools) ForgetDatacenter(dc string) error {
+	pool := p.wan.Load()
+	if pool == nil {
+		return fault.Newf(fault.Unavailable, "this server is not in the WAN pool; set ports.serf_wan")
+	}
+	return pool.RemoveDatacenter(dc)
+}

@@ -1,0 +1,295 @@
+package pools
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/federation"
+	"consul.internal/gossip"
+	"consul.internal/lan"
+	"consul.internal/lan/events"
+	"consul.internal/rpc"
+	"consul.internal/wan"
+	"go.uber.org/zap"
+)
+
+// Config configures an agent's pools.
+type Config struct {
+	LAN     lan.Config
+	WAN     wan.Config // client agents ignore it, and so do servers if it has no port
+	DataDir string     // "" keeps the list of servers in memory only
+}
+
+// Deps holds what the pools need from the rest of the agent. The callbacks may run concurrently once Open is called.
+type Deps struct {
+	Logger  *zap.Logger
+	Network gossip.Network // nil uses the machine's network
+	// Lookup resolves host names; nil uses the system's resolver.
+	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Expand evaluates go-sockaddr templates. If nil, templates are rejected.
+	Expand func(text string) (string, error)
+	// Services returns the names and tags of this agent's services, for filtering user events.
+	Services func() iter.Seq2[string, []string]
+	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet.
+	ClusterID func() string
+	// Followed appends the followed Consul datacenters to a list. It may be nil.
+	Followed func([]string) []string
+	// Unsynced is lan.Deps.Unsynced.
+	Unsynced func() bool
+
+	ServersSet func()      // the router has got the current list of servers
+	NewServer  func()      // a server was found
+	GaveUp     func(error) // joining has failed permanently
+}
+
+// Router is the part of federation.Router that the pools use.
+type Router interface {
+	rpc.Caller
+	SetServers([]federation.Server)
+	To(id string) rpc.Caller
+	Identify(ctx context.Context, sv federation.Server, listed bool) (clusterID string, ok bool)
+}
+
+// Views is the part of datacenters.Views that the pools use.
+type Views interface {
+	// Mirrored returns the datacenters for which the views hold data.
+	Mirrored() []string
+	SetDatacenters([]string)
+}
+
+// Pools manages an agent's gossip pools: the LAN pool and, on servers, the WAN pool.
+type Pools struct {
+	cfg     Config
+	self    lan.Identity
+	deps    Deps
+	router  Router
+	views   Views
+	log     *zap.Logger
+	lan     atomic.Pointer[lan.Pool]            // nil until it is open
+	list    atomic.Pointer[lan.ServerList]      // nil until the LAN pool is open
+	others  atomic.Pointer[[]federation.Server] // see OtherServers
+	wan     atomic.Pointer[wan.Pool]            // nil before Open, on client agents, or if disabled
+	saved   []string                            // remote datacenters on disk, which are known before the WAN pool is open
+	known   knownDatacenters
+	changed chan struct{} // signals membership changes to the leader's reconciler
+	opened  time.Time
+	ready   chan struct{} // closed when opened and lan are set
+	events  *events.Ring  // user events
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+
+	refreshing sync.Mutex // serializes refresh
+}
+
+// New creates an agent's gossip pools. Call Use, and then Open to start them.
+func New(cfg Config, deps Deps) *Pools {
+	p := &Pools{
+		cfg: cfg, self: cfg.LAN.Identity, deps: deps, log: deps.Logger,
+		changed: make(chan struct{}, 1), ready: make(chan struct{}), cancel: func() {},
+	}
+	if deps.Followed == nil {
+		p.deps.Followed = func(names []string) []string { return names }
+	}
+	p.events = events.NewRing(p.self.Name, deps.Services)
+	if p.inWAN() {
+		p.saved = wan.SavedDatacenters(cfg.WAN)
+	}
+	p.known.init()
+	p.others.Store(new([]federation.Server))
+	return p
+}
+
+// Use names the components that receive the lists of servers and datacenters. They are not in Deps, because they
+// are built with the pools' methods. On a client agent, Use must precede every question about datacenters.
+func (p *Pools) Use(router Router, views Views) { p.router, p.views = router, views }
+
+// Open joins the pools in the background.
+func (p *Pools) Open(ctx context.Context) (err error) {
+	ctx, p.cancel = context.WithCancel(ctx)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, p.Close())
+		}
+	}()
+	cfg := p.cfg.LAN
+	if p.self.Server {
+		cfg.Identity.Cluster = p.deps.ClusterID()
+	}
+	pool, err := lan.New(cfg, lan.Deps{
+		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
+	})
+	if err != nil {
+		return err
+	}
+	if err := pool.Open(ctx); err != nil {
+		return err
+	}
+	list := lan.NewServerList(pool, p.cfg.DataDir, lan.ServerListDeps{Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers})
+	p.list.Store(list)
+	p.opened = time.Now()
+	p.lan.Store(pool)
+	close(p.ready)
+	if err := p.openWAN(ctx); err != nil {
+		return err
+	}
+	p.refresh()
+	p.wg.Go(func() { p.run(ctx, pool) })
+	p.wg.Go(func() { list.KeepContacts(ctx, p.refresh) })
+	if p.self.Server {
+		p.wg.Go(func() { p.announceCluster(ctx, pool) })
+	} else {
+		p.wg.Go(func() { p.known.keep(ctx, p) })
+	}
+	return nil
+}
+
+// Close shuts down the pools without broadcasting a leave.
+func (p *Pools) Close() error {
+	var errs []error
+	if w := p.wan.Load(); w != nil {
+		if err := w.Close(); err != nil {
+			errs = append(errs, fmt.Errorf("could not close the WAN pool: %w", err))
+		}
+	}
+	if pool := p.lan.Load(); pool != nil {
+		if err := pool.Close(); err != nil {
+			errs = append(errs, fmt.Errorf("could not close the LAN pool: %w", err))
+		}
+	}
+	p.cancel()
+	p.wg.Wait()
+	return errors.Join(errs...)
+}
+
+// Opened waits for the LAN pool to open and returns the time at which it did, or false if ctx is
+// done first. Until the pool is open, no node would appear to be a member.
+func (p *Pools) Opened(ctx context.Context) (time.Time, bool) {
+	select {
+	case <-p.ready:
+		return p.opened, true
+	case <-ctx.Done():
+		return time.Time{}, false
+	}
+}
+
+// Changed returns a channel that signals membership changes.
+func (p *Pools) Changed() <-chan struct{} { return p.changed }
+
+// LAN returns the LAN pool, or nil if it is not open yet.
+func (p *Pools) LAN() *lan.Pool { return p.lan.Load() }
+
+// WAN returns the WAN pool. It returns nil on client agents, and if the pool is disabled or not
+// open yet.
+func (p *Pools) WAN() *wan.Pool { return p.wan.Load() }
+
+// Events returns the user events that this agent has received.
+func (p *Pools) Events() *events.Ring { return p.events }
+
+// announceCluster waits until the raft cluster ID is known, then adds it to this server's gossip tags.
+func (p *Pools) announceCluster(ctx context.Context, pool *lan.Pool) {
+	tick := time.NewTicker(clusterTick)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		if id := p.deps.ClusterID(); id != "" {
+			if err := pool.SetCluster(id); err != nil {
+				p.log.Warn("could not announce the ID of the raft cluster to the other servers; "+
+					"restart this server if new ones do not join", zap.Error(err))
+			}
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// clusterTick is how often announceCluster looks for the ID. It is short, so that
+// servers which start later do not try to form another cluster.
+const clusterTick = 250 * time.Millisecond
+
+// run handles LAN pool events until ctx is done.
+func (p *Pools) run(ctx context.Context, pool *lan.Pool) {
+	for {
+		select {
+		case e := <-pool.Events():
+			if e.Kind == gossip.User {
+				p.events.Add(e.User.Name, e.User.Payload, e.User.LTime)
+				continue
+			}
+			p.refresh()
+		case err := <-pool.GaveUp():
+			p.deps.GaveUp(fmt.Errorf("gave up joining the cluster, because as many attempts failed as retry_max allows: %w", err))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// NotifyLeader prompts this server, if it is the leader, to reconcile the catalog with the members.
+func (p *Pools) NotifyLeader() {
+	select {
+	case p.changed <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// Size returns the number of members in the LAN pool.
+func (p *Pools) Size() int {
+	if pool := p.lan.Load(); pool != nil {
+		return pool.Size()
+	}
+	return 0
+}
+
+// ConnectionLost triggers an immediate gossip probe of a node whose connection has dropped.
+func (p *Pools) ConnectionLost(node string) {
+	if pool := p.lan.Load(); pool != nil {
+		pool.ConnectionLost(node)
+	}
+}
+
+func (p *Pools) members() []lan.Member {
+	if pool := p.lan.Load(); pool != nil {
+		return pool.Members()
+	}
+	return nil
+}
+
+// Others returns the number of live LAN members, excluding this agent.
+func (p *Pools) Others() int {
+	n := 0
+	for _, m := range p.members() {
+		if m.ID != p.self.ID && m.Status == gossip.StatusAlive {
+			n++
+		}
+	}
+	return n
+}
+
+// Alone reports whether no other agent is known to be alive, in any datacenter.
+func (p *Pools) Alone() bool {
+	for id, sv := range p.Servers() {
+		if id != p.self.ID && sv.Status == gossip.StatusAlive {
+			return false
+		}
+	}
+	return p.Others() == 0 && !slices.ContainsFunc(p.remoteServers(), func(sv federation.Server) bool { return !sv.Failed })
+}
+
+// SetVerify applies encrypt_verify_incoming and encrypt_verify_outgoing.
+func (p *Pools) SetVerify(incoming, outgoing bool) {
+	if pool := p.LAN(); pool != nil {
+		pool.SetVerify(incoming, outgoing)
+	}
+	if pool := p.WAN(); pool != nil {
+		pool.SetVerify(incoming, outgoing)
+	}
+}

@@ -1,0 +1,104 @@
+package pools
+
+import (
+	"context"
+	"math/rand/v2"
+
+	"consul.internal/federation"
+	"consul.internal/gossip"
+	"consul.internal/lan"
+	"consul.internal/rpc"
+)
+
+// refresh rebuilds the list of servers from the pools, and tells the router, the agent and the leader.
+func (p *Pools) refresh() {
+	p.refreshing.Lock()
+	defer p.refreshing.Unlock()
+	usable, found := p.list.Load().Refresh()
+	var route, others []federation.Server
+	for _, sv := range usable {
+		route = append(route, toRoute(sv))
+		if sv.ID != p.self.ID {
+			others = append(others, toRoute(sv))
+		}
+	}
+	p.router.SetServers(append(route, p.remoteServers()...))
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	p.others.Store(&others)
+	p.deps.ServersSet()
+	if w := p.wan.Load(); w != nil {
+		w.Nudge()
+	}
+	if found {
+		p.deps.NewServer()
+	}
+	p.NotifyLeader()
+}
+
+func toRoute(sv gossip.ServerMember) federation.Server {
+	return federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter}
+}
+
+func (p *Pools) remoteServers() (out []federation.Server) {
+	if pool := p.wan.Load(); pool != nil {
+		for _, sv := range pool.RemoteServers() {
+			route := toRoute(sv.ServerMember)
+			route.RTT, route.Failed = sv.RTT, sv.Failed
+			out = append(out, route)
+		}
+	}
+	return out
+}
+
+// answers is lan.ServerListDeps.Answers.
+func (p *Pools) answers(ctx context.Context, sv lan.Server, inUse bool) bool {
+	cluster, ok := p.router.Identify(ctx, toRoute(sv), inUse)
+	return ok && (sv.Cluster == "" || sv.Cluster == cluster)
+}
+
+// Servers returns the known servers of the datacenter by node ID, in any status. The map must not be modified.
+func (p *Pools) Servers() map[string]lan.Server {
+	if list := p.list.Load(); list != nil {
+		return list.All()
+	}
+	return nil
+}
+
+// OtherServers returns the datacenter's servers that are in use, except this agent, in random order. The
+// slice must not be modified.
+func (p *Pools) OtherServers() []federation.Server { return *p.others.Load() }
+
+// OtherAddrs returns the addresses of OtherServers.
+func (p *Pools) OtherAddrs() (addrs []string) {
+	for _, sv := range p.OtherServers() {
+		addrs = append(addrs, sv.Addr)
+	}
+	return addrs
+}
+
+// Peers returns a Caller for each of OtherServers. It returns nil on a client agent.
+func (p *Pools) Peers() (peers []rpc.Caller) {
+	if p.self.Server {
+		for _, sv := range p.OtherServers() {
+			peers = append(peers, p.router.To(sv.ID))
+		}
+	}
+	return peers
+}
+
+// ForgetServers removes the saved list of servers, so that an agent that has left does not return by itself.
+func (p *Pools) ForgetServers() error {
+	if list := p.list.Load(); list != nil {
+		return list.Forget()
+	}
+	return nil
+}
+
+// Address returns the current raft address of the server with the given node ID.
+func (p *Pools) Address(id string) (string, bool) {
+	sv, ok := p.Servers()[id]
+	if !ok {
+		return "", false
+	}
+	return sv.Addr.String(), true
+}

@@ -1,0 +1,65 @@
+package lan
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// probeTime is the timeout for the leader's direct probe of a member that gossip reports as failed.
+// It allows for one lost packet, and bounds how much longer a dead node stays in DNS answers.
+const probeTime = 500 * time.Millisecond
+
+// Reachable reports whether a node answers a direct ping. It also dials the node over TCP and gives up early if
+// the connection is refused, which means that the process is dead. address is used if the pool lacks the node.
+func (p *Pool) Reachable(ctx context.Context, name, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	known, ok := p.Member(name)
+	if !ok {
+		return p.absentReachable(ctx, name, address)
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		conn, err := p.dial(ctx, known.AddrPort().String())
+		switch {
+		case err == nil:
+			_ = conn.Close() // the connection was only a probe
+		case errors.Is(err, syscall.ECONNREFUSED):
+			cancel()
+		}
+	})
+	_, err := p.PingAt(ctx, name, known.AddrPort())
+	cancel()
+	wg.Wait()
+	return err == nil
+}
+
+// absentReachable pings a node that the pool lacks. The catalog has no gossip ports, so it tries this
+// server's, and those that the pool knew at the node's address before the restart.
+func (p *Pool) absentReachable(ctx context.Context, name, address string) bool {
+	ip, err := netip.ParseAddr(address)
+	if err != nil {
+		return false
+	}
+	addrs := []netip.AddrPort{netip.AddrPortFrom(ip, p.Advertised().Port())}
+	for _, at := range p.Previous() {
+		if at.Addr() == ip && at != addrs[0] {
+			addrs = append(addrs, at)
+		}
+	}
+	_, err = p.PingAt(ctx, name, addrs...)
+	return err == nil
+}
+
+func (p *Pool) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if p.network != nil {
+		return p.network.Dial(ctx, addr)
+	}
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", addr)
+}

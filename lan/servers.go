@@ -1,0 +1,98 @@
+package lan
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/gossip"
+	"go.uber.org/zap"
+)
+
+// ServerListDeps holds the dependencies of a ServerList.
+type ServerListDeps struct {
+	Logger *zap.Logger
+	// ClusterID returns the ID of this server's raft cluster, "" if there is none yet. Client agents do not call it.
+	ClusterID func() string
+	// Answers reports whether the very same server answers at its server port; see contact. inUse is true
+	// if Refresh lists the server as alive.
+	Answers func(ctx context.Context, sv Server, inUse bool) bool
+}
+
+// ServerList decides which servers of the datacenter an agent uses. It adds those that gossip has lost but
+// that still answer, and leaves out those of another raft cluster.
+type ServerList struct {
+	pool    *Pool
+	self    Identity
+	dataDir string
+	deps    ServerListDeps
+	log     *zap.Logger
+	servers atomic.Pointer[map[string]Server] // by node ID
+
+	mu         sync.Mutex          // guards the fields below
+	chooser    *clusterChooser     // nil on servers
+	foreign    map[string]bool     // IDs of servers that belong to other raft clusters
+	contacts   map[string]*contact // by node ID
+	newContact chan struct{}       // signals an addition to contacts
+	warned     time.Time           // about a contact
+	file       serversFile
+}
+
+// NewServerList returns a list that is empty until the first Refresh. It keeps its files in dataDir, which may be "".
+func NewServerList(pool *Pool, dataDir string, deps ServerListDeps) *ServerList {
+	l := &ServerList{
+		pool: pool, self: pool.cfg.Identity, dataDir: dataDir, deps: deps, log: deps.Logger,
+		contacts: map[string]*contact{}, newContact: make(chan struct{}, 1),
+	}
+	if !l.self.Server {
+		l.chooser = newClusterChooser(dataDir, l.log)
+	}
+	l.servers.Store(&map[string]Server{})
+	l.loadContacts()
+	return l
+}
+
+// All returns the servers of the last Refresh by node ID, in any status and of any raft cluster. The map must not be modified.
+func (l *ServerList) All() map[string]Server { return *l.servers.Load() }
+
+// Refresh reads the pool. It returns the live servers of the agent's raft cluster, and whether a server is new, has
+// returned or has moved.
+func (l *ServerList) Refresh() (usable []Server, found bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	servers := l.withContacts(l.pool.Servers())
+	l.saveServers(servers)
+	now := map[string]Server{}
+	for _, sv := range servers {
+		now[sv.ID] = sv
+	}
+	usable = l.withoutForeign(servers)
+	before := *l.servers.Swap(&now)
+	for id, sv := range now {
+		old, known := before[id]
+		if sv.Status == gossip.StatusAlive && (!known || old.Status != sv.Status || old.Addr != sv.Addr) {
+			l.log.Info(l.logText("Adding LAN server", "adding server"), zap.String("server", describe(sv)))
+			found = true
+		}
+	}
+	for id, sv := range before {
+		if now, known := now[id]; (!known || now.Status != gossip.StatusAlive) && sv.Status == gossip.StatusAlive {
+			l.log.Info(l.logText("Removing LAN server", "removing server"), zap.String("server", describe(sv)))
+		}
+	}
+	return usable, found
+}
+
+// logText picks the server or client wording of a log message. Existing log searches rely on both.
+func (l *ServerList) logText(server, client string) string {
+	if l.self.Server {
+		return server
+	}
+	return client
+}
+
+func describe(sv Server) string {
+	return fmt.Sprintf("%s (Addr: tcp/%s) (DC: %s)", sv.Name, sv.Addr, sv.Datacenter)
+}

@@ -1,0 +1,96 @@
+package lan
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"consul.internal/gossip"
+	"consul.internal/internal/durable"
+	"go.uber.org/zap"
+)
+
+// joinWait is how long after the start gossip may take to find the remembered servers before they are called.
+const joinWait = 2 * time.Second
+
+// serversFile keeps the datacenter's servers over a restart, for an agent that cannot gossip with them.
+// It is guarded by ServerList.mu.
+type serversFile struct {
+	path  string // empty without a data directory, and after a leave
+	saved []byte
+}
+
+// loadContacts makes a contact of each remembered server.
+func (l *ServerList) loadContacts() {
+	if l.dataDir == "" {
+		return
+	}
+	l.file.path = filepath.Join(l.dataDir, "servers.json")
+	data, err := os.ReadFile(l.file.path)
+	var servers []Server
+	if err == nil {
+		err = json.Unmarshal(data, &servers)
+	}
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			l.log.Warn("could not read the servers from before the restart; this agent finds them by gossip",
+				zap.String("file", l.file.path), zap.Error(err))
+		}
+		return
+	}
+	l.file.saved = data
+	for _, sv := range servers[:min(len(servers), maxRemembered)] {
+		if sv.Datacenter == l.self.Datacenter && sv.ID != l.self.ID {
+			l.contacts[sv.ID] = &contact{server: sv, remembered: time.Now()}
+		}
+	}
+}
+
+// saveServers remembers the other servers that have not left. l.mu must be held.
+func (l *ServerList) saveServers(servers []Server) {
+	if l.file.path == "" {
+		return
+	}
+	byID := map[string]Server{}
+	for id, c := range l.contacts {
+		byID[id] = c.server
+	}
+	for _, sv := range servers {
+		if sv.Status == gossip.StatusAlive && sv.ID != l.self.ID {
+			byID[sv.ID] = sv
+		}
+	}
+	var list []Server
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		sv := byID[id]
+		sv.Status = gossip.StatusFailed // until it answers; and a failure then rewrites no file
+		list = append(list, sv)
+	}
+	data, _ := json.Marshal(list) // a Server always marshals
+	if bytes.Equal(data, l.file.saved) || list == nil && l.file.saved == nil {
+		return
+	}
+	l.file.saved = data
+	if err := durable.WriteFile(l.file.path, data); err != nil {
+		l.log.Warn("could not save the list of servers; after a restart this agent finds them by gossip",
+			zap.String("file", l.file.path), zap.Error(err))
+	}
+}
+
+// Forget removes the file, so that an agent that has left does not return by itself.
+func (l *ServerList) Forget() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	path := l.file.path
+	l.file.path = ""
+	if path == "" {
+		return nil
+	}
+	return durable.Remove(path)
+}
