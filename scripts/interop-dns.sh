@@ -5,7 +5,7 @@
 #
 #   scripts/interop-dns.sh [regular expression of tests]
 set -euo pipefail
-cd "$(dirname "$0")/../internal/interop/dns"
+cd "$(dirname "$0")/../test/interop/dns"
 declare -A package=([dig]=bind9-dnsutils [nslookup]=bind9-dnsutils [host]=bind9-host [drill]=ldnsutils [kdig]=knot-dnsutils [dnsmasq]=dnsmasq-base
 	[unbound]=unbound [fstrm_capture]=fstrm-bin [dnstap-ldns]=dnstap-ldns [named]=bind9 [nsd]=nsd [knotd]=knot)
 missing=()

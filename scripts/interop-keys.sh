@@ -5,7 +5,7 @@
 # whose program is still missing is skipped and says so.
 set -euo pipefail
 
-cd "$(dirname "$0")/../internal/interop/keys"
+cd "$(dirname "$0")/../test/interop/keys"
 missing=()
 wants() { # PACKAGE, a test that it is there
 	if ! "${@:2}" >/dev/null 2>&1; then missing+=("$1"); fi

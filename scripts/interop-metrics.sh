@@ -5,7 +5,7 @@
 #
 #   scripts/interop-metrics.sh [regular expression of tests]
 set -euo pipefail
-cd "$(dirname "$0")/../internal/interop/metrics"
+cd "$(dirname "$0")/../test/interop/metrics"
 if ! command -v promtool >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
 	policy=/usr/sbin/policy-rc.d
 	if [ ! -e $policy ]; then # else it would begin to serve

@@ -4,7 +4,7 @@
 # skipped and say so. Screenshots are left in build/ui. RUN selects tests.
 set -euo pipefail
 
-cd "$(dirname "$0")/../internal/interop/ui"
+cd "$(dirname "$0")/../test/interop/ui"
 missing=()
 command -v chromium >/dev/null || missing+=(chromium)
 command -v chromedriver >/dev/null || missing+=(chromium-driver)
