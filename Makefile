@@ -14,9 +14,6 @@ DESTDIR ?=
 SAMPLES := $(wildcard configs/samples/consul.d/*.hcl)
 
 BUILD   := build
-# Paths of this machine have no place in the binary; without the flag the build
-# shares what go test has compiled already.
-TRIMPATH ?= -trimpath
 BINARY  := $(BUILD)/consul
 # 40 MB is what the project promises for the stripped binary.
 MAXSIZE := 40000000
@@ -29,6 +26,19 @@ LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VER
 
 # Everything but make race works without cgo.
 export CGO_ENABLED ?= 0
+# Paths of this machine have no place in the binary. Builds, tests and linters all get the
+# flag, so that each package is compiled once, in whatever folder the repository is.
+export GOFLAGS := $(sort -trimpath $(shell $(GO) env GOFLAGS))
+
+# Tests that start the program use this binary; see test/harness.
+WITH_BINARY = CONSUL_BINARY=$(abspath $(BINARY))
+# GOTEST is go test that also names the skipped tests. Many tests mostly wait, so more
+# of them run at once than a small machine has cores.
+GOTEST = $(WITH_BINARY) $(GO) run ./test/summary $(GO) test -json -p $(JOBS) -parallel $(JOBS)
+JOBS     ?= 4
+PACKAGES ?= ./...
+# These two have targets of their own, which print their counts.
+NOT_MANUAL_OR_RECORDED := -skip '^Test(RecordedBehaviour|Pages)$$'
 
 FUZZTIME  ?= 30s
 BENCH     ?= .
@@ -36,18 +46,19 @@ BENCHTIME ?= 1s
 BENCHCOUNT ?= 6
 REF       ?= HEAD
 
+.PHONY: test-all test-long race-all lint-all
 .PHONY: interop-mesh interop-mesh-traefik bench-mesh
 .PHONY: discover install-discover test-discover test-migrate test-follow
 .PHONY: help build man demo packages test-packages run docs test test-docs test-cluster torture torture-names test-large test-hostile test-upgrade test-backup interop interop-api interop-prometheus interop-keys interop-dns interop-metrics interop-ui conformance race cover fuzz bench bench-dns bench-scale bench-compare vulnerabilities lint fix check install uninstall clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the stripped, static binary build/consul
-	$(GO) build $(TRIMPATH) -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
+	$(GO) build -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
 discover: ## build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
-	$(GO) build -C cmd/consul-discover $(TRIMPATH) -ldflags '-s -w' -o $(abspath $(BINARY))-discover .
+	$(GO) build -C cmd/consul-discover -ldflags '-s -w' -o $(abspath $(BINARY))-discover .
 
 run: build ## start an agent with the sample services until Ctrl-C
 	@scripts/run.sh $(BINARY) $(BUILD)/run
@@ -67,30 +78,34 @@ man: build ## write manual pages and completions for shells into build/manual
 docs: ## write the pages in docs/reference out of the code
 	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics -args -write
 
-test: ## run all tests; the documents' commands and the recorded cases print their counts at the end
-	$(GO) test -timeout 20m -skip '^Test(RecordedBehaviour|Pages)$$' ./...
-	@$(MAKE) --no-print-directory test-docs
-	@$(MAKE) --no-print-directory conformance
+test: build ## run every package in its short form and name what was skipped (no root; PACKAGES=./store, TESTFLAGS=-count=1)
+	$(GOTEST) -short -timeout 15m $(TESTFLAGS) $(PACKAGES)
 
-test-docs: ## run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
-	$(GO) test -count=1 -v -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./test/docs
+test-all: ## run test-long, conformance, test-docs and test-cluster (root; half an hour)
+	@$(MAKE) --no-print-directory -j1 test-long conformance test-docs test-cluster
+
+test-long: build ## run every package in its long form (PACKAGES, TESTFLAGS)
+	$(GOTEST) -timeout 30m $(NOT_MANUAL_OR_RECORDED) $(TESTFLAGS) $(PACKAGES)
+
+test-docs: build ## run the commands of README.md and docs/*.md in namespaces (root); says what was skipped
+	$(GOTEST) -count=1 -parallel 6 -run '^Test(Pages|ParsedOnly)$$' ./test/docs
 
 interop: interop-api interop-mesh interop-prometheus interop-metrics interop-keys interop-dns interop-ui ## run all of other people's programs against the agent (root; minutes)
 
-interop-prometheus: ## run the service discovery of the real Prometheus against the agent (a module of its own)
-	cd test/interop/prometheus && $(GO) test -count=1 ./...
+interop-prometheus: build ## run the service discovery of the real Prometheus against the agent (a module of its own)
+	cd test/interop/prometheus && $(WITH_BINARY) $(GO) test -count=1 ./...
 
-interop-metrics: ## have Debian's promtool judge alerts and metrics, and its Prometheus scrape and discover (root; installs it on Debian; RUN=regexp)
-	@GO=$(GO) scripts/interop-metrics.sh '$(RUN)'
+interop-metrics: build ## have Debian's promtool judge alerts and metrics, and its Prometheus scrape and discover (root; installs it on Debian; RUN=regexp)
+	@$(WITH_BINARY) GO=$(GO) scripts/interop-metrics.sh '$(RUN)'
 
-interop-keys: ## run Patroni, python-consul, npm's consul and libkv's election against the agent (root for installing them)
-	@GO=$(GO) scripts/interop-keys.sh
+interop-keys: build ## run Patroni, python-consul, npm's consul and libkv's election against the agent (root for installing them)
+	@$(WITH_BINARY) GO=$(GO) scripts/interop-keys.sh
 
 interop-api: build ## run the official Go client's own tests against the agent (RUN=regexp)
 	@GO=$(GO) scripts/interop-api.sh $(BINARY) '$(or $(RUN),.)'
 
-interop-dns: ## run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Knot against the agent (root; installs them on Debian; RUN=regexp)
-	@GO=$(GO) scripts/interop-dns.sh '$(RUN)'
+interop-dns: build ## run dig, drill, kdig, getent, dnsmasq, unbound, BIND, NSD and Knot against the agent (root; installs them on Debian; RUN=regexp)
+	@$(WITH_BINARY) GO=$(GO) scripts/interop-dns.sh '$(RUN)'
 
 interop-mesh: build ## run PostgreSQL, Redis, HTTP/2, HAProxy and other users through the built-in proxy, with kills (root; installs them on Debian; RUN=regexp)
 	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) '$(or $(RUN),.)' 'Speed|Traefik'
@@ -98,8 +113,8 @@ interop-mesh: build ## run PostgreSQL, Redis, HTTP/2, HAProxy and other users th
 interop-mesh-traefik: build ## have Traefik with connectAware connect into the built-in proxy (root; builds Traefik once, which takes long)
 	@TRAEFIK=$$(GO=$(GO) scripts/traefik.sh) GO=$(GO) scripts/interop-mesh.sh $(BINARY) Traefik
 
-interop-ui: ## open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
-	@GO=$(GO) scripts/interop-ui.sh
+interop-ui: build ## open the web pages in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
+	@$(WITH_BINARY) GO=$(GO) scripts/interop-ui.sh
 
 .PHONY: interop-identity interop-traefik interop-vault test-identity
 interop: interop-identity
@@ -117,15 +132,15 @@ test-identity: ## renew certificates for a year of fake time, under outages and 
 	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
 	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
 
-conformance: ## run the recorded cases against real agents (ARGS=-all for those of later parts too)
-	$(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
+conformance: build ## run the recorded cases against real agents (ARGS=-only=regexp for some files)
+	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
-test-cluster: ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp)
-	@GO=$(GO) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
+test-cluster: build ## run a cluster of real processes under faults (root; FULL=1 for the long form, RUN=regexp, SEED)
+	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(RUN)' scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
-torture: ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
-	@GO=$(GO) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
+torture: build ## work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
+	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
 # Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
 torture-names: ## judge the answers of three datacenters under 40 random FAULTS for each of 50 SEEDS (25 minutes of CPU; SEED=n LOG=file for one with the agents' logs)
@@ -159,13 +174,16 @@ test-large: ## put MEMBERS (default 1000) agents into one pool that loses packet
 	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./gossip -args -gossip.large
 	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./daemon -args -cluster.large=$(or $(MEMBERS),1000)
 
-race: ## run all tests with the race detector, in the agents too (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race -timeout 90m -skip '^Test(RecordedBehaviour|Pages)$$' ./...
-	CGO_ENABLED=1 $(GO) test -race -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance -args -raced
+race: build ## run the short form with the race detector (needs a C compiler; PACKAGES, TESTFLAGS)
+	CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $(TESTFLAGS) $(PACKAGES)
+
+race-all: ## run the long form and the recorded cases with the race detector, the latter in the agents too (an hour)
+	CGO_ENABLED=1 $(MAKE) --no-print-directory test-long TESTFLAGS='-race -timeout 90m'
+	CGO_ENABLED=1 GOFLAGS='$(GOFLAGS) -race' $(MAKE) --no-print-directory conformance BINARY=$(BUILD)/consul-race
 
 cover: ## write build/cover.html and print the coverage of each package
 	@mkdir -p $(BUILD)
-	$(GO) test -skip '^Test(RecordedBehaviour|Pages)$$' -coverpkg=./... -coverprofile=$(BUILD)/cover.out ./...
+	$(GO) test -timeout 30m $(NOT_MANUAL_OR_RECORDED) -coverpkg=./... -coverprofile=$(BUILD)/cover.out ./...
 	$(GO) tool cover -html=$(BUILD)/cover.out -o $(BUILD)/cover.html
 	$(GO) tool cover -func=$(BUILD)/cover.out | tail -1
 
@@ -191,11 +209,14 @@ bench-compare: ## compare the benchmarks of REF (default HEAD) with the working 
 vulnerabilities: ## compare what the binary is made of with Go's database of vulnerabilities (network; VULNDB=url of a copy)
 	@GO=$(GO) scripts/vulnerabilities.sh
 
-lint: ## gofmt, go vet, staticcheck
+lint: ## run gofmt, go vet and staticcheck on the main module
 	@out="$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' 2>/dev/null || find . -name '*.go'))"; \
 	if [ -n "$$out" ]; then echo "not formatted (make fix):"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
+
+lint-all: lint ## also run go vet and staticcheck on the other modules (the first run compiles for many minutes)
+	GO=$(GO) scripts/lint-modules.sh
 
 fix: ## format and modernise the code
 	$(GO) fix ./...

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/hashicorp/consul/api"
@@ -21,10 +22,10 @@ import (
 // replicates its ACL tokens from primary. It waits for the first replication.
 func launchSecondary(t *testing.T, primary *node, args ...string) *node {
 	t.Helper()
-	n := launch(t, freeAddr(t), rootToken, append([]string{"-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan=" + primary.addr, "-hcl",
+	n := launch(t, harness.Loopback(t), rootToken, append([]string{"-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan=" + primary.addr, "-hcl",
 		`primary_datacenter = "dc1"
 		acl { enabled = true, default_policy = "deny", enable_token_replication = true, tokens { replication = "` + rootToken + `" } }`}, args...)...)
-	n.await(t, "the tokens of the primary", func() bool {
+	harness.Await(t, "the tokens of the primary", func() bool {
 		r, _, err := n.client.ACL().Replication(nil)
 		return err == nil && r.Running && r.ReplicatedTokenIndex > 0 && r.ReplicatedRoleIndex > 0
 	})
@@ -35,7 +36,7 @@ func launchSecondary(t *testing.T, primary *node, args ...string) *node {
 // login there returns a local token with policies of the primary, even while the
 // primary is down.
 func TestACLLoginInSecondary(t *testing.T) {
-	one := launchWithACLs(t, freeAddr(t), "-datacenter=dc1", "-node=one")
+	one := launchWithACLs(t, harness.Loopback(t), "-datacenter=dc1", "-node=one")
 	one.newToken(t, "nodes", `node_prefix "" { policy = "read" }`)
 	if _, _, err := one.client.ACL().RoleCreate(&api.ACLRole{Name: "looks", Policies: []*api.ACLLink{{Name: "nodes"}}}, nil); err != nil {
 		t.Fatal(err)
@@ -124,13 +125,13 @@ func TestACLLoginInSecondary(t *testing.T) {
 // TestACLTransfer checks that a zone transfer contains only the records that the
 // agent's DNS token may read, and is refused after that token is deleted.
 func TestACLTransfer(t *testing.T) {
-	n := launchWithACLs(t, freeAddr(t), "-hcl", `dns_config { transfer { allow = ["127.0.0.0/8"] } }`)
+	n := launchWithACLs(t, harness.Loopback(t), "-hcl", `dns_config { transfer { allow = ["127.0.0.0/8"] } }`)
 	for _, name := range []string{"web", "pay"} {
 		if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: name, Port: 80}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	n.await(t, "the services", func() bool {
+	harness.Await(t, "the services", func() bool {
 		all, _, err := n.client.Catalog().Services(nil)
 		return err == nil && len(all) == 3
 	})
@@ -153,7 +154,7 @@ func TestACLTransfer(t *testing.T) {
 	holds := func(what string, has, lacks []string) {
 		t.Helper()
 		var all string
-		n.await(t, "the zone: "+what, func() bool {
+		harness.Await(t, "the zone: "+what, func() bool {
 			all = zone()
 			return strings.Contains(all, "SOA") &&
 				!slices.ContainsFunc(has, func(h string) bool { return !strings.Contains(all, h) }) &&
@@ -177,5 +178,5 @@ func TestACLTransfer(t *testing.T) {
 	if _, err := n.client.ACL().TokenDelete(web.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "a refusal after the token was deleted", func() bool { return !strings.Contains(zone(), "consul.\t") })
+	harness.Await(t, "a refusal after the token was deleted", func() bool { return !strings.Contains(zone(), "consul.\t") })
 }

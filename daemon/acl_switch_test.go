@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/acl"
+	"consul.internal/test/harness"
 )
 
 func withPolicy(policy string) string {
@@ -30,7 +31,7 @@ func (n *node) logged(t *testing.T) func(parts ...string) {
 	var seen []string
 	return func(parts ...string) {
 		t.Helper()
-		n.await(t, fmt.Sprint("a log line with ", parts), func() bool {
+		harness.Await(t, fmt.Sprint("a log line with ", parts), func() bool {
 			for len(lines) > 0 {
 				seen = append(seen, <-lines)
 			}
@@ -63,7 +64,7 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	serverLog, clientLog, anonymous := server.logged(t), client.logged(t), client.with(t, "")
 	called := func(want int) {
 		t.Helper()
-		client.await(t, "the handler", func() bool { return len(calls) > 0 })
+		harness.Await(t, "the handler", func() bool { return len(calls) > 0 })
 		if got := <-calls; got != want {
 			t.Fatalf("the handler got %d instances, want %d", got, want)
 		}
@@ -71,7 +72,7 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	answers := func(rcode int) {
 		t.Helper()
 		for _, n := range []*node{server, client} {
-			n.await(t, dns.RcodeToString[rcode], func() bool { return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == rcode })
+			harness.Await(t, dns.RcodeToString[rcode], func() bool { return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == rcode })
 		}
 	}
 	called(1)
@@ -115,7 +116,7 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 		_, _, err := anonymous.Catalog().Nodes((&api.QueryOptions{WaitIndex: 1 << 40, WaitTime: time.Hour}).WithContext(t.Context()))
 		ended <- err
 	}()
-	client.await(t, "the end of a blocked query", func() bool {
+	harness.Await(t, "the end of a blocked query", func() bool {
 		reloadServer(withPolicy("deny"))
 		reloadServer(withPolicy("allow"))
 		return len(ended) > 0
@@ -128,24 +129,24 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 // TestACLRemoteNamesWithOwnToken checks which DNS tokens other than its own a server relays the
 // names of a remote datacenter to, and that it stops when such a token is deleted.
 func TestACLRemoteNamesWithOwnToken(t *testing.T) {
-	one := launchWithACLs(t, freeAddr(t), "-datacenter=dc1", "-node=one")
+	one := launchWithACLs(t, harness.Loopback(t), "-datacenter=dc1", "-node=one")
 	launchSecondary(t, one)
-	client := launch(t, freeAddr(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+one.addr, "-hcl", denyAll)
+	client := launch(t, harness.Loopback(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+one.addr, "-hcl", denyAll)
 	token := func(local bool, datacenters ...string) *api.ACLToken {
 		created, _, err := one.client.ACL().TokenCreate(&api.ACLToken{Local: local,
 			TemplatedPolicies: []*api.ACLTemplatedPolicy{{TemplateName: "builtin/dns", Datacenters: datacenters}}}, nil)
 		return good(created, err)(t)
 	}
 	set := func(n *node, secret string) {
-		n.await(t, "the servers", func() bool { _, err := n.client.Agent().UpdateDNSToken(secret, nil); return err == nil })
+		harness.Await(t, "the servers", func() bool { _, err := n.client.Agent().UpdateDNSToken(secret, nil); return err == nil })
 	}
 	answers := func(what, part string) {
 		t.Helper()
-		client.await(t, what, func() bool { return strings.Contains(client.dig(t, "two.node.dc2.consul.", dns.TypeA).String(), part) })
+		harness.Await(t, what, func() bool { return strings.Contains(client.dig(t, "two.node.dc2.consul.", dns.TypeA).String(), part) })
 	}
 	rejected := func(what string) {
 		t.Helper()
-		client.await(t, "a refusal of "+what, func() bool {
+		harness.Await(t, "a refusal of "+what, func() bool {
 			r, err := dns.Exchange(new(dns.Msg).SetQuestion("two.node.dc2.consul.", dns.TypeA).SetEdns0(1232, false), client.addr+":8600")
 			return err == nil && r.Rcode == dns.RcodeServerFailure && strings.Contains(r.String(), "Prohibited")
 		})
@@ -170,12 +171,12 @@ func TestACLRemoteNamesWithOwnToken(t *testing.T) {
 
 // TestDNSTokenAppliesAtOnce checks that a server answers the next query with a new DNS token.
 func TestDNSTokenAppliesAtOnce(t *testing.T) {
-	n := launchWithACLs(t, freeAddr(t), "-node=s")
+	n := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	answers := func(token string) bool {
 		good(n.client.Agent().UpdateDNSToken(token, nil))(t)
 		return len(n.dig(t, "s.node.consul.", dns.TypeA).Answer) > 0
 	}
-	n.await(t, "its node", func() bool { return answers(rootToken) })
+	harness.Await(t, "its node", func() bool { return answers(rootToken) })
 	if without, with := answers(""), answers(rootToken); without || !with {
 		t.Errorf("answered without the token: %v; with it: %v", without, with)
 	}

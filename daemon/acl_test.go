@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -28,7 +29,7 @@ const (
 func launchWithACLs(t *testing.T, addr string, args ...string) *node {
 	t.Helper()
 	n := launch(t, addr, rootToken, append([]string{"-dev", "-hcl", rootedIn}, args...)...)
-	n.await(t, "the first token", func() bool {
+	harness.Await(t, "the first token", func() bool {
 		_, _, err := n.client.ACL().TokenReadSelf(nil)
 		return err == nil
 	})
@@ -63,15 +64,15 @@ func (n *node) newToken(t *testing.T, name, rules string) *api.ACLToken {
 // after the reset index was written into the data directory.
 func TestACLBootstrap(t *testing.T) {
 	dir := t.TempDir()
-	n := launch(t, freeAddr(t), "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", denyAll)
-	n.await(t, "the refusal before the bootstrap", func() bool {
+	n := launch(t, harness.Loopback(t), "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", denyAll)
+	harness.Await(t, "the refusal before the bootstrap", func() bool {
 		_, _, err := n.with(t, "root").ACL().TokenList(nil)
 		return err != nil &&
 			err.Error() == "Unexpected response code: 403 (ACL system must be bootstrapped before making any requests that "+
 				"require authorization: ACL not found)"
 	})
 	var first *api.ACLToken
-	n.await(t, "the bootstrap", func() (ok bool) {
+	harness.Await(t, "the bootstrap", func() (ok bool) {
 		var err error
 		first, _, err = n.client.ACL().Bootstrap()
 		return err == nil
@@ -106,7 +107,7 @@ func TestACLBootstrap(t *testing.T) {
 // TestACLOfficialClient calls the official client's methods for tokens, policies and
 // roles.
 func TestACLOfficialClient(t *testing.T) {
-	n := launchWithACLs(t, freeAddr(t))
+	n := launchWithACLs(t, harness.Loopback(t))
 	c := n.client.ACL()
 	policy, _, err := c.PolicyCreate(&api.ACLPolicy{Name: "p", Rules: `key_prefix "" { policy = "read" }`}, nil)
 	if err != nil {
@@ -164,9 +165,9 @@ func TestACLOfficialClient(t *testing.T) {
 // call must succeed with the token for its permission, and fail with the other tokens,
 // with an unknown one and without one.
 func TestACLAgent(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
-	client := launch(t, freeAddr(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)
-	client.await(t, "the servers", func() bool {
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
+	client := launch(t, harness.Loopback(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)
+	harness.Await(t, "the servers", func() bool {
 		_, err := client.client.Agent().Self()
 		return err == nil
 	})
@@ -251,7 +252,7 @@ func TestACLOffByReload(t *testing.T) {
 		}
 		return token.SecretID
 	}
-	n.await(t, "the first token", func() bool { return own() == rootToken })
+	harness.Await(t, "the first token", func() bool { return own() == rootToken })
 	reload(`acl { enabled = false, default_policy = "deny", ` + tokens)
 	if got := own(); got != rootToken {
 		t.Errorf("after a reload that disables ACLs: %s", got)
@@ -262,7 +263,7 @@ func TestACLOffByReload(t *testing.T) {
 // its configuration files with its own tokens. The servers refuse a registration
 // without a token; it succeeds as soon as the token is set.
 func TestACLTokensOfTheAgent(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	files := server.newToken(t, "files", `service "filed" { policy = "write" }`).SecretID
 	agent, _, err := server.client.ACL().TokenCreate(&api.ACLToken{NodeIdentities: []*api.ACLNodeIdentity{{NodeName: "c", Datacenter: "dc1"}}}, nil)
 	if err != nil {
@@ -272,14 +273,14 @@ func TestACLTokensOfTheAgent(t *testing.T) {
 	args := []string{"-node=c", "-data-dir=" + dir, "-retry-join=" + server.addr, "-hcl", `service { name = "filed" }
 		acl { enabled = true, default_policy = "deny", enable_token_persistence = true
 		tokens { agent_recovery = "` + recoveryToken + `", config_file_service_registration = "` + files + `" } }`}
-	client := launch(t, freeAddr(t), rootToken, args...)
+	client := launch(t, harness.Loopback(t), rootToken, args...)
 	described := func(n *node) func() bool {
 		return func() bool {
 			c, _, err := server.client.Catalog().Node("c", nil)
 			return err == nil && c != nil && c.Node.TaggedAddresses["lan"] == n.addr && c.Services["filed"] != nil
 		}
 	}
-	client.await(t, "the service from the configuration file, which has a token", func() bool {
+	harness.Await(t, "the service from the configuration file, which has a token", func() bool {
 		list, _, err := server.client.Catalog().Service("filed", "", nil)
 		return err == nil && len(list) == 1
 	})
@@ -289,7 +290,7 @@ func TestACLTokensOfTheAgent(t *testing.T) {
 	if _, err := client.client.Agent().UpdateAgentACLToken(agent.SecretID, nil); err != nil {
 		t.Fatal(err)
 	}
-	client.await(t, "the node, with its new token", described(client))
+	harness.Await(t, "the node, with its new token", described(client))
 	_, err = client.client.Agent().UpdateDefaultACLToken(rootToken, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -300,8 +301,8 @@ func TestACLTokensOfTheAgent(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	again := launch(t, freeAddr(t), rootToken, args...) // it loads the tokens that were set over HTTP
-	again.await(t, "the node at its new address", described(again))
+	again := launch(t, harness.Loopback(t), rootToken, args...) // it loads the tokens that were set over HTTP
+	harness.Await(t, "the node at its new address", described(again))
 	if list, _, err := again.with(t, "").Catalog().Nodes(nil); err != nil || len(list) != 2 {
 		t.Errorf("with the default token after a restart: %v, %v", list, err)
 	}
@@ -324,12 +325,12 @@ func TestACLTokensOfTheAgent(t *testing.T) {
 // its DNS token may read, and ?cached requests only with what the request's token may
 // read, whatever it has in memory.
 func TestACLNamesOfAClient(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	web := server.newToken(t, "web", `service "web" { policy = "read" } node_prefix "" { policy = "read" }`).SecretID
 	if err := server.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
-	client := launch(t, freeAddr(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)
+	client := launch(t, harness.Loopback(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)
 	count := func() int { return len(client.dig(t, "web.service.consul.", dns.TypeSRV).Answer) }
 	cached := func(token string) int {
 		list, _, err := client.with(t, token).Health().Service("web", "", false, &api.QueryOptions{UseCache: true})
@@ -338,11 +339,11 @@ func TestACLNamesOfAClient(t *testing.T) {
 		}
 		return len(list)
 	}
-	client.await(t, "the service", func() bool {
+	harness.Await(t, "the service", func() bool {
 		list, _, err := client.client.Catalog().Service("web", "", nil)
 		return err == nil && len(list) == 1
 	})
-	client.await(t, "a refusal of the name", func() bool {
+	harness.Await(t, "a refusal of the name", func() bool {
 		return client.dig(t, "web.service.consul.", dns.TypeSRV).Rcode == dns.RcodeNameError
 	})
 	set := func(token string) {
@@ -368,7 +369,7 @@ func TestACLNamesOfAClient(t *testing.T) {
 		t.Errorf("explained: %s", e)
 	}
 	set(web)
-	client.await(t, "the name with its token", func() bool { return count() == 1 })
+	harness.Await(t, "the name with its token", func() bool { return count() == 1 })
 	if e := explained(); !strings.Contains(e, "{true ") || strings.Contains(e, "acl.tokens.dns") {
 		t.Errorf("explained: %s", e)
 	}
@@ -378,13 +379,13 @@ func TestACLNamesOfAClient(t *testing.T) {
 		}
 	}
 	set("")
-	client.await(t, "no answer after the token was removed", func() bool { return count() == 0 })
+	harness.Await(t, "no answer after the token was removed", func() bool { return count() == 0 })
 }
 
 // TestACLNamesKept checks that a client agent that restarts without servers answers DNS
 // from its saved view with the same DNS token, and gives no answer without that token.
 func TestACLNamesKept(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	web := server.newToken(t, "web", `service "web" { policy = "read" } node_prefix "" { policy = "read" }`).SecretID
 	if err := server.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
@@ -392,8 +393,8 @@ func TestACLNamesKept(t *testing.T) {
 	dir := t.TempDir()
 	args := []string{"-node=c", "-data-dir=" + dir, "-retry-join=" + server.addr, "-hcl",
 		`acl { enabled = true, default_policy = "deny", enable_token_persistence = true }`}
-	client := launch(t, freeAddr(t), rootToken, args...)
-	client.await(t, "the servers", func() bool {
+	client := launch(t, harness.Loopback(t), rootToken, args...)
+	harness.Await(t, "the servers", func() bool {
 		_, _, err := client.client.Catalog().Service("web", "", nil)
 		return err == nil
 	})
@@ -401,13 +402,13 @@ func TestACLNamesKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	count := func(n *node) int { return len(n.dig(t, "web.service.consul.", dns.TypeSRV).Answer) }
-	client.await(t, "the name", func() bool { return count(client) == 1 })
+	harness.Await(t, "the name", func() bool { return count(client) == 1 })
 	for _, n := range []*node{client, server} {
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	again := launch(t, freeAddr(t), "", args...)
+	again := launch(t, harness.Loopback(t), "", args...)
 	if got := count(again); got != 1 {
 		t.Errorf("without servers, %d answers with the token that was set", got)
 	}
@@ -417,7 +418,7 @@ func TestACLNamesKept(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "acl-tokens.json")); err != nil {
 		t.Fatal(err)
 	}
-	anybody := launch(t, freeAddr(t), "", args...)
+	anybody := launch(t, harness.Loopback(t), "", args...)
 	if got := count(anybody); got != 0 {
 		t.Errorf("without its token, %d answers", got)
 	}
@@ -427,11 +428,11 @@ func TestACLNamesKept(t *testing.T) {
 // in a secondary datacenter, also while the primary is down. A token that is deleted in
 // the primary stops working there.
 func TestACLReplication(t *testing.T) {
-	one := launchWithACLs(t, freeAddr(t), "-datacenter=dc1", "-node=one")
-	two := launch(t, freeAddr(t), rootToken, "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr, "-hcl",
+	one := launchWithACLs(t, harness.Loopback(t), "-datacenter=dc1", "-node=one")
+	two := launch(t, harness.Loopback(t), rootToken, "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr, "-hcl",
 		`primary_datacenter = "dc1"
 		acl { enabled = true, default_policy = "deny", enable_token_replication = true, tokens { replication = "`+rootToken+`" } }`)
-	two.await(t, "the tokens of the primary", func() bool {
+	harness.Await(t, "the tokens of the primary", func() bool {
 		r, _, err := two.client.ACL().Replication(nil)
 		return err == nil && r.Enabled && r.Running && r.SourceDatacenter == "dc1" && r.ReplicationType == "tokens" && r.ReplicatedTokenIndex > 0
 	})
@@ -447,8 +448,8 @@ func TestACLReplication(t *testing.T) {
 		}
 	}
 	seesKept, seesDropped := sees(keep.SecretID), sees(drop.SecretID)
-	two.await(t, "the new tokens", func() bool { return seesKept() && seesDropped() })
-	two.await(t, "the policy", func() bool {
+	harness.Await(t, "the new tokens", func() bool { return seesKept() && seesDropped() })
+	harness.Await(t, "the policy", func() bool {
 		p, _, err := two.client.ACL().PolicyReadByName("keep", &api.QueryOptions{Datacenter: "dc2"})
 		return err == nil && p != nil
 	})
@@ -459,7 +460,7 @@ func TestACLReplication(t *testing.T) {
 	if _, err := one.client.ACL().TokenDelete(drop.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
-	two.await(t, "the token to be gone", func() bool { return !seesDropped() })
+	harness.Await(t, "the token to be gone", func() bool { return !seesDropped() })
 	_, _, err = one.with(t, local.SecretID).Catalog().Nodes(nil)
 	refused(t, err, 403, "ACL not found")
 	if err := one.Close(); err != nil {
@@ -477,13 +478,13 @@ func TestACLReplication(t *testing.T) {
 // replication resolves tokens at the primary, and uses the last known result while the
 // primary is down.
 func TestACLWithoutTokenReplication(t *testing.T) {
-	one := launchWithACLs(t, freeAddr(t), "-datacenter=dc1", "-node=one")
+	one := launchWithACLs(t, harness.Loopback(t), "-datacenter=dc1", "-node=one")
 	reads := one.newToken(t, "reads", `node_prefix "" { policy = "read" }`)
 	local, _, err := one.client.ACL().TokenCreate(&api.ACLToken{Local: true, Policies: []*api.ACLLink{{Name: "reads"}}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	two := launch(t, freeAddr(t), rootToken, "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr, "-hcl",
+	two := launch(t, harness.Loopback(t), rootToken, "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr, "-hcl",
 		`primary_datacenter = "dc1"
 		acl { enabled = true, default_policy = "deny", token_ttl = "10ms" }`)
 	sees := func(token string) func() bool {
@@ -493,7 +494,7 @@ func TestACLWithoutTokenReplication(t *testing.T) {
 			return err == nil && len(list) == 1
 		}
 	}
-	two.await(t, "a token of the primary", sees(reads.SecretID))
+	harness.Await(t, "a token of the primary", sees(reads.SecretID))
 	_, _, err = two.with(t, local.SecretID).Catalog().Nodes(nil)
 	refused(t, err, 403, "ACL not found")
 	if err := one.Close(); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/internal/snapfile"
+	"consul.internal/test/harness"
 )
 
 var backupSize = flag.Int("backup.size", 0, "MB of keys that TestBackup also saves and restores")
@@ -30,10 +31,10 @@ func TestBackup(t *testing.T) {
 		if i > 0 {
 			args = append(args, "-retry-join="+servers[0].addr)
 		}
-		servers = append(servers, launchAt(t, "WARN", freeAddr(t), "", args...))
+		servers = append(servers, launchAt(t, "WARN", harness.Loopback(t), "", args...))
 	}
-	servers[0].await(t, "a leader", func() bool { return leaderOf(servers[0]) != "" })
-	agents := map[string]*node{"client": launchAt(t, "WARN", freeAddr(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+servers[0].addr)}
+	harness.Await(t, "a leader", func() bool { return leaderOf(servers[0]) != "" })
+	agents := map[string]*node{"client": launchAt(t, "WARN", harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+servers[0].addr)}
 	for _, s := range servers {
 		if leaderOf(s) == s.addr+":8300" {
 			agents["leader"] = s
@@ -41,7 +42,7 @@ func TestBackup(t *testing.T) {
 			agents["follower"] = s
 		}
 	}
-	agents["client"].await(t, "its servers", func() bool { return leaderOf(agents["client"]) != "" })
+	harness.Await(t, "its servers", func() bool { return leaderOf(agents["client"]) != "" })
 
 	want := map[string][32]byte{}
 	noise := rand.NewChaCha8([32]byte{1})
@@ -123,7 +124,7 @@ func (n *node) save(t *testing.T, query string) []byte {
 // kept/ against the hashes in want.
 func checkRestoredKeys(t *testing.T, archive []byte, want map[string][32]byte) {
 	t.Helper()
-	n := start(t, freeAddr(t), "-dev", "-log-level=warn")
+	n := start(t, harness.Loopback(t), "-dev", "-log-level=warn")
 	if err := n.client.Snapshot().Restore(nil, bytes.NewReader(archive)); err != nil {
 		t.Fatal(err)
 	}

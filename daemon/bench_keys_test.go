@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -19,7 +20,7 @@ const manyConns = "-hcl=limits { http_max_conns_per_client = 10000 }"
 // spawnLeader starts a server and waits until it is the leader.
 func spawnLeader(b *testing.B, bin, addr, dir string) *proc {
 	p := spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
-	p.await(b, "a leader", func() bool {
+	harness.Await(b, "a leader", func() bool {
 		_, err := p.register("first")
 		return err == nil
 	})
@@ -37,9 +38,9 @@ func BenchmarkMillionKeys(b *testing.B) {
 
 func millionKeys(b *testing.B) {
 	const keys, together, writers = 1_000_000, 125, 8
-	bin, dir, addr := build(b), b.TempDir(), freeAddr(b)
+	bin, dir, addr := harness.Binary(b), b.TempDir(), harness.Loopback(b)
 	p := spawnLeader(b, bin, addr, dir)
-	memory, began := rss(b, p.cmd.Process.Pid), time.Now()
+	memory, began := rss(b, p.Cmd.Process.Pid), time.Now()
 	value := bytes.Repeat([]byte{'x'}, 100)
 	var wg sync.WaitGroup
 	for w := range writers {
@@ -58,7 +59,7 @@ func millionKeys(b *testing.B) {
 	}
 	wg.Wait()
 	b.ReportMetric(time.Since(began).Seconds(), "fill-s")
-	b.ReportMetric(float64(rss(b, p.cmd.Process.Pid)-memory)*1024/keys, "B/key")
+	b.ReportMetric(float64(rss(b, p.Cmd.Process.Pid)-memory)*1024/keys, "B/key")
 	began = time.Now()
 	snap, _, err := p.client.Snapshot().Save(nil)
 	if err != nil {
@@ -71,18 +72,18 @@ func millionKeys(b *testing.B) {
 	_ = snap.Close()
 	b.ReportMetric(time.Since(began).Seconds(), "snapshot-s")
 	b.ReportMetric(float64(size)/(1<<20), "snapshot-MiB")
-	p.kill(b)
+	p.Kill(b)
 	began = time.Now()
 	p = spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
-	p.await(b, "an answer", func() bool {
+	harness.Await(b, "an answer", func() bool {
 		r, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("consul.service.consul.", dns.TypeA), addr+":8600")
 		return err == nil && len(r.Answer) == 1
 	})
 	b.ReportMetric(time.Since(began).Seconds(), "dns-restart-s")
-	p.await(b, "a key", func() bool {
+	harness.Await(b, "a key", func() bool {
 		e, _, err := p.client.KV().Get("app/999/key-999999", nil)
 		return err == nil && e != nil
 	})
 	b.ReportMetric(time.Since(began).Seconds(), "keys-restart-s")
-	p.kill(b)
+	p.Kill(b)
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // BenchmarkReads measures the CPU time of all servers for one read in each consistency
@@ -21,16 +23,16 @@ func BenchmarkReads(b *testing.B) {
 
 func reads(b *testing.B) {
 	const rounds, perRound = 9, 4000
-	bin := build(b)
+	bin := harness.Binary(b)
 	var servers []*proc
 	for i := range 3 {
 		args := []string{"-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-log-level=warn"}
 		if i > 0 {
 			args = append(args, "-retry-join="+servers[0].addr)
 		}
-		servers = append(servers, spawn(b, bin, freeAddr(b), b.TempDir(), args...))
+		servers = append(servers, spawn(b, bin, harness.Loopback(b), b.TempDir(), args...))
 	}
-	servers[0].await(b, "a leader", func() bool {
+	harness.Await(b, "a leader", func() bool {
 		_, err := servers[0].register("web")
 		return err == nil
 	})
@@ -42,7 +44,7 @@ func reads(b *testing.B) {
 	})
 	all := func() (sum time.Duration) {
 		for _, s := range servers {
-			sum += cpuTime(b, s.cmd.Process.Pid)
+			sum += cpuTime(b, s.Cmd.Process.Pid)
 		}
 		return sum
 	}
@@ -65,7 +67,7 @@ func reads(b *testing.B) {
 	}
 	b.ReportMetric(median["leader-default"]/median["leader-stale"], "default/stale")
 	for _, s := range servers {
-		s.kill(b)
+		s.Kill(b)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 const (
@@ -20,12 +22,12 @@ const (
 // directory and at a client agent, with 64 concurrent writers and with one. It reports
 // the registrations per second.
 func BenchmarkRegister(b *testing.B) {
-	bin, addr, other := build(b), freeAddr(b), freeAddr(b)
+	bin, addr, other := harness.Binary(b), harness.Loopback(b), harness.Loopback(b)
 	server := spawnLeader(b, bin, addr, b.TempDir())
-	defer server.kill(b)
+	defer server.Kill(b)
 	client := spawn(b, bin, other, b.TempDir(), "-server=false", "-bootstrap-expect=0", "-node=node-b", "-retry-join="+addr)
-	defer client.kill(b)
-	client.await(b, "the client in the catalog", func() bool {
+	defer client.Kill(b)
+	harness.Await(b, "the client in the catalog", func() bool {
 		n, _, err := server.client.Catalog().Node("node-b", nil)
 		return err == nil && n != nil
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -25,15 +26,15 @@ func BenchmarkScale(b *testing.B) {
 
 func scale(b *testing.B) {
 	const services, instances, checks, writers = 10_000, 3, 1_000, 16
-	bin, dir, addr := build(b), b.TempDir(), freeAddr(b)
+	bin, dir, addr := harness.Binary(b), b.TempDir(), harness.Loopback(b)
 	// All clients connect from one address.
 	args := []string{"-log-level=warn", "-hcl=limits { http_max_conns_per_client = 10000 }"}
 	p := spawn(b, bin, addr, dir, args...)
-	p.await(b, "a leader", func() bool {
+	harness.Await(b, "a leader", func() bool {
 		_, err := p.register("first")
 		return err == nil
 	})
-	memory, cpu, began := rss(b, p.cmd.Process.Pid), cpuTime(b, p.cmd.Process.Pid), time.Now()
+	memory, cpu, began := rss(b, p.Cmd.Process.Pid), cpuTime(b, p.Cmd.Process.Pid), time.Now()
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {
@@ -56,21 +57,21 @@ func scale(b *testing.B) {
 	wg.Wait()
 	const total = services * instances
 	b.ReportMetric(time.Since(began).Seconds(), "register-s")
-	b.ReportMetric(float64((cpuTime(b, p.cmd.Process.Pid)-cpu).Microseconds())/total, "cpu-us/registration")
-	b.ReportMetric(float64(rss(b, p.cmd.Process.Pid)-memory)/total, "KiB/instance")
+	b.ReportMetric(float64((cpuTime(b, p.Cmd.Process.Pid)-cpu).Microseconds())/total, "cpu-us/registration")
+	b.ReportMetric(float64(rss(b, p.Cmd.Process.Pid)-memory)/total, "KiB/instance")
 	b.ReportMetric(float64(wakeUp(b, p, 200).Microseconds()), "wake-us(median)")
 
 	var gaps, work []time.Duration
 	for range 5 {
-		p.kill(b)
+		p.Kill(b)
 		began = time.Now()
 		p = spawn(b, bin, addr, dir, args...)
-		p.await(b, "an answer", func() bool {
+		harness.Await(b, "an answer", func() bool {
 			r, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("service-9999.service.consul.", dns.TypeSRV), addr+":8600")
 			return err == nil && len(r.Answer) == instances
 		})
 		gaps = append(gaps, time.Since(began))
-		work = append(work, cpuTime(b, p.cmd.Process.Pid))
+		work = append(work, cpuTime(b, p.Cmd.Process.Pid))
 	}
 	slices.Sort(gaps)
 	slices.Sort(work)
@@ -78,7 +79,7 @@ func scale(b *testing.B) {
 	b.ReportMetric(float64(gaps[len(gaps)-1].Milliseconds()), "restart-ms(worst)")
 	// CPU time of all cores, which other load on the machine hardly changes.
 	b.ReportMetric(float64(work[len(work)/2].Milliseconds()), "restart-cpu-ms(median)")
-	p.kill(b)
+	p.Kill(b)
 }
 
 // wakeUp returns the median time from a change to the answer of the blocking query that

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 const (
@@ -35,10 +37,10 @@ func BenchmarkWatchers(b *testing.B) {
 }
 
 func watchers(b *testing.B) {
-	addr := freeAddr(b)
-	p := spawnLeader(b, build(b), addr, b.TempDir())
-	defer p.kill(b)
-	real := &watchedKey{addr: addr + ":8500", pid: p.cmd.Process.Pid}
+	addr := harness.Loopback(b)
+	p := spawnLeader(b, harness.Binary(b), addr, b.TempDir())
+	defer p.Kill(b)
+	real := &watchedKey{addr: addr + ":8500", pid: p.Cmd.Process.Pid}
 	bare := newBareWatched(b)
 	real.dial(b)
 	bare.dial(b)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestHugeBodies sends bodies of 300 MB to every path in docs/api.md, with a length,
@@ -26,9 +28,9 @@ func TestHugeBodies(t *testing.T) {
 	if len(routes) < 30 {
 		t.Fatalf("docs/api.md names only %d paths", len(routes))
 	}
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	p := spawn(t, bin, addr, dir)
-	p.await(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		_, err := p.register("web")
 		return err == nil
 	})
@@ -64,7 +66,7 @@ func TestHugeBodies(t *testing.T) {
 		refused++
 	}
 	const size = 300 << 20
-	before := rss(t, p.cmd.Process.Pid)
+	before := rss(t, p.Cmd.Process.Pid)
 	for _, route := range routes {
 		path := regexp.MustCompile(":[a-z]+").ReplaceAllString(route[1], "x")
 		for method := range strings.SplitSeq(route[2], ", ") {
@@ -73,7 +75,7 @@ func TestHugeBodies(t *testing.T) {
 			send(method, path, gzipOf(size), -1, "gzip")
 		}
 	}
-	after := rss(t, p.cmd.Process.Pid)
+	after := rss(t, p.Cmd.Process.Pid)
 	t.Logf("%d paths, %d answers 413 or 400, RSS from %d to %d KiB", len(routes), refused, before, after)
 	if after-before > 10<<10 {
 		t.Errorf("memory rose by %d KiB, at most 10 MiB", after-before)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -11,9 +12,9 @@ import (
 // memory, wakes blocking ones at a change, and still answers after the servers are
 // gone, with the age of the answer.
 func TestCachedReads(t *testing.T) {
-	addr := freeAddr(t)
+	addr := harness.Loopback(t)
 	server := start(t, addr, "-server", "-bootstrap", "-data-dir="+t.TempDir())
-	client := launchPlain(t, freeAddr(t), "-node=client", "-data-dir="+t.TempDir(), "-retry-join="+addr)
+	client := launchPlain(t, harness.Loopback(t), "-node=client", "-data-dir="+t.TempDir(), "-retry-join="+addr)
 	register := func(id string, port int, status string) {
 		t.Helper()
 		_, err := server.client.Catalog().Register(&api.CatalogRegistration{
@@ -29,7 +30,7 @@ func TestCachedReads(t *testing.T) {
 		return client.client.Health().Service("web", tag, passing, &api.QueryOptions{UseCache: true, WaitIndex: index, WaitTime: 20 * time.Second})
 	}
 	var meta *api.QueryMeta
-	client.await(t, "the service at the client", func() bool {
+	harness.Await(t, "the service at the client", func() bool {
 		s, m, err := cached("", false, 0)
 		meta = m
 		return err == nil && len(s) == 1 && s[0].Service.Port == 1 && m.CacheHit
@@ -55,7 +56,7 @@ func TestCachedReads(t *testing.T) {
 	if err := server.Close(); err != nil {
 		t.Fatal(err)
 	}
-	client.await(t, "an answer with its age", func() bool {
+	harness.Await(t, "an answer with its age", func() bool {
 		s, m, err := cached("", false, 0)
 		return err == nil && len(s) == 2 && m.CacheAge >= 2*time.Second
 	})

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -26,8 +27,8 @@ import (
 func launchWithFile(t *testing.T, token, config string, args ...string) (*node, func(string)) {
 	t.Helper()
 	path := write(t, filepath.Join(t.TempDir(), "a.hcl"), config)
-	n := launch(t, freeAddr(t), token, append(args, "-config-file="+path)...)
-	n.await(t, "the servers", func() bool {
+	n := launch(t, harness.Loopback(t), token, append(args, "-config-file="+path)...)
+	harness.Await(t, "the servers", func() bool {
 		leader, err := n.client.Status().Leader()
 		return err == nil && leader != ""
 	})
@@ -79,8 +80,8 @@ func requestLimits(mode string, reads, writes float64) string {
 // agent. A reload changes the mode and the rates.
 func TestRequestLimits(t *testing.T) {
 	server, reload := launchWithFile(t, "", requestLimits("permissive", 2, 2), "-dev", "-node=s")
-	client := launch(t, freeAddr(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
-	client.await(t, "the servers", func() bool { return puts(client)() == nil })
+	client := launch(t, harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
+	harness.Await(t, "the servers", func() bool { return puts(client)() == nil })
 	for range 20 {
 		for _, n := range []*node{server, client} {
 			if err := errors.Join(puts(n)(), gets(n, api.QueryOptions{})(), gets(n, api.QueryOptions{AllowStale: true})()); err != nil {
@@ -158,7 +159,7 @@ func TestRequestLimitsOfASource(t *testing.T) {
 // TestRPCRate checks that a client agent refuses requests above limits.rpc_rate, and
 // that a reload changes the rate.
 func TestRPCRate(t *testing.T) {
-	server := start(t, freeAddr(t), "-dev", "-node=s")
+	server := start(t, harness.Loopback(t), "-dev", "-node=s")
 	client, reload := launchWithFile(t, "", `limits { rpc_rate = 2 rpc_max_burst = 5 }`, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr)
 	for name, ask := range map[string]func() error{"reads": gets(client, api.QueryOptions{}), "writes": puts(client)} {
 		if err := repeatUntilError(ask); err == nil {
@@ -227,7 +228,7 @@ func TestHandshakeTimeouts(t *testing.T) {
 		rpc, https string
 		first      string // port whose connection must close first
 	}{{"100ms", "1h", "8300"}, {"1h", "100ms", "8501"}} {
-		addr := freeAddr(t)
+		addr := harness.Loopback(t)
 		of := filepath.Join(dir, c.first)
 		mint(t, of, ca, tlsx.Server, "dc1", addr)
 		start(t, addr, "-dev", "-hcl", fmt.Sprintf(`
@@ -263,7 +264,7 @@ func TestHandshakeTimeouts(t *testing.T) {
 func TestAuditEndToEnd(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit.json")
-	n := launchWithACLs(t, freeAddr(t), "-hcl", fmt.Sprintf(
+	n := launchWithACLs(t, harness.Loopback(t), "-hcl", fmt.Sprintf(
 		`audit { enabled = true sink "s" { type = "file" format = "json" path = %q rotate_bytes = 40000 rotate_max_files = 2 delivery_guarantee = "best-effort" } }`, path))
 	reader := n.newToken(t, "reader", `key_prefix "" { policy = "read" }`)
 	root, _, err := n.client.ACL().TokenReadSelf(nil)
@@ -311,7 +312,7 @@ func TestAuditEndToEnd(t *testing.T) {
 		"by-root": {root.AccessorID, "200"}, "by-reader": {reader.AccessorID, "403"},
 		"by-nobody": {"", "403"}, "by-anybody": {"00000000-0000-0000-0000-000000000002", "403"},
 	} {
-		n.await(t, "the lines of "+key, func() bool {
+		harness.Await(t, "the lines of "+key, func() bool {
 			var stages []string
 			all, _ := entries()
 			for _, e := range all {
@@ -336,7 +337,7 @@ func TestAuditEndToEnd(t *testing.T) {
 		all, _ := entries()
 		return !slices.ContainsFunc(all, func(e entry) bool { return e.Payload.Request.Endpoint == "/v1/kv/by-root" }) && count() == 2
 	}
-	n.await(t, "the first lines gone with the oldest file", func() bool {
+	harness.Await(t, "the first lines gone with the oldest file", func() bool {
 		for i := range 20 {
 			if err := ask(n.client, fmt.Sprint("filler", i)); err != nil {
 				t.Fatal(err)

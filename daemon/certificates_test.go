@@ -21,6 +21,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -85,17 +86,17 @@ const http2 = "\xc2PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\
 // connection can read or change anything on any port, and that no agent can join
 // without the gossip key. The log must have a line for each attempt, but at most four.
 func TestConnectionsWithoutCertificate(t *testing.T) {
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), harness.Loopback(t)
 	ca, caPEM := longAuthority(t)
 	foreign, _ := longAuthority(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(caPEM)
 	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
-	p := spawn(t, build(t), addr, dir, "-encrypt="+gossipKey, "-hcl="+fmt.Sprintf(`
+	p := spawn(t, harness.Binary(t), addr, dir, "-encrypt="+gossipKey, "-hcl="+fmt.Sprintf(`
 tls { defaults { ca_file = %q cert_file = %q key_file = %q verify_incoming = true verify_outgoing = true } internal_rpc { verify_server_hostname = true } }
 ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.pem"), filepath.Join(dir, "server", "key.pem")))
-	p.await(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		_, err := p.register("web")
 		return err == nil
 	})
@@ -196,7 +197,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		}
 	}
 	// An agent without the gossip key cannot join, in either direction.
-	keyless := freeAddr(t)
+	keyless := harness.Loopback(t)
 	a := launchPlain(t, keyless, "-node=keyless", "-data-dir="+filepath.Join(dir, "keyless"))
 	if err := a.client.Agent().Join(addr, false); err == nil {
 		t.Error("an agent without the gossip key joined")
@@ -219,8 +220,8 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		"from=127.201.0.1:", "from=127.201.0.2:", "from=127.201.0.3:", "from=127.201.0.4:",
 	} {
 		n := 0
-		p.await(t, "a line with "+s, func() bool {
-			text, err := os.ReadFile(p.log.Name())
+		harness.Await(t, "a line with "+s, func() bool {
+			text, err := os.ReadFile(p.LogFile())
 			if err != nil {
 				t.Fatal(err)
 			}

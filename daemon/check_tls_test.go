@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -65,7 +66,7 @@ func TestAgentTLSForChecks(t *testing.T) {
 	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	service := newMutualTLSService(t, mint(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", "127.0.0.1"), pool)
 	at := service.Listener.Addr().String()
-	addr, own := freeAddr(t), filepath.Join(dir, "own")
+	addr, own := harness.Loopback(t), filepath.Join(dir, "own")
 	mint(t, own, ca, tlsx.Server, "dc1", addr)
 	write(t, filepath.Join(dir, "conf", "agent.hcl"), fmt.Sprintf(`
 service { name = "web" port = 443 }
@@ -86,7 +87,7 @@ tls {
 	judged := func(n *node, status string) map[string]*api.AgentCheck {
 		t.Helper()
 		var all map[string]*api.AgentCheck
-		n.await(t, "all checks "+status, func() bool {
+		harness.Await(t, "all checks "+status, func() bool {
 			var err error
 			if all, err = n.client.Agent().Checks(); err != nil {
 				t.Fatal(err)
@@ -121,6 +122,6 @@ tls {
 	if err := n.client.Agent().Reload(); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "a check with the new certificate", func() bool { return service.last() == renewed })
+	harness.Await(t, "a check with the new certificate", func() bool { return service.last() == renewed })
 	judged(n, api.HealthPassing)
 }

@@ -3,16 +3,17 @@ package daemon_test
 import (
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
 // TestKeysOfDatacenter uses keys, locks, transactions, sessions and events of another
 // datacenter through the official client.
 func TestKeysOfDatacenter(t *testing.T) {
-	one := start(t, freeAddr(t), "-dev", "-datacenter=dc1", "-node=one")
-	two := start(t, freeAddr(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
+	one := start(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
+	two := start(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
 	w := &api.WriteOptions{Datacenter: "dc2"}
-	one.await(t, "a route to dc2", func() bool {
+	harness.Await(t, "a route to dc2", func() bool {
 		list, _, err := one.client.Catalog().Nodes(&api.QueryOptions{Datacenter: "dc2"})
 		return err == nil && len(list) == 1
 	})
@@ -73,7 +74,7 @@ func TestKeysOfDatacenter(t *testing.T) {
 	if _, _, err := one.client.Event().Fire(&api.UserEvent{Name: "deploy", Payload: []byte("x")}, w); err != nil {
 		t.Fatal(err)
 	}
-	two.await(t, "the event", func() bool {
+	harness.Await(t, "the event", func() bool {
 		list, _, err := two.client.Event().List("deploy", nil)
 		return err == nil && len(list) == 1 && string(list[0].Payload) == "x"
 	})

@@ -6,16 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
 // TestClientDatacenter calls the official client's methods with Datacenter set, and
 // checks that each reads or changes that datacenter and not the agent's own.
 func TestClientDatacenter(t *testing.T) {
-	one := start(t, freeAddr(t), "-dev", "-datacenter=dc1", "-node=one")
-	two := start(t, freeAddr(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
+	one := start(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
+	two := start(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
 	r, w := &api.QueryOptions{Datacenter: "dc2"}, &api.WriteOptions{Datacenter: "dc2"}
-	one.await(t, "a route to dc2", func() bool {
+	harness.Await(t, "a route to dc2", func() bool {
 		list, _, err := one.client.Catalog().Nodes(r)
 		return err == nil && len(list) == 1
 	})
@@ -151,7 +152,7 @@ func walkOperator(t *testing.T, one, two *node, r *api.QueryOptions) {
 	if err := errors.Join(err, errHere); err != nil || there.MaxTrailingLogs != 321 || here.MaxTrailingLogs == 321 {
 		t.Errorf("autopilot: dc2 has %+v, dc1 has %+v, %v", there, here, err)
 	}
-	one.await(t, "the health of the server in dc2", func() bool {
+	harness.Await(t, "the health of the server in dc2", func() bool {
 		h, err := op.AutopilotServerHealth(r)
 		return err == nil && len(h.Servers) == 1 && h.Servers[0].Name == "two"
 	})

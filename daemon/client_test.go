@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -12,7 +13,7 @@ import (
 // TestOfficialClient registers a service, fails its check and deregisters it with the
 // official client, and checks what the catalog, DNS and a blocking query return.
 func TestOfficialClient(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	agent, health := n.client.Agent(), n.client.Health()
 
 	before, meta, err := health.Service("web", "", false, nil)
@@ -43,14 +44,14 @@ func TestOfficialClient(t *testing.T) {
 	if e := r.entries[0]; e.Service.Port != 8080 || e.Service.Meta["k"] != "v" || e.Node.Node != "node-a" {
 		t.Errorf("entry %+v %+v", e.Service, e.Node)
 	}
-	n.await(t, "the service passing in DNS", func() bool {
+	harness.Await(t, "the service passing in DNS", func() bool {
 		return len(n.dig(t, "web.service.dc1.consul.", dns.TypeSRV).Answer) == 1
 	})
 
 	if err := agent.FailTTL("service:web-1", "down"); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "the service gone from DNS", func() bool {
+	harness.Await(t, "the service gone from DNS", func() bool {
 		return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeNameError
 	})
 	passing, _, err := health.Service("web", "", true, nil)
@@ -78,7 +79,7 @@ func TestOfficialClient(t *testing.T) {
 	if err := agent.ServiceDeregister("web-1"); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "the service gone from the catalog", func() bool {
+	harness.Await(t, "the service gone from the catalog", func() bool {
 		left, _, err := n.client.Catalog().Service("web", "", nil)
 		return err == nil && len(left) == 0
 	})
@@ -87,7 +88,7 @@ func TestOfficialClient(t *testing.T) {
 // TestBlockingWakesOnlyForItsOwn checks that a change of another service does not end a
 // blocking query, and that the query returns the unchanged index after its wait time.
 func TestBlockingWakesOnlyForItsOwn(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	register := func(service string) {
 		t.Helper()
 		_, err := n.client.Catalog().Register(&api.CatalogRegistration{

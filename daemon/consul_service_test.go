@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/version"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -12,14 +13,14 @@ import (
 // configuration adds its tags, metadata and port to the server's own instance, and
 // creates no second one.
 func TestConsulServiceInConfig(t *testing.T) {
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), harness.Loopback(t)
 	entry := func(t *testing.T, n *node, is func(*api.ServiceEntry) bool) (last *api.ServiceEntry) {
 		defer func() {
 			if t.Failed() && last != nil {
 				t.Logf("the last entry was %+v", last.Service)
 			}
 		}()
-		n.await(t, "the server's entry", func() bool {
+		harness.Await(t, "the server's entry", func() bool {
 			all, _, err := n.client.Health().Service("consul", "", true, nil)
 			if err != nil || len(all) != 1 || len(all[0].Checks) == 0 { // the check is the leader's
 				return false

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -64,7 +65,7 @@ func refused(t *testing.T, err error, status int, text string) {
 
 // TestClientAgent calls the official client's methods for the agent itself.
 func TestClientAgent(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	a := n.client.Agent()
 	if host := good(a.Host())(t); host["Memory"] == nil {
 		t.Errorf("host %v", host)
@@ -99,7 +100,7 @@ func TestClientAgent(t *testing.T) {
 // TestClientAgentServices calls the official client's methods for the agent's services
 // and checks.
 func TestClientAgentServices(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	a := n.client.Agent()
 	two := &api.AgentServiceRegistration{
 		ID: "web-1", Name: "web", Port: 80, Tags: []string{"v1"}, Meta: map[string]string{"team": "a"},
@@ -198,7 +199,7 @@ func TestClientAgentServices(t *testing.T) {
 // startWithServices starts an agent and registers services on three other nodes.
 func startWithServices(t *testing.T) *node {
 	t.Helper()
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	n.external(t, "app-1", "web", api.HealthPassing, "v1", "blue")
 	n.external(t, "app-2", "web", api.HealthCritical, "v1", "green")
 	n.external(t, "db-1", "db", api.HealthPassing)
@@ -354,7 +355,7 @@ func TestClientCatalog(t *testing.T) {
 // TestRegistratorLike registers services as container registrators do: with each type
 // of check, repeatedly, and with the removal of stale services.
 func TestRegistratorLike(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	a := n.client.Agent()
 	if leader := good(n.client.Status().Leader())(t); leader == "" {
 		t.Fatal("no leader")
@@ -403,7 +404,7 @@ func TestRegistratorLike(t *testing.T) {
 	if left, checks := good(a.Services())(t), good(a.Checks())(t); len(left) != 0 || len(checks) != 0 {
 		t.Errorf("services %v and checks %v are left", left, checks)
 	}
-	n.await(t, "the catalog without them", func() bool {
+	harness.Await(t, "the catalog without them", func() bool {
 		names, _, err := n.client.Catalog().Services(nil)
 		return err == nil && len(names) == 1
 	})
@@ -412,7 +413,7 @@ func TestRegistratorLike(t *testing.T) {
 // TestFabioLike does what Fabio does: it watches all checks with a blocking query and
 // reads the addresses of passing services after each change.
 func TestFabioLike(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	if self := good(n.client.Agent().Self())(t); self["Config"]["Datacenter"] != "dc1" {
 		t.Fatalf("self %v", self)
 	}
@@ -454,7 +455,7 @@ func TestFabioLike(t *testing.T) {
 // TestTraefikLike does what Traefik does: it watches the list of services and the
 // passing instances of each, with stale reads, a filter and tags.
 func TestTraefikLike(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	stale := func(index uint64) *api.QueryOptions {
 		return &api.QueryOptions{AllowStale: true, WaitIndex: index, Filter: `ServiceTags contains "traefik.enable=true"`}
 	}
@@ -497,7 +498,7 @@ func onPort80(index uint64) *api.QueryOptions {
 // TestPrometheusLike sends the plain HTTP requests of Prometheus's consul_sd, with
 // index, wait, stale and node metadata, and checks the headers that such clients read.
 func TestPrometheusLike(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	get := func(path string, q url.Values) (string, uint64) {
 		t.Helper()
 		r, err := http.Get("http://" + n.addr + ":8500" + path + "?" + q.Encode())

@@ -2,19 +2,16 @@ package daemon_test
 
 import (
 	"context"
-	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/internal/logx"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -27,30 +24,11 @@ type node struct {
 	args   []string
 }
 
-// freeAddr returns a loopback address on which the server port is free, so that test
-// processes can run in parallel.
-func freeAddr(t testing.TB) string {
-	t.Helper()
-	for range 100 {
-		addr := fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
-		l, err := net.Listen("tcp", addr+":8300")
-		if err != nil {
-			continue
-		}
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
-		return addr
-	}
-	t.Fatal("no free loopback address")
-	return ""
-}
-
 // start starts a server and waits until it is the leader and in the catalog.
 func start(t *testing.T, addr string, args ...string) *node {
 	t.Helper()
 	n := launch(t, addr, "", args...)
-	n.await(t, "a leader in the catalog", func() bool {
+	harness.Await(t, "a leader in the catalog", func() bool {
 		services, _, err := n.client.Health().Service("consul", "", true, nil)
 		return err == nil && len(services) == 1
 	})
@@ -101,21 +79,6 @@ func launchAt(t *testing.T, level, addr, token string, args ...string) *node {
 		t.Fatal(err)
 	}
 	return n
-}
-
-// await polls ok until it returns true, and fails the test after 30 s.
-func (n *node) await(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(30 * time.Second)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
 }
 
 // dig sends a query to the agent's DNS server.

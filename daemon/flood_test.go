@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/miekg/dns"
 )
 
@@ -74,11 +75,11 @@ func TestNameFlood(t *testing.T) {
 	if *hostileFull {
 		length = time.Minute
 	}
-	bin := build(t)
+	bin := harness.Binary(t)
 	for name, exempt := range map[string]string{"exempt": "127.0.0.0/8", "limited": "192.0.2.0/24"} {
 		t.Run(name, func(t *testing.T) {
-			p := spawn(t, bin, freeAddr(t), t.TempDir(), fmt.Sprintf(`-hcl=log_level = "WARN" dns_config { limit_exempt = [%q] }`, exempt))
-			p.await(t, "a leader", func() bool {
+			p := spawn(t, bin, harness.Loopback(t), t.TempDir(), fmt.Sprintf(`-hcl=log_level = "WARN" dns_config { limit_exempt = [%q] }`, exempt))
+			harness.Await(t, "a leader", func() bool {
 				_, err := p.register("web")
 				return err == nil
 			})
@@ -112,9 +113,9 @@ func TestNameFlood(t *testing.T) {
 				return out.Load(), no.Load(), answered, missed
 			}
 			flood(length / 3) // fills queues and buffers, which do not grow with the length of a flood
-			before := rss(t, p.cmd.Process.Pid)
+			before := rss(t, p.Cmd.Process.Pid)
 			sent, refused, answered, missed := flood(length)
-			after := rss(t, p.cmd.Process.Pid)
+			after := rss(t, p.Cmd.Process.Pid)
 			t.Logf("%.0f names a second, %d of %d refused; %d known names answered; RSS %d MB, then %d MB",
 				float64(sent)/length.Seconds(), refused, sent, answered, before>>10, after>>10)
 			if missed > 0 || answered == 0 {

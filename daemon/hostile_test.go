@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -48,12 +49,6 @@ const attackVariable = "HOSTILE_TEST_ATTACK"
 func TestMain(m *testing.M) {
 	spec := os.Getenv(attackVariable)
 	if spec == "" {
-		var err error
-		if buildDir, err = os.MkdirTemp("", "daemon-test"); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(2)
-		}
-		defer os.RemoveAll(buildDir)
 		m.Run()
 		return
 	}
@@ -223,8 +218,8 @@ func (s *loadTest) measure(what string, length time.Duration) figures {
 		if i%5 == 0 {
 			ask(client, "PUT", "/v1/kv/normal")
 		}
-		f.rss = max(f.rss, rss(s.t, s.p.cmd.Process.Pid))
-		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.p.cmd.Process.Pid))
+		f.rss = max(f.rss, rss(s.t, s.p.Cmd.Process.Pid))
+		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.p.Cmd.Process.Pid))
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -282,7 +277,7 @@ func attacks() []attack {
 // one kind of load at a time. Normal requests must succeed, memory must stay below 200
 // MB, and the open files below the limit of the process.
 func TestHostile(t *testing.T) {
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	ca, caPEM := authority(t)
 	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	mint(t, dir, ca, tlsx.Server, "dc1", addr)
@@ -294,11 +289,11 @@ func TestHostile(t *testing.T) {
 	if *hostileFull {
 		n, length = 10_000, 20*time.Second
 	}
-	p.await(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		_, err := p.register("web")
 		return err == nil
 	})
-	limit := maxFiles(t, p.cmd.Process.Pid)
+	limit := maxFiles(t, p.Cmd.Process.Pid)
 	if _, err := p.client.KV().Put(&api.KVPair{Key: "normal", Value: []byte("v")}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -320,7 +315,7 @@ func TestHostile(t *testing.T) {
 			t.Errorf("%s: p99 %v", attack.name, f.p99)
 		}
 	}
-	if text, err := os.ReadFile(p.log.Name()); err != nil || strings.Contains(string(text), "too many open files") {
+	if text, err := os.ReadFile(p.LogFile()); err != nil || strings.Contains(string(text), "too many open files") {
 		t.Errorf("files ran out: %v", err)
 	} else if lines := strings.Count(string(text), "\n"); lines > 500 {
 		t.Errorf("%d lines of log", lines)

@@ -22,6 +22,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
 	"consul.internal/rpc/wire"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -230,7 +231,7 @@ func TestAutoEncrypt(t *testing.T) {
 
 // TestLeafRightsWithoutServers checks who gets a saved leaf from an agent that cannot look up tokens.
 func TestLeafRightsWithoutServers(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	web, other := server.newToken(t, "web", `service "web" { policy = "write" }`).SecretID,
 		server.newToken(t, "db", `service "db" { policy = "write" }`).SecretID
 	args := []string{"-node=c", "-data-dir=" + t.TempDir(), `-hcl=acl { enabled = true default_policy = "deny" } performance { rpc_hold_timeout = "300ms" }`}
@@ -238,13 +239,13 @@ func TestLeafRightsWithoutServers(t *testing.T) {
 		_, _, err := n.client.Agent().ConnectCALeaf("web", &api.QueryOptions{Token: token})
 		return err == nil
 	}
-	client := launch(t, freeAddr(t), "", append(args, "-retry-join="+server.addr)...)
-	client.await(t, "a leaf", func() bool { return gets(client, web) })
+	client := launch(t, harness.Loopback(t), "", append(args, "-retry-join="+server.addr)...)
+	harness.Await(t, "a leaf", func() bool { return gets(client, web) })
 	if err := errors.Join(client.Close(), server.Close()); err != nil {
 		t.Fatal(err)
 	}
 	for policy, want := range map[string]bool{"extend-cache": true, "deny": false} {
-		n := launch(t, freeAddr(t), "", append(args, fmt.Sprintf(`-hcl=acl { down_policy = %q }`, policy))...)
+		n := launch(t, harness.Loopback(t), "", append(args, fmt.Sprintf(`-hcl=acl { down_policy = %q }`, policy))...)
 		if own, strangers := gets(n, web), gets(n, other) || gets(n, ""); own != want || strangers {
 			t.Errorf("down_policy %s: its token gets the leaf: %t, others do: %t", policy, own, strangers)
 		}

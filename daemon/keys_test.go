@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
 // TestKeys calls the official client's methods for keys, and uses keys that need an
 // escaped path.
 func TestKeys(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	kv := n.client.KV()
 	if p, meta, err := kv.Get("none", nil); err != nil || p != nil || meta.LastIndex == 0 {
 		t.Errorf("missing: %v %v %v", p, meta, err)
@@ -88,7 +89,7 @@ func (n *node) request(t *testing.T, method, path string, body []byte) (int, str
 // TestKeysBadInput checks the status and text for invalid requests, and that none of
 // them changes a key.
 func TestKeysBadInput(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	big, huge := bytes.Repeat([]byte("x"), 512<<10+1), bytes.Repeat([]byte("x"), 10<<20)
 	many := "[" + strings.Repeat(`{"KV":{"Verb":"set","Key":"bad"}},`, 128) + `{"KV":{"Verb":"set","Key":"bad"}}]`
 	for _, tt := range []struct {
@@ -128,7 +129,7 @@ func TestKeysBadInput(t *testing.T) {
 
 // TestClientLock uses the official client's lock and semaphore with several holders.
 func TestClientLock(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	first := good(n.client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
 	second := good(n.client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
 	lost := good(first.Lock(nil))(t)
@@ -137,7 +138,7 @@ func TestClientLock(t *testing.T) {
 		_, err := second.Lock(nil)
 		got <- err
 	}()
-	n.await(t, "the second to wait", func() bool {
+	harness.Await(t, "the second to wait", func() bool {
 		sessions, _, err := n.client.Session().List(nil)
 		return err == nil && len(sessions) == 2
 	})
@@ -189,7 +190,7 @@ func TestClientLock(t *testing.T) {
 // half the TTL and a short lock delay, which is renewed and deletes its keys at its
 // end. The candidate that holds the key is the leader, and the others watch the key.
 func TestLeaderElection(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	candidate := func() string {
 		id, _, err := n.client.Session().CreateNoChecks(&api.SessionEntry{Behavior: api.SessionBehaviorDelete, TTL: "10s", LockDelay: time.Millisecond}, nil)
 		if err != nil {
@@ -229,7 +230,7 @@ func TestLeaderElection(t *testing.T) {
 	if err := <-woken; err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "the other to lead after the lock delay", func() bool { return run(two) })
+	harness.Await(t, "the other to lead after the lock delay", func() bool { return run(two) })
 	if e, _, err := n.client.Session().Renew(one, nil); err != nil || e != nil {
 		t.Errorf("renewed after its end: %v %v", e, err)
 	}
@@ -238,7 +239,7 @@ func TestLeaderElection(t *testing.T) {
 // TestEvents checks that a blocking query for events returns only those whose filters
 // match the agent.
 func TestEvents(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	ev := n.client.Event()
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Tags: []string{"v1"}}); err != nil {
 		t.Fatal(err)

@@ -1,80 +1,35 @@
 package daemon_test
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
 
-// buildDir is the directory of the binary, which all tests share. TestMain creates it.
-var buildDir string
-
-// build compiles the consul binary, unless an earlier test has done so.
-func build(t testing.TB) string {
-	t.Helper()
-	bin := filepath.Join(buildDir, "consul")
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "consul.internal/cmd/consul").CombinedOutput()
-	if err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return bin
-}
-
 // proc is an agent in its own process, so that a test can kill it.
 type proc struct {
 	*node
-	cmd *exec.Cmd
-	log *os.File
+	*harness.Agent
 }
 
+// spawn starts a single server with its data and its log in dir.
 func spawn(t testing.TB, bin, addr, dir string, args ...string) *proc {
 	t.Helper()
-	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	client, err := api.NewClient(&api.Config{Address: addr + ":8500"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proc{node: &node{addr: addr}, log: log}
-	p.cmd = exec.Command(bin, append([]string{"agent", "-server", "-bootstrap-expect=1", "-node=node-a",
-		"-bind=" + addr, "-client=" + addr, "-data-dir=" + filepath.Join(dir, "data")}, args...)...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { p.kill(t) })
-	if p.client, err = api.NewClient(&api.Config{Address: addr + ":8500"}); err != nil {
-		t.Fatal(err)
-	}
+	p := &proc{node: &node{addr: addr, client: client}, Agent: &harness.Agent{Binary: bin, Addr: addr, Dir: dir}}
+	p.Start(t, append([]string{"-server", "-bootstrap-expect=1", "-node=node-a", "-data-dir=" + filepath.Join(dir, "data")}, args...)...)
 	return p
-}
-
-// kill ends the process with SIGKILL, without any clean-up.
-func (p *proc) kill(t testing.TB) {
-	t.Helper()
-	if p.cmd.ProcessState != nil {
-		return
-	}
-	if err := p.cmd.Process.Signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		t.Error(err)
-	}
-	_ = p.cmd.Wait() // always reports the signal
-	if err := p.log.Close(); err != nil {
-		t.Error(err)
-	}
-	if t.Failed() {
-		text, err := os.ReadFile(p.log.Name())
-		t.Logf("log of the agent: %v\n%s", err, text[max(0, len(text)-8<<10):])
-	}
 }
 
 func (p *proc) register(name string) (uint64, error) {
@@ -97,7 +52,7 @@ func (p *proc) register(name string) (uint64, error) {
 // its first start. It must always start again by itself, with every acknowledged write
 // and no lower index.
 func TestKilledAtAnyMoment(t *testing.T) {
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	var acked []string
 	var highest uint64
 	const rounds = 12
@@ -124,12 +79,12 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		// during writes.
 		alive := time.NewTimer(time.Duration(round)*150*time.Millisecond + rand.N(200*time.Millisecond))
 		<-alive.C
-		p.kill(t)
+		p.Kill(t)
 		close(killed)
 		wg.Wait()
 	}
 	p := spawn(t, bin, addr, dir)
-	p.await(t, "the server after the last kill", func() bool {
+	harness.Await(t, "the server after the last kill", func() bool {
 		_, meta, err := p.client.Catalog().Services(nil)
 		return err == nil && meta.KnownLeader
 	})
@@ -174,12 +129,12 @@ func checkModes(t *testing.T, dir string) {
 // entries, and queries it from the moment its DNS port is open again. It must never
 // answer NXDOMAIN for a name that exists.
 func TestRestoreBeforeNXDOMAIN(t *testing.T) {
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	conf := write(t, dir+"/conf.hcl", `raft_snapshot_threshold = 6000
 raft_snapshot_interval = "1s"
 raft_trailing_logs = 5000`)
 	p := spawn(t, bin, addr, dir, "-config-file="+conf)
-	p.await(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		_, err := p.register("first")
 		return err == nil
 	})
@@ -199,7 +154,7 @@ raft_trailing_logs = 5000`)
 		})
 	}
 	wg.Wait()
-	p.await(t, "a snapshot", func() bool {
+	harness.Await(t, "a snapshot", func() bool {
 		snaps, err := filepath.Glob(filepath.Join(dir, "data/raft/snapshots/*.snap"))
 		return err == nil && len(snaps) > 0
 	})
@@ -207,11 +162,11 @@ raft_trailing_logs = 5000`)
 	if err != nil || last < writers*each {
 		t.Fatalf("index %d, %v", last, err)
 	}
-	p.kill(t)
+	p.Kill(t)
 
 	p = spawn(t, bin, addr, dir, "-config-file="+conf)
 	servfails, answered := 0, false
-	p.await(t, "an answer for each name", func() bool {
+	harness.Await(t, "an answer for each name", func() bool {
 		good := 0
 		for _, name := range []string{"first", "w31-319", "last"} {
 			r, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion(name+".service.consul.", dns.TypeSRV), addr+":8600")
@@ -231,7 +186,7 @@ raft_trailing_logs = 5000`)
 		}
 		return good == 3
 	})
-	p.await(t, "an HTTP answer", func() bool { // HTTP opens after DNS
+	harness.Await(t, "an HTTP answer", func() bool { // HTTP opens after DNS
 		_, meta, err := p.client.Catalog().Service("last", "", nil)
 		if err == nil && meta.LastIndex < last {
 			t.Errorf("index %d after the restart, %d before", meta.LastIndex, last)

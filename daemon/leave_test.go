@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -15,9 +16,9 @@ import (
 // TestLeaveAnswersWhatIsInFlight checks that the agent answers every request that it
 // received before it left, over UDP, TCP and HTTP.
 func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	p := spawn(t, bin, addr, dir)
-	p.await(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		_, err := p.register("web")
 		return err == nil
 	})
@@ -64,7 +65,7 @@ func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
 	for range cap(waiting) {
 		<-waiting
 	}
-	p.await(t, "traffic", func() bool { return asked["udp"].Load() > 100 && asked["tcp"].Load() > 100 })
+	harness.Await(t, "traffic", func() bool { return asked["udp"].Load() > 100 && asked["tcp"].Load() > 100 })
 	client, err := api.NewClient(&api.Config{Address: addr + ":8500"})
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +75,7 @@ func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
 	}
 	left.Store(true)
 	wg.Wait()
-	if err := p.cmd.Wait(); err != nil {
+	if err := p.Cmd.Wait(); err != nil {
 		t.Errorf("exit: %v", err)
 	}
 	t.Logf("answered: udp %d, tcp %d, blocking %d", asked["udp"].Load(), asked["tcp"].Load(), asked["http"].Load())

@@ -3,13 +3,14 @@ package daemon_test
 import (
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
 // TestLocality checks that the regions and zones of nodes and services are stored, from
 // configuration files, the agent API and the catalog API.
 func TestLocality(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev", "-hcl", `locality { region = "r0" } service { name = "file" locality { region = "r1" zone = "z1" } }`)
+	n := start(t, harness.Loopback(t), "-dev", "-hcl", `locality { region = "r0" } service { name = "file" locality { region = "r1" zone = "z1" } }`)
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "http", Locality: &api.Locality{Region: "r2"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +23,7 @@ func TestLocality(t *testing.T) {
 		"file": {{Region: "r0"}, {Region: "r1", Zone: "z1"}}, "http": {{Region: "r0"}, {Region: "r2"}}, "far": {{Zone: "z3"}, {Region: "r4", Zone: "z4"}},
 	} {
 		var got []*api.ServiceEntry
-		n.await(t, name, func() bool {
+		harness.Await(t, name, func() bool {
 			got, _, _ = n.client.Health().Service(name, "", false, nil)
 			return len(got) == 1
 		})

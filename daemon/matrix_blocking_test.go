@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"consul.internal/test/aclmatrix"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -195,7 +196,7 @@ func TestRevokedWhileBlocked(t *testing.T) {
 		seen[r.path] = true
 	}
 	want := idle + len(waiting) - 2 // the queries for events and for the leaf block in the agent, not at the server
-	m.await(t, "the queries to wait", func() bool { return m.waiting(c) >= want })
+	harness.Await(t, "the queries to wait", func() bool { return m.waiting(c) >= want })
 	for _, w := range waiting {
 		t.Run(w.how+" "+w.row.name(), func(t *testing.T) { m.revoke(t, w) })
 	}

@@ -8,6 +8,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/aclmatrix"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -68,7 +69,7 @@ func (m *matrix) show(t *testing.T, policy *api.ACLPolicy, rules string, i int) 
 	if _, _, err := m.client.ACL().PolicyUpdate(policy, nil); err != nil {
 		t.Fatal(err)
 	}
-	m.await(t, "the rules to be in effect for DNS", func() bool {
+	harness.Await(t, "the rules to be in effect for DNS", func() bool {
 		return m.dig(t, hidden+".node.consul.", dns.TypeA).Rcode == dns.RcodeNameError && len(m.dig(t, seen+".node.consul.", dns.TypeA).Answer) == 1
 	})
 }
@@ -119,14 +120,14 @@ func TestDNSMatrix(t *testing.T) {
 	}
 	t.Run("management", func(t *testing.T) {
 		m.setDNSToken(t, rootToken)
-		m.await(t, "the token", func() bool {
+		harness.Await(t, "the token", func() bool {
 			return !slices.ContainsFunc(marks[:], func(name string) bool { return len(m.dig(t, name+".node.consul.", dns.TypeA).Answer) == 0 })
 		})
 		look(t, &bearer{name: "management", all: true})
 	})
 	t.Run("anonymous", func(t *testing.T) {
 		m.setDNSToken(t, "")
-		m.await(t, "the token", func() bool {
+		harness.Await(t, "the token", func() bool {
 			return !slices.ContainsFunc(marks[:], func(name string) bool { return m.dig(t, name+".node.consul.", dns.TypeA).Rcode != dns.RcodeNameError })
 		})
 		look(t, &bearer{name: "anonymous"})
@@ -141,7 +142,7 @@ func TestDNSMatrix(t *testing.T) {
 		if _, err := m.client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
-		m.await(t, "the end of its answers", func() bool {
+		harness.Await(t, "the end of its answers", func() bool {
 			return m.dig(t, "n1.node.consul.", dns.TypeA).Rcode == dns.RcodeServerFailure
 		})
 		for _, r := range rows {
@@ -166,7 +167,7 @@ func TestDNSMatrix(t *testing.T) {
 // TestDNSTokenOfAClientIsForgotten checks that a client agent does not reuse the result
 // of a prepared query for another DNS token, or after the token was deleted.
 func TestDNSTokenOfAClientIsForgotten(t *testing.T) {
-	server := launchWithACLs(t, freeAddr(t), "-node=s")
+	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
 	if err := server.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
@@ -175,17 +176,17 @@ func TestDNSTokenOfAClientIsForgotten(t *testing.T) {
 	}
 	reads := server.newToken(t, "reads", `service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }`)
 	poor := server.newToken(t, "poor", `node_prefix "" { policy = "read" }`)
-	client := &matrix{t: t, node: launch(t, freeAddr(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)}
+	client := &matrix{t: t, node: launch(t, harness.Loopback(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)}
 	given := func(n int) func() bool {
 		return func() bool { return len(client.dig(t, "q.query.consul.", dns.TypeSRV).Answer) == n }
 	}
-	client.await(t, "the servers", func() bool {
+	harness.Await(t, "the servers", func() bool {
 		list, _, err := client.client.Catalog().Service("web", "", nil)
 		return err == nil && len(list) == 1
 	})
 	for _, gone := range []bool{false, true} {
 		client.setDNSToken(t, reads.SecretID)
-		client.await(t, "the answer", given(1))
+		harness.Await(t, "the answer", given(1))
 		for range 10 {
 			if !given(1)() {
 				t.Error("a later query got no answer")
@@ -201,7 +202,7 @@ func TestDNSTokenOfAClientIsForgotten(t *testing.T) {
 		if _, err := server.client.ACL().TokenDelete(reads.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
-		client.await(t, "the end of the answer", given(0))
+		harness.Await(t, "the end of the answer", given(0))
 		for range 10 {
 			if !given(0)() {
 				t.Error("the answer is back after its token was deleted")

@@ -20,6 +20,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/test/aclmatrix"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -59,8 +60,8 @@ func newMatrix(t *testing.T) *matrix {
 	t.Helper()
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	other := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("o", 32)))
-	m := &matrix{t: t, node: launchAt(t, "ERROR", freeAddr(t), rootToken, "-dev", "-ui", "-encrypt="+key, "-hcl", rootedIn)}
-	m.await(t, "the first token", func() bool {
+	m := &matrix{t: t, node: launchAt(t, "ERROR", harness.Loopback(t), rootToken, "-dev", "-ui", "-encrypt="+key, "-hcl", rootedIn)}
+	harness.Await(t, "the first token", func() bool {
 		_, _, err := m.client.ACL().TokenReadSelf(nil)
 		return err == nil
 	})
@@ -72,7 +73,7 @@ func newMatrix(t *testing.T) *matrix {
 	if _, _, err := m.client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	m.await(t, "the event, and the agent's service in the catalog", func() bool {
+	harness.Await(t, "the event, and the agent's service in the catalog", func() bool {
 		events, _, err := m.client.Event().List("e", nil)
 		app, _, err2 := m.client.Catalog().Service("app", "", nil)
 		return err == nil && err2 == nil && len(events) == 1 && len(app) == 1

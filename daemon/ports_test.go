@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -11,7 +12,7 @@ import (
 // TestNamedPorts checks that named ports are stored and returned however the service
 // was registered, and that DNS answers with the default port.
 func TestNamedPorts(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev", "-hcl",
+	n := start(t, harness.Loopback(t), "-dev", "-hcl",
 		`service { name = "file" ports = [{ name = "metrics" port = 9090 }, { name = "http" port = 8080 default = true }] }`)
 	want := api.ServicePorts{{Name: "metrics", Port: 9090}, {Name: "http", Port: 8080, Default: true}}
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "http", Ports: want}); err != nil {
@@ -33,7 +34,7 @@ func TestNamedPorts(t *testing.T) {
 	}
 	for _, name := range []string{"file", "http", "catalog", "txn"} {
 		var got []*api.ServiceEntry
-		n.await(t, name, func() bool {
+		harness.Await(t, name, func() bool {
 			got, _, _ = n.client.Health().Service(name, "", false, nil)
 			return len(got) == 1
 		})
@@ -44,7 +45,7 @@ func TestNamedPorts(t *testing.T) {
 		if err != nil || len(flat) != 1 || flat[0].ServicePort != 8080 {
 			t.Errorf("%s in the catalog: %+v, %v", name, flat, err)
 		}
-		n.await(t, name+" in DNS", func() bool {
+		harness.Await(t, name+" in DNS", func() bool {
 			answer := n.dig(t, name+".service.consul.", dns.TypeSRV).Answer
 			return len(answer) == 1 && answer[0].(*dns.SRV).Port == 8080
 		})

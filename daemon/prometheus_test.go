@@ -10,16 +10,15 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestPrometheusScrapes checks that a real Prometheus can scrape the agent's metrics.
 // It does not test discovery, because Debian builds Prometheus without consul_sd.
 func TestPrometheusScrapes(t *testing.T) {
-	bin, err := exec.LookPath("prometheus")
-	if err != nil {
-		t.Skip("no prometheus on this machine: install Debian's package to run this test")
-	}
-	n := start(t, freeAddr(t), "-dev")
+	harness.Need(t, "prometheus")
+	n := start(t, harness.Loopback(t), "-dev")
 	dir := t.TempDir()
 	conf := write(t, filepath.Join(dir, "prometheus.yml"), fmt.Sprintf(`
 scrape_configs:
@@ -43,7 +42,7 @@ scrape_configs:
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command(bin, "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+listen)
+	cmd := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+listen)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -82,7 +81,7 @@ scrape_configs:
 		}
 		return found
 	}
-	n.await(t, "Prometheus to read the agent's metrics", func() bool {
+	harness.Await(t, "Prometheus to read the agent's metrics", func() bool {
 		found := targets("agent")
 		return len(found) == 1 && found[0].Health == "up"
 	})

@@ -9,12 +9,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/dnsserver"
+	"consul.internal/test/harness"
 )
 
 // TestQueryExplained checks the reasons for the answer to a prepared query, and for the refusal
 // of a misspelt one.
 func TestQueryExplained(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	n.external(t, "n1", "web", api.HealthPassing, "a")
 	n.external(t, "n2", "web", api.HealthWarning, "a")
 	n.external(t, "n3", "web", api.HealthCritical, "a")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -13,7 +14,7 @@ import (
 // TestQueryOfficialClient creates, changes, executes and deletes a prepared query with
 // the official client, and resolves it in DNS. The query must survive a restart.
 func TestQueryOfficialClient(t *testing.T) {
-	addr, dir := freeAddr(t), t.TempDir()
+	addr, dir := harness.Loopback(t), t.TempDir()
 	n := start(t, addr, "-server", "-bootstrap-expect=1", "-data-dir="+dir)
 	n.external(t, "n1", "web", api.HealthPassing, "a")
 	n.external(t, "n2", "web", api.HealthWarning, "b")

@@ -14,19 +14,20 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 	"github.com/miekg/dns"
 )
 
 // TestReloadClosesHTTPSAndDNS checks that verify_incoming ends the connections of clients
 // without a certificate, after the answer to the request for the reload.
 func TestReloadClosesHTTPSAndDNS(t *testing.T) {
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), harness.Loopback(t)
 	ca, caPEM := authority(t)
 	mint(t, dir, ca, tlsx.Server, "dc1", addr)
 	text := fmt.Sprintf(`ports { https = 8501 dns_tls = 8853 } tls { defaults { ca_file = %q cert_file = %q key_file = %q } }`,
 		write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	file := write(t, filepath.Join(dir, "more.hcl"), "")
-	n := start(t, addr, "-dev", "-hcl="+text, "-config-file="+file)
+	start(t, addr, "-dev", "-hcl="+text, "-config-file="+file)
 	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
 	cfg.RootCAs.AppendCertsFromPEM(caPEM)
 	resolver := &dns.Client{Net: "tcp-tls", TLSConfig: cfg, Timeout: 30 * time.Second}
@@ -70,7 +71,7 @@ func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 	if err := query(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("DNS over TLS: %v", err)
 	}
-	n.await(t, "the end of the reload's own connection", func() bool {
+	harness.Await(t, "the end of the reload's own connection", func() bool {
 		_, err := request(one, "GET", "status/leader")
 		return err != nil
 	})
@@ -81,9 +82,9 @@ func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 func TestReloadGossipEncryption(t *testing.T) {
 	const old, next = "AAECAwQFBgcICQoLDA0ODw==", "HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8="
 	file := write(t, filepath.Join(t.TempDir(), "gossip.hcl"), "")
-	n := start(t, freeAddr(t), "-dev", "-encrypt="+old, "-config-file="+file)
-	client := launchPlain(t, freeAddr(t), "-node=plain", "-data-dir="+t.TempDir())
-	remote := launchPlain(t, freeAddr(t), "-dev", "-node=remote", "-datacenter=dc2")
+	n := start(t, harness.Loopback(t), "-dev", "-encrypt="+old, "-config-file="+file)
+	client := launchPlain(t, harness.Loopback(t), "-node=plain", "-data-dir="+t.TempDir())
+	remote := launchPlain(t, harness.Loopback(t), "-dev", "-node=remote", "-datacenter=dc2")
 	agent, operator := n.client.Agent(), n.client.Operator()
 	if err := errors.Join(operator.KeyringInstall(next, nil), operator.KeyringUse(next, nil)); err != nil {
 		t.Fatal(err)

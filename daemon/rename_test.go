@@ -7,12 +7,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/configs"
+	"consul.internal/test/harness"
 )
 
 // TestReloadKeepsIdentity checks that a reload does not apply a changed node_name, and
 // that a rejected configuration changes nothing.
 func TestReloadKeepsIdentity(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	reload := func(text string) error {
 		t.Helper()
 		args := append([]string{"-dev", "-hcl=" + text}, n.args...)
@@ -37,7 +38,7 @@ func TestReloadKeepsIdentity(t *testing.T) {
 	if name, err := n.client.Agent().NodeName(); err != nil || name != "node-a" {
 		t.Errorf("the node is called %q, %v", name, err)
 	}
-	n.await(t, "web in the catalog", func() bool {
+	harness.Await(t, "web in the catalog", func() bool {
 		s, _, err := n.client.Catalog().Service("web", "", (&api.QueryOptions{}).WithContext(context.Background()))
 		return err == nil && len(s) == 1 && s[0].Node == "node-a"
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/shape"
+	"consul.internal/test/harness"
 )
 
 const (
@@ -27,9 +28,9 @@ type costAgent struct {
 }
 
 func newCostAgent(t *testing.T, free int) costAgent {
-	n := launchAt(t, "ERROR", freeAddr(t), costToken, "-server", "-bootstrap", "-ui", "-data-dir="+t.TempDir(), "-hcl",
+	n := launchAt(t, "ERROR", harness.Loopback(t), costToken, "-server", "-bootstrap", "-ui", "-data-dir="+t.TempDir(), "-hcl",
 		`acl { enabled = true default_policy = "deny" tokens { initial_management = "`+costToken+`" agent = "`+costToken+`" } }`)
-	n.await(t, "the management token", func() bool {
+	harness.Await(t, "the management token", func() bool {
 		_, _, err := n.client.ACL().TokenReadSelf(nil)
 		return err == nil
 	})

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 )
@@ -12,7 +13,7 @@ import (
 // TestRestartKeepsCatalog checks that a restarted server gives the same answers with no
 // lower index, also for services that only the catalog API registered.
 func TestRestartKeepsCatalog(t *testing.T) {
-	addr, dir := freeAddr(t), t.TempDir()
+	addr, dir := harness.Loopback(t), t.TempDir()
 	args := []string{"-server", "-bootstrap-expect=1", "-data-dir=" + dir}
 	n := start(t, addr, args...)
 	_, err := n.client.Catalog().Register(&api.CatalogRegistration{
@@ -28,7 +29,7 @@ func TestRestartKeepsCatalog(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "web in DNS", func() bool { return len(n.dig(t, "web.service.consul.", dns.TypeSRV).Answer) == 1 })
+	harness.Await(t, "web in DNS", func() bool { return len(n.dig(t, "web.service.consul.", dns.TypeSRV).Answer) == 1 })
 	before, meta, err := n.client.Health().Service("db", "", true, nil)
 	if err != nil || len(before) != 1 {
 		t.Fatalf("before: %v, %v", before, err)
@@ -64,7 +65,7 @@ func TestRestartKeepsCatalog(t *testing.T) {
 func TestReload(t *testing.T) {
 	dir := t.TempDir()
 	file := write(t, dir+"/web.hcl", `service { name = "web" port = 80 }`)
-	n := start(t, freeAddr(t), "-dev", "-config-dir="+dir)
+	n := start(t, harness.Loopback(t), "-dev", "-config-dir="+dir)
 	port := func() int {
 		services, err := n.client.Agent().Services()
 		if err != nil || services["web"] == nil {

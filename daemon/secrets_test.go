@@ -14,13 +14,14 @@ import (
 	"testing"
 
 	"consul.internal/model/ca"
+	"consul.internal/test/harness"
 )
 
 // TestNoSecretsShown gives an agent a marked secret under every key that takes one,
 // uses the agent, and searches for the marks in its output: the log, API answers,
 // errors, metrics, and the archive of consul debug, which users send to others.
 func TestNoSecretsShown(t *testing.T) {
-	bin, dir, addr := build(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	const mark = "5ec4e7aa-5ec4-4e7a-8ec4"
 	secret := func(n int) string { return fmt.Sprintf("%s-%012d", mark, n) }
 	const key = "c2VjcmV0LWdvc3NpcC1rZXktMTIzNDU2Nzg5MGFiY2Q=" // 32 bytes, beginning with "secret-gossip"
@@ -64,7 +65,7 @@ audit {
 `, key, management, secret(2), secret(3), secret(4), secret(5), secret(6), secret(7), secret(8), secret(9), caKey, secret(10), filepath.Join(dir, "audit.json")))
 	p := spawn(t, bin, addr, dir, "-config-file="+config)
 	p.client.AddHeader("X-Consul-Token", management)
-	p.await(t, "an agent that accepts its management token", func() bool {
+	harness.Await(t, "an agent that accepts its management token", func() bool {
 		_, err := p.register("ext")
 		return err == nil
 	})

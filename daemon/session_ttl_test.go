@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -12,10 +13,10 @@ import (
 // and that a client agent's own setting is ignored. A higher minimum does not end
 // existing sessions, because every server must replay the log with the same result.
 func TestSessionTTLMin(t *testing.T) {
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir, addr := t.TempDir(), harness.Loopback(t)
 	args := []string{"-server", "-bootstrap", "-data-dir=" + filepath.Join(dir, "s")}
 	server := start(t, addr, append(args, `-hcl=session_ttl_min = "3s"`)...)
-	client := launchPlain(t, freeAddr(t), "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
+	client := launchPlain(t, harness.Loopback(t), "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
 	create := func(n *node, ttl string) (string, error) {
 		id, _, err := n.client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
 		return id, err
@@ -26,7 +27,7 @@ func TestSessionTTLMin(t *testing.T) {
 			t.Errorf("a TTL of %s with the minimum %s: %v", ttl, least, err)
 		}
 	}
-	client.await(t, "the client agent's connection to the server", func() bool {
+	harness.Await(t, "the client agent's connection to the server", func() bool {
 		_, err := create(client, "3s")
 		return err == nil
 	})

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
@@ -37,11 +38,11 @@ func (n *node) totals(t *testing.T) string {
 // TestTelemetry checks that every part of an agent has metrics, and that the official
 // client and Prometheus can read them.
 func TestTelemetry(t *testing.T) {
-	n := start(t, freeAddr(t), "-dev")
+	n := start(t, harness.Loopback(t), "-dev")
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
-	n.await(t, "the service in DNS", func() bool {
+	harness.Await(t, "the service in DNS", func() bool {
 		return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeSuccess
 	})
 	if _, _, err := n.client.Health().Service("web", "", false, nil); err != nil {
@@ -59,7 +60,7 @@ func TestTelemetry(t *testing.T) {
 		`consul_catalog_register_count [1-9]`, `consul_health_service_query\{service="web"\} 1`, `consul_version\{version="[^"]+",pre_release="[^"]*"\} 1`,
 	}
 	var page string
-	n.await(t, "metrics of every part", func() bool {
+	harness.Await(t, "metrics of every part", func() bool {
 		page = n.totals(t)
 		for _, w := range wanted {
 			if !regexp.MustCompile(`(?m)^` + w).MatchString(page) {
@@ -102,7 +103,7 @@ func TestCollectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { site.Close() })
-	n := start(t, freeAddr(t), "-dev", "-hcl", fmt.Sprintf(
+	n := start(t, harness.Loopback(t), "-dev", "-hcl", fmt.Sprintf(
 		`telemetry { statsd_address = %q dogstatsd_addr = %q dogstatsd_tags = ["env:test"] statsite_address = %q enable_host_metrics = true prefix_filter = ["-consul.rpc"] }`,
 		statsd.LocalAddr(), dog.LocalAddr(), site.Addr()))
 	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
@@ -168,7 +169,7 @@ func TestCollectorThatMustBeThere(t *testing.T) {
 	dead := l.Addr().String()
 	l.Close()
 	for _, must := range []bool{true, false} {
-		addr := freeAddr(t)
+		addr := harness.Loopback(t)
 		settings, _, err := configs.Load([]string{"-dev", "-bind=" + addr, "-client=" + addr, "-hcl",
 			fmt.Sprintf(`telemetry { statsite_address = %q retry_failed_connection = %v }`, dead, !must)}, configs.SystemHost())
 		if err != nil {
@@ -207,12 +208,12 @@ func TestProfileAndMetricsPermissions(t *testing.T) {
 		res.Body.Close()
 		return res.StatusCode
 	}
-	open := start(t, freeAddr(t), "-dev", "-hcl", `enable_debug = true`)
+	open := start(t, harness.Loopback(t), "-dev", "-hcl", `enable_debug = true`)
 	if got := status(open, "/debug/pprof/cmdline", ""); got != http.StatusOK {
 		t.Errorf("with enable_debug: %d", got)
 	}
-	n := launch(t, freeAddr(t), secret, "-dev", "-hcl", `acl { enabled = true default_policy = "deny" tokens { initial_management = "`+secret+`" } }`)
-	n.await(t, "the first token", func() bool { return status(n, "/v1/agent/metrics", secret) == http.StatusOK })
+	n := launch(t, harness.Loopback(t), secret, "-dev", "-hcl", `acl { enabled = true default_policy = "deny" tokens { initial_management = "`+secret+`" } }`)
+	harness.Await(t, "the first token", func() bool { return status(n, "/v1/agent/metrics", secret) == http.StatusOK })
 	for path, want := range map[string]int{
 		"/debug/pprof/cmdline": http.StatusForbidden, "/v1/agent/metrics": http.StatusForbidden, "/v1/agent/metrics?format=prometheus": http.StatusForbidden,
 		"/v1/agent/monitor?loglevel=info": http.StatusForbidden,

@@ -17,6 +17,7 @@ import (
 	"consul.internal/daemon"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -95,22 +96,22 @@ func TestTLS(t *testing.T) {
 		return fmt.Sprintf(`tls { defaults { ca_file = %q cert_file = %q key_file = %q verify_incoming = true verify_outgoing = true }
 internal_rpc { verify_server_hostname = true } } ports { https = 8501 }`, caFile, filepath.Join(dir, name, "cert.pem"), filepath.Join(dir, name, "key.pem"))
 	}
-	addr := freeAddr(t)
+	addr := harness.Loopback(t)
 	mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
 	server := start(t, addr, "-server", "-bootstrap", "-data-dir="+filepath.Join(dir, "s"), "-hcl="+settings("server"))
 
-	clientAddr := freeAddr(t)
+	clientAddr := harness.Loopback(t)
 	own := mint(t, filepath.Join(dir, "client"), ca, tlsx.Client, "dc1", clientAddr)
 	client := launchPlain(t, clientAddr, "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, "-hcl="+settings("client"))
-	client.await(t, "the client in the catalog", func() bool {
+	harness.Await(t, "the client in the catalog", func() bool {
 		n, _, err := client.client.Catalog().Node("client", nil)
 		return err == nil && n != nil
 	})
 
-	plainAddr := freeAddr(t)
+	plainAddr := harness.Loopback(t)
 	plain := launchPlain(t, plainAddr, "-node=plain", "-data-dir="+filepath.Join(dir, "p"),
 		"-retry-join="+addr, "-hcl=performance { rpc_hold_timeout = \"1s\" }")
-	plain.await(t, "the plain agent in the pool", func() bool {
+	harness.Await(t, "the plain agent in the pool", func() bool {
 		m, err := plain.client.Agent().Members(false)
 		return err == nil && len(m) == 3
 	})

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -45,7 +46,7 @@ func (u *upgradeCluster) start(i int, newer bool) {
 func (u *upgradeCluster) leader() int {
 	u.t.Helper()
 	leader := -1
-	u.servers[0].await(u.t, "a leader", func() bool {
+	harness.Await(u.t, "a leader", func() bool {
 		for i, s := range u.servers {
 			if at := leaderOf(s.node); at != "" {
 				leader = slices.IndexFunc(u.servers, func(o *proc) bool { return at == o.addr+":8300" })
@@ -67,7 +68,7 @@ func (u *upgradeCluster) same(when string) {
 			u.t.Logf("%s: %s", when, last)
 		}
 	}()
-	u.servers[0].await(u.t, "equal states "+when, func() bool {
+	harness.Await(u.t, "equal states "+when, func() bool {
 		status, text := u.servers[u.leader()].request(u.t, http.MethodPut, "/v1/operator/raft/compare", nil)
 		last = text
 		var said struct {
@@ -90,10 +91,10 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := &upgradeCluster{
-		t: t, bins: map[bool]string{false: old, true: build(t)}, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
+		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
 	}
 	for range u.servers {
-		u.addrs = append(u.addrs, freeAddr(t))
+		u.addrs = append(u.addrs, harness.Loopback(t))
 	}
 	for i := range u.servers {
 		u.start(i, false)
@@ -108,8 +109,8 @@ func TestRollingUpgrade(t *testing.T) {
 
 	// The new server must lead followers of the former release, one of which has to
 	// install its snapshot.
-	u.servers[u.leader()].kill(t)
-	dead := slices.IndexFunc(u.servers, func(s *proc) bool { return s.cmd.ProcessState != nil })
+	u.servers[u.leader()].Kill(t)
+	dead := slices.IndexFunc(u.servers, func(s *proc) bool { return s.Cmd.ProcessState != nil })
 	w.some()
 	u.start(dead, false)
 	u.await("three voters", 3)
@@ -130,7 +131,7 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	behind := (first + 1) % 3
-	u.servers[behind].kill(t)
+	u.servers[behind].Kill(t)
 	for range 5 {
 		w.some()
 	}
@@ -146,7 +147,7 @@ func TestRollingUpgrade(t *testing.T) {
 	w.some()
 	w.end()
 	for _, s := range u.servers {
-		s.await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
+		harness.Await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
 	}
 	u.same("in the end")
 	for i, s := range u.servers {
@@ -166,7 +167,7 @@ func TestRollingUpgrade(t *testing.T) {
 	if status, text := u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)); status != http.StatusOK {
 		t.Fatalf("%d %s", status, text)
 	}
-	u.servers[0].await(t, "the field of a service", func() bool {
+	harness.Await(t, "the field of a service", func() bool {
 		_, text := u.servers[1].request(t, http.MethodGet, "/v1/catalog/service/after", nil)
 		if strings.Contains(text, "r1") {
 			return true
@@ -180,11 +181,10 @@ func TestRollingUpgrade(t *testing.T) {
 func (u *upgradeCluster) replace(i int, newer bool) {
 	u.t.Helper()
 	p := u.servers[i]
-	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
+	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
 		u.t.Fatal(err)
 	}
-	_ = p.cmd.Wait()  // an interrupted server ends with status 1
-	_ = p.log.Close() // the next process opens it again
+	_ = p.Cmd.Wait() // an interrupted server ends with status 1
 	u.start(i, newer)
 	u.await("three voters", 3)
 }
@@ -192,7 +192,7 @@ func (u *upgradeCluster) replace(i int, newer bool) {
 // await waits until the leader reports the given number of healthy voters.
 func (u *upgradeCluster) await(what string, servers int) {
 	u.t.Helper()
-	u.servers[0].await(u.t, what, func() bool {
+	harness.Await(u.t, what, func() bool {
 		_, text := u.servers[u.leader()].request(u.t, http.MethodGet, "/v1/operator/autopilot/health", nil)
 		var health struct {
 			Servers []struct{ Healthy, Voter bool }
@@ -275,7 +275,7 @@ func (w *upgradeWriter) put(client *http.Client, url, body string) bool {
 func (w *upgradeWriter) some() {
 	w.u.t.Helper()
 	until := w.count.Load() + 100
-	w.u.servers[0].await(w.u.t, "writes", func() bool { return w.count.Load() >= until })
+	harness.Await(w.u.t, "writes", func() bool { return w.count.Load() >= until })
 }
 
 func (w *upgradeWriter) end() { close(w.done); w.wg.Wait() }

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"consul.internal/internal/fault"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -470,7 +471,7 @@ func TestIPv6(t *testing.T) {
 	s := newServer(t, webSource(1), func(c *Config) { c.Addrs = []string{"[::1]:0"} })
 	err := s.Open(t.Context())
 	if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
-		t.Skip("this machine has no IPv6 loopback")
+		harness.Unavailable(t, "this machine has no IPv6 loopback")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -27,7 +28,7 @@ func TestWildcard(t *testing.T) {
 			if l, err := net.Listen("tcp6", "[::1]:0"); err == nil {
 				_ = l.Close() // only to see whether it works
 			} else if listen == "[::]:0" {
-				t.Skipf("this machine has no IPv6: %v", err)
+				harness.Unavailable(t, "this machine has no IPv6: %v", err)
 			} else {
 				ask = ask[:3]
 			}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"consul.internal/internal/metrics"
+	"consul.internal/test/harness"
 )
 
 // absent are names that a healthy server which stands alone does not show, and why.
@@ -43,8 +44,8 @@ func TestMonitoring(t *testing.T) {
 		`consul_host_disk_used_percent{path=`, "process_open_fds ", "consul_rpc_consistentRead_count", "consul_prepared_query_execute_count",
 	}
 	var text string
-	a.eventually(t, "figures of every part", func(ctx context.Context) (err error) {
-		if text, err = a.ask(ctx, http.MethodGet, "/v1/agent/metrics?format=prometheus", ""); err != nil {
+	harness.Eventually(t, "figures of every part", func(ctx context.Context) (err error) {
+		if text, err = a.Call(ctx, http.MethodGet, "/v1/agent/metrics?format=prometheus", ""); err != nil {
 			return err
 		}
 		for _, w := range awaited {

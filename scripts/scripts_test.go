@@ -18,46 +18,18 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"consul.internal/test/harness"
 )
 
-// patience bounds what is waited for on a slow machine.
-const patience = 2 * time.Minute
-
-// program builds the program, once for all parts of a test.
-func program(t *testing.T) string {
-	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has many loopback addresses")
-	}
-	path := filepath.Join(t.TempDir(), "consul")
-	if out, err := exec.Command("go", "build", "-o", path, "../cmd/consul").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return path
-}
-
 func TestFirstSteps(t *testing.T) {
-	binary := program(t)
+	if runtime.GOOS != "linux" {
+		harness.Unavailable(t, "only Linux has many loopback addresses")
+	}
+	binary := harness.Binary(t)
 	t.Run("demo", func(t *testing.T) { demo(t, binary) })
 	t.Run("compose", func(t *testing.T) { compose(t, binary) })
 	t.Run("image", func(t *testing.T) { image(t, binary) })
-}
-
-// eventually asks again until it is so, or the time is over.
-func eventually(t *testing.T, what string, ask func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for tick := time.NewTicker(100 * time.Millisecond); ; <-tick.C {
-		err := ask(ctx)
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
 }
 
 // ports asks an agent's DNS door for a service, and returns the ports in order.
@@ -206,14 +178,14 @@ func compose(t *testing.T, binary string) {
 		start(t, binary, args)
 	}
 	for name, addr := range addresses {
-		eventually(t, name+" has five members", func(ctx context.Context) error {
+		harness.Eventually(t, name+" has five members", func(ctx context.Context) error {
 			out, err := exec.CommandContext(ctx, binary, "members", "-http-addr="+addr+":8500").CombinedOutput()
 			if n := strings.Count(string(out), " alive "); err != nil || n != len(addresses) {
 				return fmt.Errorf("%d members (%w)\n%s", n, err, out)
 			}
 			return nil
 		})
-		eventually(t, name+" finds both services", func(ctx context.Context) error {
+		harness.Eventually(t, name+" finds both services", func(ctx context.Context) error {
 			got, err := ports(ctx, addr, "web.service.consul.")
 			if err != nil || !slices.Equal(got, []uint16{8081, 8082}) {
 				return fmt.Errorf("ports %v, %w", got, err)
@@ -284,7 +256,7 @@ func image(t *testing.T, binary string) {
 		}
 	}
 	start(t, binary, append(args, "-bind=127.0.4.1", "-node=one"))
-	eventually(t, "the image's health check passes", func(ctx context.Context) error {
+	harness.Eventually(t, "the image's health check passes", func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, binary, lists["HEALTHCHECK"][1:]...)
 		cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR=127.0.4.1:8500")
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -1,22 +1,27 @@
 #!/bin/bash
 # test-cluster.sh [full]: the cluster tests on real processes in network
-# namespaces. RUN picks tests, TORTURE is how long TestTorture harms a cluster. Ends with 3, and says why, where this machine cannot do that.
+# namespaces. RUN picks tests, TORTURE is how long TestTorture harms a cluster, and SEED
+# is the seed. By default the short form has the seed 1, and the long forms a random one.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 args=(-cluster)
-limit=18m
+limit=30m
+seed=1
 if [ -n "${1:-}" ]; then
 	args+=(-full)
 	limit=4h
+	seed=$RANDOM
 fi
 if [ -n "${TORTURE:-}" ]; then
 	args+=(-torture "$TORTURE" -fault "${FAULT:-}")
 	limit=4h
+	seed=$RANDOM
 fi
+args+=(-seed "${SEED:-$seed}")
 if [ "$(id -u)" != 0 ]; then
 	echo "test-cluster: root is needed for network namespaces; nothing was tested" >&2
-	exit 3
+	exit 1
 fi
 mkdir -p build
 "$go" test -c -o build/lab.test ./test/cluster || exit 1

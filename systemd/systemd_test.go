@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // maxExposure is what the project promises of its unit, of 10.
@@ -20,7 +22,8 @@ const maxExposure = 2.0
 // install runs a make target into dest and returns its output.
 func install(t *testing.T, target, dest string) string {
 	t.Helper()
-	cmd := exec.Command("make", "-C", "..", target, "DESTDIR="+dest, "BUILD="+filepath.Join(filepath.Dir(dest), "build"), "TRIMPATH=")
+	// With -o, make takes the binary that the tests share and builds none.
+	cmd := exec.Command("make", "-C", "..", "-o", "build", target, "DESTDIR="+dest, "BUILD="+filepath.Dir(dest), "BINARY="+harness.Binary(t))
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "MAKELEVEL=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -141,10 +144,8 @@ func TestInstall(t *testing.T) {
 // verifyUnits lets systemd judge the installed units, their binary being where
 // it was installed.
 func verifyUnits(t *testing.T, dest string) {
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("systemd-analyze is not installed: the units are not verified")
-	}
+	const analyze = "systemd-analyze"
+	harness.Need(t, analyze)
 	for unit, name := range map[string]string{"consul.service": "consul.service", "consul@.service": "consul@one.service"} {
 		raw, err := os.ReadFile(filepath.Join(dest, "usr/lib/systemd/system", unit))
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -50,7 +51,7 @@ func keysAgent(t *testing.T) (agent *child, config, told string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node's own check, which sessions need", func() bool {
+	harness.Await(t, "the node's own check, which sessions need", func() bool {
 		checks, _, err := client.Health().Node("n", nil)
 		return err == nil && slices.ContainsFunc(checks, func(c *api.HealthCheck) bool { return c.CheckID == "serfHealth" })
 	})
@@ -67,18 +68,6 @@ func until(t *testing.T, want string, args ...string) {
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("%q: %q, %q, want %q", args, out, errs, want)
-		}
-	}
-}
-
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }
@@ -277,7 +266,7 @@ func TestLockChildSharesItsFate(t *testing.T) {
 		// a shell that starts programs may wait in state D
 		c := startChild(t, "lock", "-http-addr="+agent.addr, name, "echo $$ > "+pid+".tmp; mv "+pid+".tmp "+pid+"; exec sleep 100")
 		var program int
-		eventually(t, "the program runs", func() bool {
+		harness.Await(t, "the program runs", func() bool {
 			text, err := os.ReadFile(pid)
 			_, scanned := fmt.Sscan(string(text), &program)
 			return err == nil && scanned == nil
@@ -297,15 +286,15 @@ func TestLockChildSharesItsFate(t *testing.T) {
 		c, program := run(fmt.Sprint("fate/", int(s)))
 		c.signal(s)
 		c.wait()
-		eventually(t, "the program ends after "+s.String(), func() bool { return state(program) == "" })
+		harness.Await(t, "the program ends after "+s.String(), func() bool { return state(program) == "" })
 	}
 	c, program := run("fate/stop")
 	c.signal(syscall.SIGTSTP)
-	eventually(t, "both are suspended", func() bool { return state(program) == "T" && state(c.cmd.Process.Pid) == "T" })
+	harness.Await(t, "both are suspended", func() bool { return state(program) == "T" && state(c.cmd.Process.Pid) == "T" })
 	c.signal(syscall.SIGCONT)
-	eventually(t, "the program continues", func() bool { return state(program) == "S" || state(program) == "R" })
+	harness.Await(t, "the program continues", func() bool { return state(program) == "S" || state(program) == "R" })
 	c.signal(syscall.SIGTSTP)
-	eventually(t, "both are suspended", func() bool { return state(program) == "T" && state(c.cmd.Process.Pid) == "T" })
+	harness.Await(t, "both are suspended", func() bool { return state(program) == "T" && state(c.cmd.Process.Pid) == "T" })
 	client, err := api.NewClient(&api.Config{Address: agent.addr})
 	if err != nil {
 		t.Fatal(err)
@@ -323,7 +312,7 @@ func TestLockChildSharesItsFate(t *testing.T) {
 	if code := c.wait(); code != 1 || !strings.Contains(c.stderr.String(), "The lock is lost") {
 		t.Errorf("lock lost during a suspension: exit %d, %q", code, c.stderr.String())
 	}
-	eventually(t, "the program ends with its lock", func() bool { return state(program) == "" })
+	harness.Await(t, "the program ends with its lock", func() bool { return state(program) == "" })
 }
 
 func TestExecCommand(t *testing.T) {

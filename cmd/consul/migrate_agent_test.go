@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/miekg/dns"
 )
 
@@ -87,13 +88,13 @@ func TestMigrateAgent(t *testing.T) {
 		return err == nil && len(r.Answer) == 1 && strings.HasSuffix(r.Answer[0].String(), fmt.Sprintf("800%d web-1.node.dc1.consul.", i))
 	}
 	for i := range 9 {
-		eventually(t, fmt.Sprint("svc", i, " is in DNS"), func() bool { return found(i) })
+		harness.Await(t, fmt.Sprint("svc", i, " is in DNS"), func() bool { return found(i) })
 	}
 	if found(9) || !strings.Contains(server.get("/v1/catalog/node/web-1"), "7e1f2c3a") || strings.Contains(agent.stdout.String(), "s3cret") {
 		t.Error("the maintenance or the node ID is lost, or the log has a secret")
 	}
 	execute(t, "maint", "-http-addr=127.0.0.1:"+p[0], "-disable", "-service=svc9")
-	eventually(t, "svc9 is in DNS", func() bool { return found(9) })
+	harness.Await(t, "svc9 is in DNS", func() bool { return found(9) })
 }
 
 func TestMigrateAgentBadInput(t *testing.T) {

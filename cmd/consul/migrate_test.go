@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/test/harness"
 )
 
 var migrateKeys = flag.Int("migrate.keys", 2000, "number of keys in TestMigrate; there is a token for each hundred")
@@ -40,7 +41,7 @@ func startSide(t *testing.T, token string) *side {
 	c.state()
 	s := &side{c, token, filepath.Join(t.TempDir(), "token")}
 	writeText(t, s.tokenFile, token+"\r\n")
-	eventually(t, "the server is registered", func() bool { return strings.Contains(c.get("/v1/health/service/consul?token="+token), "serfHealth") })
+	harness.Await(t, "the server is registered", func() bool { return strings.Contains(c.get("/v1/health/service/consul?token="+token), "serfHealth") })
 	return s
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // zombies returns the number of zombie children of a process.
@@ -40,7 +42,7 @@ func TestProcessOneReapsOrphans(t *testing.T) {
 	probe := exec.Command("/bin/true")
 	probe.SysProcAttr = attr
 	if err := probe.Run(); errors.Is(err, fs.ErrPermission) {
-		t.Skip("SKIPPED, nothing was tested: PID namespaces need root: ", err)
+		harness.Unavailable(t, "PID namespaces need root: %v", err)
 	}
 	const kinds, each = 3, 5
 	config := "enable_script_checks = true\n"
@@ -58,7 +60,7 @@ func TestProcessOneReapsOrphans(t *testing.T) {
 		t.Fatalf("first state %q", got)
 	}
 	want := []string{"passing", "warning", "critical"}
-	eventually(t, "each check has its own exit code", func() bool {
+	harness.Await(t, "each check has its own exit code", func() bool {
 		var checks map[string]struct{ Status, Output string }
 		if err := json.Unmarshal([]byte(c.get("/v1/agent/checks")), &checks); err != nil {
 			t.Fatal(err)
@@ -76,7 +78,7 @@ func TestProcessOneReapsOrphans(t *testing.T) {
 		}
 		return ran == kinds*each
 	})
-	eventually(t, "no zombie is left", func() bool { return zombies(t, c.cmd.Process.Pid) == 0 })
+	harness.Await(t, "no zombie is left", func() bool { return zombies(t, c.cmd.Process.Pid) == 0 })
 	c.signal(syscall.SIGTERM)
 	if code := c.wait(); code != 0 {
 		t.Errorf("exit code %d after SIGTERM\n%s", code, c.stdout.String())

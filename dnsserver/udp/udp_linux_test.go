@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/udp"
+	"consul.internal/test/harness"
 )
 
 // both runs a test with sockets outside and inside the runtime's network poller.
@@ -61,7 +62,7 @@ func TestBatch(t *testing.T) {
 			if c, err := net.ListenPacket("udp6", "[::1]:0"); err == nil {
 				_ = c.Close() // only tried
 			} else if listen[0] == '[' {
-				t.Skipf("this machine has no IPv6: %v", err)
+				harness.Unavailable(t, "this machine has no IPv6: %v", err)
 			}
 			both(t, func(t *testing.T, unpolled bool) { batches(t, unpolled, listen, ask) })
 		})

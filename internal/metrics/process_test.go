@@ -4,11 +4,13 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 func TestProcess(t *testing.T) {
 	if _, err := os.Stat("/proc/self/stat"); err != nil {
-		t.Skip("this system has no /proc")
+		harness.Unavailable(t, "this system has no /proc")
 	}
 	r := New(DefaultConfig())
 	r.CollectRuntime()

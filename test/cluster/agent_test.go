@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -57,7 +58,7 @@ func (a *agent) start() {
 		role = append(role, "-server")
 	}
 	args := append([]string{
-		binary, "agent", "-node=" + a.name, "-bind=" + a.host.Addr().String(), "-client=127.0.0.1",
+		harness.Binary(a.lab.t), "agent", "-node=" + a.name, "-bind=" + a.host.Addr().String(), "-client=127.0.0.1",
 		"-data-dir=" + a.dir, "-log-level=info",
 	}, append(role, a.args...)...)
 	if a.wrap != nil {
@@ -106,7 +107,7 @@ func (a *agent) kill() {
 }
 
 func (a *agent) cli(ctx context.Context, args ...string) (string, error) {
-	out, err := a.host.Run(ctx, append([]string{binary}, args...)...)
+	out, err := a.host.Run(ctx, append([]string{harness.Binary(a.lab.t)}, args...)...)
 	return string(out), err
 }
 

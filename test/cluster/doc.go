@@ -2,8 +2,7 @@
 // their own network namespaces (see package rig) and are subjected to machine, disk and
 // network faults and to hostile clients.
 //
-// The tests are skipped unless the -cluster flag is set. They require root, and exit with
-// status 3 and an explanation if they cannot run:
+// The tests are skipped unless the -cluster flag is set. They require root:
 //
 //	go test -count=1 -v -timeout 30m ./test/cluster -args -cluster
 //	go test -count=1 -v -timeout 180m ./test/cluster -args -cluster -full

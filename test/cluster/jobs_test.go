@@ -17,6 +17,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -212,7 +213,7 @@ func (o *operator) run(a *agent, args ...string) string {
 	if token := o.token.Load(); token != nil {
 		line = append(line, "CONSUL_HTTP_TOKEN="+*token)
 	}
-	out, err := a.host.Run(o.ctx, slices.Concat(line, []string{binary}, args)...)
+	out, err := a.host.Run(o.ctx, slices.Concat(line, []string{harness.Binary(a.lab.t)}, args)...)
 	if err != nil {
 		o.t.Errorf("%s: consul %v: %v\n%s", a.name, args, err, out)
 		o.t.FailNow()

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -51,12 +52,16 @@ type lab struct {
 	token   atomic.Pointer[string] // ACL token of all HTTP requests; optional
 }
 
-// need skips the test unless -cluster is set.
+// need skips the test unless -cluster is set and the rig can run on this machine.
 func need(t *testing.T) {
 	t.Helper()
 	if !*withCluster {
-		t.Skip("SKIPPED, nothing was tested: cluster tests run with -args -cluster, as root")
+		t.Skip("long, run by make test-cluster: real processes under faults")
 	}
+	if err := rig.Available(); err != nil {
+		harness.Unavailable(t, "%v", err)
+	}
+	harness.Binary(t) // builds it now, before any time is measured
 }
 
 // newLab creates the hosts s1, s2, ... and c1, c2, ... with their agents, and starts

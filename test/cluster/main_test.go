@@ -8,8 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -22,15 +20,9 @@ var (
 	withCluster = flag.Bool("cluster", false, "run the cluster tests (real processes in network namespaces; needs root)")
 	full        = flag.Bool("full", false, "run all rounds, and judge the worst times too")
 	torture     = flag.Duration("torture", 0, "how long TestTorture injects faults into each cluster; 0 = the default for the form")
-	seed        = flag.Uint64("seed", 0, "seed of all random choices; 0 = from the clock, printed at the start")
-	given       = flag.String("binary", "", "consul binary to test; empty = build one")
+	seed        = flag.Uint64("seed", 1, "seed of all random choices")
 	keep        = flag.Bool("keep", false, "keep the folders with data and logs")
-
-	binary string // path of the consul binary under test
 )
-
-// cannotRun is the exit status when the machine does not meet the rig's requirements.
-const cannotRun = 3
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
@@ -39,27 +31,7 @@ func run(m *testing.M) int {
 	if !*withCluster {
 		return m.Run()
 	}
-	if err := rig.Available(); err != nil {
-		fmt.Println("lab: nothing was tested:", err)
-		return cannotRun
-	}
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
-	}
 	fmt.Printf("lab: seed=%d full=%v\n", *seed, *full)
-	dir, err := os.MkdirTemp("", "lab")
-	if err != nil {
-		fmt.Println("lab:", err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	if binary = *given; binary == "" {
-		binary = filepath.Join(dir, "consul")
-		if err := build(context.Background(), binary); err != nil {
-			fmt.Println("lab:", err)
-			return 1
-		}
-	}
 	ctx, stop := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
 	watching.Go(func() { watchMachine(ctx) })
@@ -70,15 +42,6 @@ func run(m *testing.M) int {
 		fmt.Printf("lab: %d measurements were not judged, because the machine stalled: run the tests again, or with FULL=1\n", machine.skipped)
 	}
 	return status
-}
-
-func build(ctx context.Context, to string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", to, "consul.internal/cmd/consul")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go build ./cmd/consul: %w\n%s", err, out)
-	}
-	return nil
 }
 
 // pause waits in real time, since the processes under test have no other clock.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -79,7 +80,7 @@ func TestClientDies(t *testing.T) {
 	for range rounds(3, 20) {
 		p := victim.expectExit()
 		begin := time.Now()
-		out, err := victim.host.Start(binary, "leave")
+		out, err := victim.host.Start(harness.Binary(t), "leave")
 		if err != nil {
 			t.Fatal(err)
 		}

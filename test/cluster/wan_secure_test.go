@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // wanPort is the WAN gossip port of the second datacenter. It differs from that of the
@@ -31,7 +33,7 @@ func TestWANSecure(t *testing.T) {
 	}
 	tool := func(args ...string) string {
 		t.Helper()
-		cmd := exec.CommandContext(w.ctx, binary, args...)
+		cmd := exec.CommandContext(w.ctx, harness.Binary(w.t), args...)
 		cmd.Dir = dir
 		out, err := cmd.Output()
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/rig"
 )
 
@@ -53,7 +54,7 @@ func unitCommand(t *testing.T, root, name string) []string {
 			}
 			args = append(args, arg)
 		}
-		args[0] = binary
+		args[0] = harness.Binary(t)
 		return args
 	}
 	t.Fatal("the unit has no ExecStart")

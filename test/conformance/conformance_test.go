@@ -9,14 +9,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 var (
 	all     = flag.Bool("all", false, "also run the files that belong wholly to later issues")
 	only    = flag.String("only", "", "run only the files whose suite/name matches this regular expression")
 	waiting = flag.Bool("waiting", false, "print the differences of the cases that belong to later issues")
-	raced   = flag.Bool("raced", false, "build the binary with the race detector (needs cgo)")
-	ready   = flag.String("binary", "", "run this binary instead of building one")
 	jobs    = flag.Int("jobs", 6, "how many fixtures run at once")
 )
 
@@ -28,24 +28,11 @@ const runLimit = 8 * time.Minute
 // case that differs from its recording and belongs to an issue that is built. Cases of
 // later issues are only counted.
 func TestRecordedBehaviour(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real agents")
-	}
+	harness.Long(t, "the recorded cases")
+	bin := harness.Binary(t)
 	ctx, cancel := context.WithTimeout(t.Context(), runLimit)
 	defer cancel()
 	temp := t.TempDir()
-	var flags []string
-	if *raced {
-		flags = append(flags, "-race")
-	}
-	bin := *ready
-	if bin == "" {
-		made, err := Build(ctx, temp, flags...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		bin = made
-	}
 	dev, err := LoadDeviations("testdata/deviations.json")
 	if err != nil {
 		t.Fatal(err)

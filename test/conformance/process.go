@@ -47,20 +47,6 @@ func (a *Addresses) Next() string {
 	return fmt.Sprintf("127.%d.%d.%d", 20+os.Getpid()%200, n/250, n%250+1)
 }
 
-// Build compiles the consul binary into dir and returns its path.
-func Build(ctx context.Context, dir string, flags ...string) (string, error) {
-	bin := filepath.Join(dir, "consul")
-	args := append(append([]string{"build"}, flags...), "-o", bin, "consul.internal/cmd/consul")
-	cmd := exec.CommandContext(ctx, "go", args...)
-	if len(flags) == 0 {
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build ./cmd/consul: %w\n%s", err, out)
-	}
-	return bin, nil
-}
-
 // Agent is an agent process with its configuration.
 type Agent struct {
 	Name, IP   string

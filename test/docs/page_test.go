@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // patience is the time limit for one page. The slowest page takes a few seconds on an
@@ -18,17 +20,14 @@ const patience = 3 * time.Minute
 
 // TestPages runs the commands of every page and compares their output with the page.
 func TestPages(t *testing.T) {
+	harness.Long(t, "the commands of the manual")
 	if err := exec.Command("unshare", "-n", "-m", "-p", "-u", "--fork", "--mount-proc", "true").Run(); err != nil {
-		t.Skipf("the pages are NOT run: no namespaces (%v); be root", err)
+		harness.Unavailable(t, "namespaces need root: %v", err)
 	}
-	for _, program := range []string{"bash", "ip", "nsenter", "setsid", "curl", "dig"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("the pages are NOT run: no %s", program)
-		}
-	}
+	harness.Need(t, "bash", "ip", "nsenter", "setsid", "curl", "dig")
 	bin := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(bin, "consul"), "consul.internal/cmd/consul").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "consul")); err != nil {
+		t.Fatal(err)
 	}
 	stubs, err := filepath.Glob("testdata/bin/*")
 	if err != nil || len(stubs) == 0 {
@@ -64,8 +63,8 @@ func TestPages(t *testing.T) {
 			t.Run(page, func(t *testing.T) {
 				t.Parallel()
 				out, err := runPage(t, page, bin, shown)
-				for _, line := range regexp.MustCompile(`(?m)^SKIPPED .*$`).FindAllString(out, -1) {
-					t.Log(line)
+				for _, m := range regexp.MustCompile(`(?m)^SKIPPED .*:(\d+): (.*)$`).FindAllStringSubmatch(out, -1) {
+					t.Run("line "+m[1], func(t *testing.T) { harness.Unavailable(t, "%s", m[2]) })
 				}
 				if err != nil {
 					t.Errorf("%v\n%s", err, out)

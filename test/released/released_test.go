@@ -1,10 +1,11 @@
 package released
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // releases returns the folders of this package. There is one for each release that
@@ -21,18 +22,10 @@ func releases(t *testing.T) []string {
 	return files
 }
 
-// run runs a Python script of this folder. Without the tools that the script needs the
-// test fails in CI and is skipped on other machines.
+// run runs a Python script of this folder.
 func run(t *testing.T, script string, args ...string) {
 	t.Helper()
-	for _, tool := range []string{"python3", "dig"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			if os.Getenv("CI") != "" {
-				t.Fatal(err)
-			}
-			t.Skip(err)
-		}
-	}
+	harness.Need(t, "python3", "dig")
 	out, err := exec.CommandContext(t.Context(), "python3", append([]string{script}, args...)...).CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
@@ -44,10 +37,7 @@ func run(t *testing.T, script string, args ...string) {
 // same answers, and that it still has each command, flag, configuration key, route and
 // metric.
 func TestReleases(t *testing.T) {
-	bin := filepath.Join(t.TempDir(), "consul")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "consul.internal/cmd/consul").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	bin := harness.Binary(t)
 	for _, release := range releases(t) {
 		t.Run(release+"/data", func(t *testing.T) { run(t, "released.py", "check", bin, release) })
 		t.Run(release+"/surface", func(t *testing.T) { run(t, "surface.py", "check", bin, filepath.Join(release, "surface.json")) })

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/test/harness"
 	"go.uber.org/goleak"
 	"go.uber.org/zap/zaptest"
 )
@@ -35,7 +36,7 @@ func testConfig(t *testing.T) Config {
 
 func TestSelfTest(t *testing.T) {
 	if err := Available(); err != nil {
-		t.Skipf("SKIPPED, nothing was tested: %v", err)
+		harness.Unavailable(t, "%v", err)
 	}
 	cfg := testConfig(t)
 	findings, err := SelfTest(t.Context(), cfg, zaptest.NewLogger(t))
@@ -297,7 +298,7 @@ func victim() {
 // left behind.
 func TestKilledRigIsSwept(t *testing.T) {
 	if err := Available(); err != nil {
-		t.Skipf("SKIPPED, nothing was tested: %v", err)
+		harness.Unavailable(t, "%v", err)
 	}
 	cfg := testConfig(t)
 	self, err := os.Executable()

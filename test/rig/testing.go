@@ -5,15 +5,16 @@ package rig
 import (
 	"testing"
 
+	"consul.internal/test/harness"
 	"go.uber.org/zap/zaptest"
 )
 
-// ForTest opens a rig that is closed when the test ends, or skips the test if the rig cannot run
-// on this machine. If the test fails, the tail of each process's output is logged.
+// ForTest opens a rig that is closed when the test ends, or calls harness.Unavailable if the rig
+// cannot run on this machine. If the test fails, the tail of each process's output is logged.
 func ForTest(t testing.TB, cfg Config) *Rig {
 	t.Helper()
 	if err := Available(); err != nil {
-		t.Skipf("SKIPPED, nothing was tested: %v", err)
+		harness.Unavailable(t, "%v", err)
 	}
 	r, err := New(cfg, zaptest.NewLogger(t))
 	if err != nil {

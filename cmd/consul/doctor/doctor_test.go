@@ -21,6 +21,7 @@ import (
 	"consul.internal/cmd/consul/commandtest"
 	"consul.internal/configs"
 	"consul.internal/internal/tlsx"
+	"consul.internal/test/harness"
 )
 
 // ward is a healthy machine with an agent. Each case of TestPlantedFaults adds one fault.
@@ -255,7 +256,7 @@ func TestPlantedFaults(t *testing.T) {
 		"data for everyone": {func(w *ward) { w.must(os.Chmod(w.dir, 0o777)) }, "data", Fault, "changed by other users (mode 0777)", "chmod 700"},
 		"data of root": {func(w *ward) {
 			if os.Geteuid() != 0 {
-				w.t.Skip("only root can give a file away")
+				harness.Unavailable(w.t, "only root can give a file away")
 			}
 			w.write(w.dir+"/serf/local.snapshot", "x")
 			w.must(os.Chown(w.dir, 4711, 4711))

@@ -24,27 +24,14 @@ import (
 	"time"
 )
 
-// binary is the path of the consul binary, built from this tree once for all tests.
-var binary string
+// binary is the path of the consul binary, which the Makefile builds.
+var binary = os.Getenv("CONSUL_BINARY")
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "interop-dns")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	binary = filepath.Join(dir, "consul")
-	if given := os.Getenv("CONSUL_BINARY"); given != "" {
-		binary = given
-		return m.Run()
-	}
-	build := exec.Command("go", "build", "-o", binary, "./cmd/consul")
-	build.Dir = filepath.Join("..", "..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
+	if binary == "" {
+		fmt.Fprintln(os.Stderr, "CONSUL_BINARY is not set; run make interop-dns")
 		return 1
 	}
 	return m.Run()

@@ -12,7 +12,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-var binary string // path of the consul binary, built from this tree
+// binary is the path of the consul binary, which the Makefile builds.
+var binary = os.Getenv("CONSUL_BINARY")
 
 func TestMain(m *testing.M) {
 	if at := os.Getenv(candidateOf); at != "" {
@@ -26,17 +27,8 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "interop")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "consul")
-	build := exec.Command("go", "build", "-o", binary, "./cmd/consul")
-	build.Dir = filepath.Join("..", "..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
+	if binary == "" {
+		fmt.Fprintln(os.Stderr, "CONSUL_BINARY is not set; run make interop-keys")
 		return 1
 	}
 	return m.Run()

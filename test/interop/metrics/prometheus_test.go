@@ -26,22 +26,14 @@ const patience = time.Minute
 
 var rules = filepath.Join("..", "..", "..", "monitoring", "alerts.yml")
 
-var binary string // path of the consul binary, built from this tree
+// binary is the path of the consul binary, which the Makefile builds.
+var binary = os.Getenv("CONSUL_BINARY")
 
 func TestMain(m *testing.M) { os.Exit(built(m)) }
 
 func built(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "interop")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "consul")
-	build := exec.Command("go", "build", "-o", binary, "./cmd/consul")
-	build.Dir = filepath.Join("..", "..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
+	if binary == "" {
+		fmt.Fprintln(os.Stderr, "CONSUL_BINARY is not set; run make interop-metrics")
 		return 1
 	}
 	return m.Run()

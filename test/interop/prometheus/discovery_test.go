@@ -75,14 +75,12 @@ func TestConsulSD(t *testing.T) {
 	targets.await("the other one once it is deregistered", "late 10.0.0.9:9100")
 }
 
-// agent builds the consul binary and starts an agent.
+// agent starts an agent.
 func agent(t *testing.T) (addr string, consul *api.Client) {
 	t.Helper()
-	bin := filepath.Join(t.TempDir(), "consul")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./cmd/consul")
-	build.Dir = filepath.Join("..", "..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	bin := os.Getenv("CONSUL_BINARY")
+	if bin == "" {
+		t.Fatal("CONSUL_BINARY is not set; run make interop-prometheus")
 	}
 	addr = fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
 	logs, err := os.Create(filepath.Join(t.TempDir(), "log"))

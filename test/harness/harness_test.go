@@ -1,0 +1,69 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+)
+
+// recorder is a test that records how it was ended.
+type recorder struct {
+	testing.TB
+	end string
+}
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.end = "failed: " + fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+func (r *recorder) Skipf(format string, args ...any) {
+	r.end = "skipped: " + fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+// outcome runs f as a test and returns how it ended.
+func outcome(t *testing.T, f func(testing.TB)) string {
+	r := &recorder{TB: t, end: "passed"}
+	var wg sync.WaitGroup
+	wg.Go(func() { f(r) })
+	wg.Wait()
+	return r.end
+}
+
+func TestMissingProgramFailsOnlyInCI(t *testing.T) {
+	for _, c := range []struct{ ci, program, want string }{
+		{"", "sh", "passed"},
+		{"true", "sh", "passed"},
+		{"", "no-such-program", "skipped: cannot run: no-such-program is not installed"},
+		{"true", "no-such-program", "failed: cannot run, which is a failure with CI=true: no-such-program is not installed"},
+	} {
+		t.Setenv("CI", c.ci)
+		if got := outcome(t, func(t testing.TB) { Need(t, c.program) }); got != c.want {
+			t.Errorf("CI=%s, %s: %s, want %s", c.ci, c.program, got, c.want)
+		}
+	}
+}
+
+func TestEventually(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tries := 0
+		third := func() bool {
+			tries++
+			return tries == 3
+		}
+		if got := outcome(t, func(t testing.TB) { Await(t, "the third try", third) }); got != "passed" || tries != 3 {
+			t.Errorf("%s after %d tries", got, tries)
+		}
+		never := func(context.Context) error { return errors.New("no leader") }
+		got := outcome(t, func(t testing.TB) { Eventually(t, "a write", never) })
+		if !strings.HasPrefix(got, "failed") || !strings.HasSuffix(got, "a write: no leader") {
+			t.Errorf("a condition that never holds: %s", got)
+		}
+	})
+}

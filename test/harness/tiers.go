@@ -1,0 +1,47 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"testing"
+)
+
+// Long skips a test in the short form (go test -short, make test). Prefer Size where a
+// smaller run of the test still proves something.
+func Long(t testing.TB, why string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("long, run by make test-all: " + why)
+	}
+}
+
+// Size returns short in the short form, and long otherwise.
+func Size[T any](short, long T) T {
+	if testing.Short() {
+		return short
+	}
+	return long
+}
+
+// Unavailable ends a test that cannot run on this machine, for example without root.
+// The test is skipped, except with CI=true: there it fails, so that CI never passes
+// without it.
+func Unavailable(t testing.TB, format string, args ...any) {
+	t.Helper()
+	why := fmt.Sprintf(format, args...)
+	if os.Getenv("CI") == "true" {
+		t.Fatalf("cannot run, which is a failure with CI=true: %s", why)
+	}
+	t.Skipf("cannot run: %s", why)
+}
+
+// Need calls Unavailable unless all programs are installed.
+func Need(t testing.TB, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			Unavailable(t, "%s is not installed", program)
+		}
+	}
+}

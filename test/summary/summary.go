@@ -1,0 +1,114 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// event is a line of "go test -json"; see "go doc test2json".
+type event struct {
+	Action, Package, Test, Output string
+}
+
+var (
+	// progress matches the lines that go test prints only because -json implies -v.
+	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME) |\s*--- SKIP|PASS\n|\?.*\[no test files\])`)
+	// position matches the file and line in front of a logged message.
+	position = regexp.MustCompile(`^\s*\S+\.go:\d+: `)
+)
+
+// summary collects the results of one run of go test.
+type summary struct {
+	out             io.Writer
+	running         map[string]map[string][]string // output by package and test, until the test ends
+	passed          int
+	failed, skipped []string
+}
+
+// summarize reads events and writes the result of each package, the output of failed
+// tests, and at the end the skipped tests, the failed tests and the counts.
+func summarize(events io.Reader, out io.Writer) error {
+	s := &summary{out: out, running: map[string]map[string][]string{}}
+	for decoder := json.NewDecoder(events); ; {
+		var e event
+		err := decoder.Decode(&e)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return fmt.Errorf("reading the output of go test, which needs the flag -json: %w", err)
+		}
+		s.add(e)
+	}
+	for _, line := range slices.Concat(slices.Sorted(slices.Values(s.skipped)), s.failed) {
+		fmt.Fprintln(out, line)
+	}
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", s.passed, len(s.failed), len(s.skipped))
+	return nil
+}
+
+func (s *summary) add(e event) {
+	if s.running[e.Package] == nil {
+		s.running[e.Package] = map[string][]string{}
+	}
+	tests := s.running[e.Package]
+	switch e.Action {
+	case "build-output":
+		fmt.Fprint(s.out, e.Output)
+	case "output":
+		if !progress.MatchString(e.Output) {
+			tests[e.Test] = append(tests[e.Test], e.Output)
+		}
+	case "pass", "fail", "skip":
+		if e.Test == "" {
+			s.endPackage(e, tests)
+		} else {
+			s.endTest(e, tests[e.Test])
+		}
+		delete(tests, e.Test)
+	}
+}
+
+func (s *summary) endTest(e event, output []string) {
+	switch e.Action {
+	case "pass":
+		s.passed++
+	case "fail":
+		fmt.Fprint(s.out, strings.Join(output, ""))
+		s.failed = append(s.failed, fmt.Sprintf("failed: %s %s", e.Package, e.Test))
+	case "skip":
+		reason := "no reason given"
+		for _, line := range output { // the reason is the last message
+			if position.MatchString(line) {
+				reason = strings.TrimSpace(position.ReplaceAllString(line, ""))
+			}
+		}
+		s.skipped = append(s.skipped, fmt.Sprintf("skipped: %s %s: %s", e.Package, e.Test, reason))
+	}
+}
+
+// endPackage prints a package's result. Tests that have not ended by then were cut off
+// by a panic or a timeout, and their output has the stack traces.
+func (s *summary) endPackage(e event, tests map[string][]string) {
+	own := tests[""]
+	if e.Action != "fail" {
+		fmt.Fprint(s.out, strings.Join(own[max(0, len(own)-1):], "")) // the line with "ok"
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(tests)) {
+		if name != "" {
+			fmt.Fprintf(s.out, "--- UNFINISHED: %s\n%s", name, strings.Join(tests[name], ""))
+		}
+	}
+	fmt.Fprint(s.out, strings.Join(own, ""))
+	prefix := "failed: " + e.Package
+	if !slices.ContainsFunc(s.failed, func(line string) bool { return strings.HasPrefix(line, prefix+" ") }) {
+		s.failed = append(s.failed, prefix)
+	}
+}
