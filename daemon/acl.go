@@ -3,8 +3,6 @@ package daemon
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -178,16 +176,16 @@ func (d *Daemon) dnsTokenChanged() {
 	other := secret != d.views.secret
 	d.views.secret = secret
 	if d.views.saved != nil && other {
-		d.views.saved.SetOwner(nobody) // disown records that arrive while the old names are still being dropped
+		d.views.saved.SetOwner(tokens.Nobody) // disown records that arrive while the old names are still being dropped
 		defer d.views.saved.SetOwner(d.tokenOwner(secret))
 	}
 	if d.views.names != nil {
 		d.views.names.SetSecret(secret)
 	}
-	if d.views.filtered != nil {
+	if d.dnsRights != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // watchRights tries again
 		defer cancel()
-		d.applyDNSRights(ctx)
+		d.dnsRights.Apply(ctx)
 	}
 	d.views.all.SetSecret(secret)
 	d.views.all.Reauthorize(context.Background()) // SetSecret does not restart name index subscriptions
@@ -204,21 +202,10 @@ func (d *Daemon) viewsDir() string {
 	return filepath.Join(d.settings.Paths.DataDir, "views")
 }
 
-const (
-	// nobody and anonymous are owner markers that cannot collide with a token hash.
-	nobody    = "nobody"
-	anonymous = "anonymous"
-)
-
-// tokenOwner returns a hash of secret. Saved names are tagged with it, so that data read with one
-// token is never served under another. It returns "" if ACLs are disabled.
+// tokenOwner returns tokens.Owner(secret), or "" if ACLs are disabled.
 func (d *Daemon) tokenOwner(secret string) string {
-	switch {
-	case !d.settings.ACL.Enabled:
+	if !d.settings.ACL.Enabled {
 		return ""
-	case secret == "":
-		return anonymous
 	}
-	sum := sha256.Sum256([]byte(secret))
-	return hex.EncodeToString(sum[:8]) // 64 bits are enough to tell the tokens of one agent apart
+	return tokens.Owner(secret)
 }

@@ -7,9 +7,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/metrics"
-	"consul.internal/rpc"
 	"consul.internal/rpc/ratelimit"
-	"consul.internal/rpc/remote"
 )
 
 // callLimits rate-limits this agent's incoming requests and its outgoing RPCs to servers.
@@ -82,16 +80,3 @@ func (o *callLimits) reload(l *configs.Limits) {
 	o.requests.Reload(requestLimits(l))
 	o.outgoing.Reload(l.RPCRate, l.RPCMaxBurst)
 }
-
-// wrap rate-limits the RPCs made by this agent's DNS and HTTP servers. On a server they also count
-// against the incoming request limit, whether they are handled locally or forwarded.
-func (o *callLimits) wrap(next rpc.Caller, server bool) rpc.Caller {
-	next = o.outgoing.Caller(next)
-	if server {
-		next = o.requests.Caller(next)
-	}
-	return next
-}
-
-// others rate-limits the requests that other agents send to this server.
-func (o *callLimits) others(next remote.Handler) remote.Handler { return o.requests.Handler(next) }

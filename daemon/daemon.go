@@ -10,12 +10,17 @@ import (
 	"time"
 
 	"consul.internal/agent"
+	"consul.internal/agent/healthcache"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/browse"
+	"consul.internal/dnsserver/rights"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/federation"
+	"consul.internal/federation/callmetrics"
 	"consul.internal/federation/pools"
+	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/metrics"
@@ -93,6 +98,9 @@ type access struct {
 	guard   edge.Guard      // nil without access control
 	dryRun  *dryRun
 	callLimits
+
+	dnsRights   *rights.Filter // on servers with ACLs only
+	savedRights *rights.Saved  // on servers that ask the primary datacenter for the DNS token only
 }
 
 const (
@@ -193,9 +201,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	}
 	d.onClose("agent", d.local.Close)
 	d.present.Store(true)
-	if !d.settings.Gossip.NoCoordinates {
-		d.wg.Go(func() { coordinates{d}.send(life) })
-	}
+	d.wg.Go(func() { d.pools.SendCoordinate(life, d.caller, d.tokens.Agent, d.done) })
 	if d.settings.ACL.Enabled {
 		d.wg.Go(func() { watchTokens(life, d) })
 		d.wg.Go(func() { d.reportDuties(life) })
@@ -251,14 +257,14 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.views.savedRights = d.loadRights(primary)
+	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.pools.Peers, Ping: d.ping,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools,
 		Datacenters: remoteDatacenters{d.pools, &d.views}, Log: log,
 		Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
-	if err := d.newRouter(life, newServerMetrics(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
+	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
 		return err
 	}
 	if err := d.views.bridges.open(life, d); err != nil {
@@ -331,15 +337,7 @@ func (d *Daemon) openClient(life context.Context) error {
 // agent's requests.
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	d.pools.Use(d.router, d.views.all)
-	way := d.callLimits.wrap(d.router, d.settings.Server.Enabled)
-	if d.views.names != nil {
-		way = cachedHealth{way, d.views.names, d.settings.Node.Datacenter,
-			d.settings.HTTP.DefaultQueryTime, d.settings.HTTP.MaxQueryTime, func(token string) bool {
-				// The view is filtered by the DNS token, so only that token may use it.
-				return !d.settings.ACL.Enabled || token == d.tokens.DNS()
-			}}
-	}
-	d.caller = newClientMetrics(way, d.opts.Metrics, d.settings.Server.Enabled, d.settings.Node.Datacenter)
+	d.caller = d.newCaller()
 	if err := d.views.openQueries(ctx, d); err != nil {
 		return err
 	}
@@ -365,6 +363,25 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 		d.watch.token.update(d.tokens.Default)
 	})
 	return d.openGuard()
+}
+
+// newCaller returns the router, wrapped in the Callers that the package's comment lists.
+func (d *Daemon) newCaller() rpc.Caller {
+	s := d.settings
+	caller := d.outgoing.Caller(d.router)
+	if s.Server.Enabled { // its own requests count against the limit of incoming ones, even if they are forwarded
+		caller = d.requests.Caller(caller)
+	} else {
+		cache := &healthcache.Caller{
+			Next: caller, Names: d.views.names, Datacenter: s.Node.Datacenter,
+			DefaultWait: s.HTTP.DefaultQueryTime, MaxWait: s.HTTP.MaxQueryTime, Choose: server.Choose,
+		}
+		if s.ACL.Enabled {
+			cache.Token = d.tokens.DNS
+		}
+		caller = cache
+	}
+	return callmetrics.NewClient(caller, d.opts.Metrics, s.Server.Enabled, s.Node.Datacenter)
 }
 
 // hasLeader returns the function that reports whether the datacenter has a leader, as far as this agent knows.
@@ -411,14 +428,14 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	if len(cfg.Addrs) == 0 {
 		return nil
 	}
-	near := newDistances(d.caller, coordinates{d}.now, d.tokens.DNS)
+	near := newDistances(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.learn(ctx) })
 	var err error
 	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
 		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
 		Near:     near.byNode,
-		Services: newServiceNames(d.caller, d.tokens.DNS).list, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
+		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
 	})
 	if err != nil {
@@ -436,10 +453,18 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	return nil
 }
 
+func (d *Daemon) snapshots() *snapshots.Client {
+	c := &snapshots.Client{Datacenter: d.settings.Node.Datacenter, NodeID: d.nodeID, Caller: d.caller, Router: d.router, Go: d.wg.Go}
+	if d.srv != nil {
+		c.Local = d.srv
+	}
+	return c
+}
+
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
 		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools,
-		Snapshots: snapshots{d}, Events: d.pools.Events(), Log: d.log.Named("http"),
+		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
 		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}

@@ -12,7 +12,7 @@ import (
 
 // distancesInterval is how often distances are refreshed while DNS uses them. Agents do not
 // update their coordinates any faster.
-const distancesInterval = coordinateInterval
+const distancesInterval = 15 * time.Second
 
 // distances caches the estimated round-trip time to each node in the datacenter. The cache is
 // refreshed only while DNS uses it.
@@ -56,7 +56,7 @@ func (n *distances) learn(ctx context.Context) {
 		for n.asked.Swap(false) {
 			n.learnOnce(ctx)
 			select {
-			case <-time.After(distancesInterval + rand.N(distancesInterval/coordinateJitter)):
+			case <-time.After(distancesInterval + rand.N(distancesInterval/8)):
 			case <-ctx.Done():
 				return
 			}

@@ -4,14 +4,14 @@
 //
 // On a server, a request passes through these Callers, outermost first:
 //
-//   - clientMetrics counts it.
-//   - callLimits.wrap applies rate limits.
+//   - callmetrics.Client counts it.
+//   - ratelimit.Limiter and ratelimit.Outgoing apply rate limits.
 //   - federation.Router sends it to this server, the leader or a remote datacenter.
-//   - serverMetrics times it.
+//   - callmetrics.Server times it.
 //   - server.Server executes it.
 //
-// Requests from other agents enter at the router: rpc/remote → callLimits.others →
-// federation.Router.Relay → serverMetrics → server.Server. On a client agent, cachedHealth
+// Requests from other agents enter at the router: rpc/remote → ratelimit.Limiter →
+// federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, healthcache.Caller
 // answers what it can from the local view, and the router sends everything else to a server.
 //
 // Some components depend on each other. One that needs a component created later is given a small

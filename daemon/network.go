@@ -12,9 +12,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/federation"
 	"consul.internal/internal/connlimit"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
-	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
@@ -122,23 +120,11 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	return nil
 }
 
-// permitCall restricts the operations that remove or demote a server, or ping agents, to the servers of this
-// datacenter. They carry no token, so the certificate decides, as it does for raft.
-func (d *Daemon) permitCall(c net.Conn, operation string) error {
-	if operation != rpc.RaftLeave.Name && operation != rpc.RaftDemote.Name && operation != rpc.PoolPing.Name {
-		return nil
-	}
-	if err := d.mux.RequireServer(c); err != nil {
-		return fault.Newf(fault.Denied,
-			"%s needs the certificate of a server of this datacenter; create one with \"consul tls cert create -server\": %w",
-			operation, err)
-	}
-	return nil
-}
-
 // serveCalls starts accepting RPCs and name subscriptions from other agents.
 func (d *Daemon) serveCalls(ctx context.Context) error {
-	srv, err := remote.NewServer(remote.ServerDeps{Handler: d.others(d.router.Relay()), Permit: d.permitCall, Logger: d.log.Named("rpc")})
+	srv, err := remote.NewServer(remote.ServerDeps{
+		Handler: d.requests.Handler(d.router.Relay()), Permit: federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
+	})
 	if err != nil {
 		return err
 	}

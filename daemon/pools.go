@@ -13,7 +13,10 @@ import (
 // newPools creates d's gossip pools. Their callbacks refer to components that are created later.
 func (d *Daemon) newPools() *pools.Pools {
 	s := d.settings
-	return pools.New(pools.Config{LAN: lanConfig(s, d.nodeID), WAN: wanConfig(s, d.nodeID), DataDir: s.Paths.DataDir}, pools.Deps{
+	cfg := pools.Config{
+		LAN: lanConfig(s, d.nodeID), WAN: wanConfig(s, d.nodeID), DataDir: s.Paths.DataDir, NoCoordinates: s.Gossip.NoCoordinates,
+	}
+	return pools.New(cfg, pools.Deps{
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Expand: configs.SystemHost().Expand,
 		Services:   d.ownServices,
 		ClusterID:  func() string { return d.store.ClusterID() },

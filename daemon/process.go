@@ -32,7 +32,7 @@ func (p process) Self() httpapi.Self {
 			"Revision": version.Revision, "Version": version.Human(), "BuildDate": version.BuildDate,
 		},
 		DebugConfig: debugConfig(d.withSecurityOf(d.latest.Load()), d.nodeID),
-		Coord:       coordinates{d}.now(),
+		Coord:       d.pools.Coordinate(),
 		Member:      d.pools.Self(false),
 		Stats:       p.stats(),
 		Meta:        d.local.Node().Meta,

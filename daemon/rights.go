@@ -2,12 +2,10 @@ package daemon
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
+	"consul.internal/dnsserver/rights"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -21,40 +19,24 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 	return func(ctx context.Context, secret string) (view.Filter, error) { return d.srv.NameFilter(ctx, secret) }
 }
 
-// watchRights applies ACL changes to this server's DNS answers, zone transfers and subscriptions
-// until ctx is done.
-func watchRights(ctx context.Context, d *Daemon) {
+// watchRights filters own by the DNS token. Until ctx is done, it applies ACL changes to this server's DNS answers,
+// zone transfers and subscriptions.
+func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
+	d.dnsRights = &rights.Filter{
+		Datacenter: d.settings.Node.Datacenter, Token: d.tokens.DNS, Authorizer: d.srv, Saved: d.savedRights,
+		Refused: d.dnsRefused(), Answers: own.SetFilter, Transfers: d.transfers.SetRights,
+	}
 	reauthorize := func(ctx context.Context) {
 		d.views.feed.Reauthorize(ctx)
 		d.views.all.Reauthorize(ctx)
 		d.views.bridges.reauthorize(ctx)
 	}
-	d.srv.WatchACLs(ctx, reauthorize, d.applyDNSRights)
+	d.wg.Go(func() { d.srv.WatchACLs(ctx, reauthorize, d.dnsRights.Apply) })
 }
 
-// applyDNSRights filters this server's DNS answers and zone transfers by the DNS token's current
-// permissions.
-func (d *Daemon) applyDNSRights(ctx context.Context) {
-	secret := d.tokens.DNS()
-	filter, err := d.srv.NameFilter(ctx, secret)
-	if errors.Is(err, fault.Denied) {
-		err = d.dnsRefused()(d.settings.Node.Datacenter, view.ErrNoToken)
-	}
-	d.views.rights.Lock()
-	defer d.views.rights.Unlock()
-	if secret == d.tokens.DNS() { // otherwise the token has changed, and a later call applies it
-		d.views.filtered.SetFilter(d.withSavedRights(secret, filter, err))
-		d.transfers.SetRights(filter, err)
-	}
-}
-
-// dnsRefused returns the callback to run when a datacenter rejects the DNS token. The callback logs
-// the rejection and adds the token's accessor ID to the error that DNS clients get.
+// dnsRefused returns the callback to run when a datacenter rejects the DNS token.
 func (d *Daemon) dnsRefused() func(datacenter string, err error) error {
-	return func(datacenter string, err error) error {
-		accessor := d.watcher.RefusedDNS(datacenter, datacenter == d.settings.Node.Datacenter, err)
-		return fmt.Errorf("%w (datacenter %s, accessor ID %s)", err, datacenter, accessor)
-	}
+	return d.watcher.OnRefusedDNS(d.settings.Node.Datacenter)
 }
 
 // watchTokens warns about agent tokens that are invalid or about to expire, until ctx is done.

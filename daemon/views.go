@@ -29,10 +29,6 @@ type views struct {
 	saved      *saved.Saved       // keeps names across restarts; optional
 	turn       sync.Mutex         // held while the DNS token changes
 	secret     string             // DNS token used by the current subscriptions; guarded by turn
-	filtered   *view.Local        // dir filtered by the DNS token; on servers with ACLs only
-	rights     sync.Mutex         // held while the filter changes
-
-	savedRights *savedRights // on servers that ask the primary datacenter for the DNS token only
 }
 
 // far reports whether this agent's servers are far away.
@@ -90,10 +86,10 @@ func (v *views) openServer(d *Daemon) {
 
 // openRemoteOnServer creates a server's views of remote datacenters, which its agents subscribe to.
 func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
-	age := func() time.Duration { return max(d.store.Age(), v.savedRights.age()) }
+	age := func() time.Duration { return max(d.store.Age(), d.savedRights.Age()) }
 	own := view.NewLocal(d.settings.Node.Datacenter, v.dir).Aging(age, view.DefaultMirrorConfig("").StaleAfter)
 	if d.settings.ACL.Enabled {
-		v.filtered = own.Filtered()
+		own = own.Filtered()
 	}
 	disk, err := v.openDisk(ctx, d)
 	if err != nil {
@@ -105,7 +101,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	if d.settings.ACL.Enabled {
-		d.wg.Go(func() { watchRights(ctx, d) })
+		d.watchRights(ctx, own)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi/edge"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
@@ -22,10 +23,7 @@ type Snapshots interface {
 }
 
 // Archive is a snapshot's data stream together with its metadata.
-type Archive struct {
-	rpc.ReadMeta // Index is the index of the archived state
-	io.ReadCloser
-}
+type Archive = snapshots.Archive
 
 const (
 	snapshotPath = "/v1/snapshot"

@@ -3,14 +3,14 @@ package tokens
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"go.uber.org/zap"
 )
 
 const (
@@ -221,4 +221,12 @@ func (w *Watcher) RefusedDNS(datacenter string, own bool, err error) (accessor s
 		w.invalid(u, s, nil)
 	}
 	return s.name()
+}
+
+// OnRefusedDNS returns the callback to run when a datacenter rejects the DNS token of an agent in the datacenter own. The
+// callback logs the rejection and adds the token's accessor ID to the error that DNS clients get.
+func (w *Watcher) OnRefusedDNS(own string) func(datacenter string, err error) error {
+	return func(datacenter string, err error) error {
+		return fmt.Errorf("%w (datacenter %s, accessor ID %s)", err, datacenter, w.RefusedDNS(datacenter, datacenter == own, err))
+	}
 }

@@ -25,6 +25,8 @@ type Config struct {
 	LAN     lan.Config
 	WAN     wan.Config // client agents ignore it, and so do servers if it has no port
 	DataDir string     // "" keeps the list of servers in memory only
+	// NoCoordinates keeps the agent from showing and sending its network coordinate.
+	NoCoordinates bool
 }
 
 // Deps holds what the pools need from the rest of the agent. The callbacks may run concurrently once Open is called.

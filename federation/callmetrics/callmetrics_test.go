@@ -1,4 +1,4 @@
-package daemon
+package callmetrics
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func TestServerMetrics(t *testing.T) {
 		}
 		return nil
 	})
-	p := newServerMetrics(next, r, func() bool { return true })
+	p := NewServer(next, r, func() bool { return true })
 	call := func(method string, in, out any) {
 		t.Helper()
 		if err := p.Call(t.Context(), method, in, out); err != nil && !errors.Is(err, bad) && !errors.Is(err, notLeader) {
@@ -95,7 +95,7 @@ func TestClientMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer noServers.Close()
-	c := newClientMetrics(noServers, r, false, "dc1")
+	c := NewClient(noServers, r, false, "dc1")
 	if err := c.Call(t.Context(), rpc.CatalogNodes.Name, &rpc.NodesRequest{}, &rpc.NodesReply{}); err == nil {
 		t.Error("no error without servers")
 	}
@@ -103,7 +103,7 @@ func TestClientMetrics(t *testing.T) {
 		return &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc}}}
 	}
 	var answer error
-	answers := newClientMetrics(serverFunc(func(string, any) error { return answer }), r, true, "dc1")
+	answers := NewClient(serverFunc(func(string, any) error { return answer }), r, true, "dc1")
 	for _, dc := range []string{"dc1", "dc2", ""} {
 		if err := answers.Call(t.Context(), rpc.CatalogNodes.Name, in(dc), &rpc.NodesReply{}); err != nil {
 			t.Error(err)

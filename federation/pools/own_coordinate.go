@@ -1,4 +1,4 @@
-package daemon
+package pools
 
 import (
 	"context"
@@ -26,50 +26,50 @@ func coordinatePause(members int) time.Duration {
 	return max(coordinateInterval, time.Duration(members)*time.Second/coordinateRate)
 }
 
-// coordinates sends this agent's network coordinate to the servers.
-type coordinates struct{ d *Daemon }
-
-// send sends the coordinate periodically until ctx is done.
-func (p coordinates) send(ctx context.Context) {
-	d := p.d
-	pause := rand.N(coordinatePause(d.pools.Others() + 1))
+// SendCoordinate sends this agent's network coordinate to the servers periodically, until ctx is done or stop is closed.
+// It must be called after Open.
+func (p *Pools) SendCoordinate(ctx context.Context, caller rpc.Caller, token func() string, stop <-chan struct{}) {
+	if p.cfg.NoCoordinates {
+		return
+	}
+	pause := rand.N(coordinatePause(p.Others() + 1))
 	failing := false
 	for {
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
-		case <-d.done:
+		case <-stop:
 			return
 		case <-ctx.Done():
 			return
 		}
-		err := p.sendOnce(ctx)
+		err := p.sendCoordinate(ctx, caller, token())
 		if err != nil && !failing && ctx.Err() == nil {
-			d.log.Warn("could not update this node's network coordinate in the catalog; retrying", zap.Error(err))
+			p.log.Warn("could not update this node's network coordinate in the catalog; retrying", zap.Error(err))
 		}
 		failing = err != nil
-		pause = coordinatePause(d.pools.Others() + 1)
+		pause = coordinatePause(p.Others() + 1)
 		pause += rand.N(pause/coordinateJitter + 1)
 	}
 }
 
-func (p coordinates) sendOnce(ctx context.Context) error {
-	at, err := p.d.pools.LAN().Coordinate()
+func (p *Pools) sendCoordinate(ctx context.Context, caller rpc.Caller, token string) error {
+	at, err := p.LAN().Coordinate()
 	if err != nil {
 		return err
 	}
 	place := catalog.Coordinate(at)
-	_, err = rpc.Call(ctx, p.d.caller, rpc.CoordinateUpdate, &rpc.CoordinateUpdateRequest{
-		Target:         rpc.Target{Token: p.d.tokens.Agent()},
-		NodeCoordinate: catalog.NodeCoordinate{Node: p.d.settings.Node.Name, Coord: &place},
+	_, err = rpc.Call(ctx, caller, rpc.CoordinateUpdate, &rpc.CoordinateUpdateRequest{
+		Target:         rpc.Target{Token: token},
+		NodeCoordinate: catalog.NodeCoordinate{Node: p.self.Name, Coord: &place},
 	})
 	return err
 }
 
-// now returns this agent's current coordinate, or nil if it is unknown or coordinates are disabled.
-func (p coordinates) now() *catalog.Coordinate {
-	pool := p.d.pools.LAN()
-	if p.d.settings.Gossip.NoCoordinates || pool == nil {
+// Coordinate returns this agent's current coordinate, or nil if it is unknown or coordinates are disabled.
+func (p *Pools) Coordinate() *catalog.Coordinate {
+	pool := p.LAN()
+	if p.cfg.NoCoordinates || pool == nil {
 		return nil
 	}
 	at, err := pool.Coordinate()

@@ -1,4 +1,5 @@
-package daemon
+// Package browse lists a datacenter's services for DNS-SD.
+package browse
 
 import (
 	"context"
@@ -12,11 +13,11 @@ import (
 	"consul.internal/view"
 )
 
-// browseFresh is how long the service list is cached, to avoid an RPC for every DNS-SD query.
-const browseFresh = time.Second
+// fresh is how long the service list is cached, to avoid an RPC for every DNS-SD query.
+const fresh = time.Second
 
-// serviceNames caches the names of the datacenter's services for DNS-SD.
-type serviceNames struct {
+// Services caches the names of the datacenter's services for DNS-SD.
+type Services struct {
 	caller rpc.Caller
 	token  func() string
 	turn   chan struct{} // guards the fields below
@@ -25,13 +26,14 @@ type serviceNames struct {
 	at     time.Time
 }
 
-func newServiceNames(c rpc.Caller, token func() string) *serviceNames {
-	return &serviceNames{caller: c, token: token, turn: make(chan struct{}, 1)}
+// New returns a cache that asks c with the current DNS token.
+func New(c rpc.Caller, token func() string) *Services {
+	return &Services{caller: c, token: token, turn: make(chan struct{}, 1)}
 }
 
-// list returns the service names. If no server answers, it returns the cached list as stale, unless
+// List returns the service names. If no server answers, it returns the cached list as stale, unless
 // the DNS token has since been changed or deleted.
-func (n *serviceNames) list(ctx context.Context) (names []string, stale bool, err error) {
+func (n *Services) List(ctx context.Context) (names []string, stale bool, err error) {
 	select {
 	case n.turn <- struct{}{}:
 		defer func() { <-n.turn }()
@@ -42,7 +44,7 @@ func (n *serviceNames) list(ctx context.Context) (names []string, stale bool, er
 	if token != n.of { // the new token may have fewer permissions
 		n.names, n.of = nil, token
 	}
-	if n.names != nil && time.Since(n.at) < browseFresh {
+	if n.names != nil && time.Since(n.at) < fresh {
 		return n.names, false, nil
 	}
 	out, err := rpc.Call(ctx, n.caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: rpc.ReadOptions{

@@ -1,4 +1,5 @@
-package daemon
+// Package snapshots streams snapshot archives between an agent and the servers.
+package snapshots
 
 import (
 	"bufio"
@@ -7,20 +8,31 @@ import (
 	"io"
 	"sync"
 
-	"consul.internal/httpapi"
+	"consul.internal/federation"
 	"consul.internal/internal/snapfile"
 	"consul.internal/rpc"
 )
 
-// snapshots streams snapshot archives between the HTTP API and the servers.
-type snapshots struct{ d *Daemon }
+// Client saves and restores snapshots at the server that can do so.
+type Client struct {
+	Datacenter string
+	NodeID     string
+	Caller     rpc.Caller // finds the leader
+	Router     *federation.Router
+	Local      federation.Local // nil on a client agent
+	Go         func(func())     // starts a goroutine that the agent waits for
+}
 
-var _ httpapi.Snapshots = snapshots{}
+// Archive is a snapshot's data stream together with its metadata.
+type Archive struct {
+	rpc.ReadMeta // Index is the index of the archived state
+	io.ReadCloser
+}
 
 // leader returns the leader's node ID. The lookup needs no token; the leader authorizes the
 // snapshot request itself.
-func (s snapshots) leader(ctx context.Context, t rpc.Target) (string, error) {
-	out, err := rpc.Call(ctx, s.d.caller, rpc.StatusLeader, &rpc.StatusRequest{Target: t, Awaited: true})
+func (s *Client) leader(ctx context.Context, t rpc.Target) (string, error) {
+	out, err := rpc.Call(ctx, s.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: t, Awaited: true})
 	if err != nil {
 		return "", err
 	}
@@ -29,35 +41,35 @@ func (s snapshots) leader(ctx context.Context, t rpc.Target) (string, error) {
 
 // begin opens a stream to the leader, or to any server if stale is true. If the target is this
 // server, the stream is an in-process pipe.
-func (s snapshots) begin(ctx context.Context, name string, t rpc.Target, stale bool) (rpc.Stream, error) {
-	if dc := t.Datacenter; dc != "" && dc != s.d.settings.Node.Datacenter {
-		return s.d.router.StreamIn(ctx, dc, name)
+func (s *Client) begin(ctx context.Context, name string, t rpc.Target, stale bool) (rpc.Stream, error) {
+	if dc := t.Datacenter; dc != "" && dc != s.Datacenter {
+		return s.Router.StreamIn(ctx, dc, name)
 	}
-	if stale && s.d.srv != nil {
-		return s.converse(ctx, name), nil
+	if stale && s.Local != nil {
+		return s.localStream(ctx, name), nil
 	}
 	if stale {
-		return s.d.router.Stream(ctx, name)
+		return s.Router.Stream(ctx, name)
 	}
 	id, err := s.leader(ctx, t)
 	switch {
 	case err != nil:
 		return nil, err
-	case id == s.d.nodeID:
-		return s.converse(ctx, name), nil
+	case id == s.NodeID:
+		return s.localStream(ctx, name), nil
 	}
-	return s.d.router.StreamTo(ctx, id, name)
+	return s.Router.StreamTo(ctx, id, name)
 }
 
-// converse opens a stream to the server in this process.
-func (s snapshots) converse(ctx context.Context, name string) rpc.Stream {
+// localStream opens a stream to the server in this process.
+func (s *Client) localStream(ctx context.Context, name string) rpc.Stream {
 	near, far := rpc.Pipe(ctx)
-	s.d.wg.Go(func() { far.End(s.d.srv.ServeStream(ctx, name, far)) })
+	s.Go(func() { far.End(s.Local.ServeStream(ctx, name, far)) })
 	return near
 }
 
-// Save implements httpapi.Snapshots.
-func (s snapshots) Save(ctx context.Context, ask rpc.ReadOptions) (*httpapi.Archive, error) {
+// Save takes a snapshot. The caller must close the archive.
+func (s *Client) Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c, err := s.begin(ctx, rpc.SnapshotSave.Name, ask.Target, ask.Consistency == rpc.Stale)
 	if err != nil {
@@ -72,7 +84,7 @@ func (s snapshots) Save(ctx context.Context, ask rpc.ReadOptions) (*httpapi.Arch
 	if err := a.next(); err != nil {
 		return nil, errors.Join(err, a.Close())
 	}
-	return &httpapi.Archive{ReadMeta: a.meta, ReadCloser: checkedArchive{snapfile.NewChecked(a), a}}, nil
+	return &Archive{ReadMeta: a.meta, ReadCloser: checkedArchive{snapfile.NewChecked(a), a}}, nil
 }
 
 // checkedArchive verifies an archive before its last byte is read.
@@ -131,8 +143,8 @@ func (a *archive) Close() (err error) {
 	return err
 }
 
-// Restore implements httpapi.Snapshots.
-func (s snapshots) Restore(ctx context.Context, t rpc.Target, r io.Reader) error {
+// Restore sends an archive to the leader, which verifies it and then replaces the servers' state.
+func (s *Client) Restore(ctx context.Context, t rpc.Target, r io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c, err := s.begin(ctx, rpc.SnapshotRestore.Name, t, false)
@@ -159,7 +171,7 @@ func notClosed(err error) error {
 	return err
 }
 
-func (s snapshots) send(c rpc.Stream, r io.Reader) error {
+func (s *Client) send(c rpc.Stream, r io.Reader) error {
 	in := bufio.NewReaderSize(r, rpc.SnapshotPieceSize)
 	for {
 		data := make([]byte, rpc.SnapshotPieceSize)

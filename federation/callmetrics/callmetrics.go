@@ -1,4 +1,5 @@
-package daemon
+// Package callmetrics counts and times calls, before the router and behind it.
+package callmetrics
 
 import (
 	"context"
@@ -22,8 +23,8 @@ const (
 	maxDatacenterLabels = 64
 )
 
-// clientMetrics counts the requests that this agent sends to servers.
-type clientMetrics struct {
+// Client counts the requests that this agent sends to servers.
+type Client struct {
 	rpc.Caller
 	r           *metrics.Registry
 	server      bool
@@ -32,15 +33,16 @@ type clientMetrics struct {
 	blocking    atomic.Int64 // blocking queries in flight from this agent
 }
 
-func newClientMetrics(next rpc.Caller, r *metrics.Registry, server bool, datacenter string) *clientMetrics {
-	return &clientMetrics{
+// NewClient wraps next. A server counts only its calls to other datacenters, since Server counts the rest.
+func NewClient(next rpc.Caller, r *metrics.Registry, server bool, datacenter string) *Client {
+	return &Client{
 		Caller: next, r: r, server: server, datacenter: datacenter,
 		remoteCalls: r.CounterSet(metrics.RPCCrossDC, "datacenter", maxDatacenterLabels),
 	}
 }
 
 // Call implements rpc.Caller.
-func (c *clientMetrics) Call(ctx context.Context, method string, in, out any) error {
+func (c *Client) Call(ctx context.Context, method string, in, out any) error {
 	if waits(in) {
 		c.blocking.Add(1)
 		defer c.blocking.Add(-1)
@@ -60,9 +62,9 @@ func (c *clientMetrics) Call(ctx context.Context, method string, in, out any) er
 	return err
 }
 
-// serverMetrics counts and times the operations that this server performs, for its own
+// Server counts and times the operations that this server performs, for its own
 // clients and for other agents.
-type serverMetrics struct {
+type Server struct {
 	federation.Local
 	r        *metrics.Registry
 	leads    func() bool
@@ -71,8 +73,9 @@ type serverMetrics struct {
 	health   *metrics.CounterSet
 }
 
-func newServerMetrics(next federation.Local, r *metrics.Registry, leads func() bool) *serverMetrics {
-	p := &serverMetrics{
+// NewServer wraps next. leads reports whether this server is the leader.
+func NewServer(next federation.Local, r *metrics.Registry, leads func() bool) *Server {
+	p := &Server{
 		Local: next, r: r, leads: leads,
 		catalog: r.CounterSet(metrics.CatalogQuery, "service", maxServiceLabels),
 		health:  r.CounterSet(metrics.HealthQuery, "service", maxServiceLabels),
@@ -82,7 +85,7 @@ func newServerMetrics(next federation.Local, r *metrics.Registry, leads func() b
 }
 
 // Call implements rpc.Caller.
-func (p *serverMetrics) Call(ctx context.Context, method string, in, out any) error {
+func (p *Server) Call(ctx context.Context, method string, in, out any) error {
 	start := time.Now()
 	if waits(in) {
 		p.blocking.Add(1)
@@ -102,7 +105,7 @@ func (p *serverMetrics) Call(ctx context.Context, method string, in, out any) er
 }
 
 // countSynced counts each change in an anti-entropy sync as a separate operation.
-func (p *serverMetrics) countSynced(in *rpc.SyncRequest, out *rpc.SyncReply, took time.Duration) {
+func (p *Server) countSynced(in *rpc.SyncRequest, out *rpc.SyncReply, took time.Duration) {
 	for i, c := range in.Changes {
 		if c.Register != nil {
 			p.count(rpc.CatalogRegister.Name, c.Register, nil, took, out.Results[i].Err())
@@ -112,7 +115,7 @@ func (p *serverMetrics) countSynced(in *rpc.SyncRequest, out *rpc.SyncReply, too
 	}
 }
 
-func (p *serverMetrics) count(method string, in, out any, took time.Duration, err error) {
+func (p *Server) count(method string, in, out any, took time.Duration, err error) {
 	kind := "write"
 	if rpc.ReadOf(in) != nil {
 		kind = "read"
@@ -159,7 +162,7 @@ var timed = sync.OnceValue(func() map[string]string {
 
 // read counts a service lookup. Only existing services get a label, since clients can send
 // arbitrary names.
-func (p *serverMetrics) read(set *metrics.CounterSet, notFound string, in, out any) {
+func (p *Server) read(set *metrics.CounterSet, notFound string, in, out any) {
 	req, ok := in.(*rpc.ServiceRequest)
 	reply, okReply := out.(*rpc.InstancesReply)
 	switch {

@@ -1,4 +1,4 @@
-package daemon
+package browse
 
 import (
 	"context"
@@ -37,16 +37,16 @@ func TestServiceNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := &serviceLister{names: map[string][]string{"broad": {"db", "web"}, "narrow": {"web"}}}
 		token := "broad"
-		n := newServiceNames(servers, func() string { return token })
+		n := New(servers, func() string { return token })
 		look := func(what string, want []string, stale bool, kind error) {
 			t.Helper()
-			names, old, err := n.list(t.Context())
+			names, old, err := n.List(t.Context())
 			if !slices.Equal(names, want) || kind == nil && (old != stale || err != nil) || !errors.Is(err, kind) {
 				t.Errorf("%s: %v, stale %v, %v", what, names, old, err)
 			}
 		}
 		later := func() {
-			timer := time.NewTimer(2 * browseFresh)
+			timer := time.NewTimer(2 * fresh)
 			<-timer.C
 		}
 		look("first", []string{"db", "web"}, false, nil)

@@ -1,0 +1,88 @@
+// Package healthcache answers ?cached health reads on a client agent, from the same view that DNS uses.
+package healthcache
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+	"consul.internal/view"
+)
+
+// Caller answers ?cached service health reads from Names. It forwards all other requests, and any read that
+// the view cannot answer, to Next.
+type Caller struct {
+	Next                 rpc.Caller
+	Names                Names
+	Datacenter           string        // the agent's own
+	DefaultWait, MaxWait time.Duration // of a blocking query
+	// Token returns the token by which Names is filtered; only that token may read it. It is nil without ACLs.
+	Token func() string
+	// Choose applies the request's tags and filters, as a server does.
+	Choose func(*rpc.ServiceRequest, []*catalog.Instance) ([]*catalog.Instance, error)
+}
+
+// Names is the part of view.Mirror that a Caller uses.
+type Names interface {
+	Follow(ctx context.Context, service string, after uint64) (*view.Service, view.State, error)
+}
+
+// Call implements rpc.Caller.
+func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
+	req, isRead := in.(*rpc.ServiceRequest)
+	reply, fits := out.(*rpc.InstancesReply)
+	if method != rpc.HealthService.Name || !isRead || !fits || !r.canAnswer(req) {
+		return r.Next.Call(ctx, method, in, out)
+	}
+	err := r.health(ctx, req, reply)
+	if fault.Of(err) == fault.Unavailable && ctx.Err() == nil {
+		return r.Next.Call(ctx, method, in, out) // the view has no data yet; fall back to the servers
+	}
+	return err
+}
+
+// canAnswer reports whether the request can be served from the view.
+func (r *Caller) canAnswer(in *rpc.ServiceRequest) bool {
+	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.Datacenter) && in.Service != "" && !catalog.IsDerived(in.Service) &&
+		!in.Connect && !in.Ingress && !in.Central && in.Near == "" && (r.Token == nil || in.Token == r.Token())
+}
+
+func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.InstancesReply) error {
+	waiting := ctx
+	if in.MinIndex > 0 {
+		wait := in.MaxWait
+		if wait <= 0 {
+			wait = r.DefaultWait
+		}
+		wait = min(wait, r.MaxWait)
+		var cancel context.CancelFunc
+		// Add jitter, as the servers do, so that simultaneous requests do not all time out together.
+		waiting, cancel = context.WithTimeout(ctx, wait+rand.N(wait/16+1))
+		defer cancel()
+	}
+	svc, st, err := r.Names.Follow(waiting, in.Service, in.MinIndex)
+	if err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+	if svc != nil {
+		if out.Instances, err = r.Choose(in, svc.Instances); err != nil {
+			return err
+		}
+	} else if _, err := r.Choose(in, nil); err != nil {
+		return err // report an invalid filter even if there is nothing to filter
+	}
+	out.Index = max(st.Index, 1)
+	out.KnownLeader, out.Consistency = !st.Stale, in.Consistency
+	out.NotModified = in.MinIndex > 0 && out.Index <= in.MinIndex && errors.Is(waiting.Err(), context.DeadlineExceeded)
+	if st.Stale {
+		out.Age, out.LastContact = st.Age, st.Age
+	}
+	return nil
+}

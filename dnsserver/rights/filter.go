@@ -1,0 +1,47 @@
+// Package rights limits a server's DNS answers to what its DNS token may read.
+package rights
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/view"
+)
+
+// Authorizer is the part of a server that turns tokens into filters.
+type Authorizer interface {
+	NameFilter(ctx context.Context, secret string) (view.Filter, error)
+	FilterOf(*acl.Resolved) (view.Filter, error)
+}
+
+// Filter applies the DNS token's permissions to what a server answers by DNS.
+type Filter struct {
+	Datacenter string
+	Token      func() string // returns the DNS token
+	Authorizer Authorizer
+	Saved      *Saved // optional
+	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
+	Refused func(datacenter string, err error) error
+	// Answers and Transfers receive each filter, or the reason why there is none.
+	Answers, Transfers func(view.Filter, error)
+
+	mu sync.Mutex // held while the filter changes
+}
+
+// Apply filters DNS answers and zone transfers by the token's current permissions. Zone transfers never use saved rights.
+func (f *Filter) Apply(ctx context.Context) {
+	secret := f.Token()
+	filter, err := f.Authorizer.NameFilter(ctx, secret)
+	if errors.Is(err, fault.Denied) {
+		err = f.Refused(f.Datacenter, view.ErrNoToken)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if secret == f.Token() { // otherwise the token has changed, and a later call applies it
+		f.Answers(f.Saved.fallBack(f.Authorizer, secret, filter, err))
+		f.Transfers(filter, err)
+	}
+}

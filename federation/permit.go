@@ -1,0 +1,24 @@
+package federation
+
+import (
+	"net"
+
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// Permit returns the check that restricts the operations that remove or demote a server, or ping agents, to the servers of this
+// datacenter. They carry no token, so the certificate decides, as it does for raft. requireServer checks the certificate.
+func Permit(requireServer func(net.Conn) error) func(c net.Conn, operation string) error {
+	return func(c net.Conn, operation string) error {
+		if operation != rpc.RaftLeave.Name && operation != rpc.RaftDemote.Name && operation != rpc.PoolPing.Name {
+			return nil
+		}
+		if err := requireServer(c); err != nil {
+			return fault.Newf(fault.Denied,
+				"%s needs the certificate of a server of this datacenter; create one with \"consul tls cert create -server\": %w",
+				operation, err)
+		}
+		return nil
+	}
+}
