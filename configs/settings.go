@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/agent"
+	"consul.internal/agent/watches"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi"
 	"consul.internal/internal/fault"
@@ -113,5 +114,5 @@ type Leaving struct {
 // Definitions holds the services, checks and watches defined in the configuration.
 type Definitions struct {
 	definition.Set
-	Watches []Watch
+	Watches []watches.Watch
 }

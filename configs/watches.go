@@ -5,17 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"consul.internal/agent/watches"
 	"consul.internal/internal/client/watch"
 	"consul.internal/internal/hclconf"
 )
-
-// Watch pairs a query with a handler (a command or a URL) that is invoked whenever the query's
-// result changes.
-type Watch struct {
-	Query watch.Query
-	Args  []string // handler command and its arguments
-	URL   *watch.URL
-}
 
 // watchFile is the decoded form of a "watches" block.
 type watchFile struct {
@@ -48,8 +41,8 @@ type watchURLFile struct {
 }
 
 // watches validates and returns the configured watches.
-func (r *resolver) watches() []Watch {
-	var out []Watch
+func (r *resolver) watches() []watches.Watch {
+	var out []watches.Watch
 	for i := range r.f.Watches {
 		f := &r.f.Watches[i]
 		w, err := watchOf(f)
@@ -64,8 +57,8 @@ func (r *resolver) watches() []Watch {
 	return out
 }
 
-func watchOf(f *watchFile) (Watch, error) {
-	w := Watch{Query: watch.Query{
+func watchOf(f *watchFile) (watches.Watch, error) {
+	w := watches.Watch{Query: watch.Query{
 		Type: f.Type, Datacenter: f.Datacenter, Token: f.Token, Stale: f.Stale, Key: f.Key, Prefix: f.Prefix, Service: f.Service,
 		PassingOnly: f.PassingOnly, State: f.State, Name: f.Name, Filter: f.Filter,
 	}}

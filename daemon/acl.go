@@ -1,58 +1,16 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/agent/guard"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
-	"consul.internal/httpapi/edge"
-	"consul.internal/internal/durable"
-	"consul.internal/rpc"
 	"consul.internal/server"
-	"go.uber.org/zap"
 )
-
-// bootstrapReset is the file in the data directory where an operator writes the reset index to
-// allow ACLs to be bootstrapped again.
-const bootstrapReset = "acl-bootstrap-reset"
-
-// takeReset returns the index in the bootstrapReset file and deletes the file, so that it works
-// only once. It returns 0 if the file is missing or unusable.
-func (d *Daemon) takeReset() uint64 {
-	if d.settings.Paths.DataDir == "" {
-		return 0
-	}
-	path := filepath.Join(d.settings.Paths.DataDir, bootstrapReset)
-	text, err := os.ReadFile(path)
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			d.log.Error("could not read the file that allows another ACL bootstrap, so it is ignored; "+
-				"check its owner and permissions", zap.String("file", path), zap.Error(err))
-		}
-		return 0
-	}
-	index, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64)
-	if err != nil {
-		d.log.Error("the file that allows another ACL bootstrap has no reset index; "+
-			"write the number from the refused bootstrap into it", zap.String("file", path))
-		return 0
-	}
-	if err := durable.Remove(path); err != nil {
-		d.log.Error("could not remove the file that allows another ACL bootstrap, so it is ignored; "+
-			"check its owner and permissions", zap.String("file", path), zap.Error(err))
-		return 0
-	}
-	return index
-}
 
 // agentTokens returns the agent's configured tokens. enabled is whether ACLs were on at startup.
 func agentTokens(enabled bool, s *configs.Settings) map[tokens.Kind]string {
@@ -101,70 +59,33 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 	return r, nil
 }
 
-// guard resolves tokens for the HTTP API. Servers use their local state; client agents ask a server.
-type guard struct {
-	tokens   *tokens.Store
-	recovery *acl.Principal // principal for the recovery token, which is resolved without servers
-	dryRun   *dryRun
-	others   interface {
-		edge.Guard
-		SetDefault(allow bool)
-	}
-}
-
-func (g *guard) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
-	if secret != "" && g.tokens.IsRecovery(secret) {
-		return g.recovery, nil
-	}
-	who, err := g.others.Principal(ctx, secret)
-	if err != nil || !who.DefaultAllow() {
-		return who, err
-	}
-	return who.DryRun(func(p acl.Permission) { g.dryRun.report(ctx, who.Accessor, p) }), nil
-}
-
 // setDefaultPolicy applies acl.default_policy on reload. It does nothing if s disables ACLs: they
 // stay enabled until restart, and a missing configuration file must not open up the cluster.
 func (d *Daemon) setDefaultPolicy(s *configs.Settings) {
-	if g, ok := d.guard.(*guard); ok && s.ACL.Enabled {
-		allow := s.ACL.DefaultPolicy == "allow"
-		g.others.SetDefault(allow)
-		d.dryRun.on.Store(allow)
+	if d.guard != nil && s.ACL.Enabled {
+		d.guard.SetDefault(s.ACL.DefaultPolicy == "allow")
 	}
 }
 
 // openGuard creates the guard if ACLs are enabled.
-func (d *Daemon) openGuard() error {
+func (d *Daemon) openGuard() (err error) {
 	s := d.settings
 	if !s.ACL.Enabled {
 		return nil
 	}
-	rules, err := acl.Parse(fmt.Sprintf("agent %q { policy = \"write\" }\nnode_prefix \"\" { policy = \"read\" }", s.Node.Name))
-	if err != nil {
-		return fmt.Errorf("acl.tokens.agent_recovery: %w", err)
-	}
-	g := &guard{tokens: d.tokens, dryRun: d.dryRun, recovery: &acl.Principal{
-		Authorizer: acl.NewAuthorizer(rules, acl.Options{}), Accessor: "agent-recovery:" + s.Node.Name,
-	}}
-	d.guard = g
-	d.dryRun.on.Store(s.ACL.DefaultPolicy == "allow")
+	deps := guard.Deps{Tokens: d.tokens, Caller: d.caller, DryRun: d.dryRun, Duties: d.local.Duties}
 	if d.srv != nil {
-		g.others = d.srv
-		return nil
+		deps.Server = d.srv
 	}
-	r, err := acl.NewResolver(resolverConfig(s), func(ctx context.Context, secret string) (*acl.Resolved, error) {
-		out, err := rpc.Call(ctx, d.caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
-		if err != nil {
-			return nil, err
-		}
-		return &out.Resolved, nil
-	})
-	if err != nil {
-		return err
+	d.guard, err = guard.New(guard.Config{
+		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
+		Server: s.Server.Enabled, DNS: len(s.DNS.Addrs) > 0, TokenReplication: s.ACL.TokenReplication,
+		Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Resolver: resolverConfig(s),
+	}, deps)
+	if err == nil {
+		d.onClose("tokens", d.guard.Close)
 	}
-	g.others = r
-	d.onClose("tokens", r.Close)
-	return nil
+	return err
 }
 
 // dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every

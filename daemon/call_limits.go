@@ -54,20 +54,15 @@ func (d *Daemon) openAudit() error {
 			RotateBytes: s.RotateBytes, RotateMaxFiles: s.RotateMaxFiles,
 		}
 	}
-	var err error
-	d.audit, err = audit.Open(sinks, audit.Deps{
-		Log: d.log.Named("audit"), Accessor: func(ctx context.Context, secret string) string {
-			if d.guard == nil {
-				return ""
-			}
-			who, err := d.guard.Principal(ctx, secret)
-			if err != nil {
-				return ""
-			}
-			return who.Accessor
-		},
+	deps := audit.Deps{
+		Log: d.log.Named("audit"), Accessor: func(context.Context, string) string { return "" },
 		Dropped: func(n uint64) { d.opts.Metrics.Counter(metrics.AuditDropped).Add(float64(n)) },
-	})
+	}
+	if d.guard != nil {
+		deps.Accessor = d.guard.Accessor
+	}
+	var err error
+	d.audit, err = audit.Open(sinks, deps)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/agent"
+	"consul.internal/agent/guard"
 	"consul.internal/agent/healthcache"
+	"consul.internal/agent/nodeid"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
@@ -22,7 +25,6 @@ import (
 	"consul.internal/federation/pools"
 	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi"
-	"consul.internal/httpapi/edge"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
@@ -79,8 +81,8 @@ type Daemon struct {
 	// transfers serves zone transfers to DNS secondaries. It is nil on client agents, which have
 	// only part of the zone.
 	transfers *transfer.Server
-	http      *httpapi.Server // nil if the HTTP API is disabled
-	watch     watches
+	http      *httpapi.Server                // nil if the HTTP API is disabled
+	watches   atomic.Pointer[runningWatches] // nil until they are open
 
 	pushServer atomic.Pointer[push.Server] // nil on a client, and until the server port is served
 	present    atomic.Bool                 // the agent has loaded its checks and is not leaving
@@ -95,8 +97,8 @@ type access struct {
 	tls     *tlsx.Settings
 	tokens  *tokens.Store   // the agent's own ACL tokens
 	watcher *tokens.Watcher // warns if the agent's tokens are invalid or about to expire
-	guard   edge.Guard      // nil without access control
-	dryRun  *dryRun
+	guard   *guard.Guard    // nil without access control
+	dryRun  *guard.DryRun
 	callLimits
 
 	dnsRights   *rights.Filter // on servers with ACLs only
@@ -135,18 +137,20 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		return nil, err
 	}
 	// Validation is complete; the code below may write to the data directory.
-	if d.nodeID, err = loadNodeID(settings); err != nil {
+	if d.nodeID, err = nodeid.Load(settings.Paths.DataDir, settings.Node.ID); err != nil {
 		return nil, fmt.Errorf("failed to setup node ID: %w", err)
 	}
 	if d.tokens, err = tokens.New(agentTokens(settings.ACL.Enabled, settings), settings.Paths.DataDir,
 		settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
 		return nil, err
 	}
-	d.watcher = tokens.NewWatcher(d.tokens, d.askToken(), d.log)
+	d.watcher = tokens.NewWatcher(d.tokens, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+		return tokens.Check(ctx, d.caller, secret)
+	}, d.log)
 	for _, w := range append(httpsWarnings(settings), d.tls.Warnings()...) {
 		d.log.Warn(w)
 	}
-	d.dryRun = &dryRun{log: d.log.Named("acl"), metrics: opts.Metrics}
+	d.dryRun = guard.NewDryRun(d.log.Named("acl"), opts.Metrics)
 	d.callLimits = d.newCallLimits()
 	d.pools = d.newPools()
 	return d, nil
@@ -204,7 +208,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	d.wg.Go(func() { d.pools.SendCoordinate(life, d.caller, d.tokens.Agent, d.done) })
 	if d.settings.ACL.Enabled {
 		d.wg.Go(func() { watchTokens(life, d) })
-		d.wg.Go(func() { d.reportDuties(life) })
+		d.wg.Go(func() { d.guard.ReportDuties(life) })
 	}
 	if !d.settings.Server.Enabled {
 		err = d.openDNS(life)
@@ -221,7 +225,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if err := d.openTelemetry(ctx, life); err != nil {
 		return err
 	}
-	return d.watch.open(life, d)
+	return d.openWatches(life)
 }
 
 // openServer opens the store and the other server-only components.
@@ -250,8 +254,8 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
 	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
 	cfg := s.Operations
-	cfg.ACL.WouldDeny = d.dryRun.report
-	cfg.ACL.TakeReset = func() uint64 { return d.takeReset() }
+	cfg.ACL.WouldDeny = d.dryRun.Report
+	cfg.ACL.TakeReset = func() uint64 { return server.TakeReset(s.Paths.DataDir, d.log) }
 	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
 	primary, err := d.primaryTokens()
 	if err != nil {
@@ -360,7 +364,9 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 		d.dnsTokenChanged()
 		d.watcher.Check()
 		d.leaves.RetryAgent()
-		d.watch.token.update(d.tokens.Default)
+		if w := d.watches.Load(); w != nil {
+			w.TokenChanged()
+		}
 	})
 	return d.openGuard()
 }
@@ -430,14 +436,18 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	}
 	near := newDistances(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.learn(ctx) })
-	var err error
-	d.dns, err = dnsserver.New(cfg, dnsserver.Deps{
-		Source: d.views.source, Hides: d.hidesService, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
+	deps := dnsserver.Deps{
+		Source: d.views.source, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
 		Near:     near.byNode,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
-	})
+	}
+	if d.guard != nil {
+		deps.Hides = d.guard.HidesService
+	}
+	var err error
+	d.dns, err = dnsserver.New(cfg, deps)
 	if err != nil {
 		return err
 	}
@@ -465,8 +475,11 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
 		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools,
 		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
-		Guard: d.guard, Connect: d.connectDeps(), Tokens: d.tokens, ReviewTokens: d.reviewTokens, Audit: d.audit,
+		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
+	}
+	if d.guard != nil {
+		deps.Guard, deps.ReviewTokens = d.guard, d.guard.Review
 	}
 	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
 		deps.DNS = dnsserver.NewDirect(d.dns)

@@ -1,32 +1,23 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"consul.internal/configs"
-	"consul.internal/federation"
 	"consul.internal/httpapi/connect"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
-	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
 )
-
-// statusTimeout bounds the wait for a server's CA status. It allows time for a request to Vault.
-const statusTimeout = 4 * time.Second
 
 // identity holds the state for managing the agent's mesh certificates.
 type identity struct {
@@ -53,7 +44,11 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 		AgentToken: d.tokens.Agent, Peers: d.pools.Peers, Log: d.log.Named("connect"),
 	})
 	d.onClose("certificates", d.leaves.Close)
-	d.opts.Metrics.OnCollect(d.certificateMetrics())
+	var authority func() ca.ServerStatus
+	if d.srv != nil {
+		authority = d.srv.Authority().Status
+	}
+	d.opts.Metrics.OnCollect(d.leaves.Collector(d.opts.Metrics, authority))
 	d.identityOpen.Store(true)
 	return d.leaves.Open(ctx)
 }
@@ -93,30 +88,5 @@ func (d *Daemon) serveEnroll(ctx context.Context, c net.Conn) error {
 }
 
 func (d *Daemon) connectDeps() connect.Deps {
-	return connect.Deps{Leaves: d.leaves, Servers: d.authorityStatus, HasLeader: d.hasLeader()}
-}
-
-// authorityStatus asks each server in the datacenter whether it can sign certificates.
-func (d *Daemon) authorityStatus(ctx context.Context, token string) ([]ca.ServerStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	servers := slices.Clone(d.pools.OtherServers())
-	if d.srv != nil {
-		servers = append(servers, federation.Server{ID: d.nodeID, Name: d.settings.Node.Name})
-	}
-	slices.SortFunc(servers, func(a, b federation.Server) int { return cmp.Compare(a.Name, b.Name) })
-	list, denied := make([]ca.ServerStatus, len(servers)), make([]error, len(servers))
-	var wg sync.WaitGroup
-	for i, sv := range servers {
-		wg.Go(func() {
-			if err := d.router.To(sv.ID).Call(ctx, rpc.CAStatus.Name, &rpc.Target{Token: token}, &list[i]); fault.Of(err) == fault.Denied {
-				denied[i] = err
-			} else if err != nil {
-				list[i].CannotSign = err.Error()
-			}
-			list[i].Server = sv.Name
-		})
-	}
-	wg.Wait()
-	return list, cmp.Or(denied...)
+	return connect.Deps{Leaves: d.leaves, Servers: d.pools.ServersInUse, To: d.router.To, HasLeader: d.hasLeader()}
 }

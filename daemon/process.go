@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strconv"
 
+	"consul.internal/configs/debugconfig"
 	"consul.internal/httpapi"
 	"consul.internal/internal/version"
 	"consul.internal/model/catalog"
@@ -31,7 +32,7 @@ func (p process) Self() httpapi.Self {
 			"NodeName": s.Node.Name, "NodeID": d.nodeID, "Server": s.Server.Enabled,
 			"Revision": version.Revision, "Version": version.Human(), "BuildDate": version.BuildDate,
 		},
-		DebugConfig: debugConfig(d.withSecurityOf(d.latest.Load()), d.nodeID),
+		DebugConfig: debugconfig.Of(d.withSecurityOf(d.latest.Load()), d.nodeID),
 		Coord:       d.pools.Coordinate(),
 		Member:      d.pools.Self(false),
 		Stats:       p.stats(),

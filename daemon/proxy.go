@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"consul.internal/acl"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -66,13 +65,4 @@ func (d *Daemon) addDefaultIntention(b changefeed.Batch) {
 			r.Mesh.DefaultIntention = d.settings.Operations.DefaultIntention
 		}
 	}
-}
-
-// hidesService reports whether the DNS token is known to lack read access to the named service.
-func (d *Daemon) hidesService(ctx context.Context, name string) bool {
-	if d.guard == nil {
-		return false
-	}
-	who, err := d.guard.Principal(ctx, d.tokens.DNS())
-	return err == nil && !who.Authorizer.Allowed(acl.Service, name, acl.Read)
 }

@@ -74,7 +74,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	d.callLimits.reload(&next.Limits)
 	d.mux.SetLimit(next.Limits.RPCMaxConnsPerClient)
 	d.router.SetCallTimeout(next.Limits.RPCClientTimeout)
-	errs = append(errs, d.watch.Reload(next))
+	errs = append(errs, d.reloadWatches(next))
 	d.opts.Metrics.SetFilter(metricsFilter(next))
 	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
 	d.setDefaultPolicy(next)

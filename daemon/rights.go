@@ -2,11 +2,8 @@ package daemon
 
 import (
 	"context"
-	"time"
 
-	"consul.internal/acl"
 	"consul.internal/dnsserver/rights"
-	"consul.internal/rpc"
 	"consul.internal/view"
 )
 
@@ -45,17 +42,4 @@ func watchTokens(ctx context.Context, d *Daemon) {
 		return // tokens cannot be resolved until the state is loaded
 	}
 	d.watcher.Run(ctx)
-}
-
-// askToken returns a function that resolves a token on the servers, bypassing the agent's cache.
-func (d *Daemon) askToken() acl.Ask {
-	return func(ctx context.Context, secret string) (*acl.Resolved, error) {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // longer than an election
-		defer cancel()
-		out, err := rpc.Call(ctx, d.caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
-		if err != nil {
-			return nil, err
-		}
-		return &out.Resolved, nil
-	}
 }

@@ -1,197 +1,64 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
-	"reflect"
 	"sync"
-	"time"
 
+	"consul.internal/agent/watches"
 	"consul.internal/configs"
+	"consul.internal/httpapi"
 	"consul.internal/internal/client/remoteexec"
-	"consul.internal/internal/client/watch"
 	"consul.internal/rpc"
-	"github.com/hashicorp/consul/api"
-	"go.uber.org/zap"
 )
 
-// maxHandlerOutput is how much of a handler's output is logged.
-const maxHandlerOutput = 4 << 10
-
-// watches runs the configured watch handlers and, if remote execution is enabled, "consul exec" jobs.
-type watches struct {
-	client *api.Client
-	reload func(*configs.Settings) error
-	log    *zap.Logger
-
-	life   context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	mu      sync.Mutex // guards the fields below; running watches only read client and log
-	running []*running
-
-	token defaultToken
+// runningWatches are the configured watches, and the client through which they read.
+type runningWatches struct {
+	*watches.Runner
+	client *httpapi.InProcess
 }
 
-// defaultToken tells watches when the agent's default token changes.
-type defaultToken struct {
-	mu     sync.Mutex
-	secret string
-	life   context.Context
-	end    context.CancelFunc
-}
-
-// current returns a context that is canceled when the token next changes.
-func (t *defaultToken) current() context.Context {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.life
-}
-
-// update reads the token, and starts a new context if it has changed.
-func (t *defaultToken) update(read func() string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	secret := read()
-	if t.life != nil {
-		if secret == t.secret {
-			return
-		}
-		t.end()
-	}
-	t.secret = secret
-	t.life, t.end = context.WithCancel(context.Background())
-}
-
-// running is one active watch.
-type running struct {
-	watch  configs.Watch
-	cancel context.CancelFunc
-}
-
-// open starts the watches.
-func (w *watches) open(ctx context.Context, d *Daemon) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var err error
-	if w.client, w.reload, err = newLocalAPI(d.settings, d.httpDeps(), d.tokens.Default); err != nil {
+// openWatches starts the configured watches and, if remote execution is enabled, waits for "consul exec" jobs.
+func (d *Daemon) openWatches(ctx context.Context) error {
+	d.mu.Lock() // the HTTP API is open, so a reload may be running
+	defer d.mu.Unlock()
+	s := d.settings
+	client, err := httpapi.NewInProcess(s.HTTP, d.httpDeps(), d.tokens.Default)
+	if err != nil {
 		return err
 	}
-	w.log = d.log.Named("watch")
-	w.token.update(d.tokens.Default)
-	if d.settings.ACL.Enabled {
-		ctx = rpc.WithOrigin(ctx, rpc.Origin{Node: d.settings.Node.Name, Request: "watch"})
+	if s.ACL.Enabled {
+		ctx = rpc.WithOrigin(ctx, rpc.Origin{Node: s.Node.Name, Request: "watch"})
 	}
-	w.life, w.cancel = context.WithCancel(ctx)
-	d.onClose("watches", func() error {
-		w.cancel()
-		w.wg.Wait()
+	runner := watches.New(ctx, watches.Deps{Client: client.Client, Token: d.tokens.Default, Log: d.log.Named("watch")})
+	d.onClose("watches", runner.Close)
+	d.watches.Store(&runningWatches{runner, client})
+	runner.TokenChanged() // a change before the Store has not reached it
+	runner.Set(s.Definitions.Watches)
+	if !s.RemoteExec {
+		return nil
+	}
+	client, err = httpapi.NewInProcess(s.HTTP, d.httpDeps(), d.tokens.Agent) // jobs run with the agent's token
+	if err != nil {
+		return err
+	}
+	jobs := &remoteexec.Agent{Node: s.Node.Name, Client: client.Client, Log: d.log.Named("exec")}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { jobs.Run(ctx) })
+	d.onClose("remote execution", func() error {
+		cancel()
+		wg.Wait()
 		return nil
 	})
-	w.set(d.settings.Definitions.Watches)
-	if d.settings.RemoteExec {
-		client, _, err := newLocalAPI(d.settings, d.httpDeps(), d.tokens.Agent) // jobs run with the agent's token
-		if err != nil {
-			return err
-		}
-		a := &remoteexec.Agent{Node: d.settings.Node.Name, Client: client, Log: d.log.Named("exec")}
-		w.wg.Go(func() { a.Run(w.life) })
-	}
 	return nil
 }
 
-// Reload applies the watches of a new configuration.
-func (w *watches) Reload(s *configs.Settings) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.reload == nil {
-		return nil // not open yet
+// reloadWatches applies the watches of a new configuration, if the watches are open.
+func (d *Daemon) reloadWatches(next *configs.Settings) error {
+	w := d.watches.Load()
+	if w == nil {
+		return nil
 	}
-	w.set(s.Definitions.Watches)
-	return w.reload(s)
-}
-
-// set starts and stops watches to match wanted. Unchanged watches keep running, so that a reload
-// does not trigger their handlers. w.mu must be held.
-func (w *watches) set(wanted []configs.Watch) {
-	old := w.running
-	w.running = nil
-	for _, want := range wanted {
-		var r *running
-		for i, o := range old {
-			if o != nil && reflect.DeepEqual(o.watch, want) {
-				r, old[i] = o, nil
-				break
-			}
-		}
-		if r == nil {
-			ctx, cancel := context.WithCancel(w.life)
-			r = &running{want, cancel}
-			w.wg.Go(func() { w.follow(ctx, want) })
-		}
-		w.running = append(w.running, r)
-	}
-	for _, o := range old {
-		if o != nil {
-			o.cancel()
-		}
-	}
-}
-
-func (w *watches) follow(ctx context.Context, one configs.Watch) {
-	log := w.log.With(zap.String("type", one.Query.Type))
-	_ = watch.Follow(ctx, w.client, one.Query, watch.Calls{
-		CheckRights: true,
-		Token:       w.token.current,
-		Changed: func(ctx context.Context, index uint64, value any) error {
-			if watch.NoEvents(value) {
-				return nil
-			}
-			out := &outputHead{room: maxHandlerOutput}
-			var err error
-			if one.URL != nil {
-				to := *one.URL
-				to.Out = out
-				err = to.Run(ctx, index, value)
-			} else {
-				err = (&watch.Program{Args: one.Args, Out: out, Err: out}).Run(ctx, index, value)
-			}
-			switch {
-			case ctx.Err() != nil: // stopped
-			case err != nil:
-				log.Error("Failed to run watch handler; it runs again at the next change",
-					zap.Error(err), zap.String("output", out.String()))
-			default:
-				log.Debug("Watch handler output", zap.String("output", out.String()))
-			}
-			return nil
-		},
-		Failed: func(err error, again time.Duration) error {
-			log.Warn("could not read the data of a watch; retrying", zap.Error(err), zap.Duration("retry", again))
-			return nil
-		},
-	}) // Follow returns only when ctx is done
-}
-
-// outputHead keeps the first bytes that are written to it.
-type outputHead struct {
-	mu   sync.Mutex
-	b    bytes.Buffer
-	room int
-}
-
-func (h *outputHead) Write(p []byte) (int, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	n := min(len(p), h.room)
-	h.b.Write(p[:n])
-	h.room -= n
-	return len(p), nil
-}
-
-func (h *outputHead) String() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.b.String()
+	w.Set(next.Definitions.Watches)
+	return w.client.Reload(next.HTTP)
 }

@@ -76,7 +76,7 @@ type Pools struct {
 	log     *zap.Logger
 	lan     atomic.Pointer[lan.Pool]            // nil until it is open
 	list    atomic.Pointer[lan.ServerList]      // nil until the LAN pool is open
-	others  atomic.Pointer[[]federation.Server] // see OtherServers
+	others  atomic.Pointer[[]federation.Server] // see otherServers
 	wan     atomic.Pointer[wan.Pool]            // nil before Open, on client agents, or if disabled
 	saved   []string                            // remote datacenters on disk, which are known before the WAN pool is open
 	known   knownDatacenters

@@ -3,6 +3,7 @@ package pools
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 
 	"consul.internal/federation"
 	"consul.internal/gossip"
@@ -64,22 +65,31 @@ func (p *Pools) Servers() map[string]lan.Server {
 	return nil
 }
 
-// OtherServers returns the datacenter's servers that are in use, except this agent, in random order. The
+// otherServers returns the datacenter's servers that are in use, except this agent, in random order. The
 // slice must not be modified.
-func (p *Pools) OtherServers() []federation.Server { return *p.others.Load() }
+func (p *Pools) otherServers() []federation.Server { return *p.others.Load() }
 
-// OtherAddrs returns the addresses of OtherServers.
+// ServersInUse returns a copy of otherServers, with this agent added if it is a server.
+func (p *Pools) ServersInUse() []federation.Server {
+	servers := slices.Clone(p.otherServers())
+	if p.self.Server {
+		servers = append(servers, federation.Server{ID: p.self.ID, Name: p.self.Name})
+	}
+	return servers
+}
+
+// OtherAddrs returns the addresses of otherServers.
 func (p *Pools) OtherAddrs() (addrs []string) {
-	for _, sv := range p.OtherServers() {
+	for _, sv := range p.otherServers() {
 		addrs = append(addrs, sv.Addr)
 	}
 	return addrs
 }
 
-// Peers returns a Caller for each of OtherServers. It returns nil on a client agent.
+// Peers returns a Caller for each of otherServers. It returns nil on a client agent.
 func (p *Pools) Peers() (peers []rpc.Caller) {
 	if p.self.Server {
-		for _, sv := range p.OtherServers() {
+		for _, sv := range p.otherServers() {
 			peers = append(peers, p.router.To(sv.ID))
 		}
 	}

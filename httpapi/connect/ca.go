@@ -2,11 +2,11 @@ package connect
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"net/http"
 	"strconv"
 
+	"consul.internal/federation"
 	"consul.internal/httpapi/edge"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
@@ -17,8 +17,9 @@ import (
 type Deps struct {
 	Leaves    *leaf.Manager
 	HasLeader func() bool
-	// Servers asks each server of the datacenter for its status.
-	Servers func(ctx context.Context, token string) ([]ca.ServerStatus, error)
+	// Servers returns a new list of the datacenter's servers, and To the Caller that reaches one by its ID.
+	Servers func() []federation.Server
+	To      func(id string) rpc.Caller
 }
 
 type handlers struct {
@@ -97,6 +98,6 @@ func (h handlers) configure(r *http.Request) error {
 }
 
 func (h handlers) status(_ http.ResponseWriter, r *http.Request) (any, error) {
-	servers, err := h.Servers(r.Context(), edge.Token(r))
+	servers, err := h.authorityStatus(r.Context(), edge.Token(r))
 	return ca.Status{Leaves: edge.List(h.Leaves.Lifetimes()), Servers: edge.List(servers)}, edge.Remote(err)
 }

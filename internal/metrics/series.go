@@ -182,6 +182,15 @@ type Gauge series
 // Set sets the gauge to v. NaN and infinite values are ignored.
 func (g *Gauge) Set(v float64) { (*series)(g).set(v) }
 
+// SetBool sets the gauge to 1 for true and 0 for false.
+func (g *Gauge) SetBool(yes bool) {
+	if yes {
+		g.Set(1)
+	} else {
+		g.Set(0)
+	}
+}
+
 // Unset omits the gauge from all output until the next Set.
 func (g *Gauge) Unset() {
 	s := (*series)(g)

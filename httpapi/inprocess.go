@@ -1,4 +1,4 @@
-package daemon
+package httpapi
 
 import (
 	"bytes"
@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"consul.internal/configs"
-	"consul.internal/httpapi"
 	"consul.internal/httpapi/metricsproxy"
 	"github.com/hashicorp/consul/api"
 )
@@ -16,29 +14,37 @@ import (
 // empty token, the API client would read one from the environment.
 const ownToken = "agent"
 
-// newLocalAPI returns a client that calls this agent's HTTP API in-process, bypassing ports and
-// connection limits, and a function that reloads its settings. The token callback supplies the ACL
-// token for requests that do not set one.
-func newLocalAPI(s *configs.Settings, deps httpapi.Deps, token func() string) (*api.Client, func(*configs.Settings) error, error) {
+// InProcess is a client that calls an agent's HTTP API within the process, bypassing ports and connection limits.
+type InProcess struct {
+	*api.Client
+	server           *Server
+	node, datacenter string
+}
+
+// NewInProcess returns a client with a Server of its own. token supplies the ACL token for requests that do not set one.
+func NewInProcess(cfg Config, deps Deps, token func() string) (*InProcess, error) {
 	deps.Metrics, deps.TLS, deps.Audit = nil, nil, nil // only needed for external clients
-	server, err := httpapi.New(localAPIConfig(s), deps)
+	s, err := New(inProcessConfig(cfg), deps)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	client, err := api.NewClient(&api.Config{
 		Address: "agent.internal", Scheme: "http", Token: ownToken,
-		HttpClient: &http.Client{Transport: localTransport{server.Handler(), token}},
+		HttpClient: &http.Client{Transport: localTransport{s.Handler(), token}},
 	})
-	reload := func(next *configs.Settings) error {
-		cfg := localAPIConfig(next)
-		cfg.NodeName, cfg.Datacenter = s.Node.Name, s.Node.Datacenter // a reload cannot change the agent's identity
-		return server.Reload(cfg)
+	if err != nil {
+		return nil, err
 	}
-	return client, reload, err
+	return &InProcess{Client: client, server: s, node: cfg.NodeName, datacenter: cfg.Datacenter}, nil
 }
 
-func localAPIConfig(s *configs.Settings) httpapi.Config {
-	cfg := s.HTTP
+// Reload applies new settings. It cannot change the agent's identity.
+func (c *InProcess) Reload(cfg Config) error {
+	cfg.NodeName, cfg.Datacenter = c.node, c.datacenter
+	return c.server.Reload(inProcessConfig(cfg))
+}
+
+func inProcessConfig(cfg Config) Config {
 	cfg.Addrs, cfg.Sockets, cfg.SecureAddrs = nil, nil, nil
 	cfg.WriteFrom, cfg.BlockEndpoints, cfg.ResponseHeaders = nil, nil, nil
 	cfg.UI, cfg.Metrics = false, metricsproxy.Config{} // watches need no web pages
@@ -67,7 +73,7 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 			in.Header.Set("X-Consul-Token", t)
 		}
 	}
-	w := &answer{header: http.Header{}}
+	w := &bufferedResponse{header: http.Header{}}
 	t.handler.ServeHTTP(w, in)
 	if err := out.Context().Err(); err != nil {
 		return nil, err
@@ -81,22 +87,22 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// answer is an http.ResponseWriter that records the response in memory.
-type answer struct {
+// bufferedResponse is an http.ResponseWriter that records the response in memory.
+type bufferedResponse struct {
 	header http.Header
 	code   int
 	body   bytes.Buffer
 }
 
-func (a *answer) Header() http.Header { return a.header }
+func (a *bufferedResponse) Header() http.Header { return a.header }
 
-func (a *answer) WriteHeader(code int) {
+func (a *bufferedResponse) WriteHeader(code int) {
 	if a.code == 0 && code >= http.StatusOK { // ignore 1xx responses
 		a.code = code
 	}
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (a *bufferedResponse) Write(p []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	return a.body.Write(p)
 }

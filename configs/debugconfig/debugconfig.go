@@ -1,4 +1,5 @@
-package daemon
+// Package debugconfig shows the settings without their secrets.
+package debugconfig
 
 import (
 	"encoding"
@@ -24,10 +25,10 @@ var (
 	secretParts = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`)
 )
 
-// debugConfig returns the DebugConfig section of /v1/agent/self, with secrets redacted. Each setting
+// Of returns the DebugConfig section of /v1/agent/self, with secrets redacted. Each setting
 // is named after its block and field (DNS.NodeTTL becomes DNSNodeTTL). Some also appear under the
 // Consul names that tools expect.
-func debugConfig(s *configs.Settings, nodeID string) map[string]any {
+func Of(s *configs.Settings, nodeID string) map[string]any {
 	out := map[string]any{}
 	v := reflect.ValueOf(s).Elem()
 	for i := range v.NumField() {
@@ -95,7 +96,8 @@ func olderNames(s *configs.Settings) map[string]any {
 		"DNSAllowStale": true, "DNSNearestFirst": s.DNS.Sort == "near", "DNSRecursionAllow": s.DNS.Recursion.Allow,
 		"DNSRecursorTimeout": s.DNS.Recursion.Timeout, "DNSRecursorsRandom": s.DNS.Recursion.Strategy == "random",
 		"DNSSOAExpire": soa.Expire, "DNSSOAMinTTL": soa.MinTTL, "DNSSOARefresh": soa.Refresh, "DNSSOARetry": soa.Retry,
-		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir, "HTTPUIPath": s.HTTP.Pages.Path,
+		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir,
+		"HTTPUIPath":         s.HTTP.Pages.Path,
 		"QueriesDefaultTime": o.DefaultQueryTime, "QueriesMaxTime": o.MaxQueryTime, "QueriesDiscoveryMaxStale": s.HTTP.DiscoveryMaxStale,
 		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout,
 		"ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,

@@ -1,15 +1,13 @@
-package daemon
+package guard
 
 import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/metrics"
-	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -22,11 +20,10 @@ const (
 	dryRunLines = 50
 )
 
-// dryRun counts and logs requests that succeed only because the default ACL policy is "allow".
-type dryRun struct {
+// DryRun counts and logs requests that succeed only because the default ACL policy is "allow".
+type DryRun struct {
 	log     *zap.Logger
 	metrics *metrics.Registry
-	on      atomic.Bool // the default policy is allow
 
 	mu     sync.Mutex
 	since  time.Time // start of the period
@@ -37,8 +34,11 @@ type dryRun struct {
 // cannot exhaust dryRunLines.
 type dryRunKey struct{ accessor, permission, node, address string }
 
-// report records that the current request would lack permission p under a default policy of "deny".
-func (r *dryRun) report(ctx context.Context, accessor string, p acl.Permission) {
+// NewDryRun returns a DryRun that has logged nothing yet.
+func NewDryRun(log *zap.Logger, m *metrics.Registry) *DryRun { return &DryRun{log: log, metrics: m} }
+
+// Report records that the current request would lack permission p under a default policy of "deny".
+func (r *DryRun) Report(ctx context.Context, accessor string, p acl.Permission) {
 	kind := p.Kind()
 	r.metrics.Counter(metrics.ACLWouldDeny, metrics.Label{Name: "permission", Value: kind}).Add(1)
 	from := rpc.OriginFrom(ctx)
@@ -67,7 +67,7 @@ func (r *dryRun) report(ctx context.Context, accessor string, p acl.Permission) 
 
 // admit decides whether to log key. It returns the number of lines logged in this period including
 // this one, or 0 if key is a duplicate or the limit has been reached.
-func (r *dryRun) admit(key dryRunKey) int {
+func (r *DryRun) admit(key dryRunKey) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.since) >= dryRunPeriod {
@@ -78,26 +78,4 @@ func (r *dryRun) admit(key dryRunKey) int {
 	}
 	r.logged[key] = true
 	return len(r.logged)
-}
-
-// reportDuties periodically reports the permissions that the agent's own tokens lack, until ctx is
-// done. The dry run would otherwise miss them, since DNS queries and unchanged services send no RPCs.
-func (d *Daemon) reportDuties(ctx context.Context) {
-	for sleep.For(ctx, dryRunPeriod); ctx.Err() == nil; sleep.For(ctx, dryRunPeriod) {
-		if !d.dryRun.on.Load() {
-			continue
-		}
-		review, err := d.reviewTokens(ctx)
-		if err != nil {
-			continue // unreachable servers are logged elsewhere
-		}
-		for _, duty := range review.Duties {
-			if duty.Refused {
-				continue // already denied today, and logged at the point of failure
-			}
-			for _, p := range duty.Lacks {
-				d.dryRun.report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: duty.What}), duty.Accessor, p)
-			}
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package daemon
+package guard
 
 import (
 	"strconv"
@@ -16,11 +16,11 @@ import (
 func TestDryRunIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
-		r := &dryRun{log: zap.New(core), metrics: metrics.New(metrics.Config{})}
+		r := NewDryRun(zap.New(core), metrics.New(metrics.Config{}))
 		lines := func(what string, callers, want int) {
 			for i := range 1000 {
 				ctx := rpc.WithOrigin(t.Context(), rpc.Origin{Node: strconv.Itoa(i % callers), Request: strconv.Itoa(i)})
-				r.report(ctx, acl.AnonymousID, acl.Permission{Resource: acl.Key, Name: strconv.Itoa(i), Access: acl.Write})
+				r.Report(ctx, acl.AnonymousID, acl.Permission{Resource: acl.Key, Name: strconv.Itoa(i), Access: acl.Write})
 			}
 			if got := len(logs.TakeAll()); got != want || len(r.logged) > dryRunLines {
 				t.Errorf("%s: %d lines, want %d; %d keys", what, got, want, len(r.logged))

@@ -1,4 +1,4 @@
-package daemon
+package guard
 
 import (
 	"context"
@@ -8,44 +8,47 @@ import (
 	"consul.internal/acl"
 	"consul.internal/agent/tokens"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
 )
 
 // duties returns everything that this agent needs a token for.
-func (d *Daemon) duties() []acl.Duty {
-	s := d.settings
+func (g *Guard) duties() []acl.Duty {
+	c := &g.cfg
 	all := []acl.Duty{{
-		What: "the agent's node", Kind: string(tokens.Agent), Secret: d.tokens.Agent(),
-		Needs: []acl.Permission{{Resource: acl.Node, Name: s.Node.Name, Access: acl.Write}},
+		What: "the agent's node", Kind: string(tokens.Agent), Secret: g.deps.Tokens.Agent(),
+		Needs: []acl.Permission{{Resource: acl.Node, Name: c.Node, Access: acl.Write}},
 	}}
-	if len(s.DNS.Addrs) > 0 {
+	if c.DNS {
 		all = append(all, acl.Duty{
-			What: "DNS", Kind: string(tokens.DNS), Secret: d.tokens.DNS(),
+			What: "DNS", Kind: string(tokens.DNS), Secret: g.deps.Tokens.DNS(),
 			// Limiting the token to some names may be deliberate, so that sets Lacks but not Refused.
 			Needs: []acl.Permission{{Resource: acl.Service, Access: acl.Read, Scope: acl.AnyName},
 				{Resource: acl.Node, Access: acl.Read, Scope: acl.AnyName}},
 		})
 	}
-	if s.Server.Enabled && s.Node.PrimaryDatacenter != s.Node.Datacenter {
+	if c.Server && c.PrimaryDatacenter != c.Datacenter {
 		need := acl.Permission{Resource: acl.ACL, Access: acl.Read}
-		if s.ACL.TokenReplication {
+		if c.TokenReplication {
 			need.Access = acl.Write
 		}
 		all = append(all, acl.Duty{
-			What: "replication", Kind: string(tokens.Replication), Secret: d.tokens.Get(tokens.Replication), Needs: []acl.Permission{need},
+			What: "replication", Kind: string(tokens.Replication), Secret: g.deps.Tokens.Get(tokens.Replication),
+			Needs: []acl.Permission{need},
 		})
 	}
-	if secret := d.tokens.Default(); secret != "" {
+	if secret := g.deps.Tokens.Default(); secret != "" {
 		all = append(all, acl.Duty{What: "requests without a token", Kind: string(tokens.Default), Secret: secret})
 	}
-	return append(all, d.local.Duties()...)
+	return append(all, g.deps.Duties()...)
 }
 
-// reviewTokens checks with the servers that this agent's tokens have the permissions they need.
-func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
-	s := d.settings
+// Review checks with the servers that this agent's tokens have the permissions they need.
+func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
+	c := &g.cfg
 	out := &acl.Review{
-		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter, Server: s.Server.Enabled,
-		DefaultAllow: d.dryRun.on.Load(), Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Duties: d.duties(),
+		Node: c.Node, Datacenter: c.Datacenter, PrimaryDatacenter: c.PrimaryDatacenter, Server: c.Server,
+		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.duties(),
 	}
 	resolved := map[string]*acl.Resolved{} // keyed by secret; nil for an invalid token
 	for i := range out.Duties {
@@ -53,7 +56,7 @@ func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 		token, asked := resolved[duty.Secret]
 		if !asked {
 			var err error
-			token, err = d.askToken()(ctx, duty.Secret)
+			token, err = tokens.Check(ctx, g.deps.Caller, duty.Secret)
 			if err != nil && !errors.Is(err, fault.Denied) && !errors.Is(err, fault.NotFound) {
 				return nil, fmt.Errorf("could not look up the agent's ACL token for %s: %w", duty.What, err)
 			}
@@ -63,9 +66,9 @@ func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 			duty.Lacks, duty.Refused = duty.Needs, true
 			continue
 		}
-		datacenter := s.Node.Datacenter
+		datacenter := c.Datacenter
 		if duty.Kind == string(tokens.Replication) {
-			datacenter = s.Node.PrimaryDatacenter
+			datacenter = c.PrimaryDatacenter
 		}
 		rights, err := acl.Grants{Policies: token.Policies}.Authorizer(datacenter, acl.Options{})
 		if err != nil {
@@ -80,4 +83,26 @@ func (d *Daemon) reviewTokens(ctx context.Context) (*acl.Review, error) {
 		}
 	}
 	return out, nil
+}
+
+// ReportDuties periodically reports the permissions that the agent's own tokens lack, until ctx is
+// done. The dry run would otherwise miss them, since DNS queries and unchanged services send no RPCs.
+func (g *Guard) ReportDuties(ctx context.Context) {
+	for sleep.For(ctx, dryRunPeriod); ctx.Err() == nil; sleep.For(ctx, dryRunPeriod) {
+		if !g.allow.Load() {
+			continue
+		}
+		review, err := g.Review(ctx)
+		if err != nil {
+			continue // unreachable servers are logged elsewhere
+		}
+		for _, duty := range review.Duties {
+			if duty.Refused {
+				continue // already denied today, and logged at the point of failure
+			}
+			for _, p := range duty.Lacks {
+				g.deps.DryRun.Report(rpc.WithOrigin(ctx, rpc.Origin{Node: review.Node, Request: duty.What}), duty.Accessor, p)
+			}
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package daemon
+package leaf
 
 import (
 	"time"
@@ -11,16 +11,17 @@ import (
 // removed. Further services share the label "(other)", which reports the earliest expiry among them.
 const maxCertificateSeries = 256
 
-// certificateMetrics returns a function that publishes the lifetimes of the mesh's certificates.
-func (d *Daemon) certificateMetrics() func() {
+// Collector returns a function that publishes the lifetimes of the agent's certificates, and of those of the authority.
+// authority is nil on a client agent.
+func (m *Manager) Collector(r *metrics.Registry, authority func() ca.ServerStatus) func() {
 	type key struct{ kind, name string }
-	r, series := d.opts.Metrics, map[key]ca.Lifetime{}
+	series := map[key]ca.Lifetime{}
 	return func() {
-		all := d.leaves.Lifetimes()
-		if d.srv != nil {
-			if status := d.srv.Authority().Status(); len(status.Certificates) > 0 {
+		all := m.Lifetimes()
+		if authority != nil {
+			if status := authority(); len(status.Certificates) > 0 {
 				all = append(all, status.Certificates...)
-				r.Gauge(metrics.MeshCanSign).Set(flag(status.CannotSign == ""))
+				r.Gauge(metrics.MeshCanSign).SetBool(status.CannotSign == "")
 			}
 		}
 		for k := range series {

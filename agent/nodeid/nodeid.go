@@ -1,4 +1,5 @@
-package daemon
+// Package nodeid keeps an agent's node ID on disk.
+package nodeid
 
 import (
 	"errors"
@@ -9,18 +10,17 @@ import (
 	"path/filepath"
 	"strings"
 
-	"consul.internal/configs"
 	"consul.internal/internal/durable"
 	"github.com/hashicorp/go-uuid"
 )
 
-// loadNodeID returns the configured node ID, falling back to the saved ID and then to a new one. It
-// saves the result in the data directory, because the cluster identifies servers by ID, not address.
-func loadNodeID(s *configs.Settings) (string, error) {
-	dir := s.Paths.DataDir
+// Load returns the configured node ID, falling back to the saved ID and then to a new one. It
+// saves the result in the data directory dir, if there is one, because the cluster
+// identifies servers by ID, not address.
+func Load(dir, configured string) (string, error) {
 	if dir == "" {
-		if s.Node.ID != "" {
-			return s.Node.ID, nil
+		if configured != "" {
+			return configured, nil
 		}
 		return uuid.GenerateUUID()
 	}
@@ -28,11 +28,11 @@ func loadNodeID(s *configs.Settings) (string, error) {
 		return "", fmt.Errorf("could not create the data directory %s (data_dir) as user %d: %w", dir, os.Getuid(), err)
 	}
 	path := filepath.Join(dir, "node-id")
-	kept, err := readNodeID(path)
-	if err != nil && s.Node.ID == "" {
+	kept, err := read(path)
+	if err != nil && configured == "" {
 		return "", err
 	}
-	id := s.Node.ID
+	id := configured
 	if id == "" {
 		id = kept
 	}
@@ -67,8 +67,8 @@ func idSum(id string) string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(id), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// readNodeID reads and verifies the node ID stored at path. It returns "" if the file does not exist.
-func readNodeID(path string) (string, error) {
+// read reads and verifies the node ID stored at path. It returns "" if the file does not exist.
+func read(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil

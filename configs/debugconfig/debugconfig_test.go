@@ -1,4 +1,4 @@
-package daemon
+package debugconfig
 
 import (
 	"encoding/json"
@@ -27,7 +27,7 @@ service {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := debugConfig(settings, "id")
+	got := Of(settings, "id")
 	text, err := json.Marshal(got)
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,115 @@
+// Package guard checks tokens on an agent. It resolves those of requests to the agent's own endpoints, reviews whether the
+// agent's own tokens suffice, and logs what the default policy "deny" would refuse.
+package guard
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"consul.internal/acl"
+	"consul.internal/agent/tokens"
+	"consul.internal/rpc"
+)
+
+// Config describes the agent whose requests a Guard checks.
+type Config struct {
+	Node, Datacenter, PrimaryDatacenter string
+
+	Server           bool
+	DNS              bool // the agent answers DNS queries
+	TokenReplication bool
+	Persistent       bool // tokens that are set through the API survive a restart
+	// Resolver has the default policy and, for a client agent, the settings of its cache of tokens.
+	Resolver acl.ResolverConfig
+}
+
+// Resolver turns tokens into rights.
+type Resolver interface {
+	Principal(ctx context.Context, secret string) (*acl.Principal, error)
+	SetDefault(allow bool)
+}
+
+// Deps holds the dependencies of a Guard.
+type Deps struct {
+	Tokens *tokens.Store
+	Caller rpc.Caller
+	Server Resolver // the server in this process; nil on a client agent
+	DryRun *DryRun
+	// Duties lists the tokens and permissions that the agent's services and checks need.
+	Duties func() []acl.Duty
+}
+
+// Guard resolves tokens for the HTTP API. Servers use their local state; client agents ask a server.
+type Guard struct {
+	cfg      Config
+	deps     Deps
+	recovery *acl.Principal // principal for the recovery token, which is resolved without servers
+	others   Resolver
+	cache    *acl.Resolver // nil on a server
+	allow    atomic.Bool   // the default policy is allow
+}
+
+// New returns the Guard of an agent with ACLs. The caller must close it.
+func New(cfg Config, deps Deps) (*Guard, error) {
+	rules, err := acl.Parse(fmt.Sprintf("agent %q { policy = \"write\" }\nnode_prefix \"\" { policy = \"read\" }", cfg.Node))
+	if err != nil {
+		return nil, fmt.Errorf("acl.tokens.agent_recovery: %w", err)
+	}
+	g := &Guard{cfg: cfg, deps: deps, others: deps.Server, recovery: &acl.Principal{
+		Authorizer: acl.NewAuthorizer(rules, acl.Options{}), Accessor: "agent-recovery:" + cfg.Node,
+	}}
+	g.allow.Store(cfg.Resolver.Options.DefaultAllow)
+	if deps.Server != nil {
+		return g, nil
+	}
+	g.cache, err = acl.NewResolver(cfg.Resolver, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+		return tokens.Resolve(ctx, deps.Caller, secret)
+	})
+	if err != nil {
+		return nil, err
+	}
+	g.others = g.cache
+	return g, nil
+}
+
+// Close ends the lookups that are in progress.
+func (g *Guard) Close() error {
+	if g.cache == nil {
+		return nil
+	}
+	return g.cache.Close()
+}
+
+// Principal returns the rights of a token. Under the default policy "allow", they report to the DryRun what "deny" would refuse.
+func (g *Guard) Principal(ctx context.Context, secret string) (*acl.Principal, error) {
+	if secret != "" && g.deps.Tokens.IsRecovery(secret) {
+		return g.recovery, nil
+	}
+	who, err := g.others.Principal(ctx, secret)
+	if err != nil || !who.DefaultAllow() {
+		return who, err
+	}
+	return who.DryRun(func(p acl.Permission) { g.deps.DryRun.Report(ctx, who.Accessor, p) }), nil
+}
+
+// Accessor returns the accessor ID of a token, or "" if the token cannot be resolved.
+func (g *Guard) Accessor(ctx context.Context, secret string) string {
+	who, err := g.Principal(ctx, secret)
+	if err != nil {
+		return ""
+	}
+	return who.Accessor
+}
+
+// HidesService reports whether the DNS token is known to lack read access to the named service.
+func (g *Guard) HidesService(ctx context.Context, name string) bool {
+	who, err := g.Principal(ctx, g.deps.Tokens.DNS())
+	return err == nil && !who.Authorizer.Allowed(acl.Service, name, acl.Read)
+}
+
+// SetDefault changes the default policy.
+func (g *Guard) SetDefault(allow bool) {
+	g.others.SetDefault(allow)
+	g.allow.Store(allow)
+}

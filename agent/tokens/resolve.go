@@ -1,0 +1,25 @@
+package tokens
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/rpc"
+)
+
+// Resolve asks the servers for the rights of a token.
+func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolved, error) {
+	out, err := rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
+	if err != nil {
+		return nil, err
+	}
+	return &out.Resolved, nil
+}
+
+// Check is Resolve with a time limit, for an agent that checks its own tokens.
+func Check(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolved, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // longer than an election
+	defer cancel()
+	return Resolve(ctx, c, secret)
+}

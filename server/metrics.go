@@ -1,0 +1,103 @@
+package server
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/internal/metrics"
+	"consul.internal/model/configentry"
+	"consul.internal/rpc"
+)
+
+// PublishMetrics registers the metrics of raft, of the state and of replication, which are computed at collection time.
+func (s *Server) PublishMetrics(r *metrics.Registry) {
+	r.Counter("raft.verify_leader") // register now, so that it reads 0 before first use, as in earlier releases
+	r.Timer(metrics.RPCConsistentRead)
+	dc := metrics.Label{Name: "datacenter", Value: s.cfg.Datacenter}
+	r.OnCollect(func() { s.publishRaft(r) })
+	r.OnCollect(func() { s.publishCatalog(r, dc) })
+	r.OnCollect(s.keyCount(r, dc))
+	r.OnCollect(func() { r.Gauge(metrics.ReplicationStopped).SetBool(s.ReplicationStopped()) })
+	if p := s.cfg.PrimaryDatacenter; p != "" && p != s.cfg.Datacenter {
+		r.OnCollect(func() { collectCopies(r, s.Replications()) })
+	}
+}
+
+func (s *Server) publishRaft(r *metrics.Registry) {
+	leads, f := s.store.IsLeader(), s.store.RaftStatus()
+	r.Gauge(metrics.ServerIsLeader).SetBool(leads)
+	r.Gauge(metrics.ServerLeaderKnown).SetBool(f.LeaderKnown)
+	differing := 0.0
+	if leads {
+		differing = float64(s.store.Comparer().Diverged())
+	}
+	r.Gauge(metrics.StateDiffering).Set(differing)
+	r.Gauge(metrics.RaftAppliedIndex).Set(float64(f.Applied))
+	r.Gauge(metrics.RaftLastIndex).Set(float64(f.Last))
+	r.Gauge(metrics.RaftPeers).Set(float64(f.Peers))
+	r.Gauge(metrics.RaftDiskHung).SetBool(f.Hung)
+	healthy, spare := r.Gauge(metrics.AutopilotHealthy), r.Gauge(metrics.AutopilotTolerance)
+	if h, err := s.store.Autopilot().Health(); err == nil {
+		healthy.SetBool(h.Healthy)
+		spare.Set(float64(h.FailureTolerance))
+	} else { // autopilot health is known only on the leader
+		healthy.Unset()
+		spare.Unset()
+	}
+}
+
+func (s *Server) publishCatalog(r *metrics.Registry, dc metrics.Label) {
+	_, counts := s.store.State().Counts(nil)
+	u := rpc.UsageOf(counts)
+	r.Gauge(metrics.StateNodes, dc).Set(float64(u.Nodes))
+	r.Gauge(metrics.StateServices, dc).Set(float64(u.Services))
+	r.Gauge(metrics.StateServiceInstance, dc).Set(float64(u.ServiceInstances))
+	r.Gauge(metrics.StateBillable, dc).Set(float64(u.BillableServiceInstances))
+	for kind, n := range u.ConnectServiceInstances {
+		r.Gauge(metrics.StateConnect, dc, metrics.Label{Name: "kind", Value: kind}).Set(float64(n))
+	}
+	_, entries := s.store.State().ConfigEntries().List(nil, "")
+	kinds := map[string]int{}
+	for _, kind := range configentry.Kinds() {
+		kinds[kind] = 0
+	}
+	for _, e := range entries {
+		kinds[e.Kind]++
+	}
+	for kind, n := range kinds {
+		r.Gauge(metrics.StateConfigEntries, dc, metrics.Label{Name: "kind", Value: kind}).Set(float64(n))
+	}
+}
+
+// keyCount returns a collector for the number of KV keys. Counting takes linear time, so it recounts
+// at most once per metrics.Interval, and only after a write.
+func (s *Server) keyCount(r *metrics.Registry, dc metrics.Label) func() {
+	var counted time.Time
+	var at uint64
+	return func() {
+		now, index := time.Now(), s.store.Index()
+		if now.Sub(counted) < metrics.Interval || index == at && !counted.IsZero() {
+			return
+		}
+		counted, at = now, index
+		r.Gauge(metrics.StateKeys, dc).Set(float64(s.store.State().Keys().Count()))
+	}
+}
+
+// collectCopies publishes the state of the replication from the primary datacenter.
+func collectCopies(r *metrics.Registry, copies []ReplicationStatus) {
+	for _, what := range metrics.Replicated() {
+		var c ReplicationStatus
+		lag := time.Duration(0)
+		if i := slices.IndexFunc(copies, func(c ReplicationStatus) bool {
+			return strings.ReplaceAll(strings.ToLower(c.What), " ", "-") == what
+		}); i >= 0 {
+			c = copies[i]
+			lag = c.Lag(time.Now())
+		}
+		r.Gauge(metrics.Replication(what, metrics.ReplicationStatus)).SetBool(c.Current)
+		r.Gauge(metrics.Replication(what, metrics.ReplicationIndex)).Set(float64(c.Index))
+		r.Gauge(metrics.Replication(what, metrics.ReplicationLag)).Set(lag.Seconds())
+	}
+}
