@@ -429,11 +429,8 @@ func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 	return cfg
 }
 
-func (d *Daemon) openDNS(ctx context.Context) error {
-	cfg := d.settings.DNS
-	if len(cfg.Addrs) == 0 {
-		return nil
-	}
+// dnsDeps returns the dependencies of the DNS server, and keeps their caches current until ctx is done.
+func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	near := newDistances(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.learn(ctx) })
 	deps := dnsserver.Deps{
@@ -446,8 +443,16 @@ func (d *Daemon) openDNS(ctx context.Context) error {
 	if d.guard != nil {
 		deps.Hides = d.guard.HidesService
 	}
+	return deps
+}
+
+func (d *Daemon) openDNS(ctx context.Context) error {
+	cfg := d.settings.DNS
+	if len(cfg.Addrs) == 0 {
+		return nil
+	}
 	var err error
-	d.dns, err = dnsserver.New(cfg, deps)
+	d.dns, err = dnsserver.New(cfg, d.dnsDeps(ctx))
 	if err != nil {
 		return err
 	}
