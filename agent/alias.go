@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"consul.internal/checks"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 )
 
@@ -19,7 +20,7 @@ type follower struct {
 
 // follow returns the checks that an alias check depends on. It reads them from memory if they
 // belong to this node, and from the servers otherwise.
-func (f *follower) follow(ctx context.Context, id string, d *checks.Definition, last uint64) (checks.Followed, error) {
+func (f *follower) follow(ctx context.Context, id string, d *definition.Check, last uint64) (checks.Followed, error) {
 	if d.AliasNode == "" || strings.EqualFold(d.AliasNode, f.node) {
 		return f.followLocal(ctx, id, d.AliasService, last)
 	}
@@ -41,7 +42,7 @@ func (f *follower) followLocal(ctx context.Context, id, service string, last uin
 	}
 }
 
-func (f *follower) followRemote(ctx context.Context, d *checks.Definition, last uint64) (checks.Followed, error) {
+func (f *follower) followRemote(ctx context.Context, d *definition.Check, last uint64) (checks.Followed, error) {
 	// A stale read, so that alias checks work without a leader.
 	req := rpc.NodeRequest{Node: d.AliasNode, ReadOptions: rpc.ReadOptions{Target: f.target(d.Token), Consistency: rpc.Stale}}
 	if last != 0 {

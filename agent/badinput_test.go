@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/definition"
 )
@@ -53,7 +52,7 @@ var samples = []struct {
 	{`{"k":{"k":7}}`, []kind{anyMap_}},
 }
 
-// checkMembers are the members of a check, by the names in checks.Definition if it has
+// checkMembers are the members of a check, by the names in definition.Check if it has
 // the field.
 var checkMembers = map[string]kind{
 	"ID": aText, "CheckID": aText, "Name": aText, "Notes": aText, "ServiceID": aText, "Status": aText, "Token": aText,
@@ -103,7 +102,7 @@ func (b *badInput) refused(what, body, text string) {
 			err = b.l.RegisterService(context.Background(), def, RegisterOptions{})
 		}
 	} else {
-		var def *checks.Definition
+		var def *definition.Check
 		if def, err = definition.DecodeCheck(strings.NewReader(body)); err == nil {
 			err = b.l.RegisterCheck(context.Background(), def)
 		}
@@ -176,7 +175,7 @@ func TestMemberTablesAreWhole(t *testing.T) {
 	for _, tt := range []struct {
 		def     any
 		members map[string]kind
-	}{{checks.Definition{}, checkMembers}, {definition.Service{}, serviceMembers}} {
+	}{{definition.Check{}, checkMembers}, {definition.Service{}, serviceMembers}} {
 		typ := reflect.TypeOf(tt.def)
 		for i := range typ.NumField() {
 			name := typ.Field(i).Name

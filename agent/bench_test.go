@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -32,7 +31,7 @@ func BenchmarkRegisterService(b *testing.B) {
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				def := &definition.Service{Name: "web", ID: fmt.Sprint("web-", i%1000), Port: 80,
-					Checks: []checks.Definition{{TTL: time.Hour, Status: catalog.Passing}}}
+					Checks: []definition.Check{{TTL: time.Hour, Status: catalog.Passing}}}
 				if err := l.RegisterService(context.Background(), def, RegisterOptions{}); err != nil {
 					b.Fatal(err)
 				}
@@ -53,7 +52,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 		b.Fatal(err)
 	}
 	for i := range 1000 {
-		if err := l.RegisterCheck(context.Background(), &checks.Definition{Name: fmt.Sprint(i), TTL: time.Hour, Status: catalog.Passing}); err != nil {
+		if err := l.RegisterCheck(context.Background(), &definition.Check{Name: fmt.Sprint(i), TTL: time.Hour, Status: catalog.Passing}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -94,7 +93,7 @@ func BenchmarkThousandChecks(b *testing.B) {
 	var ttls []string
 	for i := range 1000 {
 		def := &definition.Service{Name: fmt.Sprint("s", i), Port: 80}
-		check := checks.Definition{ID: fmt.Sprint("c", i), Interval: interval}
+		check := definition.Check{ID: fmt.Sprint("c", i), Interval: interval}
 		switch {
 		case i < 400:
 			check.HTTP = target.URL
@@ -104,7 +103,7 @@ func BenchmarkThousandChecks(b *testing.B) {
 			check.Interval, check.TTL = 0, interval
 			ttls = append(ttls, check.ID)
 		}
-		def.Checks = []checks.Definition{check}
+		def.Checks = []definition.Check{check}
 		if err := l.RegisterService(context.Background(), def, RegisterOptions{}); err != nil {
 			b.Fatal(err)
 		}

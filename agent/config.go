@@ -101,7 +101,7 @@ type Config struct {
 // Set is the part of the configuration that a reload can change.
 type Set struct {
 	Services           []definition.Service
-	Checks             []checks.Definition
+	Checks             []definition.Check
 	NodeMeta           map[string]string // replaces Config.NodeMeta; nil keeps it
 	DiscardCheckOutput bool
 }

@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -366,6 +365,6 @@ func (l *testLocal) states() []string {
 	return out
 }
 
-func ttlCheck(id string, ttl time.Duration) checks.Definition {
-	return checks.Definition{ID: id, Name: id, TTL: ttl}
+func ttlCheck(id string, ttl time.Duration) definition.Check {
+	return definition.Check{ID: id, Name: id, TTL: ttl}
 }

@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -19,14 +18,14 @@ func TestChecksCountFromTheirFirstResult(t *testing.T) {
 		s := newServers()
 		cfg := testConfig()
 		cfg.DataDir = t.TempDir()
-		script := func(id, service, command string) checks.Definition {
-			return checks.Definition{ID: id, Name: id, ServiceID: service, Args: []string{"sh", "-c", command}, Interval: time.Minute}
+		script := func(id, service, command string) definition.Check {
+			return definition.Check{ID: id, Name: id, ServiceID: service, Args: []string{"sh", "-c", command}, Interval: time.Minute}
 		}
 		web := definition.Service{Name: "web"}
 		cfg.Set.Services = []definition.Service{web}
 		l := open(t, s, cfg)
 		synctest.Wait()
-		next := Set{Services: cfg.Set.Services, Checks: []checks.Definition{script("disk", "", "exit 0"), script("port", "web", "exit 1")}}
+		next := Set{Services: cfg.Set.Services, Checks: []definition.Check{script("disk", "", "exit 0"), script("port", "web", "exit 1")}}
 		s.take()
 		if err := l.Reload(&next); err != nil {
 			t.Fatal(err)

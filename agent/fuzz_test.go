@@ -107,7 +107,7 @@ type nobody struct{}
 func (nobody) UpdateCheck(string, catalog.Status, string) {}
 
 func fuzzRunner(f *testing.F) *checks.Runner {
-	follow := func(ctx context.Context, _ string, _ *checks.Definition, _ uint64) (checks.Followed, error) {
+	follow := func(ctx context.Context, _ string, _ *definition.Check, _ uint64) (checks.Followed, error) {
 		<-ctx.Done()
 		return checks.Followed{}, ctx.Err()
 	}

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/checks"
+	"consul.internal/model/definition"
 )
 
 // load registers the services and checks from the configuration files and the data directory.
@@ -72,7 +73,7 @@ func (r *registrar) load(plan *setPlan, set *Set) error {
 // removeOtherStates deletes the saved states of checks that are no longer TTL checks.
 func (r *registrar) removeOtherStates(states map[string]savedState, all []*checkPlan) error {
 	for _, p := range all {
-		if _, ok := states[p.id]; ok && p.def != nil && p.def.Kind() != checks.KindTTL {
+		if _, ok := states[p.id]; ok && p.def != nil && p.def.Kind() != definition.TTLCheck {
 			delete(states, p.id)
 			if err := r.files.remove(r.files.statePath(p.id)); err != nil {
 				return err

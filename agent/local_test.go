@@ -163,7 +163,7 @@ func TestRegistrationsRefused(t *testing.T) {
 				err = l.RegisterService(context.Background(), def, RegisterOptions{})
 			}
 		case "check":
-			var def *checks.Definition
+			var def *definition.Check
 			if def, err = definition.DecodeCheck(strings.NewReader(tt.body)); err == nil {
 				err = l.RegisterCheck(context.Background(), def)
 			}
@@ -224,7 +224,7 @@ func TestUnknownIDs(t *testing.T) {
 		"unknown service ID: nope":        one,
 		"ServiceId nope not found":        health,
 		"ServiceName nope Not Found":      named,
-		`ServiceID "nope" does not exist`: l.RegisterCheck(context.Background(), &checks.Definition{Name: "x", TTL: time.Hour, ServiceID: "nope"}),
+		`ServiceID "nope" does not exist`: l.RegisterCheck(context.Background(), &definition.Check{Name: "x", TTL: time.Hour, ServiceID: "nope"}),
 	} {
 		if err == nil || err.Error() != strings.TrimSpace(text) || !errors.Is(err, fault.NotFound) {
 			t.Errorf("error %v, want %q", err, text)
@@ -236,8 +236,8 @@ func TestChecksAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
 		cfg.Set = Set{
-			Checks:   []checks.Definition{ttlCheck("filecheck", time.Hour)},
-			Services: []definition.Service{{Name: "f", Checks: []checks.Definition{{TCP: "127.0.0.1:1", Interval: time.Hour}}}},
+			Checks:   []definition.Check{ttlCheck("filecheck", time.Hour)},
+			Services: []definition.Service{{Name: "f", Checks: []definition.Check{{TCP: "127.0.0.1:1", Interval: time.Hour}}}},
 		}
 		l := open(t, newServers(), cfg)
 		l.check(`{"Name":"mem","TTL":"3600000000000ns","Notes":"memory"}`)
@@ -298,7 +298,7 @@ func TestReregistration(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := l.RegisterService(context.Background(),
-			&definition.Service{Name: "web", Checks: []checks.Definition{ttlCheck("d", time.Hour)}}, RegisterOptions{ReplaceExistingChecks: true}); err != nil {
+			&definition.Service{Name: "web", Checks: []definition.Check{ttlCheck("d", time.Hour)}}, RegisterOptions{ReplaceExistingChecks: true}); err != nil {
 			t.Fatal(err)
 		}
 		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "_service_maintenance:web", "d", "n")
@@ -422,7 +422,7 @@ func TestServicesHealth(t *testing.T) {
 		}{
 			{func() error { return nil }, "warning", []catalog.Status{"passing", "warning"}},
 			{func() error {
-				return l.RegisterCheck(context.Background(), &checks.Definition{Name: "n", TTL: time.Hour})
+				return l.RegisterCheck(context.Background(), &definition.Check{Name: "n", TTL: time.Hour})
 			}, "critical", []catalog.Status{"critical", "critical"}},
 			{func() error { return l.UpdateTTL(context.Background(), "n", catalog.Passing, "") }, "warning", []catalog.Status{"passing", "warning"}},
 			{func() error { return l.EnableServiceMaintenance(context.Background(), "w1", "") }, "maintenance", []catalog.Status{"maintenance", "warning"}},

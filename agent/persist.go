@@ -46,7 +46,7 @@ type savedService struct {
 type savedCheck struct {
 	Format     int
 	OfService  bool // defined together with its service
-	Definition checks.Definition
+	Definition definition.Check
 }
 
 // savedState is the on-disk state of a TTL check.
@@ -128,7 +128,7 @@ func (f *files) saveCheck(p *checkPlan) error {
 	if p.def != nil {
 		s.Definition = *p.def
 	} else {
-		s.Definition = checks.Definition{ID: p.id, Notes: p.check.Notes, ServiceID: p.check.ServiceID, Token: p.token}
+		s.Definition = definition.Check{ID: p.id, Notes: p.check.Notes, ServiceID: p.check.ServiceID, Token: p.token}
 	}
 	return f.write(f.checkPath(p.id), s)
 }

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -43,7 +42,7 @@ func count(t *testing.T, cfg Config, sub string) int {
 func TestRestartKeeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := persistent(t)
-		cfg.Set = Set{Services: []definition.Service{{Name: "fromfile", Port: 9}}, Checks: []checks.Definition{ttlCheck("filecheck", time.Hour)}}
+		cfg.Set = Set{Services: []definition.Service{{Name: "fromfile", Port: 9}}, Checks: []definition.Check{ttlCheck("filecheck", time.Hour)}}
 		l := open(t, newServers(), cfg)
 		l.service(`{"Name":"keep","Port":80,"Tags":["x"],"Token":"t","Meta":{"a":"b"},"Weights":{"Passing":3,"Warning":2},"Check":{"CheckID":"kc","TTL":"1h"}}`)
 		l.service(`{"Name":"bare"}`)
@@ -160,7 +159,7 @@ func TestFileWinsOverPersisted(t *testing.T) {
 		l.service(`{"Name":"web","Port":1,"Check":{"CheckID":"old","TTL":"1h"}}`)
 		l.check(`{"ID":"c","Name":"over http","TTL":"1h"}`)
 		l.close()
-		cfg.Set = Set{Services: []definition.Service{{Name: "web", Port: 2}}, Checks: []checks.Definition{ttlCheck("c", time.Hour)}}
+		cfg.Set = Set{Services: []definition.Service{{Name: "web", Port: 2}}, Checks: []definition.Check{ttlCheck("c", time.Hour)}}
 		l = open(t, newServers(), cfg)
 		if svc := l.Services()["web"]; svc.Port != 2 {
 			t.Errorf("port %d", svc.Port)
@@ -267,9 +266,9 @@ func TestReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServers()
 		cfg := persistent(t)
-		web := definition.Service{Name: "web", Port: 1, Checks: []checks.Definition{{ID: "wc", TTL: time.Hour}}}
+		web := definition.Service{Name: "web", Port: 1, Checks: []definition.Check{{ID: "wc", TTL: time.Hour}}}
 		old := definition.Service{Name: "old"}
-		cfg.Set = Set{Services: []definition.Service{web, old}, Checks: []checks.Definition{ttlCheck("fc", time.Hour), ttlCheck("gone", time.Hour)}}
+		cfg.Set = Set{Services: []definition.Service{web, old}, Checks: []definition.Check{ttlCheck("fc", time.Hour), ttlCheck("gone", time.Hour)}}
 		l := open(t, s, cfg)
 		l.service(`{"Name":"http","Check":{"CheckID":"hc","TTL":"1h"}}`)
 		for _, id := range []string{"wc", "fc", "hc"} {
@@ -285,10 +284,10 @@ func TestReload(t *testing.T) {
 		time.Sleep(time.Second)
 		want(t, "writes", s.take())
 
-		web.Port, web.Checks = 11, []checks.Definition{{ID: "wc", TTL: 2 * time.Hour}}
+		web.Port, web.Checks = 11, []definition.Check{{ID: "wc", TTL: 2 * time.Hour}}
 		set := Set{
 			Services: []definition.Service{web, {Name: "two"}},
-			Checks:   []checks.Definition{ttlCheck("fc", time.Hour)}, NodeMeta: map[string]string{"rack": "r1"},
+			Checks:   []definition.Check{ttlCheck("fc", time.Hour)}, NodeMeta: map[string]string{"rack": "r1"},
 		}
 		if err := l.Reload(&set); err != nil {
 			t.Fatal(err)
@@ -311,11 +310,11 @@ func TestReload(t *testing.T) {
 		// An invalid definition changes nothing.
 		for text, bad := range map[string]Set{
 			`duplicate service ID "a"`: {Services: []definition.Service{{Name: "a"}, {Name: "a"}}},
-			`duplicate check ID "c"`:   {Checks: []checks.Definition{ttlCheck("c", time.Hour), ttlCheck("c", time.Hour)}},
+			`duplicate check ID "c"`:   {Checks: []definition.Check{ttlCheck("c", time.Hour), ttlCheck("c", time.Hour)}},
 			`service "x": check "service:x": Interval must be > 0`: {Services: []definition.Service{{Name: "x",
-				Checks: []checks.Definition{{HTTP: "http://x"}}}}},
-			`ServiceID "nope" does not exist`: {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "nope"}}},
-			`ServiceID "web" does not exist`:  {Checks: []checks.Definition{{Name: "c", TTL: time.Hour, ServiceID: "web"}}},
+				Checks: []definition.Check{{HTTP: "http://x"}}}}},
+			`ServiceID "nope" does not exist`: {Checks: []definition.Check{{Name: "c", TTL: time.Hour, ServiceID: "nope"}}},
+			`ServiceID "web" does not exist`:  {Checks: []definition.Check{{Name: "c", TTL: time.Hour, ServiceID: "web"}}},
 		} {
 			if err := l.Reload(&bad); err == nil || !strings.Contains(err.Error(), text) || !errors.Is(err, fault.Invalid) {
 				t.Errorf("error %v, want one with %q", err, text)
@@ -326,7 +325,7 @@ func TestReload(t *testing.T) {
 		// A check from a file may belong to a service that was registered over HTTP;
 		// the file wins.
 		if err := l.Reload(&Set{Services: []definition.Service{{Name: "http", Port: 7}},
-			Checks: []checks.Definition{{ID: "x", Name: "x", TTL: time.Hour, ServiceID: "http"}}}); err != nil {
+			Checks: []definition.Check{{ID: "x", Name: "x", TTL: time.Hour, ServiceID: "http"}}}); err != nil {
 			t.Fatal(err)
 		}
 		want(t, "checks", slices.Sorted(maps.Keys(l.Checks())), "x")
@@ -337,7 +336,7 @@ func TestReload(t *testing.T) {
 }
 
 func TestScriptsInFilesOnly(t *testing.T) {
-	script := Set{Checks: []checks.Definition{{Name: "s", Args: []string{"true"}, Interval: time.Hour}}}
+	script := Set{Checks: []definition.Check{{Name: "s", Args: []string{"true"}, Interval: time.Hour}}}
 	for _, tt := range []struct {
 		all, local bool
 		file, http string

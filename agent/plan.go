@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -31,9 +30,9 @@ type servicePlan struct {
 // checkPlan is a validated check with defaults applied.
 type checkPlan struct {
 	id        string
-	def       *checks.Definition // nil for maintenance mode
-	ofService bool               // defined together with its service
-	check     *catalog.Check     // the node, service name and service tags are filled in when the plan is applied
+	def       *definition.Check // nil for maintenance mode
+	ofService bool              // defined together with its service
+	check     *catalog.Check    // the node, service name and service tags are filled in when the plan is applied
 	token     string
 }
 
@@ -47,7 +46,7 @@ type setPlan struct {
 // plan validates a Set. It returns the first error.
 func (c *Config) plan(set *Set, free *ports) (*setPlan, error) {
 	files := definition.Set{Services: slices.Clone(set.Services), Checks: slices.Clone(set.Checks)}
-	found := files.Examine(definition.Rules{Scripts: c.EnableScriptChecks || c.EnableLocalScriptChecks, Systemd: c.Systemd})
+	found := files.Examine(definition.Rules{Scripts: c.EnableScriptChecks || c.EnableLocalScriptChecks, Supports: c.Systemd.Supports})
 	if len(found.Errors) > 0 {
 		return nil, fault.Newf(fault.Invalid, "%s", found.Errors[0])
 	}
@@ -96,7 +95,7 @@ func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
 }
 
 // planRegisteredCheck validates a check from the HTTP API.
-func (c *Config) planRegisteredCheck(def *checks.Definition) (*checkPlan, error) {
+func (c *Config) planRegisteredCheck(def *definition.Check) (*checkPlan, error) {
 	d := *def
 	d.ID = cmp.Or(d.ID, d.Name)
 	if err := cmp.Or(c.validateCheck(&d), definition.ValidateCheckNames(&d)); err != nil {
@@ -130,7 +129,7 @@ func planService(def *definition.Service) *servicePlan {
 }
 
 // planOwnCheck returns the plan for a check that was defined together with its service.
-func planOwnCheck(d *checks.Definition) *checkPlan {
+func planOwnCheck(d *definition.Check) *checkPlan {
 	p := planAny(d)
 	p.ofService = true
 	p.check.Type = string(d.Kind())
@@ -147,7 +146,7 @@ func durationText(d time.Duration) string {
 }
 
 // planCheck returns the plan for a standalone check.
-func planCheck(d *checks.Definition, from origin) *checkPlan {
+func planCheck(d *definition.Check, from origin) *checkPlan {
 	p := planAny(d)
 	p.check.Interval, p.check.Timeout = d.Interval.String(), d.Timeout.String()
 	if from == fromAPI {
@@ -156,7 +155,7 @@ func planCheck(d *checks.Definition, from origin) *checkPlan {
 	return p
 }
 
-func planAny(d *checks.Definition) *checkPlan {
+func planAny(d *definition.Check) *checkPlan {
 	return &checkPlan{id: d.ID, def: d, token: d.Token, check: &catalog.Check{
 		CheckID: d.ID, Name: d.Name, Notes: d.Notes, Status: cmp.Or(d.Status, catalog.Critical), ServiceID: d.ServiceID,
 		ServiceTags: []string{}, ExposedPort: d.ExposedPort,
@@ -164,7 +163,7 @@ func planAny(d *checks.Definition) *checkPlan {
 }
 
 // validateCheck verifies that a check from the HTTP API is valid and that this agent may run it.
-func (c *Config) validateCheck(d *checks.Definition) error {
+func (c *Config) validateCheck(d *definition.Check) error {
 	if err := definition.ValidateCheck(d); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/internal/durable"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -30,7 +29,7 @@ func (p *Preload) Service(s *catalog.Service, sidecar *definition.Sidecar, token
 }
 
 // Check adds a check, which may be a maintenance check.
-func (p *Preload) Check(d checks.Definition) error {
+func (p *Preload) Check(d definition.Check) error {
 	return preload(p, p.paths.checkPath(d.ID), savedCheck{Format: fileFormat, Definition: d}, func(data []byte) (*checkPlan, error) {
 		return decodeSavedCheck(&p.cfg, data)
 	})

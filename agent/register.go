@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/definition"
 )
@@ -141,7 +140,7 @@ func (l *Local) deregisterService(id string) error {
 
 // RegisterCheck registers and persists a check from the HTTP API. The check must belong to the node
 // or to a registered service. Like RegisterService, it waits for the servers.
-func (l *Local) RegisterCheck(ctx context.Context, def *checks.Definition) error {
+func (l *Local) RegisterCheck(ctx context.Context, def *definition.Check) error {
 	p, err := l.cfg.planRegisteredCheck(def)
 	if err != nil {
 		return err

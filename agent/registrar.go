@@ -88,7 +88,7 @@ func (r *registrar) start(c change) error {
 		} else {
 			r.runner.RunNow(p.id)
 		}
-		if e, ok := r.state.check(p.id); ok && p.def.Kind() == checks.KindTTL {
+		if e, ok := r.state.check(p.id); ok && p.def.Kind() == definition.TTLCheck {
 			if err := r.ttlStarted(e.check, left, restored); err != nil {
 				return err
 			}

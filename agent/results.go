@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/checks"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // resultLife is how long check results saved at shutdown remain usable: long enough for a restart,
@@ -38,7 +39,7 @@ type savedResult struct {
 func (f *files) resultsPath() string { return filepath.Join(f.dir, "check-results.json") }
 
 // definitionSum returns a fingerprint of what a check does. A new token does not change it.
-func definitionSum(def checks.Definition) string {
+func definitionSum(def definition.Check) string {
 	def.Token = ""
 	data, _ := json.Marshal(def) // a Definition always marshals
 	sum := sha256.Sum256(data)
@@ -49,7 +50,7 @@ func definitionSum(def checks.Definition) string {
 func (r *registrar) saveResults() error {
 	saved := savedResults{Format: fileFormat, Saved: time.Now(), Results: map[string]savedResult{}}
 	for id, e := range r.state.allChecks() {
-		if e.def != nil && e.def.Kind() != checks.KindTTL {
+		if e.def != nil && e.def.Kind() != definition.TTLCheck {
 			saved.Results[id] = savedResult{definitionSum(*e.def), e.check.Status, e.check.Output, e.unchecked}
 		}
 	}
@@ -67,7 +68,7 @@ func (r *registrar) saveResults() error {
 func (r *registrar) takeResults(states map[string]savedState, all []*checkPlan, persisted int) error {
 	results, recent := r.readResults()
 	for i, p := range all {
-		if p.def == nil || p.def.Kind() == checks.KindTTL {
+		if p.def == nil || p.def.Kind() == definition.TTLCheck {
 			continue
 		}
 		switch last := results[p.id]; {

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // TestResultsSurviveRestart checks when a check begins with its last result.
@@ -33,7 +33,7 @@ func TestResultsSurviveRestart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg := testConfig()
 				cfg.DataDir = t.TempDir()
-				cfg.Set.Checks = []checks.Definition{{
+				cfg.Set.Checks = []definition.Check{{
 					ID: "disk", Name: "disk", Args: []string{"/missing/script"}, Interval: time.Minute, FailuresBeforeCritical: 2,
 				}}
 				l := open(t, newServers(), cfg)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"consul.internal/agent/tokens"
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -59,7 +58,7 @@ type serviceEntry struct {
 
 type checkEntry struct {
 	check         *catalog.Check
-	def           *checks.Definition // nil for maintenance mode
+	def           *definition.Check // nil for maintenance mode
 	token         string
 	from          origin
 	ofService     bool // defined together with its service
@@ -263,7 +262,7 @@ func (s *state) putService(p *servicePlan, from origin) {
 
 // runsLater reports whether the check has no status before its first run.
 func (p *checkPlan) runsLater() bool {
-	return p.def != nil && p.def.Status == "" && p.def.Kind() != checks.KindTTL
+	return p.def != nil && p.def.Status == "" && p.def.Kind() != definition.TTLCheck
 }
 
 // setServiceInfo sets the service name and tags of a check. mu must be held.
@@ -476,7 +475,7 @@ func (s *state) followed(self, serviceID string) (found []*catalog.Check, exists
 // keep each other critical.
 func follows(c *catalog.Check, serviceID string) bool {
 	if c.ServiceID == "" {
-		return c.Type != string(checks.KindAlias)
+		return c.Type != string(definition.AliasCheck)
 	}
 	return c.ServiceID == serviceID
 }

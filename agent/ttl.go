@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // UpdateTTL sets the status and output of a TTL check and resets its TTL. If the status changes,
@@ -90,7 +90,7 @@ func (t *ttlStates) started(c *catalog.Check, ttl time.Duration, restored bool) 
 // checks that expire, so that they are critical after a restart.
 func (t *ttlStates) UpdateCheck(id string, status catalog.Status, output string) {
 	if status == catalog.Critical {
-		if e, ok := t.reg.state.check(id); ok && e.check.Status != status && e.def != nil && e.def.Kind() == checks.KindTTL {
+		if e, ok := t.reg.state.check(id); ok && e.check.Status != status && e.def != nil && e.def.Kind() == definition.TTLCheck {
 			t.schedule(id, time.Now())
 		}
 	}
@@ -132,7 +132,7 @@ func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	t.reg.mu.Lock()
 	defer t.reg.mu.Unlock()
 	e, ok := t.reg.state.check(id)
-	if !ok || e.def == nil || e.def.Kind() != checks.KindTTL {
+	if !ok || e.def == nil || e.def.Kind() != definition.TTLCheck {
 		return nil, nil // the check has since been deregistered
 	}
 	t.mu.Lock()

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -25,7 +24,7 @@ func TestTTLOverRestarts(t *testing.T) {
 						cfg := testConfig()
 						cfg.DataDir = t.TempDir()
 						if from == "file" {
-							cfg.Set.Services = []definition.Service{{Name: "web", Checks: []checks.Definition{{TTL: ttl, Status: catalog.Passing}}}}
+							cfg.Set.Services = []definition.Service{{Name: "web", Checks: []definition.Check{{TTL: ttl, Status: catalog.Passing}}}}
 						}
 						s := newServers()
 						l := open(t, s, cfg)
@@ -73,12 +72,12 @@ func TestTTLStateOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
 		cfg.DataDir = t.TempDir()
-		cfg.Set.Checks = []checks.Definition{ttlCheck("a", time.Hour), ttlCheck("b", time.Hour)}
+		cfg.Set.Checks = []definition.Check{ttlCheck("a", time.Hour), ttlCheck("b", time.Hour)}
 		l := open(t, newServers(), cfg)
 		l.ttl("a", catalog.Warning, "")
 		l.ttl("b", catalog.Warning, "")
 		l.close()
-		cfg.Set.Checks = []checks.Definition{{ID: "a", Name: "a", Args: []string{"true"}, Interval: time.Hour, Status: catalog.Passing}}
+		cfg.Set.Checks = []definition.Check{{ID: "a", Name: "a", Args: []string{"true"}, Interval: time.Hour, Status: catalog.Passing}}
 		l = open(t, newServers(), cfg)
 		want(t, "states", l.states(), "a=passing")
 		l.close()

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // unconfirmed reports whether the check has failed while the servers may still take it for unchecked.
@@ -28,7 +28,7 @@ func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 // the checks that it follows are unchecked. mu must be held.
 func (s *state) followsUnchecked(id string, alias *checkEntry) bool {
 	d := alias.def
-	if d == nil || d.Kind() != checks.KindAlias || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
+	if d == nil || d.Kind() != definition.AliasCheck || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
 		return false
 	}
 	found := false

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -58,12 +57,12 @@ func TestCrashLeavesChecksCritical(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, cfg := newServers(), testConfig()
 				cfg.DataDir, cfg.Set.DiscardCheckOutput = t.TempDir(), tt.discard
-				port := checks.Definition{
+				port := definition.Check{
 					ID: "port", Name: "port", ServiceID: "web", Args: []string{"/missing/script"}, Interval: time.Minute,
 					Status: tt.status, FailuresBeforeWarning: 1, FailuresBeforeCritical: 2,
 				}
 				cfg.Set.Services = []definition.Service{{Name: "web"}}
-				cfg.Set.Checks = []checks.Definition{{ID: "same", Name: "same", AliasService: "web"}}
+				cfg.Set.Checks = []definition.Check{{ID: "same", Name: "same", AliasService: "web"}}
 				if !tt.http {
 					cfg.Set.Checks = append(cfg.Set.Checks, port)
 				}
@@ -104,7 +103,7 @@ func TestCrashWithHealthyServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, cfg := newServers(), testConfig()
 		cfg.DataDir = t.TempDir()
-		cfg.Set.Checks = []checks.Definition{{ID: "disk", Name: "disk", Args: []string{"true"}, Interval: time.Hour}}
+		cfg.Set.Checks = []definition.Check{{ID: "disk", Name: "disk", Args: []string{"true"}, Interval: time.Hour}}
 		cfg.DataDir = open(t, s, cfg).kill()
 		open(t, s, cfg)
 		synctest.Wait()
@@ -122,7 +121,7 @@ func TestRestartWithANewCheck(t *testing.T) {
 		l := open(t, s, cfg)
 		synctest.Wait()
 		l.close()
-		cfg.Set.Checks = []checks.Definition{{ID: "disk", Name: "disk", Args: []string{"true"}, Interval: time.Minute, SuccessBeforePassing: 2}}
+		cfg.Set.Checks = []definition.Check{{ID: "disk", Name: "disk", Args: []string{"true"}, Interval: time.Minute, SuccessBeforePassing: 2}}
 		open(t, s, cfg)
 		synctest.Wait()
 		want(t, "before its result", s.holds(), "service web")
@@ -147,7 +146,7 @@ func TestPassingTTLOverAKill(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		},
 		"file": func(l *testLocal) {
-			l.cfg.Set.Services = []definition.Service{{Name: "web", Checks: []checks.Definition{{TTL: 12 * time.Second, Status: catalog.Passing}}}}
+			l.cfg.Set.Services = []definition.Service{{Name: "web", Checks: []definition.Check{{TTL: 12 * time.Second, Status: catalog.Passing}}}}
 			if err := l.Reload(&l.cfg.Set); err != nil {
 				l.t.Fatal(err)
 			}

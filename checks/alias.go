@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (
@@ -46,7 +47,7 @@ func (r *Runner) follow(c *check) {
 }
 
 // aliasStatus returns the worst status among the checks that an alias depends on.
-func aliasStatus(d *Definition, f Followed) (catalog.Status, string) {
+func aliasStatus(d *definition.Check, f Followed) (catalog.Status, string) {
 	if !f.Found {
 		if d.AliasService != "" {
 			return catalog.Critical, fmt.Sprintf("Service %q could not be found", d.AliasService)

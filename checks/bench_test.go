@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // cpu returns the processor time of this process, in user and kernel mode.
@@ -78,14 +79,14 @@ func BenchmarkProbe(b *testing.B) {
 	b.Cleanup(secure.Close)
 	for _, bb := range []struct {
 		name string
-		def  Definition
+		def  definition.Check
 	}{
-		{"http", Definition{HTTP: "http://" + addr + "/health"}},
-		{"https", Definition{HTTP: secure.URL, TLSSkipVerify: true}},
-		{"tcp", Definition{TCP: addr}},
-		{"grpc", Definition{GRPC: l.Addr().String()}},
-		{"h2ping", Definition{H2PING: l.Addr().String(), H2PINGUseTLS: new(false)}},
-		{"script", Definition{Args: []string{"/bin/true"}}},
+		{"http", definition.Check{HTTP: "http://" + addr + "/health"}},
+		{"https", definition.Check{HTTP: secure.URL, TLSSkipVerify: true}},
+		{"tcp", definition.Check{TCP: addr}},
+		{"grpc", definition.Check{GRPC: l.Addr().String()}},
+		{"h2ping", definition.Check{H2PING: l.Addr().String(), H2PINGUseTLS: new(false)}},
+		{"script", definition.Check{Args: []string{"/bin/true"}}},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
 			r, err := New(Config{}, Deps{Sink: newRecord()})

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/connlimit"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (
@@ -77,7 +78,7 @@ type Followed struct {
 
 // FollowFunc returns the checks that an alias check depends on. If last is a non-zero index, it
 // blocks until the checks may have changed after that index or ctx is done.
-type FollowFunc func(ctx context.Context, id string, d *Definition, last uint64) (Followed, error)
+type FollowFunc func(ctx context.Context, id string, d *definition.Check, last uint64) (Followed, error)
 
 // TLSFunc returns the TLS settings for checks: the client certificate, trusted CAs and server name.
 // It is called for each connection, so that renewed certificates take effect. The caller may modify

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (
@@ -240,7 +241,7 @@ func demultiplex(dst io.Writer, src io.Reader) error {
 // dockerCommand returns the command to run in the container. A single argument with
 // spaces or shell characters is run by a shell. Other arguments are run directly unless a
 // shell is configured, so that containers without a shell can be checked.
-func dockerCommand(d *Definition) []string {
+func dockerCommand(d *definition.Check) []string {
 	line := len(d.Args) == 1 && strings.ContainsAny(d.Args[0], " \t\n|&;<>()$`\\\"'*?[]#~=%{}!")
 	switch {
 	case d.Shell == "" && !line:
@@ -265,7 +266,7 @@ func orDefault(s, def string) string {
 // dockerProbe returns a probe that runs a command in a container and interprets the exit code like
 // a script's. Docker cannot stop a command, so one that times out keeps running, and the probe
 // starts no new command until it exits.
-func dockerProbe(d *Definition, where Docker, timeout time.Duration, maxSize int) probe {
+func dockerProbe(d *definition.Check, where Docker, timeout time.Duration, maxSize int) probe {
 	e, unusable := newEngine(where)
 	cmd := dockerCommand(d)
 	var left string // exec ID of a timed-out command that may still be running

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // frame returns a frame of an engine's output stream.
@@ -141,7 +142,7 @@ func newFakeEngine(t *testing.T) (*fakeEngine, Docker) {
 	return f, Docker{Host: "unix://" + path}
 }
 
-func probeDocker(t *testing.T, where Docker, d *Definition) (catalog.Status, string) {
+func probeDocker(t *testing.T, where Docker, d *definition.Check) (catalog.Status, string) {
 	t.Helper()
 	return probeWith(t, d, func(c *Config) { c.OutputMaxSize, c.Docker = 512, where })
 }
@@ -152,31 +153,31 @@ func TestDockerProbe(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		where  Docker
-		def    Definition
+		def    definition.Check
 		status catalog.Status
 		output string
 	}{
-		{"passes", where, Definition{DockerContainerID: "web", Args: []string{"check", "-x", "a b"}}, "passing", "out\nerr\ncheck|-x|a b"},
-		{"warns", where, Definition{DockerContainerID: "web", Args: []string{"check", "exit1"}}, "warning", "out\nerr\n"},
-		{"fails", where, Definition{DockerContainerID: "web", Args: []string{"check", "exit2"}}, "critical", "out\nerr\n"},
-		{"not found in it", where, Definition{DockerContainerID: "web", Args: []string{"check", "exit127"}}, "critical", "out\nerr\n"},
-		{"line", where, Definition{DockerContainerID: "web", Args: []string{"check && done"}}, "passing", "/bin/sh|-c|check && done"},
-		{"line of a shell", where, Definition{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check $X"}}, "passing", "/bin/bash|-c|check $X"},
-		{"one word", where, Definition{DockerContainerID: "web", Args: []string{"/check"}}, "passing", "err\n/check"},
-		{"words of a shell", where, Definition{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check", "it's"}},
+		{"passes", where, definition.Check{DockerContainerID: "web", Args: []string{"check", "-x", "a b"}}, "passing", "out\nerr\ncheck|-x|a b"},
+		{"warns", where, definition.Check{DockerContainerID: "web", Args: []string{"check", "exit1"}}, "warning", "out\nerr\n"},
+		{"fails", where, definition.Check{DockerContainerID: "web", Args: []string{"check", "exit2"}}, "critical", "out\nerr\n"},
+		{"not found in it", where, definition.Check{DockerContainerID: "web", Args: []string{"check", "exit127"}}, "critical", "out\nerr\n"},
+		{"line", where, definition.Check{DockerContainerID: "web", Args: []string{"check && done"}}, "passing", "/bin/sh|-c|check && done"},
+		{"line of a shell", where, definition.Check{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check $X"}}, "passing", "/bin/bash|-c|check $X"},
+		{"one word", where, definition.Check{DockerContainerID: "web", Args: []string{"/check"}}, "passing", "err\n/check"},
+		{"words of a shell", where, definition.Check{DockerContainerID: "web", Shell: "/bin/bash", Args: []string{"check", "it's"}},
 			"passing", `/bin/bash|-c|'check' 'it'\''s'`},
-		{"long", where, Definition{DockerContainerID: "web", Args: []string{"long"}}, "passing", "Captured 512 of 100008 bytes"},
-		{"unknown container", where, Definition{DockerContainerID: "nope", Args: []string{"x"}}, "critical", "404 Not Found: No such container"},
-		{"paused", where, Definition{DockerContainerID: "paused", Args: []string{"x"}}, "critical", "is paused"},
-		{"plain error", where, Definition{DockerContainerID: "plain", Args: []string{"x"}}, "critical", "500 Internal Server Error: no JSON"},
-		{"garbled", where, Definition{DockerContainerID: "garbled", Args: []string{"x"}}, "critical", "could not decode"},
-		{"no ID", where, Definition{DockerContainerID: "nothing", Args: []string{"x"}}, "critical", "no exec ID"},
-		{"torn", where, Definition{DockerContainerID: "web", Args: []string{"torn"}}, "critical", "after 2 bytes of a frame"},
-		{"not multiplexed", where, Definition{DockerContainerID: "web", Args: []string{"raw"}}, "critical", "unknown frame type 112"},
-		{"no engine", missing, Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "could not connect"},
-		{"bad host", Docker{Host: "ssh://x"}, Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "unix:///PATH or tcp://HOST:PORT"},
+		{"long", where, definition.Check{DockerContainerID: "web", Args: []string{"long"}}, "passing", "Captured 512 of 100008 bytes"},
+		{"unknown container", where, definition.Check{DockerContainerID: "nope", Args: []string{"x"}}, "critical", "404 Not Found: No such container"},
+		{"paused", where, definition.Check{DockerContainerID: "paused", Args: []string{"x"}}, "critical", "is paused"},
+		{"plain error", where, definition.Check{DockerContainerID: "plain", Args: []string{"x"}}, "critical", "500 Internal Server Error: no JSON"},
+		{"garbled", where, definition.Check{DockerContainerID: "garbled", Args: []string{"x"}}, "critical", "could not decode"},
+		{"no ID", where, definition.Check{DockerContainerID: "nothing", Args: []string{"x"}}, "critical", "no exec ID"},
+		{"torn", where, definition.Check{DockerContainerID: "web", Args: []string{"torn"}}, "critical", "after 2 bytes of a frame"},
+		{"not multiplexed", where, definition.Check{DockerContainerID: "web", Args: []string{"raw"}}, "critical", "unknown frame type 112"},
+		{"no engine", missing, definition.Check{DockerContainerID: "web", Args: []string{"x"}}, "critical", "could not connect"},
+		{"bad host", Docker{Host: "ssh://x"}, definition.Check{DockerContainerID: "web", Args: []string{"x"}}, "critical", "unix:///PATH or tcp://HOST:PORT"},
 		{"no certificates", Docker{Host: "tcp://127.0.0.1:1", CertDir: t.TempDir()},
-			Definition{DockerContainerID: "web", Args: []string{"x"}}, "critical", "ca.pem"},
+			definition.Check{DockerContainerID: "web", Args: []string{"x"}}, "critical", "ca.pem"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			status, output := probeDocker(t, tt.where, &tt.def)
@@ -193,7 +194,7 @@ func TestDockerProbe(t *testing.T) {
 // TestDockerTimeout checks that a check does not start another command while one hangs.
 func TestDockerTimeout(t *testing.T) {
 	f, where := newFakeEngine(t)
-	def := &Definition{DockerContainerID: "web", Args: []string{"hang"}, Interval: time.Second, Timeout: 100 * time.Millisecond}
+	def := &definition.Check{DockerContainerID: "web", Args: []string{"hang"}, Interval: time.Second, Timeout: 100 * time.Millisecond}
 	run := dockerProbe(def, where, def.Timeout, 512)
 	for i, want := range []string{"Timed out (100ms) running check\n\nso far\n",
 		"still running in container web", "still running in container web", "Timed out (100ms)"} {
@@ -215,7 +216,7 @@ func TestDockerTimeout(t *testing.T) {
 }
 
 func TestDockerOverTCP(t *testing.T) {
-	def := &Definition{DockerContainerID: "web", Args: []string{"check"}}
+	def := &definition.Check{DockerContainerID: "web", Args: []string{"check"}}
 	plain := httptest.NewServer(&fakeEngine{})
 	t.Cleanup(plain.Close)
 	host := "tcp://" + plain.Listener.Addr().String()

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // maxHealthReply limits the size of a gRPC health response, which is normally a few bytes.
@@ -23,7 +24,7 @@ var aLongTimeAgo = time.Unix(1, 0)
 
 // grpcProbe calls the standard gRPC health service. The target is HOST:PORT or
 // HOST:PORT/SERVICE.
-func grpcProbe(d *Definition, own TLSFunc) probe {
+func grpcProbe(d *definition.Check, own TLSFunc) probe {
 	addr, service, _ := strings.Cut(d.GRPC, "/")
 	return func(ctx context.Context) (catalog.Status, string) {
 		creds := insecure.NewCredentials()
@@ -51,7 +52,7 @@ func grpcProbe(d *Definition, own TLSFunc) probe {
 }
 
 // h2pingProbe sends an HTTP/2 PING frame (RFC 9113, section 6.7).
-func h2pingProbe(d *Definition, own TLSFunc) probe {
+func h2pingProbe(d *definition.Check, own TLSFunc) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		conn, err := dial(ctx, d, own, d.H2PING, d.H2TLS(), http2.NextProtoTLS)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (
@@ -30,10 +31,10 @@ type httpClients struct {
 }
 
 func newHTTPClients(own TLSFunc) *httpClients {
-	return &httpClients{own: own, verify: newTransport(&Definition{}, own), insecure: newTransport(&Definition{TLSSkipVerify: true}, own)}
+	return &httpClients{own: own, verify: newTransport(&definition.Check{}, own), insecure: newTransport(&definition.Check{TLSSkipVerify: true}, own)}
 }
 
-func newTransport(d *Definition, own TLSFunc) *http.Transport {
+func newTransport(d *definition.Check, own TLSFunc) *http.Transport {
 	return &http.Transport{
 		// Open a new connection for each probe: a healthy service must accept new connections.
 		DisableKeepAlives: true,
@@ -45,7 +46,7 @@ func newTransport(d *Definition, own TLSFunc) *http.Transport {
 	}
 }
 
-func (h *httpClients) get(d *Definition) *http.Client {
+func (h *httpClients) get(d *definition.Check) *http.Client {
 	t := h.verify
 	switch {
 	case d.TLSServerName != "":
@@ -57,7 +58,7 @@ func (h *httpClients) get(d *Definition) *http.Client {
 }
 
 // tlsConfig returns the agent's TLS settings with the check's overrides applied.
-func tlsConfig(d *Definition, own TLSFunc) *tls.Config {
+func tlsConfig(d *definition.Check, own TLSFunc) *tls.Config {
 	c := own()
 	c.ServerName = cmp.Or(d.TLSServerName, c.ServerName)
 	c.InsecureSkipVerify, c.MinVersion = d.TLSSkipVerify, tls.VersionTLS12
@@ -66,7 +67,7 @@ func tlsConfig(d *Definition, own TLSFunc) *tls.Config {
 
 // redirects returns a check's redirect policy. The check's headers may contain secrets, so they are
 // dropped on a redirect to another host or from https to http.
-func redirects(d *Definition) func(*http.Request, []*http.Request) error {
+func redirects(d *definition.Check) func(*http.Request, []*http.Request) error {
 	return func(req *http.Request, via []*http.Request) error {
 		first := via[0].URL
 		switch {
@@ -89,7 +90,7 @@ func redirects(d *Definition) func(*http.Request, []*http.Request) error {
 
 // httpProbe returns a probe that reports passing for a 2xx response, warning for 429, and critical
 // otherwise.
-func httpProbe(d *Definition, client *http.Client, maxSize int) probe {
+func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
 	method := d.Method
 	if method == "" {
 		method = http.MethodGet

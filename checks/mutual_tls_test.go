@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // papers has an agent's TLS files.
@@ -104,7 +105,7 @@ func serial(t *testing.T, file string) string {
 }
 
 // prepared returns a check's probe with the agent's TLS settings.
-func prepared(t *testing.T, d Definition, own TLSFunc) func() (catalog.Status, string) {
+func prepared(t *testing.T, d definition.Check, own TLSFunc) func() (catalog.Status, string) {
 	t.Helper()
 	d.Interval = time.Second
 	if err := d.Validate(); err != nil {
@@ -118,8 +119,8 @@ func prepared(t *testing.T, d Definition, own TLSFunc) func() (catalog.Status, s
 	return func() (catalog.Status, string) { return probeWithin(t, c.probe, c.timeout) }
 }
 
-func overTLS(addr string) map[string]Definition {
-	return map[string]Definition{
+func overTLS(addr string) map[string]definition.Check {
+	return map[string]definition.Check{
 		"http": {HTTP: "https://" + addr + "/"}, "tcp": {TCP: addr, TCPUseTLS: true},
 		"grpc": {GRPC: addr, GRPCUseTLS: true}, "h2ping": {H2PING: addr, H2PINGUseTLS: new(true)},
 	}

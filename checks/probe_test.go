@@ -20,15 +20,16 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // probeOnce runs the probe of a definition once.
-func probeOnce(t *testing.T, d *Definition, maxSize int) (catalog.Status, string) {
+func probeOnce(t *testing.T, d *definition.Check, maxSize int) (catalog.Status, string) {
 	t.Helper()
 	return probeWith(t, d, func(c *Config) { c.OutputMaxSize = maxSize })
 }
 
-func probeWith(t *testing.T, d *Definition, change func(*Config)) (catalog.Status, string) {
+func probeWith(t *testing.T, d *definition.Check, change func(*Config)) (catalog.Status, string) {
 	t.Helper()
 	d.Interval = time.Second
 	if err := d.Validate(); err != nil {
@@ -84,25 +85,25 @@ func TestHTTPProbe(t *testing.T) {
 
 	for _, tt := range []struct {
 		name   string
-		def    Definition
+		def    definition.Check
 		status catalog.Status
 		output string // contained in the output
 	}{
-		{"ok", Definition{HTTP: srv.URL + "/ok"}, "passing", "HTTP GET " + srv.URL + "/ok: 200 OK Output: fine"},
-		{"429", Definition{HTTP: srv.URL + "/busy"}, "warning", "429 Too Many Requests"},
-		{"500", Definition{HTTP: srv.URL + "/bad"}, "critical", "500 Internal Server Error"},
-		{"404", Definition{HTTP: srv.URL + "/nothing"}, "critical", "404 Not Found"},
-		{"redirect", Definition{HTTP: srv.URL + "/away"}, "passing", "fine"},
-		{"no redirect", Definition{HTTP: srv.URL + "/away", DisableRedirects: true}, "critical", "302 Found"},
-		{"other scheme", Definition{HTTP: srv.URL + "/scheme"}, "critical", "refused"},
-		{"headers stay", Definition{HTTP: srv.URL + "/host", Header: map[string][]string{"X-Token": {"abc"}}}, "passing", "Output: secret "},
-		{"method, header, host, body", Definition{HTTP: srv.URL + "/echo", Method: "POST", Body: "hello",
+		{"ok", definition.Check{HTTP: srv.URL + "/ok"}, "passing", "HTTP GET " + srv.URL + "/ok: 200 OK Output: fine"},
+		{"429", definition.Check{HTTP: srv.URL + "/busy"}, "warning", "429 Too Many Requests"},
+		{"500", definition.Check{HTTP: srv.URL + "/bad"}, "critical", "500 Internal Server Error"},
+		{"404", definition.Check{HTTP: srv.URL + "/nothing"}, "critical", "404 Not Found"},
+		{"redirect", definition.Check{HTTP: srv.URL + "/away"}, "passing", "fine"},
+		{"no redirect", definition.Check{HTTP: srv.URL + "/away", DisableRedirects: true}, "critical", "302 Found"},
+		{"other scheme", definition.Check{HTTP: srv.URL + "/scheme"}, "critical", "refused"},
+		{"headers stay", definition.Check{HTTP: srv.URL + "/host", Header: map[string][]string{"X-Token": {"abc"}}}, "passing", "Output: secret "},
+		{"method, header, host, body", definition.Check{HTTP: srv.URL + "/echo", Method: "POST", Body: "hello",
 			Header: map[string][]string{"X-A": {"b"}, "host": {"example.com"}}}, "passing", "Output: example.com b hello"},
-		{"timeout", Definition{HTTP: srv.URL + "/hang", Timeout: 50 * time.Millisecond}, "critical", "no response within the timeout"},
-		{"untrusted", Definition{HTTP: secure.URL + "/ok"}, "critical", "certificate"},
-		{"skip verify", Definition{HTTP: secure.URL + "/ok", TLSSkipVerify: true}, "passing", "200 OK"},
-		{"refused", Definition{HTTP: "http://127.0.0.1:1/"}, "critical", "connection refused"},
-		{"long", Definition{HTTP: srv.URL + "/long"}, "passing", "äää"},
+		{"timeout", definition.Check{HTTP: srv.URL + "/hang", Timeout: 50 * time.Millisecond}, "critical", "no response within the timeout"},
+		{"untrusted", definition.Check{HTTP: secure.URL + "/ok"}, "critical", "certificate"},
+		{"skip verify", definition.Check{HTTP: secure.URL + "/ok", TLSSkipVerify: true}, "passing", "200 OK"},
+		{"refused", definition.Check{HTTP: "http://127.0.0.1:1/"}, "critical", "connection refused"},
+		{"long", definition.Check{HTTP: srv.URL + "/long"}, "passing", "äää"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			status, output := probeOnce(t, &tt.def, 4096)
@@ -134,16 +135,16 @@ func TestTCPAndUDPProbe(t *testing.T) {
 	t.Cleanup(secure.Close)
 	tls := secure.Listener.Addr().String()
 	for _, tt := range []struct {
-		def    Definition
+		def    definition.Check
 		status catalog.Status
 		output string
 	}{
-		{Definition{TCP: l.Addr().String()}, "passing", "TCP connect " + l.Addr().String() + ": Success"},
-		{Definition{TCP: "127.0.0.1:1"}, "critical", "connection refused"},
-		{Definition{TCP: tls, TCPUseTLS: true, TLSSkipVerify: true}, "passing", "Success"},
-		{Definition{TCP: tls, TCPUseTLS: true}, "critical", "certificate"},
-		{Definition{UDP: u.LocalAddr().String(), Timeout: 50 * time.Millisecond}, "passing", "Success"}, // no reply
-		{Definition{UDP: "127.0.0.1:1"}, "critical", "connection refused"},
+		{definition.Check{TCP: l.Addr().String()}, "passing", "TCP connect " + l.Addr().String() + ": Success"},
+		{definition.Check{TCP: "127.0.0.1:1"}, "critical", "connection refused"},
+		{definition.Check{TCP: tls, TCPUseTLS: true, TLSSkipVerify: true}, "passing", "Success"},
+		{definition.Check{TCP: tls, TCPUseTLS: true}, "critical", "certificate"},
+		{definition.Check{UDP: u.LocalAddr().String(), Timeout: 50 * time.Millisecond}, "passing", "Success"}, // no reply
+		{definition.Check{UDP: "127.0.0.1:1"}, "critical", "connection refused"},
 	} {
 		if status, output := probeOnce(t, &tt.def, 4096); status != tt.status || !strings.Contains(output, tt.output) {
 			t.Errorf("%+v: %s %q, want %s with %q", tt.def, status, output, tt.status, tt.output)
@@ -170,18 +171,18 @@ func TestGRPCAndH2PINGProbe(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = silent.Close() })
 	for _, tt := range []struct {
-		def    Definition
+		def    definition.Check
 		status catalog.Status
 		output string
 	}{
-		{Definition{GRPC: addr}, "passing", "gRPC check " + addr + ": success"},
-		{Definition{GRPC: addr + "/db"}, "critical", "NOT_SERVING"},
-		{Definition{GRPC: addr + "/nothing"}, "critical", "unknown service"},
-		{Definition{GRPC: "127.0.0.1:1", Timeout: time.Second}, "critical", "refused"},
-		{Definition{H2PING: addr, H2PINGUseTLS: new(false)}, "passing", "HTTP2 ping was successful"},
-		{Definition{H2PING: addr, H2PINGUseTLS: new(true)}, "critical", "Failed to dial"},
-		{Definition{H2PING: silent.Addr().String(), H2PINGUseTLS: new(false), Timeout: 50 * time.Millisecond}, "critical", "ping failed"},
-		{Definition{H2PING: "127.0.0.1:1"}, "critical", "refused"},
+		{definition.Check{GRPC: addr}, "passing", "gRPC check " + addr + ": success"},
+		{definition.Check{GRPC: addr + "/db"}, "critical", "NOT_SERVING"},
+		{definition.Check{GRPC: addr + "/nothing"}, "critical", "unknown service"},
+		{definition.Check{GRPC: "127.0.0.1:1", Timeout: time.Second}, "critical", "refused"},
+		{definition.Check{H2PING: addr, H2PINGUseTLS: new(false)}, "passing", "HTTP2 ping was successful"},
+		{definition.Check{H2PING: addr, H2PINGUseTLS: new(true)}, "critical", "Failed to dial"},
+		{definition.Check{H2PING: silent.Addr().String(), H2PINGUseTLS: new(false), Timeout: 50 * time.Millisecond}, "critical", "ping failed"},
+		{definition.Check{H2PING: "127.0.0.1:1"}, "critical", "refused"},
 	} {
 		if status, output := probeOnce(t, &tt.def, 4096); status != tt.status || !strings.Contains(output, tt.output) {
 			t.Errorf("%+v: %s %q, want %s with %q", tt.def, status, output, tt.status, tt.output)
@@ -202,16 +203,16 @@ func TestScriptProbe(t *testing.T) {
 		{"sleep 20 & echo started", "passing", "started\n"}, // a child keeps the pipe open
 		{"printf 'x\\377y'", "passing", "x\uFFFDy"},
 	} {
-		d := &Definition{Args: []string{"/bin/sh", "-c", tt.script}}
+		d := &definition.Check{Args: []string{"/bin/sh", "-c", tt.script}}
 		if status, output := probeOnce(t, d, 4096); status != tt.status || output != tt.output {
 			t.Errorf("%s: %s %q, want %s %q", tt.script, status, output, tt.status, tt.output)
 		}
 	}
-	status, output := probeOnce(t, &Definition{Args: []string{"/nonexistent/program"}}, 4096)
+	status, output := probeOnce(t, &definition.Check{Args: []string{"/nonexistent/program"}}, 4096)
 	if status != catalog.Critical || !strings.Contains(output, "no such file") {
 		t.Errorf("missing program: %s %q", status, output)
 	}
-	status, output = probeOnce(t, &Definition{Args: []string{"/bin/sh", "-c", "i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done"}}, 100)
+	status, output = probeOnce(t, &definition.Check{Args: []string{"/bin/sh", "-c", "i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done"}}, 100)
 	if status != catalog.Passing || len(output) > 100 ||
 		!strings.HasPrefix(output, "Captured 100 of 18890 bytes\n...\n") || !strings.HasSuffix(output, "line 1999\n") {
 		t.Errorf("long output: %s %q", status, output)
@@ -230,7 +231,7 @@ func TestScriptTimeoutKillsTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = pipe.Close() }()
-	d := &Definition{Args: []string{"/bin/sh", "-c", "exec 3>" + path + "; echo alive >&3; echo before; sleep 1000 & wait"}, Timeout: 300 * time.Millisecond}
+	d := &definition.Check{Args: []string{"/bin/sh", "-c", "exec 3>" + path + "; echo alive >&3; echo before; sleep 1000 & wait"}, Timeout: 300 * time.Millisecond}
 	status, output := probeOnce(t, d, 4096)
 	if status != catalog.Critical || output != "Timed out (300ms) running check\n\nbefore\n" {
 		t.Errorf("%s %q", status, output)

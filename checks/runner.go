@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // probe runs a check once. It must return promptly when ctx is done.
@@ -56,8 +57,8 @@ func New(cfg Config, deps Deps) (*Runner, error) {
 // check is the state of one check.
 type check struct {
 	id       string
-	def      *Definition
-	kind     Kind
+	def      *definition.Check
+	kind     definition.CheckKind
 	interval time.Duration
 	timeout  time.Duration
 	maxSize  int
@@ -80,7 +81,7 @@ type check struct {
 // Add starts a check, replacing any check with the same ID. ttlLeft is the time remaining for a TTL
 // check restored after a restart; 0 means the full TTL. The definition must be valid and must not
 // be modified afterwards.
-func (r *Runner) Add(id string, d *Definition, ttlLeft time.Duration) error {
+func (r *Runner) Add(id string, d *definition.Check, ttlLeft time.Duration) error {
 	if err := r.cfg.Systemd.Supports(d); err != nil {
 		return err
 	}
@@ -106,13 +107,13 @@ func (r *Runner) start(c *check, ttlLeft time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch c.kind {
-	case KindTTL:
+	case definition.TTLCheck:
 		if ttlLeft <= 0 || ttlLeft > c.def.TTL {
 			ttlLeft = c.def.TTL
 		}
 		c.deadline = time.Now().Add(ttlLeft)
 		c.timer = time.AfterFunc(ttlLeft, func() { r.runActive(c, r.expire) })
-	case KindAlias:
+	case definition.AliasCheck:
 		r.wg.Go(func() { r.follow(c) })
 	default:
 		// The first probes are spread over the interval, so that the checks do not
@@ -148,37 +149,37 @@ func (r *Runner) prepare(c *check) error {
 	c.timeout = d.Timeout
 	if c.timeout <= 0 {
 		c.timeout = DefaultTimeout
-		if c.kind == KindScript || c.kind == KindDocker {
+		if c.kind == definition.ScriptCheck || c.kind == definition.DockerCheck {
 			c.timeout = DefaultScriptTimeout
 		}
 	}
 	c.interval = d.Interval
-	if c.kind != KindTTL && c.kind != KindAlias && c.interval < MinInterval {
+	if c.kind != definition.TTLCheck && c.kind != definition.AliasCheck && c.interval < MinInterval {
 		r.deps.Logger.Warn("check has interval below minimum; the minimum is used", zap.String("check", c.id),
 			zap.Duration("interval", c.interval), zap.Duration("minimum_interval", MinInterval))
 		c.interval = MinInterval
 	}
 	switch c.kind {
-	case KindTTL:
-	case KindAlias:
+	case definition.TTLCheck:
+	case definition.AliasCheck:
 		if r.deps.Follow == nil {
 			return fmt.Errorf("bug: alias check %q cannot run: Deps.Follow is not set", c.id)
 		}
-	case KindHTTP:
+	case definition.HTTPCheck:
 		c.probe = httpProbe(d, r.clients.get(d), c.maxSize)
-	case KindTCP:
+	case definition.TCPCheck:
 		c.probe = tcpProbe(d, r.deps.TLS)
-	case KindUDP:
+	case definition.UDPCheck:
 		c.probe = udpProbe(d)
-	case KindGRPC:
+	case definition.GRPCCheck:
 		c.probe = grpcProbe(d, r.deps.TLS)
-	case KindH2PING:
+	case definition.H2PINGCheck:
 		c.probe = h2pingProbe(d, r.deps.TLS)
-	case KindScript:
+	case definition.ScriptCheck:
 		c.probe, c.slots = scriptProbe(d, c.timeout, c.maxSize), r.scripts
-	case KindDocker:
+	case definition.DockerCheck:
 		c.probe, c.slots = dockerProbe(d, r.cfg.Docker, c.timeout, c.maxSize), r.scripts
-	case KindOSService:
+	case definition.OSServiceCheck:
 		c.probe, c.slots = osServiceProbe(d, r.cfg.Systemd), r.scripts
 	default:
 		return fmt.Errorf("bug: check %q has the unknown kind %q", c.id, string(c.kind))
@@ -186,7 +187,7 @@ func (r *Runner) prepare(c *check) error {
 	return nil
 }
 
-func (r *Runner) maxSize(d *Definition) int {
+func (r *Runner) maxSize(d *definition.Check) int {
 	if d.OutputMaxSize > 0 && d.OutputMaxSize < r.cfg.OutputMaxSize {
 		return d.OutputMaxSize
 	}

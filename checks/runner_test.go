@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // record is a Sink that records updates with the time since its start.
@@ -66,7 +67,7 @@ func TestTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sink := newRecord()
 		r := newTestRunner(t, sink, nil)
-		def := &Definition{TTL: 10 * time.Second}
+		def := &definition.Check{TTL: 10 * time.Second}
 		for id, left := range map[string]time.Duration{"a": 0, "b": 3 * time.Second, "c": time.Hour} {
 			if err := r.Add(id, def, left); err != nil {
 				t.Fatal(err)
@@ -100,8 +101,8 @@ func TestTTL(t *testing.T) {
 }
 
 // withProbe adds a check with a function as its probe.
-func withProbe(r *Runner, id string, def *Definition, p probe) *check {
-	return &check{id: id, def: def, kind: KindTCP, interval: def.Interval, timeout: def.Timeout,
+func withProbe(r *Runner, id string, def *definition.Check, p probe) *check {
+	return &check{id: id, def: def, kind: definition.TCPCheck, interval: def.Interval, timeout: def.Timeout,
 		maxSize: r.cfg.OutputMaxSize, slots: r.probes, probe: p}
 }
 
@@ -111,7 +112,7 @@ func TestIntervalAndThresholds(t *testing.T) {
 		r := newTestRunner(t, sink, nil)
 		results := []catalog.Status{"passing", "critical", "passing", "critical", "critical", "critical", "passing", "passing", "warning", "warning"}
 		n := 0
-		def := &Definition{Interval: 10 * time.Second, Timeout: time.Second,
+		def := &definition.Check{Interval: 10 * time.Second, Timeout: time.Second,
 			SuccessBeforePassing: 2, FailuresBeforeWarning: 2, FailuresBeforeCritical: 3}
 		if err := r.start(withProbe(r, "x", def, func(context.Context) (catalog.Status, string) {
 			s := catalog.Critical
@@ -136,7 +137,7 @@ func TestTimeoutRemoveAndClose(t *testing.T) {
 			<-ctx.Done()
 			return catalog.Critical, context.Cause(ctx).Error()
 		}
-		def := &Definition{Interval: 10 * time.Second, Timeout: 3 * time.Second}
+		def := &definition.Check{Interval: 10 * time.Second, Timeout: 3 * time.Second}
 		for _, id := range []string{"a", "b"} {
 			if err := r.start(withProbe(r, id, def, hang), 0); err != nil {
 				t.Fatal(err)
@@ -177,7 +178,7 @@ func TestManyChecks(t *testing.T) {
 			d.Rand = func(n int64) int64 { next++; return n * next / 1001 }
 		})
 		before := runtime.NumGoroutine()
-		def := &Definition{Interval: 10 * time.Second, Timeout: time.Second}
+		def := &definition.Check{Interval: 10 * time.Second, Timeout: time.Second}
 		var under, most atomic.Int64
 		for i := range 1000 {
 			if err := r.start(withProbe(r, fmt.Sprint(i), def, func(context.Context) (catalog.Status, string) {
@@ -208,7 +209,7 @@ func TestAlias(t *testing.T) {
 		news := make(chan Followed)
 		fail := make(chan error, 1)
 		r := newTestRunner(t, sink, func(_ *Config, d *Deps) {
-			d.Follow = func(ctx context.Context, id string, _ *Definition, last uint64) (Followed, error) {
+			d.Follow = func(ctx context.Context, id string, _ *definition.Check, last uint64) (Followed, error) {
 				select {
 				case f := <-news:
 					return f, nil
@@ -219,7 +220,7 @@ func TestAlias(t *testing.T) {
 				}
 			}
 		})
-		if err := r.Add("x", &Definition{AliasService: "web"}, 0); err != nil {
+		if err := r.Add("x", &definition.Check{AliasService: "web"}, 0); err != nil {
 			t.Fatal(err)
 		}
 		for i, step := range []struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // scriptGrace limits how long output is read after a script exits, because its child processes may
@@ -54,7 +55,7 @@ func timedOut(timeout time.Duration, out *tail) string {
 }
 
 // scriptProbe runs a command and evaluates its exit code.
-func scriptProbe(d *Definition, timeout time.Duration, maxSize int) probe {
+func scriptProbe(d *definition.Check, timeout time.Duration, maxSize int) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		out := newTail(maxSize)
 		err := execute(ctx, out, d.Args[0], d.Args[1:]...)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 func TestHangingChecksDelayNoOther(t *testing.T) {
@@ -32,7 +33,7 @@ func TestHangingChecksDelayNoOther(t *testing.T) {
 				sink := newRecord()
 				r := newTestRunner(t, sink, func(c *Config, _ *Deps) { c.MaxProbes = tt.limit })
 				start := func(id string, timeout time.Duration, p probe) {
-					c := withProbe(r, id, &Definition{Interval: time.Second, Timeout: timeout}, p)
+					c := withProbe(r, id, &definition.Check{Interval: time.Second, Timeout: timeout}, p)
 					if tt.scripts {
 						c.slots = r.scripts
 					}
@@ -98,13 +99,13 @@ func TestHangingChecksDelayNoOther(t *testing.T) {
 // TestHangingProbeLeavesNoConnection ends each probe while the service is silent. It hangs if the
 // connection stays open.
 func TestHangingProbeLeavesNoConnection(t *testing.T) {
-	for name, define := range map[string]func(addr string) *Definition{
-		"http":     func(addr string) *Definition { return &Definition{HTTP: "http://" + addr} },
-		"https":    func(addr string) *Definition { return &Definition{HTTP: "https://" + addr} },
-		"tls":      func(addr string) *Definition { return &Definition{TCP: addr, TCPUseTLS: true} },
-		"grpc":     func(addr string) *Definition { return &Definition{GRPC: addr} },
-		"grpc tls": func(addr string) *Definition { return &Definition{GRPC: addr, GRPCUseTLS: true} },
-		"h2ping":   func(addr string) *Definition { return &Definition{H2PING: addr} },
+	for name, define := range map[string]func(addr string) *definition.Check{
+		"http":     func(addr string) *definition.Check { return &definition.Check{HTTP: "http://" + addr} },
+		"https":    func(addr string) *definition.Check { return &definition.Check{HTTP: "https://" + addr} },
+		"tls":      func(addr string) *definition.Check { return &definition.Check{TCP: addr, TCPUseTLS: true} },
+		"grpc":     func(addr string) *definition.Check { return &definition.Check{GRPC: addr} },
+		"grpc tls": func(addr string) *definition.Check { return &definition.Check{GRPC: addr, GRPCUseTLS: true} },
+		"h2ping":   func(addr string) *definition.Check { return &definition.Check{H2PING: addr} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -8,13 +8,12 @@ import (
 	"strings"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 const (
 	// systemdRunDir exists only if systemd is the init system; see sd_booted(3).
 	systemdRunDir = "/run/systemd/system"
-	// maxUnitName is the maximum length of a unit name; see systemd.unit(5).
-	maxUnitName = 255
 	// systemctlOutput is how many bytes of systemctl output are kept: enough for three properties
 	// and an error message.
 	systemctlOutput = 1024
@@ -37,31 +36,16 @@ func (s Systemd) Present() bool {
 }
 
 // Supports returns an error if this machine cannot run the check.
-func (s Systemd) Supports(d *Definition) error {
-	if d.Kind() == KindOSService && !s.Present() {
+func (s Systemd) Supports(d *definition.Check) error {
+	if d.Kind() == definition.OSServiceCheck && !s.Present() {
 		return ErrNoServiceManager
 	}
 	return nil
 }
 
-// validUnit reports whether name is a valid systemd unit name. It rejects glob patterns, which
-// systemctl would accept.
-func validUnit(name string) bool {
-	if len(name) > maxUnitName {
-		return false
-	}
-	for i := range len(name) {
-		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte(":-_.\\@", c) >= 0) {
-			return false
-		}
-	}
-	return true
-}
-
 // osServiceProbe returns a probe that reports passing while a unit is active, warning if its state
 // is unknown, and critical otherwise, including while it is starting or stopping.
-func osServiceProbe(d *Definition, s Systemd) probe {
+func osServiceProbe(d *definition.Check, s Systemd) probe {
 	command := orDefault(s.Command, "systemctl")
 	return func(ctx context.Context) (catalog.Status, string) {
 		out := newTail(systemctlOutput)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // fakeSystemd returns a machine with systemd and a script as systemctl.
@@ -48,7 +49,7 @@ func TestOSServiceProbe(t *testing.T) {
 		{"hangs", "sleep 100", "warning", "did not answer within the timeout"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			def := &Definition{OSService: "web", Timeout: 5 * time.Second}
+			def := &definition.Check{OSService: "web", Timeout: 5 * time.Second}
 			if tt.name == "hangs" || tt.name == "endless" {
 				def.Timeout = 100 * time.Millisecond
 			}
@@ -63,14 +64,14 @@ func TestOSServiceProbe(t *testing.T) {
 func TestNoSystemd(t *testing.T) {
 	none := Systemd{RunDir: filepath.Join(t.TempDir(), "none")}
 	r := newTestRunner(t, newRecord(), func(c *Config, _ *Deps) { c.Systemd = none })
-	def := &Definition{OSService: "x", Interval: time.Second}
+	def := &definition.Check{OSService: "x", Interval: time.Second}
 	if err := r.Add("x", def, 0); !errors.Is(err, ErrNoServiceManager) || !strings.HasPrefix(err.Error(), "not implemented") {
 		t.Errorf("error %v", err)
 	}
-	if err := none.Supports(&Definition{TTL: time.Second}); err != nil {
+	if err := none.Supports(&definition.Check{TTL: time.Second}); err != nil {
 		t.Errorf("a check that asks no systemd: %v", err)
 	}
-	if err := r.Add("y", &Definition{TTL: time.Second}, 0); err != nil {
+	if err := r.Add("y", &definition.Check{TTL: time.Second}, 0); err != nil {
 		t.Error(err)
 	}
 }

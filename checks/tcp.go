@@ -9,10 +9,11 @@ import (
 	"os"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // tcpProbe returns a probe that passes if it can connect, using TLS if configured.
-func tcpProbe(d *Definition, own TLSFunc) probe {
+func tcpProbe(d *definition.Check, own TLSFunc) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		conn, err := dial(ctx, d, own, d.TCP, d.TCPUseTLS)
 		if err != nil {
@@ -25,7 +26,7 @@ func tcpProbe(d *Definition, own TLSFunc) probe {
 	}
 }
 
-func dial(ctx context.Context, d *Definition, own TLSFunc, addr string, useTLS bool, protos ...string) (net.Conn, error) {
+func dial(ctx context.Context, d *definition.Check, own TLSFunc, addr string, useTLS bool, protos ...string) (net.Conn, error) {
 	if !useTLS {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
@@ -40,7 +41,7 @@ func dialTLS(ctx context.Context, cfg *tls.Config, addr string) (net.Conn, error
 
 // udpProbe returns a probe that sends one datagram and reports critical if the port is closed. The
 // probe passes even without a response, because most services ignore unknown datagrams.
-func udpProbe(d *Definition) probe {
+func udpProbe(d *definition.Check) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		conn, err := new(net.Dialer).DialContext(ctx, "udp", d.UDP)
 		if err != nil {

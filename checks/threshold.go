@@ -1,6 +1,9 @@
 package checks
 
-import "consul.internal/model/catalog"
+import (
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
+)
 
 // threshold delays a status change until the configured number of consecutive successes or failures.
 type threshold struct {
@@ -24,7 +27,7 @@ func (r *Runner) StayCritical(id string) {
 
 // apply counts a result and returns the resulting status. ok is false if the status does
 // not change yet.
-func (t *threshold) apply(d *Definition, result catalog.Status) (status catalog.Status, ok bool) {
+func (t *threshold) apply(d *definition.Check, result catalog.Status) (status catalog.Status, ok bool) {
 	t.critical = t.critical && result == catalog.Critical
 	if result == catalog.Passing {
 		t.successes++

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // secureServer serves HTTP/2 with gRPC health, and records the TLS handshakes.
@@ -60,7 +61,7 @@ func newTLSServerOf(t *testing.T, cfg *tls.Config) *httptest.Server {
 func TestTLSSettings(t *testing.T) {
 	s := newSecureServer(t)
 	addr := s.Listener.Addr().String()
-	for kind, def := range map[string]Definition{
+	for kind, def := range map[string]definition.Check{
 		"http": {HTTP: s.URL}, "tcp": {TCP: addr, TCPUseTLS: true},
 		"grpc": {GRPC: addr, GRPCUseTLS: true}, "h2ping": {H2PING: addr, H2PINGUseTLS: new(true)},
 	} {
@@ -106,7 +107,7 @@ func TestRedirectsAreCounted(t *testing.T) {
 		output           string
 	}{{10, 11, "passing", "arrived"}, {11, 11, "critical", "stopped after 10 redirects"}, {1000, 11, "critical", "stopped after 10 redirects"}} {
 		asked = 0
-		status, output := probeOnce(t, &Definition{HTTP: fmt.Sprintf("%s/%d", srv.URL, tt.redirects)}, 4096)
+		status, output := probeOnce(t, &definition.Check{HTTP: fmt.Sprintf("%s/%d", srv.URL, tt.redirects)}, 4096)
 		if status != tt.status || !strings.Contains(output, tt.output) || asked != tt.asked {
 			t.Errorf("%d redirects: %s %q after %d requests", tt.redirects, status, output, asked)
 		}
@@ -127,7 +128,7 @@ func TestRedirectsToOtherSchemes(t *testing.T) {
 		t.Cleanup(s.Close)
 	}
 	for url, key := range map[string]string{up.URL: "k", down.URL: ""} {
-		status, output := probeOnce(t, &Definition{HTTP: url, TLSSkipVerify: true, Header: map[string][]string{"X-Key": {"k"}}}, 4096)
+		status, output := probeOnce(t, &definition.Check{HTTP: url, TLSSkipVerify: true, Header: map[string][]string{"X-Key": {"k"}}}, 4096)
 		if status != catalog.Passing {
 			t.Fatalf("%s: %s %s", url, status, output)
 		}
@@ -153,7 +154,7 @@ func TestBodyIsLimitedWhileReading(t *testing.T) {
 		ended <- n
 	}))
 	t.Cleanup(srv.Close)
-	status, output := probeOnce(t, &Definition{HTTP: srv.URL}, 100)
+	status, output := probeOnce(t, &definition.Check{HTTP: srv.URL}, 100)
 	if status != catalog.Passing || len(output) > 300 {
 		t.Errorf("%s with %d bytes", status, len(output))
 	}
@@ -167,13 +168,13 @@ func TestBodyIsLimitedWhileReading(t *testing.T) {
 func TestOutputMaxSize(t *testing.T) {
 	for _, tt := range []struct{ agent, check, want int }{{0, 0, 4096}, {100, 0, 100}, {100, 10, 10}, {100, 1000, 100}, {0, 5000, 4096}} {
 		r := newTestRunner(t, newRecord(), func(c *Config, _ *Deps) { c.OutputMaxSize = tt.agent })
-		if got := r.maxSize(&Definition{OutputMaxSize: tt.check}); got != tt.want {
+		if got := r.maxSize(&definition.Check{OutputMaxSize: tt.check}); got != tt.want {
 			t.Errorf("%+v: %d", tt, got)
 		}
 	}
 	sink := newRecord()
 	r := newTestRunner(t, sink, nil)
-	def := &Definition{TTL: 1 << 40, OutputMaxSize: 5}
+	def := &definition.Check{TTL: 1 << 40, OutputMaxSize: 5}
 	if err := r.Add("x", def, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -192,14 +193,14 @@ func TestThresholds(t *testing.T) {
 	none := catalog.Status("-")
 	for _, tt := range []struct {
 		name     string
-		def      Definition
+		def      definition.Check
 		in, want []catalog.Status
 	}{
-		{"none", Definition{}, []catalog.Status{p, w, c, p}, []catalog.Status{p, w, c, p}},
-		{"critical after 3", Definition{FailuresBeforeCritical: 3}, []catalog.Status{c, c, c, c, p, c}, []catalog.Status{none, none, c, c, p, none}},
-		{"warning first", Definition{FailuresBeforeCritical: 3, FailuresBeforeWarning: 1}, []catalog.Status{c, c, c, p, c}, []catalog.Status{w, w, c, p, w}},
-		{"passing after 2", Definition{SuccessBeforePassing: 2}, []catalog.Status{p, p, c, p, c, p, p}, []catalog.Status{none, p, c, none, c, none, p}},
-		{"a success starts anew", Definition{FailuresBeforeCritical: 2}, []catalog.Status{c, p, c, p, c, c}, []catalog.Status{none, p, none, p, none, c}},
+		{"none", definition.Check{}, []catalog.Status{p, w, c, p}, []catalog.Status{p, w, c, p}},
+		{"critical after 3", definition.Check{FailuresBeforeCritical: 3}, []catalog.Status{c, c, c, c, p, c}, []catalog.Status{none, none, c, c, p, none}},
+		{"warning first", definition.Check{FailuresBeforeCritical: 3, FailuresBeforeWarning: 1}, []catalog.Status{c, c, c, p, c}, []catalog.Status{w, w, c, p, w}},
+		{"passing after 2", definition.Check{SuccessBeforePassing: 2}, []catalog.Status{p, p, c, p, c, p, p}, []catalog.Status{none, p, c, none, c, none, p}},
+		{"a success starts anew", definition.Check{FailuresBeforeCritical: 2}, []catalog.Status{c, p, c, p, c, c}, []catalog.Status{none, p, none, p, none, c}},
 	} {
 		var count threshold
 		for i, in := range tt.in {
@@ -220,7 +221,7 @@ func TestProbesEndWithTheirContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := newTestRunner(t, newRecord(), nil)
-	for _, def := range []Definition{
+	for _, def := range []definition.Check{
 		{HTTP: "http://192.0.2.1/"}, {TCP: "192.0.2.1:1"}, {UDP: "127.0.0.1:9"}, {GRPC: "192.0.2.1:1"}, {H2PING: "192.0.2.1:1"},
 		{Args: []string{"/bin/sleep", "1000"}}, {DockerContainerID: "c", Args: []string{"x"}},
 	} {

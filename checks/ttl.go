@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 )
 
 // UpdateTTL sets the status of a TTL check, restarts its TTL and returns the new
@@ -14,7 +15,7 @@ func (r *Runner) UpdateTTL(id string, status catalog.Status, output string) (tim
 	r.mu.Lock()
 	c := r.checks[id]
 	r.mu.Unlock()
-	if c == nil || c.kind != KindTTL {
+	if c == nil || c.kind != definition.TTLCheck {
 		return time.Time{}, fmt.Errorf("CheckID %q does not have associated TTL", id)
 	}
 	c.mu.Lock()

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -58,7 +57,7 @@ func fails(t *testing.T, src, place, text string) {
 // wrong types, and misspells it. The error must have the position and the name of the
 // key.
 func TestEveryKeyWithWrongTypes(t *testing.T) {
-	for block, typ := range map[string]reflect.Type{"service": reflect.TypeFor[definition.Service](), "check": reflect.TypeFor[checks.Definition]()} {
+	for block, typ := range map[string]reflect.Type{"service": reflect.TypeFor[definition.Service](), "check": reflect.TypeFor[definition.Check]()} {
 		for key, want := range keysOf(typ) {
 			tried := 0
 			for _, s := range samplesOf {
@@ -123,7 +122,7 @@ func TestExamplesOfTheDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := map[string]map[checks.Kind]bool{"hcl": {}, "json": {}}
+	kinds := map[string]map[definition.CheckKind]bool{"hcl": {}, "json": {}}
 	for syntax, found := range kinds {
 		parts := strings.Split(string(text), "```"+syntax+"\n")
 		for _, part := range parts[1:] {

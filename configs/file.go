@@ -3,7 +3,6 @@ package configs
 import (
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -73,7 +72,7 @@ type file struct {
 
 	// Services and checks.
 	Services                []definition.Service `hcl:"services,service" reload:"yes" doc:"services to register on this node"`
-	Checks                  []checks.Definition  `hcl:"checks,check" reload:"yes" doc:"health checks for this node or, with service_id, for a service"`
+	Checks                  []definition.Check   `hcl:"checks,check" reload:"yes" doc:"health checks for this node or, with service_id, for a service"`
 	Watches                 []watchFile          `hcl:"watches,watch" reload:"yes" doc:"queries that invoke a handler when their result changes"`
 	EnableScriptChecks      *bool                `hcl:"enable_script_checks" doc:"allow script checks, including those registered over HTTP; without ACLs, any API client can then run commands"`
 	EnableLocalScriptChecks *bool                `hcl:"enable_local_script_checks" doc:"allow script checks, but only those defined in configuration files"`

@@ -207,7 +207,7 @@ func (r *resolver) nodeMeta() {
 // definitions validates services, checks and watches.
 func (r *resolver) definitions(scripts bool) Definitions {
 	d := Definitions{Set: definition.Set{Services: r.f.Services, Checks: r.f.Checks}, Watches: r.watches()}
-	found := d.Examine(definition.Rules{Scripts: scripts, Elsewhere: r.checkOnly, Systemd: r.host.Systemd})
+	found := d.Examine(definition.Rules{Scripts: scripts, Elsewhere: r.checkOnly, Supports: r.host.Systemd.Supports})
 	r.errs = append(r.errs, found.Errors...)
 	for _, w := range found.Warnings {
 		r.warnf("", "%s", w)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -42,7 +41,7 @@ checks = [ { name = "alias", alias_service = "web-1", service_id = "api" }, { na
 			Meta:            map[string]string{"m": "1"},
 			TaggedAddresses: map[string]catalog.ServiceAddress{"lan": {Address: "10.1.1.1", Port: 81}, "wan": {Address: "203.0.113.1", Port: 82}},
 			Weights:         &definition.Weights{Passing: new(10)},
-			Checks: []checks.Definition{
+			Checks: []definition.Check{
 				{
 					HTTP: "http://127.0.0.1/", Interval: 10 * sec, Timeout: sec, Method: "GET", Header: map[string][]string{"X": {"y", "z"}},
 					Status: catalog.Passing, TLSSkipVerify: true, SuccessBeforePassing: 2, FailuresBeforeWarning: 1, FailuresBeforeCritical: 3,
@@ -54,7 +53,7 @@ checks = [ { name = "alias", alias_service = "web-1", service_id = "api" }, { na
 		},
 		{Name: "api", Connect: definition.Connect{Native: true}},
 		{
-			ID: "p", Name: "pasted", EnableTagOverride: true, Checks: []checks.Definition{{TTL: 5 * sec, DeregisterCriticalServiceAfter: time.Hour}},
+			ID: "p", Name: "pasted", EnableTagOverride: true, Checks: []definition.Check{{TTL: 5 * sec, DeregisterCriticalServiceAfter: time.Hour}},
 			Proxy: catalog.Proxy{DestinationServiceName: "web", Upstreams: []any{map[string]any{
 				"DestinationType": "service", "Datacenter": "", "MeshGateway": map[string]any{},
 				"DestinationName": "db", "LocalBindPort": int64(1), "Config": map[string]any{"a_b": int64(1)},
@@ -64,7 +63,7 @@ checks = [ { name = "alias", alias_service = "web-1", service_id = "api" }, { na
 	if !reflect.DeepEqual(s.Definitions.Services, wantServices) {
 		t.Errorf("got  %+v\nwant %+v", s.Definitions.Services, wantServices)
 	}
-	wantChecks := []checks.Definition{
+	wantChecks := []definition.Check{
 		{ID: "mem", Name: "memory", TTL: 30 * sec, Notes: "n"},
 		{ID: "alias", Name: "alias", AliasService: "web-1", ServiceID: "api"},
 		{ID: "h2", Name: "h2", H2PING: "x:2", Interval: sec},

@@ -11,7 +11,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent"
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/query"
@@ -284,7 +283,7 @@ func TestReturnWithoutReport(t *testing.T) {
 		for name, ttl := range map[string]time.Duration{"dead": 5 * time.Second, "live": time.Hour, "plain": 0} {
 			service := &definition.Service{Name: name}
 			if ttl > 0 {
-				service.Checks = []checks.Definition{{TTL: ttl, Status: catalog.Passing}}
+				service.Checks = []definition.Check{{TTL: ttl, Status: catalog.Passing}}
 			}
 			s.check(client.d.Local().RegisterService(s.t.Context(), service, agent.RegisterOptions{}))
 		}

@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/agent"
-	"consul.internal/checks"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/gossip"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
-	"github.com/miekg/dns"
 )
 
 // queryTimeout is the time that the DNS server gives a query for the own datacenter.
@@ -189,7 +189,7 @@ func (c *cluster) same() string {
 // register registers a service with a passing TTL check at an agent.
 func (n *labNode) register(name string, port int) error {
 	return n.d.Local().RegisterService(context.Background(), &definition.Service{
-		Name: name, Port: port, Checks: []checks.Definition{{TTL: 24 * time.Hour, Status: catalog.Passing}},
+		Name: name, Port: port, Checks: []definition.Check{{TTL: 24 * time.Hour, Status: catalog.Passing}},
 	}, agent.RegisterOptions{})
 }
 

@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"strings"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
@@ -29,8 +28,8 @@ type Service struct {
 	Weights           *Weights                          `hcl:"weights" doc:"DNS SRV weights"`
 	EnableTagOverride bool                              `hcl:"enable_tag_override" doc:"preserve tag changes made directly in the catalog"`
 	Token             string                            `hcl:"token" doc:"ACL token to register with"`
-	Check             []checks.Definition               `hcl:"check" doc:"health checks for the service"`
-	Checks            []checks.Definition               `hcl:"checks" doc:"health checks for the service"`
+	Check             []Check                           `hcl:"check" doc:"health checks for the service"`
+	Checks            []Check                           `hcl:"checks" doc:"health checks for the service"`
 	Proxy             catalog.Proxy                     `hcl:"proxy" doc:"proxy settings"`
 	Connect           Connect                           `hcl:"connect" doc:"service mesh settings"`
 	Locality          *catalog.Locality                 `hcl:"locality" doc:"region and zone; shown with the service"`
@@ -71,8 +70,8 @@ func DecodeService(r io.Reader) (*Service, error) {
 }
 
 // DecodeCheck decodes the body of a check registration, as DecodeService does.
-func DecodeCheck(r io.Reader) (*checks.Definition, error) {
-	d := new(checks.Definition)
+func DecodeCheck(r io.Reader) (*Check, error) {
+	d := new(Check)
 	if err := decode(r, d); err != nil {
 		return nil, err
 	}
@@ -119,7 +118,7 @@ func (s *Service) clearPositions() {
 // normalize moves all checks to Checks, fills in Port from Ports, and converts the keys of
 // proxy settings to the HTTP API's CamelCase form.
 func (s *Service) normalize() error {
-	all := make([]checks.Definition, 0, len(s.Check)+len(s.Checks))
+	all := make([]Check, 0, len(s.Check)+len(s.Checks))
 	for _, c := range s.Check {
 		if !isEmpty(c) { // clients without a check send "Check": {}
 			all = append(all, c)
@@ -152,7 +151,7 @@ func (s *Service) normalize() error {
 	return nil
 }
 
-func isEmpty(c checks.Definition) bool {
+func isEmpty(c Check) bool {
 	c.Pos = hclconf.Range{}
 	if len(c.Header) == 0 {
 		c.Header = nil
@@ -160,7 +159,7 @@ func isEmpty(c checks.Definition) bool {
 	if len(c.Args) == 0 {
 		c.Args = nil
 	}
-	return reflect.DeepEqual(c, checks.Definition{})
+	return reflect.DeepEqual(c, Check{})
 }
 
 // CheckIDs returns the IDs of the service's checks, generating a default for each unset ID.
@@ -177,8 +176,8 @@ func (s *Service) CheckIDs() []string {
 }
 
 // OwnChecks returns the service's checks with ID, name, service and token set.
-func (s *Service) OwnChecks() []checks.Definition {
-	out := make([]checks.Definition, len(s.Checks))
+func (s *Service) OwnChecks() []Check {
+	out := make([]Check, len(s.Checks))
 	for i, id := range s.CheckIDs() {
 		d := s.Checks[i]
 		d.ID, d.ServiceID = id, cmp.Or(s.ID, s.Name)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/checks"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
 )
@@ -14,7 +13,7 @@ import (
 // Set holds the services and checks defined in configuration files.
 type Set struct {
 	Services []Service
-	Checks   []checks.Definition
+	Checks   []Check
 }
 
 // Rules holds the agent settings that affect validation.
@@ -23,7 +22,8 @@ type Rules struct {
 	// Elsewhere indicates that the files may be incomplete or intended for another machine.
 	// It downgrades machine-dependent errors to warnings.
 	Elsewhere bool
-	Systemd   checks.Systemd // for os_service checks
+	// Supports returns an error if this machine cannot run a check. If it is nil, all checks can run.
+	Supports func(*Check) error
 }
 
 // Findings holds validation errors and warnings, each prefixed with its source position.
@@ -128,7 +128,7 @@ func lower(s catalog.Status) catalog.Status { return catalog.Status(strings.ToLo
 
 // check validates d, whose ID must be set. For a service check, owner is a message prefix that
 // names the service.
-func (e *examiner) check(owner string, d *checks.Definition) {
+func (e *examiner) check(owner string, d *Check) {
 	d.Status = lower(d.Status)
 	if first, twice := e.checks[d.ID]; twice {
 		e.failf(d.Pos, "%scheck %q: duplicate check ID %q: the check at %s has it already; set a different id for one of them",
@@ -144,8 +144,10 @@ func (e *examiner) check(owner string, d *checks.Definition) {
 	if e.rules.Elsewhere {
 		depends = e.warnf
 	}
-	if err := e.rules.Systemd.Supports(d); err != nil {
-		depends(d.Pos, "%scheck %q: %s", owner, d.ID, err)
+	if e.rules.Supports != nil {
+		if err := e.rules.Supports(d); err != nil {
+			depends(d.Pos, "%scheck %q: %s", owner, d.ID, err)
+		}
 	}
 	if d.RunsCommands() && !e.rules.Scripts {
 		depends(d.Pos, "%scheck %q: Scripts are disabled on this agent; "+

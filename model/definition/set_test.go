@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/checks"
 	"consul.internal/internal/hclconf"
 )
 
@@ -17,8 +16,8 @@ func read(t *testing.T, text string) *Set {
 		t.Fatal(err)
 	}
 	var f struct {
-		Services []Service           `hcl:"services,service"`
-		Checks   []checks.Definition `hcl:"checks,check"`
+		Services []Service `hcl:"services,service"`
+		Checks   []Check   `hcl:"checks,check"`
 	}
 	if _, err := hclconf.Decode(root, &f, hclconf.Options{Loose: true}); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/checks"
 	"consul.internal/model/catalog"
 )
 
@@ -65,7 +64,7 @@ func (s *Service) SidecarService(host string, port int) *Service {
 		if host, port = ProxyAddress(cmp.Or(car.Address, host), car.Port, p); host == "" || isUnspecified(host) {
 			host = cmp.Or(car.Address, Loopback)
 		}
-		car.Checks = []checks.Definition{
+		car.Checks = []Check{
 			{Name: "Connect Sidecar Listening", TCP: net.JoinHostPort(host, strconv.Itoa(port)), Interval: 10 * time.Second},
 			{Name: "Connect Sidecar Aliasing " + id, AliasService: id},
 		}
@@ -103,7 +102,7 @@ func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
 
 // ExposedCheck returns the path to expose for d, with ListenerPort unset. It reports false
 // unless d is a plaintext HTTP or gRPC check.
-func ExposedCheck(d *checks.Definition) (Exposed, bool) {
+func ExposedCheck(d *Check) (Exposed, bool) {
 	if u, err := url.Parse(d.HTTP); err == nil && u.Scheme == "http" {
 		return Exposed{Path: cmp.Or(u.Path, "/"), Target: u.Host, Check: true}, true
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -52,7 +51,7 @@ func (s *Service) ValidateNames() error {
 }
 
 // ValidateCheckNames rejects control characters in the name and ID of a check.
-func ValidateCheckNames(d *checks.Definition) error {
+func ValidateCheckNames(d *Check) error {
 	return cmp.Or(printable("check name", d.Name), printable("check ID", d.ID))
 }
 
@@ -95,7 +94,7 @@ func (s *Service) errors() (wrong []error) {
 }
 
 // ValidateCheck returns the first error in a check definition. d.ID must already be set.
-func ValidateCheck(d *checks.Definition) error {
+func ValidateCheck(d *Check) error {
 	if d.Name == "" {
 		return fault.Newf(fault.Invalid, "Missing check name")
 	}

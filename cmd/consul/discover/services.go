@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/checks"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/model/definition"
@@ -238,7 +237,7 @@ func registration(d *definition.Service) (*api.AgentServiceRegistration, error) 
 	return reg, nil
 }
 
-func checkRegistration(d *checks.Definition) (*api.AgentServiceCheck, error) {
+func checkRegistration(d *definition.Check) (*api.AgentServiceCheck, error) {
 	if d.OSService != "" {
 		return nil, errors.New("os_service checks must be in the agent's own configuration")
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"consul.internal/agent"
-	"consul.internal/checks"
 	"consul.internal/configs"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -45,11 +44,11 @@ type oldCheck struct {
 		Node, CheckID, Name, Notes, ServiceID string
 	}
 	ChkType struct {
-		checks.Definition
+		definition.Check
 		ScriptArgs []string
 		Script     string // written by old Consul versions
 	}
-	Definition *checks.Definition // our own file format; replaces all the fields above
+	Definition *definition.Check // our own file format; replaces all the fields above
 }
 
 // oldState is a TTL check's last update, as persisted in the old agent's checks/state/ directory.
@@ -98,7 +97,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 			}
 			if err := p.Check(d); err != nil {
 				// Substitute a critical check; with no check, a failed service would count as healthy.
-				closed := checks.Definition{
+				closed := definition.Check{
 					ID: d.ID, Name: cmp.Or(d.Name, d.ID), ServiceID: d.ServiceID, Token: d.Token,
 					TTL: time.Hour, Notes: "not converted by consul migrate agent: register it again",
 				}
@@ -125,11 +124,11 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 	)
 }
 
-func (old *oldCheck) definition() checks.Definition {
+func (old *oldCheck) definition() definition.Check {
 	if old.Definition != nil {
 		return *old.Definition
 	}
-	d := old.ChkType.Definition
+	d := old.ChkType.Check
 	d.ID, d.Name, d.Notes, d.ServiceID = old.Check.CheckID, cmp.Or(old.Check.Name, old.Check.CheckID), old.Check.Notes, old.Check.ServiceID
 	d.Token, d.Args = old.Token, old.ChkType.ScriptArgs
 	d.Status = "" // the initial status applied only to the original registration

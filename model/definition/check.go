@@ -1,4 +1,4 @@
-package checks
+package definition
 
 import (
 	"time"
@@ -7,11 +7,11 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Definition describes a health check. It must set the fields of exactly one kind of check.
+// Check describes a health check. It must set the fields of exactly one kind of check.
 //
 // Both configuration files and HTTP registrations are decoded using the `hcl` tags. A zero duration
 // or limit selects the default.
-type Definition struct {
+type Check struct {
 	Pos hclconf.Range `hcl:",range" json:"-"` // position in the source file; cleared during validation
 
 	ID        string         `hcl:"id,check_id" doc:"ID, unique on this agent; default is the name"`
@@ -69,4 +69,4 @@ type Definition struct {
 }
 
 // H2TLS reports whether an HTTP/2 ping check uses TLS, which is the default.
-func (d *Definition) H2TLS() bool { return d.H2PINGUseTLS == nil || *d.H2PINGUseTLS }
+func (d *Check) H2TLS() bool { return d.H2PINGUseTLS == nil || *d.H2PINGUseTLS }

@@ -1,4 +1,4 @@
-package checks
+package definition
 
 import (
 	"errors"
@@ -12,25 +12,25 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Kind identifies how a check determines health. Its values are those of catalog.Check.Type.
-type Kind string
+// CheckKind identifies how a check determines health. Its values are those of catalog.Check.Type.
+type CheckKind string
 
 // The kinds of checks.
 const (
-	KindTTL       Kind = "ttl"
-	KindHTTP      Kind = "http"
-	KindTCP       Kind = "tcp"
-	KindUDP       Kind = "udp"
-	KindGRPC      Kind = "grpc"
-	KindH2PING    Kind = "h2ping"
-	KindScript    Kind = "script"
-	KindDocker    Kind = "docker"
-	KindOSService Kind = "os_service"
-	KindAlias     Kind = "alias"
+	TTLCheck       CheckKind = "ttl"
+	HTTPCheck      CheckKind = "http"
+	TCPCheck       CheckKind = "tcp"
+	UDPCheck       CheckKind = "udp"
+	GRPCCheck      CheckKind = "grpc"
+	H2PINGCheck    CheckKind = "h2ping"
+	ScriptCheck    CheckKind = "script"
+	DockerCheck    CheckKind = "docker"
+	OSServiceCheck CheckKind = "os_service"
+	AliasCheck     CheckKind = "alias"
 )
 
 // Kind returns the kind of the check, or "" if the definition has none.
-func (d *Definition) Kind() Kind {
+func (d *Check) Kind() CheckKind {
 	if k := d.kinds(); len(k) > 0 {
 		return k[0]
 	}
@@ -38,36 +38,33 @@ func (d *Definition) Kind() Kind {
 }
 
 // kinds returns every kind whose fields are set in d.
-func (d *Definition) kinds() []Kind {
-	var out []Kind
-	add := func(given bool, k Kind) {
+func (d *Check) kinds() []CheckKind {
+	var out []CheckKind
+	add := func(given bool, k CheckKind) {
 		if given {
 			out = append(out, k)
 		}
 	}
-	add(d.AliasNode != "" || d.AliasService != "", KindAlias)
-	add(d.HTTP != "", KindHTTP)
-	add(d.TCP != "", KindTCP)
-	add(d.UDP != "", KindUDP)
-	add(d.GRPC != "", KindGRPC)
-	add(d.H2PING != "", KindH2PING)
-	add(d.DockerContainerID != "", KindDocker)
-	add(len(d.Args) > 0 && d.DockerContainerID == "", KindScript)
-	add(d.OSService != "", KindOSService)
-	add(d.TTL > 0, KindTTL)
+	add(d.AliasNode != "" || d.AliasService != "", AliasCheck)
+	add(d.HTTP != "", HTTPCheck)
+	add(d.TCP != "", TCPCheck)
+	add(d.UDP != "", UDPCheck)
+	add(d.GRPC != "", GRPCCheck)
+	add(d.H2PING != "", H2PINGCheck)
+	add(d.DockerContainerID != "", DockerCheck)
+	add(len(d.Args) > 0 && d.DockerContainerID == "", ScriptCheck)
+	add(d.OSService != "", OSServiceCheck)
+	add(d.TTL > 0, TTLCheck)
 	return out
 }
 
 // RunsCommands reports whether the check runs a command, on the host or in a container. Such checks
 // must be enabled in the agent's configuration.
-func (d *Definition) RunsCommands() bool { return len(d.Args) > 0 || d.DockerContainerID != "" }
-
-// Supported returns an error if this machine cannot run the check.
-func (d *Definition) Supported() error { return Systemd{}.Supports(d) }
+func (d *Check) RunsCommands() bool { return len(d.Args) > 0 || d.DockerContainerID != "" }
 
 // Validate returns an error if the definition is invalid. It does not check names and
 // IDs.
-func (d *Definition) Validate() error {
+func (d *Check) Validate() error {
 	for _, part := range []func() error{d.validateKind, d.validateNumbers, d.validateTarget} {
 		if err := part(); err != nil {
 			return err
@@ -76,17 +73,17 @@ func (d *Definition) Validate() error {
 	return nil
 }
 
-func (d *Definition) validateKind() error {
+func (d *Check) validateKind() error {
 	kind := d.Kind()
-	interval := kind != "" && kind != KindTTL && kind != KindAlias
+	interval := kind != "" && kind != TTLCheck && kind != AliasCheck
 	switch {
 	case d.Interval > 0 && d.TTL > 0:
 		return fault.Newf(fault.Invalid, "Interval and TTL cannot both be specified")
 	case interval && d.Interval <= 0:
 		return fault.Newf(fault.Invalid, "Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks")
-	case kind == KindAlias && d.Interval > 0:
+	case kind == AliasCheck && d.Interval > 0:
 		return fault.Newf(fault.Invalid, "Interval cannot be set for Alias checks")
-	case kind == KindAlias && d.TTL > 0:
+	case kind == AliasCheck && d.TTL > 0:
 		return fault.Newf(fault.Invalid, "TTL must be not be set for Alias checks")
 	case kind == "" || d.TTL < 0:
 		return fault.Newf(fault.Invalid, "TTL must be > 0 for TTL checks")
@@ -102,7 +99,7 @@ func (d *Definition) validateKind() error {
 	return nil
 }
 
-func (d *Definition) validateNumbers() error {
+func (d *Check) validateNumbers() error {
 	for _, n := range []struct {
 		name  string
 		value int64
@@ -132,7 +129,7 @@ func (d *Definition) validateNumbers() error {
 }
 
 // validateTarget rejects invalid addresses.
-func (d *Definition) validateTarget() error {
+func (d *Check) validateTarget() error {
 	switch {
 	case d.HTTP != "":
 		u, err := url.Parse(d.HTTP)
@@ -216,6 +213,24 @@ func validMethod(m string) bool {
 	for i := range len(m) {
 		c := m[i]
 		if c <= ' ' || c >= 0x7f || strings.IndexByte("\"(),/:;<=>?@[\\]{}", c) >= 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// maxUnitName is the maximum length of a unit name; see systemd.unit(5).
+const maxUnitName = 255
+
+// validUnit reports whether name is a valid systemd unit name. It rejects glob patterns, which
+// systemctl would accept.
+func validUnit(name string) bool {
+	if len(name) > maxUnitName {
+		return false
+	}
+	for i := range len(name) {
+		c := name[i]
+		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte(":-_.\\@", c) >= 0) {
 			return false
 		}
 	}
