@@ -95,16 +95,15 @@ func (l *Log) Reset() {
 	l.seconds, l.minutes, l.began, l.failing = nil, nil, l.now(), map[checkID]time.Time{}
 }
 
-// Record logs a change made by the transaction that begins at index, given the old and new versions
-// of a record. The old version is nil for a creation, and the new one is nil for a deletion.
-func (l *Log) Record(index uint64, before, after any) {
-	c, kept := describe(before, after)
+// Record logs a change made by the transaction that begins at index. Of a change that is not
+// listed, it keeps only the time, for When.
+func (l *Log) Record(index uint64, c Change, listed bool) {
 	c.At, c.Index = l.now(), index
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seconds.add(index, c.At.Unix(), 1)
 	l.minutes.add(index, c.At.Unix(), 60)
-	if !kept {
+	if !listed {
 		return
 	}
 	l.queues[queueOf(c.Kind)].add(new(c))

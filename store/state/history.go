@@ -1,8 +1,15 @@
 package state
 
 import (
+	"cmp"
+	"strings"
+
+	"consul.internal/acl"
 	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"consul.internal/model/history"
+	"consul.internal/model/kv"
+	prepared "consul.internal/model/query"
 )
 
 // KeepHistory makes commits record their changes in l. It must be called before any other use
@@ -23,16 +30,75 @@ func (t *Txn) recordHistory() {
 			tableConfig, tableQueries, tableTokens, tablePolicies, tableRoles:
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
-				t.s.history.Record(t.s.Index()+1, exported(before), exported(after))
+				c, listed := describe(exported(before), exported(after))
+				t.s.history.Record(t.s.Index()+1, c, listed)
 			}
 		}
 	}
 }
 
-// exported converts an internal record to a type that package history understands.
+// exported converts an internal record to a type that describe understands.
 func exported(rec any) any {
 	if row, ok := rec.(*serviceRow); ok {
 		return &catalog.Instance{Node: &catalog.Node{Name: row.Node}, Service: row.Service}
 	}
 	return rec
+}
+
+// maxDetail limits the output of a check in a history.Change, in bytes.
+const maxDetail = 160
+
+// describe builds a history.Change from the old and new versions of a record, one of which may be nil. It
+// returns false for changes that are not recorded, such as an update to a check's output.
+func describe(before, after any) (history.Change, bool) {
+	c, record := history.Change{Verb: history.Changed}, after
+	switch {
+	case before == nil:
+		c.Verb = history.Created
+	case after == nil:
+		c.Verb, record = history.Deleted, before
+	}
+	switch r := record.(type) {
+	case *catalog.Check:
+		c.Kind, c.ID, c.Name, c.Node, c.Service = history.Check, r.CheckID, r.Name, r.Node, r.ServiceName
+		if old, ok := before.(*catalog.Check); ok {
+			c.From = old.Status
+		}
+		if after != nil {
+			c.To = r.Status
+		}
+		if c.From != c.To && after != nil && c.To != catalog.Passing {
+			text := cmp.Or(r.Output, r.Notes)
+			c.Detail = strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxDetail)], ""))
+		}
+		return c, c.From != c.To
+	case *catalog.Instance:
+		c.Kind, c.ID, c.Node, c.Service = history.Instance, r.Service.ID, r.Node.Name, r.Service.Name
+	case *catalog.Node:
+		c.Kind, c.Name, c.Node = history.Node, r.Name, r.Name
+	case *kv.Entry:
+		c.Kind, c.Name = history.Key, r.Key
+		switch old, existed := before.(*kv.Entry); {
+		case r.Session != "" && (!existed || old.Session != r.Session):
+			c.Verb = history.Locked
+		case existed && old.Session != r.Session:
+			c.Verb = history.Unlocked
+		}
+	case *kv.Session:
+		c.Kind, c.ID, c.Name, c.Node = history.Session, r.ID, r.Name, r.Node
+	case *configentry.Entry:
+		c.Kind, c.ID, c.Name = history.Config, r.Kind, r.Name
+	case *prepared.Query:
+		c.Kind, c.ID, c.Name = history.Query, r.ID, r.Name
+		return c, r.Name != "" // an unnamed query's ID is a secret
+	case *acl.Token:
+		c.Kind, c.ID, c.Name = history.Token, r.AccessorID, cmp.Or(r.Name, r.Description)
+	case *acl.Policy:
+		c.Kind, c.ID, c.Name = history.Policy, r.ID, r.Name
+	case *acl.Role:
+		c.Kind, c.ID, c.Name = history.Role, r.ID, r.Name
+	default:
+		return c, false
+	}
+	return c, true
 }
