@@ -89,7 +89,7 @@ func (p *publisher) count() {
 	}
 }
 
-// Do implements consulhttp.Doer.
+// Do implements Doer.
 func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -118,7 +118,7 @@ func (p *publisher) audit(ctx context.Context, s *session) error {
 			continue
 		}
 		g.Go(func() error {
-			found, _, err := consulhttp.ReadNode(ctx, p, n.Name)
+			found, _, err := ReadNode(ctx, p, n.Name)
 			if refuses(err) { // treat the node as empty, so that it is republished
 				found, err = &catalog.Inventory{Node: &n}, nil
 			}

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/client/consulhttp"
+	"consul.internal/federation/bridge"
 	"consul.internal/model/catalog"
 )
 
@@ -47,7 +47,7 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 	}
 	found := make([][]*entry, len(nodes))
 	err := each(ctx, workers, external, func(ctx context.Context, i int) error {
-		n, filtered, err := consulhttp.ReadNode(ctx, c, nodes[i].Name)
+		n, filtered, err := bridge.ReadNode(ctx, c, nodes[i].Name)
 		if filtered {
 			err = errors.New("ACLs hide some of the node's services from the token: use a management token")
 		}

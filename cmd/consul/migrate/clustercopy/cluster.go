@@ -46,7 +46,7 @@ func Fatal(err error) bool {
 	return is
 }
 
-// Do sends an idempotent request, retrying temporary errors. It implements consulhttp.Doer.
+// Do sends an idempotent request, retrying temporary errors. It implements bridge.Doer.
 func (c *Cluster) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
 	return c.send(ctx, method, path, in, out, true)
 }

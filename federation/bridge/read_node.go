@@ -1,4 +1,4 @@
-package consulhttp
+package bridge
 
 import (
 	"context"
@@ -6,12 +6,13 @@ import (
 	"net/url"
 	"slices"
 
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/catalog"
 )
 
-// Doer is implemented by Client and by wrappers that add timeouts or retries.
+// Doer is implemented by consulhttp.Client and by wrappers that add timeouts or retries.
 type Doer interface {
-	Do(ctx context.Context, method, path string, in, out any) (Meta, error)
+	Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error)
 }
 
 // ReadNode returns the named node with its services and checks, or nil if it does not exist.
