@@ -31,7 +31,9 @@ type httpClients struct {
 }
 
 func newHTTPClients(own TLSFunc) *httpClients {
-	return &httpClients{own: own, verify: newTransport(&definition.Check{}, own), insecure: newTransport(&definition.Check{TLSSkipVerify: true}, own)}
+	return &httpClients{
+		own: own, verify: newTransport(&definition.Check{}, own), insecure: newTransport(&definition.Check{TLSSkipVerify: true}, own),
+	}
 }
 
 func newTransport(d *definition.Check, own TLSFunc) *http.Transport {

@@ -8,9 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/internal/client/watch"
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
+
+	"consul.internal/acl/watchrights"
+	"consul.internal/internal/client/watch"
 )
 
 // maxHandlerOutput is how much of a handler's output is logged.
@@ -130,7 +132,7 @@ func (w *Runner) Set(wanted []Watch) {
 func (w *Runner) run(ctx context.Context, one Watch) {
 	log := w.deps.Log.With(zap.String("type", one.Query.Type))
 	_ = watch.Follow(ctx, w.deps.Client, one.Query, watch.Calls{
-		CheckRights: true,
+		CheckRights: watchrights.Check,
 		Token:       w.token.current,
 		Changed: func(ctx context.Context, index uint64, value any) error {
 			if watch.NoEvents(value) {

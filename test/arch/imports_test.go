@@ -68,7 +68,7 @@ var libraries = map[string][]string{
 	"github.com/hashicorp/go-memdb":    {"store", "server", "test/judge"},
 	"github.com/hashicorp/go-bexpr":    {"internal/filter"},
 	"github.com/hashicorp/cli":         {"cmd/consul"},
-	"github.com/hashicorp/consul/api":  {"cmd/consul", "daemon", "httpapi", "test/conformance", "internal/client/watch", "internal/client/remoteexec", "agent"},
+	"github.com/hashicorp/consul/api":  {"cmd/consul", "daemon", "httpapi", "test/conformance", "internal/client", "acl/watchrights", "agent"},
 	"github.com/hashicorp/go-sockaddr": {"configs"},
 	"github.com/hashicorp/go-metrics":  {"internal/metrics", "gossip", "cmd/consul"},
 	"github.com/hashicorp/serf":        {"gossip"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/acl/watchrights"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/client/watch"
 )
@@ -101,7 +102,7 @@ func handle(ctx context.Context, c *command.Command, client *api.Client, q watch
 	program := &watch.Program{Args: args, Out: c.Out, Err: c.Err}
 	began := false
 	err := watch.Follow(ctx, client, q, watch.Calls{
-		CheckRights: true,
+		CheckRights: watchrights.Check,
 		Changed: func(ctx context.Context, index uint64, value any) error {
 			began = true
 			if watch.NoEvents(value) {

@@ -3,13 +3,14 @@ package watch
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"time"
 
-	"consul.internal/internal/sleep"
-
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/internal/sleep"
 )
 
 const (
@@ -27,12 +28,21 @@ type Calls struct {
 	// Failed is called with a query's error and the delay before the retry. Returning an error
 	// stops the watch. Optional.
 	Failed func(err error, again time.Duration) error
-	// CheckRights withholds a result from Changed if ACLs have removed items from it, and reports
-	// a CutError to Failed instead.
-	CheckRights bool
+	// CheckRights returns a CutError if ACLs have removed items from value, the result after last.
+	// The error goes to Failed, and Changed is not called. Optional; see package watchrights.
+	CheckRights func(ctx context.Context, client *api.Client, q *Query, last, value any) error
 	// Token returns a context that is canceled when the client's token changes, which restarts
 	// the query immediately. Optional.
 	Token func() context.Context
+}
+
+// CutError reports that a result is incomplete because the token lacks a permission.
+type CutError struct{ Lacks string }
+
+func (e *CutError) Error() string {
+	return fmt.Sprintf("ACLs cut the answer, so the handler is not called: the token lacks %s. "+
+		"Give the watch a token with this permission (its own, or the agent's default token), "+
+		"or restart the watch to accept fewer items", e.Lacks)
 }
 
 // NoEvents reports whether value is an empty event list. An event watch starts with such a
@@ -86,8 +96,8 @@ func (f *follower) step(life context.Context) error {
 	before := f.index
 	value, now, err := f.query.fetch(ctx, f.client, before)
 	unchanged := f.called && (events && now == before || reflect.DeepEqual(f.last, value))
-	if err == nil && f.calls.CheckRights {
-		err = f.query.checkRights(ctx, f.client, f.last, value)
+	if err == nil && f.calls.CheckRights != nil {
+		err = f.calls.CheckRights(ctx, f.client, &f.query, f.last, value)
 	}
 	if ctx.Err() != nil || f.token.Err() != nil {
 		return nil

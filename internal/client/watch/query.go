@@ -69,13 +69,14 @@ func (q *Query) Check() error {
 			return fmt.Errorf("Invalid parameters: a watch of type %s has no parameter %s", q.Type, f.name)
 		}
 	}
-	if q.Filter != "" && (q.Type == "key" || q.Type == "keyprefix" || q.Type == "event" || q.certificates()) {
+	if q.Filter != "" && (q.Type == "key" || q.Type == "keyprefix" || q.Type == "event" || q.Certificates()) {
 		return fmt.Errorf("Invalid parameters: a watch of type %s takes no filter", q.Type)
 	}
 	return nil
 }
 
-func (q *Query) certificates() bool { return q.Type == "connect_roots" || q.Type == "connect_leaf" }
+// Certificates reports whether q asks for certificates of the mesh.
+func (q *Query) Certificates() bool { return q.Type == "connect_roots" || q.Type == "connect_leaf" }
 
 // fetch performs one blocking query with the given wait index and returns the result and its index.
 func (q *Query) fetch(ctx context.Context, client *api.Client, after uint64) (any, uint64, error) {

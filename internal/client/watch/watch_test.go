@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -313,4 +314,27 @@ func TestURL(t *testing.T) {
 	if err := (&URL{Path: "::"}).Run(t.Context(), 1, nil); err == nil {
 		t.Error("an invalid URL was accepted")
 	}
+}
+
+// TestNewToken checks that a new token ends the blocked query, and that the next one does not block.
+func TestNewToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{steps: []step{{index: 5, body: `[]`}}}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		first, end := context.WithTimeout(t.Context(), time.Second)
+		defer end()
+		err := Follow(ctx, s.client(t), Query{Type: "nodes"}, Calls{
+			Changed: func(context.Context, uint64, any) error { return nil },
+			Token: func() context.Context {
+				if first.Err() == nil {
+					return first
+				}
+				return t.Context()
+			},
+		})
+		if got := fmt.Sprint(s.asked); err != nil || got != "[/v1/catalog/nodes /v1/catalog/nodes?index=5 /v1/catalog/nodes]" {
+			t.Errorf("%s, %v", got, err)
+		}
+	})
 }

@@ -1,4 +1,5 @@
-package watch
+// Package watchrights detects watch results that ACLs have cut.
+package watchrights
 
 import (
 	"context"
@@ -8,26 +9,18 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/acl"
-
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/acl"
+	"consul.internal/internal/client/watch"
 )
 
-// CutError reports that a result is incomplete because the token lacks a permission.
-type CutError struct{ Lacks acl.Permission }
-
-func (e *CutError) Error() string {
-	return fmt.Sprintf("ACLs cut the answer, so the handler is not called: the token lacks %s. "+
-		"Give the watch a token with this permission (its own, or the agent's default token), "+
-		"or restart the watch to accept fewer items", e.Lacks)
-}
-
-// checkRights returns a CutError if the token can no longer read an item in the previous result,
+// Check returns a watch.CutError if the token can no longer read an item in the previous result,
 // or cannot read anything that the query asks for.
 //
 // The X-Consul-Results-Filtered-By-ACLs header is no use here: it is never sent for the anonymous
 // token, and always sent for a token that is deliberately limited to some of the items.
-func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value any) error {
+func Check(ctx context.Context, client *api.Client, q *watch.Query, last, value any) error {
 	if events, _ := value.([]*api.UserEvent); len(events) > 0 {
 		return nil // new events do not replace earlier ones
 	}
@@ -42,7 +35,7 @@ func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value
 		return nil
 	}
 	opts := (&api.WriteOptions{Datacenter: q.Datacenter, Token: q.Token}).WithContext(ctx)
-	for part := range slices.Chunk(append(q.needs(), doubted...), acl.MaxQuestion) {
+	for part := range slices.Chunk(append(needs(q), doubted...), acl.MaxQuestion) {
 		var lacks []acl.Permission
 		_, err := client.Raw().Write("/v1/internal/acl/lacks", acl.Question{Permissions: part, Stale: q.Stale}, &lacks, opts)
 		switch {
@@ -51,7 +44,7 @@ func (q *Query) checkRights(ctx context.Context, client *api.Client, last, value
 		case err != nil:
 			return fmt.Errorf("could not check whether ACLs cut the answer: %w", err)
 		case len(lacks) > 0 && lacks[0].Valid():
-			return &CutError{lacks[0]}
+			return &watch.CutError{Lacks: lacks[0].String()}
 		}
 	}
 	return nil
@@ -71,10 +64,10 @@ func read(r acl.Resource, name string, scope acl.Scope) acl.Permission {
 }
 
 // needs returns the permissions without which the answer is always empty.
-func (q *Query) needs() []acl.Permission {
+func needs(q *watch.Query) []acl.Permission {
 	anyNode := read(acl.Node, "", acl.AnyName)
 	switch {
-	case q.Type == "key", q.certificates(): // these are denied outright rather than filtered
+	case q.Type == "key", q.Certificates(): // these are denied outright rather than filtered
 		return nil
 	case q.Type == "keyprefix":
 		return []acl.Permission{read(acl.Key, strings.TrimPrefix(q.Prefix, "/"), acl.AnyName)}

@@ -1,4 +1,4 @@
-package watch
+package watchrights
 
 import (
 	"context"
@@ -12,29 +12,38 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/acl"
-
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/acl"
+	"consul.internal/internal/client/watch"
 )
 
-// guarded is a script whose token has rules[i] after step i. Without rules it is an agent of an
-// earlier release.
+// guarded is an agent that answers query i with bodies[i], after which the token has rules[i].
+// Without rules it is an agent of an earlier release.
 type guarded struct {
-	script
-	rules []string
+	bodies, rules []string
+	asked         int
 }
 
 func (g *guarded) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.Method == http.MethodGet {
-		return g.script.RoundTrip(r)
-	}
 	w := httptest.NewRecorder()
+	if r.Method == http.MethodGet {
+		if g.asked == len(g.bodies) {
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		}
+		w.Header().Set("X-Consul-Index", "5") // rights change without a new index
+		w.Header().Set("X-Consul-LastContact", "0")
+		_, err := w.WriteString(g.bodies[g.asked])
+		g.asked++
+		return w.Result(), err
+	}
 	if g.rules == nil {
 		http.NotFound(w, r)
 		return w.Result(), nil
 	}
 	var question acl.Question
-	rules, err := acl.Parse(g.rules[len(g.asked)-1])
+	rules, err := acl.Parse(g.rules[g.asked-1])
 	if err := errors.Join(err, json.NewDecoder(r.Body).Decode(&question)); err != nil {
 		return nil, err
 	}
@@ -48,9 +57,9 @@ func TestCutAnswers(t *testing.T) {
 		some     = `node "a" { policy = "read" } service "a" { policy = "read" } key "k/a" { policy = "read" }`
 		one, two = `[{"Node":"a"}]`, `[{"Node":"a"},{"Node":"b"}]`
 	)
-	nodes := Query{Type: "nodes"}
+	nodes := watch.Query{Type: "nodes"}
 	for name, tt := range map[string]struct {
-		q             Query
+		q             watch.Query
 		bodies, rules []string
 		want          string // numbers of items that the handler gets
 	}{
@@ -60,21 +69,18 @@ func TestCutAnswers(t *testing.T) {
 		"never any rights":           {nodes, []string{`[]`}, []string{""}, "cut"},
 		"always a part":              {nodes, []string{`[]`, one, `[]`}, []string{some, some, some}, "0 1 0"},
 		"an earlier release":         {nodes, []string{two, `[]`}, nil, "2 0"},
-		"keys": {Query{Type: "keyprefix", Prefix: "k/"},
+		"keys": {watch.Query{Type: "keyprefix", Prefix: "k/"},
 			[]string{`[{"Key":"k/a"},{"Key":"k/b"}]`, `[{"Key":"k/a"}]`}, []string{all, some}, "2 cut"},
-		"keys, rights for a part":     {Query{Type: "keyprefix", Prefix: "k/"}, []string{`[]`}, []string{some}, "0"},
-		"keys, rights for other ones": {Query{Type: "keyprefix", Prefix: "x/"}, []string{`[]`}, []string{some}, "cut"},
-		"services":                    {Query{Type: "services"}, []string{`{"a":[],"b":[]}`, `{"a":[]}`}, []string{all, some}, "2 cut"},
-		"service":                     {Query{Type: "service", Service: "b"}, []string{`[{"Node":{"Node":"a"}}]`, `[]`}, []string{all, some}, "1 cut"},
-		"checks":                      {Query{Type: "checks"}, []string{`[{"Node":"a"},{"Node":"a","ServiceName":"b"}]`, one}, []string{all, some}, "2 cut"},
-		"events":                      {Query{Type: "event", Name: "deploy"}, []string{`[]`}, []string{all}, "cut"},
+		"keys, rights for a part":     {watch.Query{Type: "keyprefix", Prefix: "k/"}, []string{`[]`}, []string{some}, "0"},
+		"keys, rights for other ones": {watch.Query{Type: "keyprefix", Prefix: "x/"}, []string{`[]`}, []string{some}, "cut"},
+		"services":                    {watch.Query{Type: "services"}, []string{`{"a":[],"b":[]}`, `{"a":[]}`}, []string{all, some}, "2 cut"},
+		"service":                     {watch.Query{Type: "service", Service: "b"}, []string{`[{"Node":{"Node":"a"}}]`, `[]`}, []string{all, some}, "1 cut"},
+		"checks":                      {watch.Query{Type: "checks"}, []string{`[{"Node":"a"},{"Node":"a","ServiceName":"b"}]`, one}, []string{all, some}, "2 cut"},
+		"events":                      {watch.Query{Type: "event", Name: "deploy"}, []string{`[]`}, []string{all}, "cut"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := &guarded{rules: tt.rules}
-				for _, body := range tt.bodies {
-					g.steps = append(g.steps, step{index: 5, body: body}) // rights change without a new index
-				}
+				g := &guarded{bodies: tt.bodies, rules: tt.rules}
 				client, err := api.NewClient(&api.Config{Address: "agent.test", HttpClient: &http.Client{Transport: g}})
 				if err != nil {
 					t.Fatal(err)
@@ -82,14 +88,14 @@ func TestCutAnswers(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				var got []string
-				err = Follow(ctx, client, tt.q, Calls{
-					CheckRights: true,
+				err = watch.Follow(ctx, client, tt.q, watch.Calls{
+					CheckRights: Check,
 					Changed: func(_ context.Context, _ uint64, value any) error {
 						got = append(got, fmt.Sprint(len(shown(value))))
 						return nil
 					},
 					Failed: func(err error, _ time.Duration) error {
-						if _, cut := errors.AsType[*CutError](err); !cut {
+						if _, cut := errors.AsType[*watch.CutError](err); !cut {
 							return err
 						}
 						got = append(got, "cut")
@@ -102,27 +108,4 @@ func TestCutAnswers(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestNewToken checks that a new token ends the blocked query, and that the next one does not block.
-func TestNewToken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: []step{{index: 5, body: `[]`}}}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		first, end := context.WithTimeout(t.Context(), time.Second)
-		defer end()
-		err := Follow(ctx, s.client(t), Query{Type: "nodes"}, Calls{
-			Changed: func(context.Context, uint64, any) error { return nil },
-			Token: func() context.Context {
-				if first.Err() == nil {
-					return first
-				}
-				return t.Context()
-			},
-		})
-		if got := fmt.Sprint(s.asked); err != nil || got != "[/v1/catalog/nodes /v1/catalog/nodes?index=5 /v1/catalog/nodes]" {
-			t.Errorf("%s, %v", got, err)
-		}
-	})
 }
