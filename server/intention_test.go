@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/cmd/consul/discover"
-	"consul.internal/cmd/consul/intentions"
+	"consul.internal/cmd/consul/explain"
+	intentioncmd "consul.internal/cmd/consul/intention"
 	"consul.internal/httpapi"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -86,8 +86,8 @@ func TestIntentionsAgree(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		code, checked := run(intentions.Commands(), "intention check")
-		_, explained := run(discover.Commands(), "explain")
+		code, checked := run(intentioncmd.Commands(), "intention check")
+		_, explained := run(explain.Commands(), "explain")
 		word := map[bool]string{true: "Allowed", false: "Denied"}[want]
 		if auth.Authorized != want || (code == 0) != want || checked != word+"\n" || !strings.HasPrefix(explained, word+": web => db\nReason: "+why) {
 			t.Fatalf("%v, defaults %q and %q: want %s by %s\nauthorize: %+v\ncheck: %d %sexplain: %s", actions,

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/cmd/consul/operate"
+	"consul.internal/cmd/consul/debug"
 )
 
 func TestMaint(t *testing.T) {
@@ -161,7 +161,7 @@ func quickDebug(t *testing.T, args ...string) (code int, stdout, stderr string) 
 	t.Helper()
 	var out, errs bytes.Buffer
 	a := &command.App{In: strings.NewReader(""), Out: &out, Err: &errs}
-	code = operate.Debug(a, time.Second, time.Second).Run(args)
+	code = debug.Debug(a, time.Second, time.Second).Run(args)
 	return code, out.String(), errs.String()
 }
 

@@ -8,16 +8,29 @@ import (
 	"io"
 	"os"
 
-	"consul.internal/cmd/consul/access"
+	"consul.internal/cmd/consul/acl"
+	"consul.internal/cmd/consul/catalog"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/config"
 	"consul.internal/cmd/consul/connect"
 	"consul.internal/cmd/consul/connect/proxy"
-	"consul.internal/cmd/consul/discover"
+	"consul.internal/cmd/consul/debug"
 	"consul.internal/cmd/consul/doctor"
-	"consul.internal/cmd/consul/intentions"
-	"consul.internal/cmd/consul/keys"
+	"consul.internal/cmd/consul/event"
+	"consul.internal/cmd/consul/explain"
+	"consul.internal/cmd/consul/federation"
+	"consul.internal/cmd/consul/intention"
+	"consul.internal/cmd/consul/keyring"
+	"consul.internal/cmd/consul/kv"
+	"consul.internal/cmd/consul/lock"
+	"consul.internal/cmd/consul/members"
 	"consul.internal/cmd/consul/migrate"
-	"consul.internal/cmd/consul/operate"
+	"consul.internal/cmd/consul/operator"
+	"consul.internal/cmd/consul/query"
+	"consul.internal/cmd/consul/services"
+	"consul.internal/cmd/consul/snapshot"
+	"consul.internal/cmd/consul/tls"
+	"consul.internal/cmd/consul/watch"
 	"consul.internal/internal/version"
 )
 
@@ -43,8 +56,13 @@ func commands() command.Set {
 
 		"operator raft recover": raftRecoverCommand,
 	}
-	return command.Join(own, access.Commands(), connect.Commands(), discover.Commands(), doctor.Commands(),
-		intentions.Commands(), keys.Commands(), migrate.Commands(), operate.Commands(), proxy.Commands())
+	return command.Join(own,
+		acl.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(),
+		doctor.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
+		keyring.Commands(), kv.Commands(), lock.Commands(), members.Commands(), migrate.Commands(),
+		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), snapshot.Commands(),
+		tls.Commands(), watch.Commands(),
+	)
 }
 
 // manualCommand returns the command that writes the manual pages for distribution packages.

@@ -18,7 +18,14 @@ type rule struct {
 
 var (
 	components = []string{"agent", "daemon", "dnsserver", "federation", "httpapi", "lan", "rpc", "server", "store", "view", "wan"}
-	rules      = []rule{
+	// clientCommands are the commands that only call a running agent.
+	clientCommands = []string{
+		"cmd/consul/acl", "cmd/consul/catalog", "cmd/consul/config", "cmd/consul/debug", "cmd/consul/event",
+		"cmd/consul/explain", "cmd/consul/federation", "cmd/consul/intention", "cmd/consul/keyring", "cmd/consul/kv",
+		"cmd/consul/lock", "cmd/consul/members", "cmd/consul/operator", "cmd/consul/query", "cmd/consul/services",
+		"cmd/consul/snapshot", "cmd/consul/tls", "cmd/consul/watch",
+	}
+	rules = []rule{
 		{[]string{"dnsserver", "httpapi", "agent", "mesh/authority", "mesh/leaf"}, []string{"server", "store", "daemon"},
 			"the edges reach the servers through an rpc.Caller, so that they work the same on a client agent"},
 		{[]string{"view"}, []string{"server", "store", "dnsserver"},
@@ -27,8 +34,7 @@ var (
 			"the state must be the same on every server: no I/O and no random values"},
 		{[]string{"model", "acl", "checks"}, components, "packages that define data do not depend on components"},
 		{[]string{"store"}, []string{"server", "federation", "view", "lan", "wan"}, "the store only replicates; the packages above it decide what"},
-		{[]string{"cmd/consul/access", "cmd/consul/discover", "cmd/consul/intentions", "cmd/consul/keys", "cmd/consul/operate"},
-			components, "commands use an agent only through the official client"},
+		{clientCommands, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
 			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest"}, "they serve tests"},
@@ -119,8 +125,8 @@ func TestRules(t *testing.T) {
 		{"store", "os", true},
 		{"model/catalog", "rpc", false},
 		{"store", "server/leader", false},
-		{"cmd/consul/keys", "agent", false},
-		{"cmd/consul/keys", "internal/client/watch", true},
+		{"cmd/consul/kv", "agent", false},
+		{"cmd/consul/watch", "internal/client/watch", true},
 		{"cmd/consul", "daemon", true},
 		{"server", "daemon", false},
 		{"dnsserver", "dnsserver/zone", true},

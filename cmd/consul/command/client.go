@@ -2,6 +2,7 @@ package command
 
 import (
 	"os"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -106,4 +107,11 @@ func (c *Command) Query() *api.QueryOptions {
 // Write returns write options based on the -datacenter flag.
 func (c *Command) Write() *api.WriteOptions {
 	return &api.WriteOptions{Datacenter: c.client.datacenter}
+}
+
+// AdviseNoLeader prints what to do next if err says that there is no leader.
+func (c *Command) AdviseNoLeader(err error) {
+	if strings.Contains(err.Error(), "No cluster leader") {
+		c.Fail(`Without a leader, "consul operator raft list-peers -stale" shows the servers. docs/recovery.md has the next steps.`)
+	}
 }

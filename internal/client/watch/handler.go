@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -142,4 +143,12 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 func encode(value any) ([]byte, error) {
 	text, err := json.Marshal(value)
 	return append(text, '\n'), err
+}
+
+// CommandLine returns the program to run and its arguments. With shell, the shell runs args as one line.
+func CommandLine(args []string, shell bool) []string {
+	if shell {
+		return Shell(strings.Join(args, " "))
+	}
+	return args
 }

@@ -1,0 +1,80 @@
+package acl
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// outputFormat is the -format flag, which selects how results are printed.
+type outputFormat struct {
+	c    *command.Command
+	name *string
+}
+
+func formatFlag(c *command.Command) outputFormat {
+	return outputFormat{c, c.Flags.String("format", "pretty", "Output format: pretty or json.")}
+}
+
+// print prints v as JSON, or calls text to print it.
+func (f outputFormat) print(v any, text func()) int {
+	switch *f.name {
+	case "json":
+		return f.c.JSON(v, "    ")
+	case "pretty":
+		text()
+		return 0
+	}
+	f.c.Fail("Invalid format %q: use pretty or json", *f.name)
+	return 1
+}
+
+// failed prints an error and returns the exit code.
+func failed(c *command.Command, what string, err error) int {
+	c.Fail("%s: %v", what, err)
+	return 1
+}
+
+// readValue returns the value of a flag: v itself, the content of the file for @FILE, or
+// standard input for "-".
+func readValue(c *command.Command, v string) (string, error) {
+	switch name, file := strings.CutPrefix(v, "@"); {
+	case file:
+		text, err := os.ReadFile(name)
+		if err != nil {
+			return "", fmt.Errorf("Failed to read file: %w", err)
+		}
+		return string(text), nil
+	case v == "-":
+		text, err := io.ReadAll(c.In)
+		if err != nil {
+			return "", fmt.Errorf("Failed to read stdin: %w", err)
+		}
+		return string(text), nil
+	}
+	return v, nil
+}
+
+// idByPrefix returns the only ID in all that begins with prefix. An ID that equals prefix
+// is preferred.
+func idByPrefix[T any](what, prefix string, all []T, id func(T) string) (string, error) {
+	var found []string
+	for _, v := range all {
+		if id(v) == prefix {
+			return prefix, nil
+		}
+		if strings.HasPrefix(id(v), prefix) {
+			found = append(found, id(v))
+		}
+	}
+	switch len(found) {
+	case 0:
+		return "", fmt.Errorf("No such %s ID with prefix: %s", what, prefix)
+	case 1:
+		return found[0], nil
+	}
+	return "", fmt.Errorf("%d %s IDs begin with %s: give more characters of the ID", len(found), what, prefix)
+}

@@ -1,0 +1,14 @@
+// Package catalog implements "consul catalog".
+package catalog
+
+import "consul.internal/cmd/consul/command"
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"catalog":             catalogCommand,
+		"catalog datacenters": catalogDatacentersCommand,
+		"catalog nodes":       catalogNodesCommand,
+		"catalog services":    catalogServicesCommand,
+	}
+}

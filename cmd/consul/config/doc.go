@@ -1,0 +1,15 @@
+// Package config implements "consul config".
+package config
+
+import "consul.internal/cmd/consul/command"
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"config":        configCommand,
+		"config delete": deleteCommand,
+		"config list":   listCommand,
+		"config read":   readCommand,
+		"config write":  writeCommand,
+	}
+}

@@ -1,0 +1,38 @@
+package debug
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+func infoCommand(a *command.App) *command.Command {
+	c := a.New("consul info [options]", "Shows statistics of the agent",
+		"Prints statistics of the agent: build, services and checks, raft, gossip, runtime.").WithClient(false)
+	return c.DoWithClient(func(client *api.Client) int {
+		self, err := client.Agent().Self()
+		if err != nil {
+			c.Fail("Error reading the agent's information: %s", err)
+			return 1
+		}
+		stats, ok := self["Stats"]
+		if !ok {
+			c.Fail("The agent's reply has no Stats, which this command shows; is -http-addr the address of a Consul agent?")
+			return 1
+		}
+		for _, group := range slices.Sorted(maps.Keys(stats)) {
+			values, ok := stats[group].(map[string]any)
+			if !ok {
+				continue
+			}
+			c.Say("%s:", group)
+			for _, k := range slices.Sorted(maps.Keys(values)) {
+				c.Say("\t%s = %v", k, values[k])
+			}
+		}
+		return 0
+	})
+}

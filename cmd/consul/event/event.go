@@ -1,0 +1,80 @@
+package event
+
+import (
+	"regexp"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// nodeFilter holds the -node, -service and -tag flags, which select nodes by regular expression.
+type nodeFilter struct {
+	node, service, tag string
+}
+
+func nodeFilterFlags(c *command.Command) *nodeFilter {
+	s := &nodeFilter{}
+	c.Flags.StringVar(&s.node, "node", "", "Only nodes whose name matches this regular expression.")
+	c.Flags.StringVar(&s.service, "service", "", "Only nodes with a service whose name matches this regular expression.")
+	c.Flags.StringVar(&s.tag, "tag", "", "Only nodes where the -service has a tag that matches this regular expression.")
+	return s
+}
+
+// check validates the expressions. It prints an error and returns false if one is
+// invalid.
+func (s *nodeFilter) check(c *command.Command) bool {
+	for _, x := range []struct{ name, text string }{{"node", s.node}, {"service", s.service}, {"tag", s.tag}} {
+		if _, err := regexp.Compile(x.text); err != nil {
+			c.Fail("Failed to compile %s filter regexp: %s", x.name, err)
+			return false
+		}
+	}
+	if s.tag != "" && s.service == "" {
+		c.Fail("Cannot provide tag filter without service filter.")
+		return false
+	}
+	return true
+}
+
+func eventCommand(a *command.App) *command.Command {
+	c := a.New("consul event [options] [payload]", "Fires an event",
+		`Sends an event to all agents of a datacenter, or to those matching the given regular
+expressions. Watches of type event react to it. Events are sent by gossip: delivery is
+not guaranteed, and the payload must be short.
+
+    $ consul event -name=deploy 1.4.2
+    $ consul event -name=rotate -service=web -tag=canary`).WithClient(true)
+	name := c.Flags.String("name", "", "Name of the event.")
+	filter := nodeFilterFlags(c)
+	c.Do = func(args []string) int {
+		if *name == "" {
+			return c.UsageError("Event name must be specified")
+		}
+		if !filter.check(c) {
+			return 1
+		}
+		var payload []byte
+		switch len(args) {
+		case 0:
+		case 1:
+			payload = []byte(args[0])
+		default:
+			return c.UsageError("Too many command line arguments.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		id, _, err := client.Event().Fire(&api.UserEvent{
+			Name: *name, Payload: payload, NodeFilter: filter.node, ServiceFilter: filter.service, TagFilter: filter.tag,
+		}, c.Write())
+		if err != nil {
+			c.Fail("Error firing event: %s", err)
+			return 1
+		}
+		c.Say("Event ID: %s", id)
+		return 0
+	}
+	return c
+}

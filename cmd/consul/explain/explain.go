@@ -1,0 +1,177 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/intention"
+	"consul.internal/steer"
+)
+
+// explanation is the part of the agent's answer that is printed.
+type explanation struct {
+	Kind, Datacenter, Label, Tag, By string
+	Views                            []struct {
+		Kind, Datacenter, Name, Source, Error string
+		Index                                 uint64
+		Stale                                 bool
+		AgeMillis                             int64
+	}
+	Targets   []steer.Reason
+	Instances []struct {
+		Node, ID, Address, Status, Reason string
+		Port                              int
+		Given                             bool
+	}
+	Answer, Note string
+}
+
+func explainCommand(a *command.App) *command.Command {
+	c := a.New("consul explain [options] name [type] | source destination",
+		"Explains a DNS answer or a connection, or lists the most queried names",
+		`Shows how the agent answers a DNS query: which instances of the service it returns,
+and which it omits because of a check, tag, ACL or limit; the in-memory data it
+used, with its age and source; and the answer as dig prints it. The type is A by default.
+
+    $ consul explain web.service.consul
+    $ consul explain web.service.dc2.consul SRV
+    $ consul explain web.query.consul
+
+With two services it shows whether the first may connect to the second, and which
+intention decides. Write default/NAME for a service that looks like a DNS name or type.
+
+    $ consul explain web db
+
+With -top it lists the names that clients queried most in the last 10 to 20 minutes.
+
+    $ consul explain -top=20`).WithClient(true)
+	most := c.Flags.Int("top", 0, "List this many of the most queried names.")
+	c.Do = func(args []string) int {
+		if *most != 0 {
+			return showTop(c, *most, args)
+		}
+		if len(args) != 1 && len(args) != 2 {
+			return c.UsageError("Expected a name and optionally a type, or two services.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		if namesConnection(args) {
+			return intention.Explain(c, client, args)
+		}
+		var e explanation
+		path := "/v1/internal/dns/explain/" + url.PathEscape(args[0]) + "/" + strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
+		if _, err := client.Raw().Query(path, &e, &api.QueryOptions{}); err != nil {
+			c.Fail("Error explaining the DNS query for %s: %s", args[0], err)
+			return 1
+		}
+		printExplanation(c, &e)
+		return 0
+	}
+	return c
+}
+
+// namesConnection reports whether the arguments are two services, and not a DNS name and type.
+func namesConnection(args []string) bool {
+	if len(args) != 2 {
+		return false
+	}
+	if strings.HasPrefix(args[0], "default/") || strings.HasPrefix(args[1], "default/") {
+		return true
+	}
+	types := regexp.MustCompile(`^(A|(?i:AAAA|ANY|[AI]XFR|CAA|CNAME|DNSKEY|DS|HTTPS|MX|NS|PTR|SOA|SRV|SVCB|TXT|TYPE\d+))$`)
+	return args[0] != "consul" && !strings.Contains(args[0], ".") && !types.MatchString(args[1])
+}
+
+func printExplanation(c *command.Command, e *explanation) {
+	rows := [][]string{{"Kind", e.Kind}, {"Datacenter", e.Datacenter}, {"Asks for", e.Label}, {"Tag", e.Tag}, {"Answered by", e.By}}
+	for _, r := range rows {
+		if r[1] != "" {
+			c.Say("%-12s %s", r[0], r[1])
+		}
+	}
+	if len(e.Views) > 0 {
+		c.Say("")
+		table := [][]string{{"View", "Datacenter", "Name", "Index", "Stale", "Age", "Source"}}
+		for _, v := range e.Views {
+			table = append(table,
+				[]string{v.Kind, v.Datacenter, v.Name, fmt.Sprint(v.Index), fmt.Sprint(v.Stale),
+					fmt.Sprintf("%dms", v.AgeMillis), cmp.Or(v.Error, v.Source)})
+		}
+		c.Table(table)
+	}
+	if len(e.Targets) > 0 {
+		c.Say("")
+		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "State", "Healthy", "Reason"}}
+		for _, t := range e.Targets {
+			table = append(table,
+				[]string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), t.State, fmt.Sprint(t.Healthy), t.Why})
+		}
+		c.Table(table)
+	}
+	if len(e.Instances) > 0 {
+		c.Say("")
+		table := [][]string{{"Given", "Node", "ID", "Address", "Status", "Reason"}}
+		for _, i := range e.Instances {
+			table = append(table, []string{yesOrNo(i.Given), i.Node, i.ID, fmt.Sprintf("%s:%d", i.Address, i.Port), i.Status, i.Reason})
+		}
+		c.Table(table)
+	}
+	if e.Note != "" {
+		c.Say("\n%s", e.Note)
+	}
+	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
+}
+
+func yesOrNo(yes bool) string {
+	if yes {
+		return "yes"
+	}
+	return "no"
+}
+
+// showTop prints the n most queried names.
+func showTop(c *command.Command, n int, args []string) int {
+	if len(args) != 0 || n < 0 {
+		return c.UsageError("-top takes a number above 0 and no name.")
+	}
+	client, ok := c.Open()
+	if !ok {
+		return 1
+	}
+	var top struct {
+		Seconds   float64
+		Questions uint64
+		Names     []struct {
+			Name, Type, Status string
+			Questions, Surplus uint64
+		}
+	}
+	if _, err := client.Raw().Query(fmt.Sprintf("/v1/internal/dns/top/%d", n), &top, &api.QueryOptions{}); err != nil {
+		c.Fail("Error reading the most queried names: %s", err)
+		return 1
+	}
+	c.Say("%d queries in %.1f seconds", top.Questions, top.Seconds)
+	if len(top.Names) == 0 {
+		return 0
+	}
+	c.Say("")
+	table := [][]string{{"Name", "Type", "Questions", "Share", "Last status"}}
+	for _, v := range top.Names {
+		count := fmt.Sprint(v.Questions)
+		if v.Surplus > 0 {
+			count = fmt.Sprintf("%d to %d", v.Questions-v.Surplus, v.Questions)
+		}
+		table = append(table,
+			[]string{v.Name, v.Type, count, fmt.Sprintf("%.1f%%", 100*float64(v.Questions)/float64(top.Questions)), v.Status})
+	}
+	c.Table(table)
+	return 0
+}

@@ -1,0 +1,48 @@
+package federation
+
+import (
+	"net/url"
+
+	"consul.internal/cmd/consul/command"
+)
+
+func federationAcceptCommand(a *command.App) *command.Command {
+	c := a.New("consul federation accept [options] DATACENTER", "Accepts the data of a rebuilt datacenter",
+		`Says that a datacenter was rebuilt on purpose, and that no restore of its former data
+will come. Agents everywhere then stop answering its former names. It needs operator:write.
+
+A secondary datacenter stops its replication when the primary returns with other data.
+Accepting the primary in that secondary lets the replication continue: it deletes the
+tokens, policies, roles and config entries that the primary lacks. These may be the last
+copies, so run "consul snapshot save" first.`).WithClient(true)
+	c.Do = func(args []string) int {
+		if len(args) != 1 {
+			return c.UsageError("The name of one datacenter must be specified.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		var out struct {
+			Replicates bool
+			NamesKept  string
+		}
+		if _, err := client.Raw().Write("/v1/operator/federation/accept/"+url.PathEscape(args[0]), nil, &out, nil); err != nil {
+			c.Fail("Error accepting datacenter %s: %s", args[0], err)
+			return 1
+		}
+		if out.NamesKept == "" {
+			c.Say("The present data of datacenter %s are accepted.", args[0])
+		}
+		if out.Replicates {
+			c.Say("Replication continues, and replaces the copies of the former data.")
+		}
+		if out.NamesKept != "" {
+			c.Fail("Error telling datacenter %s, whose former names are therefore still answered; repeat the command: %s",
+				args[0], out.NamesKept)
+			return 1
+		}
+		return 0
+	}
+	return c
+}

@@ -1,0 +1,14 @@
+// Package federation implements "consul federation".
+package federation
+
+import "consul.internal/cmd/consul/command"
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"federation":        federationCommand,
+		"federation accept": federationAcceptCommand,
+		"federation forget": federationForgetCommand,
+		"federation status": federationStatusCommand,
+	}
+}

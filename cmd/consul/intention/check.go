@@ -1,0 +1,88 @@
+package intention
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/intention"
+)
+
+// decide asks the agent for its decision on connections from names[0] to names[1].
+func decide(c *command.Command, client *api.Client, names [2]string) (d intention.Decision, err error) {
+	_, err = client.Raw().Query("/v1/internal/intentions/explain/"+names[0]+"/"+names[1], &d, c.Query())
+	return d, err
+}
+
+func verdict(allowed bool) string {
+	if allowed {
+		return "Allowed"
+	}
+	return "Denied"
+}
+
+func checkCommand(a *command.App) *command.Command {
+	c := a.New("consul intention check [options] SRC DST", "Tests whether a service may connect to another",
+		`Prints Allowed or Denied. The exit code is 0 if connections from SRC to DST are allowed,
+1 if they are denied, and 2 after an error. "consul explain SRC DST" gives the reason.`).WithClient(true)
+	c.Do = func(args []string) int {
+		names, err := serviceNames(args)
+		if err != nil {
+			c.Fail("Error: %s", err)
+			return 2
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 2
+		}
+		// The public endpoint ignores default_intention_policy, so it is only a fallback for Consul agents.
+		d, err := decide(c, client, names)
+		if status, ok := errors.AsType[api.StatusError](err); ok && status.Code == http.StatusNotFound {
+			d.Allowed, _, err = client.Connect().IntentionCheck(&api.IntentionCheck{Source: names[0], Destination: names[1]}, c.Query())
+		}
+		if err != nil {
+			c.Fail("Error checking whether intentions allow the connection: %s", err)
+			return 2
+		}
+		c.Say("%s", verdict(d.Allowed))
+		if !d.Allowed {
+			return 1
+		}
+		return 0
+	}
+	return c
+}
+
+// Explain prints which intention decides connections from args[0] to args[1], and returns
+// the exit code.
+func Explain(c *command.Command, client *api.Client, args []string) int {
+	names, err := serviceNames(args)
+	var d intention.Decision
+	if err == nil {
+		d, err = decide(c, client, names)
+	}
+	if err != nil {
+		c.Fail("Error explaining which intention applies to the connection: %s", err)
+		return 1
+	}
+	c.Say("%s: %s => %s", verdict(d.Allowed), names[0], names[1])
+	c.Say("Reason: %s", d.Why())
+	if len(d.Intentions) > 0 {
+		rows := [][]string{{"Decides", "Intention", "Precedence", "Description"}}
+		for _, i := range d.Intentions {
+			rows = append(rows, []string{"no", i.String(), fmt.Sprint(i.Precedence), i.Description})
+		}
+		rows[1][0] = "yes"
+		c.Say("")
+		c.Table(rows)
+	}
+	if !d.Allowed {
+		c.Say("\nTo allow it, give the source %q the action allow in the service-intentions entry %q.", names[0], names[1])
+	}
+	explainInstances(c, client, names[1])
+	explainProxy(c, client, names[0], names[1])
+	return 0
+}

@@ -1,0 +1,183 @@
+// Package intention implements "consul intention", and explains the verdict on a connection.
+package intention
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"intention":        parentCommand,
+		"intention check":  checkCommand,
+		"intention create": createCommand,
+		"intention delete": deleteCommand,
+		"intention get":    getCommand,
+		"intention list":   listCommand,
+		"intention match":  matchCommand,
+	}
+}
+
+func parentCommand(a *command.App) *command.Command {
+	return a.Parent("consul intention <subcommand> [options] [args]", "Manages which services may connect to each other",
+		`An intention allows or denies connections from one service of the mesh to another.
+
+    $ consul intention create web db
+    $ consul intention check web db`)
+}
+
+// openForOne checks that args is either an ID or a source and destination, then opens a client.
+func openForOne(c *command.Command, args []string) (*api.Client, bool) {
+	if len(args) != 1 && len(args) != 2 {
+		c.Fail("Error: command requires exactly 1 or 2 arguments: an ID, or source and destination")
+		return nil, false
+	}
+	return c.Open()
+}
+
+func getCommand(a *command.App) *command.Command {
+	c := a.New("consul intention get [options] SRC DST", "Shows an intention",
+		`Shows the intention with this source and destination. A single argument is an ID.`).WithClient(true)
+	c.Do = func(args []string) int {
+		client, ok := openForOne(c, args)
+		if !ok {
+			return 1
+		}
+		var i *api.Intention
+		var err error
+		wanted := fmt.Sprintf("ID %q", args[0])
+		if len(args) == 1 {
+			//lint:ignore SA1019 only the older endpoints have IDs
+			i, _, err = client.Connect().IntentionGet(args[0], c.Query())
+		} else {
+			wanted = fmt.Sprintf("source %q and destination %q", args[0], args[1])
+			i, _, err = client.Connect().IntentionGetExact(args[0], args[1], c.Query())
+		}
+		switch {
+		case err != nil:
+			c.Fail("Error reading the intention: %s", err)
+			return 1
+		case i == nil:
+			c.Fail("Intention not found with %s", wanted)
+			return 1
+		}
+		return show(c, i)
+	}
+	return c
+}
+
+func show(c *command.Command, i *api.Intention) int {
+	rows := slices.DeleteFunc([][]string{
+		{"Source:", sourceOf(i)}, {"Destination:", i.DestinationString()},
+		{"Action:", string(i.Action)}, {"ID:", i.ID}, {"Description:", i.Description},
+	}, func(row []string) bool { return row[1] == "" })
+	for _, k := range slices.Sorted(maps.Keys(i.Meta)) {
+		rows = append(rows, []string{"Meta[" + k + "]:", i.Meta[k]})
+	}
+	c.Table(append(rows, []string{"Created At:", i.CreatedAt.UTC().Format(time.RFC850)}))
+	if len(i.Permissions) == 0 {
+		return 0
+	}
+	c.Say("Permissions:")
+	return c.JSON(i.Permissions, "  ")
+}
+
+// sourceOf formats i's source as it is written on the command line.
+func sourceOf(i *api.Intention) string {
+	if i.SourcePeer != "" {
+		return "peer:" + i.SourcePeer + "/" + i.SourceString()
+	}
+	return i.SourceString()
+}
+
+func deleteCommand(a *command.App) *command.Command {
+	c := a.New("consul intention delete [options] SRC DST", "Deletes an intention",
+		`Deletes the intention with this source and destination. A single argument is an ID.`).WithClient(true)
+	c.Do = func(args []string) int {
+		client, ok := openForOne(c, args)
+		if !ok {
+			return 1
+		}
+		var err error
+		if len(args) == 1 {
+			//lint:ignore SA1019 only the older endpoints have IDs
+			_, err = client.Connect().IntentionDelete(args[0], c.Write())
+		} else {
+			_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write())
+		}
+		if err != nil {
+			c.Fail("Error deleting the intention: %s", err)
+			return 1
+		}
+		c.Say("Intention deleted.")
+		return 0
+	}
+	return c
+}
+
+func listCommand(a *command.App) *command.Command {
+	c := a.New("consul intention list [options]", "Lists all intentions",
+		`Lists the intentions, highest precedence first. The exit code is 2 if there are none.`).WithClient(true)
+	c.Do = func([]string) int {
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		all, _, err := client.Connect().Intentions(c.Query())
+		if err != nil {
+			c.Fail("Error listing the intentions: %s", err)
+			return 1
+		}
+		if len(all) == 0 {
+			c.Fail("There are no intentions.")
+			return 2
+		}
+		rows := [][]string{{"ID", "Source", "Action", "Destination", "Precedence"}}
+		for _, i := range all {
+			rows = append(rows, []string{i.ID, sourceOf(i), string(i.Action), i.DestinationString(), fmt.Sprint(i.Precedence)})
+		}
+		c.Table(rows)
+		return 0
+	}
+	return c
+}
+
+func matchCommand(a *command.App) *command.Command {
+	c := a.New("consul intention match [options] SRC|DST", "Lists the intentions that apply to a service",
+		`Lists the intentions that apply to connections to or from a service, in the order in
+which they are evaluated.`).WithClient(true)
+	source := c.Flags.Bool("source", false, "The service is the source.")
+	c.Flags.Bool("destination", false, "The service is the destination. This is the default.")
+	c.Exclusive("source", "destination")
+	c.Do = func(args []string) int {
+		if len(args) != 1 {
+			c.Fail("Error: command requires exactly one argument: src or dst")
+			return 1
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		match := &api.IntentionMatch{By: api.IntentionMatchDestination, Names: args}
+		if *source {
+			match.By = api.IntentionMatchSource
+		}
+		found, _, err := client.Connect().IntentionMatch(match, c.Query())
+		if err != nil {
+			c.Fail("Error matching the intentions: %s", err)
+			return 1
+		}
+		for _, i := range found[args[0]] {
+			c.Say("%s", i)
+		}
+		return 0
+	}
+	return c
+}

@@ -1,0 +1,16 @@
+// Package kv implements "consul kv".
+package kv
+
+import "consul.internal/cmd/consul/command"
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"kv":        kvCommand,
+		"kv delete": kvDeleteCommand,
+		"kv export": kvExportCommand,
+		"kv get":    kvGetCommand,
+		"kv import": kvImportCommand,
+		"kv put":    kvPutCommand,
+	}
+}

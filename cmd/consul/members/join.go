@@ -1,0 +1,63 @@
+package members
+
+import (
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+func joinCommand(a *command.App) *command.Command {
+	c := a.New("consul join [options] address ...", "Makes the agent join a cluster",
+		"Makes a running agent join a cluster through the given addresses. One member\nthat answers is enough. "+
+			"To join at every start, set retry_join in the configuration.").WithClient(false)
+	wan := c.Flags.Bool("wan", false, "Join the WAN pool, which connects datacenters. The agent must be a server.")
+	c.Do = func(args []string) int {
+		if len(args) == 0 {
+			return c.UsageError("At least one address to join must be specified.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		joined := 0
+		for _, addr := range args {
+			if err := client.Agent().Join(addr, *wan); err != nil {
+				c.Fail("Error joining address '%s': %s", addr, err)
+				continue
+			}
+			joined++
+		}
+		if joined == 0 {
+			c.Fail("Failed to join any nodes.")
+			return 1
+		}
+		c.Say("Successfully joined cluster by contacting %d nodes.", joined)
+		return 0
+	}
+	return c
+}
+
+func forceLeaveCommand(a *command.App) *command.Command {
+	c := a.New("consul force-leave [options] name", "Removes a failed member from the cluster",
+		`Marks a failed member as left: other agents stop contacting it, and a server is
+removed from the raft cluster. A member that is alive joins again by itself.
+
+If the agent is a server, NAME.DATACENTER selects a server of another datacenter.`).WithClient(false)
+	prune := c.Flags.Bool("prune", false, "Also remove the member from the list of members, even if it has already left.")
+	wan := c.Flags.Bool("wan", false, "Apply to the WAN pool only.")
+	c.Do = func(args []string) int {
+		if len(args) != 1 {
+			return c.UsageError("A single node name must be specified to force leave.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		if err := client.Agent().ForceLeaveOptions(args[0], api.ForceLeaveOpts{Prune: *prune, WAN: *wan}, nil); err != nil {
+			c.Fail("Error force leaving: %s", err)
+			return 1
+		}
+		return 0
+	}
+	return c
+}

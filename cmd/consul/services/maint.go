@@ -1,0 +1,113 @@
+package services
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// Check IDs that mark maintenance.
+const (
+	nodeMaintenance    = "_node_maintenance"
+	serviceMaintenance = "_service_maintenance:"
+)
+
+func maintCommand(a *command.App) *command.Command {
+	c := a.New("consul maint [options]", "Controls node or service maintenance mode",
+		`Enables or disables maintenance mode for this agent's node or one of its services.
+Anything in maintenance is omitted from DNS and reported as critical over HTTP, even
+after a restart. With neither -enable nor -disable, lists what is in maintenance.
+
+    $ consul maint -enable -reason="disk is being replaced"
+    $ consul maint -disable -service=web-1`).WithClient(false)
+	enable := c.Flags.Bool("enable", false, "Enable maintenance mode for the node, or for -service.")
+	disable := c.Flags.Bool("disable", false, "Disable maintenance mode for the node, or for -service.")
+	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
+	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
+	c.Do = func(args []string) int {
+		switch {
+		case !c.NoArguments(args):
+			return 1
+		case *enable && *disable:
+			c.Fail("Only one of -enable or -disable may be provided")
+			return 1
+		case *reason != "" && !*enable:
+			c.Fail("-reason can only be given with -enable")
+			return 1
+		case *service != "" && !*enable && !*disable:
+			c.Fail("-service requires either -enable or -disable")
+			return 1
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		if !*enable && !*disable {
+			return listMaintenance(c, client)
+		}
+		return setMaintenance(c, client, *enable, *service, *reason)
+	}
+	return c
+}
+
+func setMaintenance(c *command.Command, client *api.Client, enable bool, service, reason string) int {
+	agent, state, verb := client.Agent(), "disabled", "disabling"
+	if enable {
+		state, verb = "enabled", "enabling"
+	}
+	var err error
+	switch {
+	case enable && service != "":
+		err = agent.EnableServiceMaintenance(service, reason)
+	case enable:
+		err = agent.EnableNodeMaintenance(reason)
+	case service != "":
+		err = agent.DisableServiceMaintenance(service)
+	default:
+		err = agent.DisableNodeMaintenance()
+	}
+	what := "node"
+	if service != "" {
+		what = "service"
+	}
+	switch {
+	case err != nil:
+		c.Fail("Error %s %s maintenance: %s", verb, what, err)
+		return 1
+	case service != "":
+		c.Say("Service maintenance is now %s for %q", state, service)
+	default:
+		c.Say("Node maintenance is now %s", state)
+	}
+	return 0
+}
+
+// listMaintenance prints the node and the services that are in maintenance.
+func listMaintenance(c *command.Command, client *api.Client) int {
+	name, err := client.Agent().NodeName()
+	if err != nil {
+		c.Fail("Error querying Consul agent: %s", err)
+		return 1
+	}
+	checks, err := client.Agent().Checks()
+	if err != nil {
+		c.Fail("Error reading the agent's checks: %s", err)
+		return 1
+	}
+	between := ""
+	if check, ok := checks[nodeMaintenance]; ok {
+		c.Say("Node:\n  Name:   %s\n  Reason: %s", name, check.Notes)
+		between = "\n"
+	}
+	for _, id := range slices.Sorted(maps.Keys(checks)) {
+		if strings.HasPrefix(id, serviceMaintenance) {
+			c.Say(between+"Service:\n  ID:     %s\n  Reason: %s", checks[id].ServiceID, checks[id].Notes)
+			between = "\n"
+		}
+	}
+	return 0
+}

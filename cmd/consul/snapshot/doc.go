@@ -1,0 +1,15 @@
+// Package snapshot implements "consul snapshot".
+package snapshot
+
+import "consul.internal/cmd/consul/command"
+
+// Commands returns the commands of this package.
+func Commands() command.Set {
+	return command.Set{
+		"snapshot":         snapshotCommand,
+		"snapshot decode":  snapshotDecodeCommand,
+		"snapshot inspect": snapshotInspectCommand,
+		"snapshot restore": snapshotRestoreCommand,
+		"snapshot save":    snapshotSaveCommand,
+	}
+}

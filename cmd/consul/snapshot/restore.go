@@ -1,0 +1,167 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/snapfile"
+)
+
+// restorer is one run of "snapshot restore". Scripts expect a single line on standard output, so
+// everything else goes to standard error.
+type restorer struct {
+	*command.Command
+	agent                 *api.Client
+	backup                string
+	yes, dryRun, noBackup bool
+}
+
+func snapshotRestoreCommand(a *command.App) *command.Command {
+	c := a.New("consul snapshot restore [options] FILE", "Restores the servers' state from a file",
+		`Replaces the servers' state with a snapshot. All changes since the snapshot was saved
+are lost. The command first compares the snapshot with the current state, asks for
+confirmation if run on a terminal, and backs up the state to the working directory.
+
+If that backup fails, the restore is aborted when run on a terminal or with -backup.
+Otherwise the command prints a warning and continues.`).WithClient(true)
+	r := &restorer{Command: c}
+	c.Flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation.")
+	c.Flags.BoolVar(&r.dryRun, "dry-run", false, "Verify the snapshot, compare it with the current state, and change nothing.")
+	c.Flags.StringVar(&r.backup, "backup", "", "File to back up the current state to; must not exist. Default: before-restore-TIME.backup.")
+	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not back up the current state.")
+	c.Exclusive("backup", "no-backup")
+	c.Do = func(args []string) int {
+		file, ok := c.FileArgument(args)
+		if !ok {
+			return 1
+		}
+		if r.agent, ok = c.Open(); !ok {
+			return 1
+		}
+		f, err := os.Open(file)
+		if err != nil {
+			c.Fail("Error opening snapshot file: %s", err)
+			return 1
+		}
+		defer func() { _ = f.Close() }() // opened read-only
+		if err := r.restore(f, c.Interactive()); err != nil {
+			if !errors.Is(err, errDeclined) {
+				c.Fail("Error restoring snapshot: %s", err)
+				c.AdviseNoLeader(err)
+			}
+			return 1
+		}
+		return 0
+	}
+	return c
+}
+
+var errDeclined = errors.New("the restore was not confirmed; nothing was changed")
+
+func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
+	if _, err := f.Seek(0, io.SeekStart); err != nil { // not seekable; buffer the archive, because it is read twice
+		content, err := io.ReadAll(f)
+		if err != nil {
+			return err
+		}
+		f = bytes.NewReader(content)
+	}
+	archive, err := snapfile.Summarize(f)
+	if err != nil {
+		return err
+	}
+	present, presentErr := r.summarizePresent()
+	switch {
+	case presentErr != nil && r.dryRun:
+		return presentErr
+	case r.dryRun:
+		printComparison(r.App, archive, present)
+		r.Say("Dry run: nothing was changed")
+		return nil
+	case presentErr != nil: // continue: the restore may be what fixes the cluster
+		r.Fail("Warning: could not read the cluster's present state to compare it with the archive: %s", presentErr)
+	default:
+		printComparison(&command.App{Out: r.Err}, archive, present)
+	}
+	if interactive && !r.yes && !r.Confirm("Replace all data of the datacenter by those of the archive?") {
+		return errDeclined
+	}
+	if !r.noBackup {
+		if err = presentErr; err == nil {
+			err = r.savePresent() // save only now, since the state may have changed during the prompt
+		}
+		if err != nil && (interactive || r.backup != "") {
+			return fmt.Errorf("could not save the present state: %w. Nothing was changed; see -backup and -no-backup", err)
+		}
+		if err != nil {
+			r.Fail("Warning: the present state is not saved, so this restore cannot be undone: %s", err)
+		}
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	if err := r.agent.Snapshot().Restore(r.Write(), f); err != nil {
+		return err
+	}
+	r.Say("Restored snapshot")
+	r.Fail("The state is now that of the archive's index %d", archive.Index)
+	return nil
+}
+
+// summarizePresent counts the records in the leader's state.
+func (r *restorer) summarizePresent() (snapfile.Summary, error) {
+	content, _, err := r.agent.Snapshot().Save(nil) // the client already applies -datacenter
+	if err != nil {
+		return snapfile.Summary{}, err
+	}
+	s, err := snapfile.Summarize(content)
+	return s, errors.Join(err, content.Close())
+}
+
+// savePresent saves the leader's state in a new file. Its default name does not end in .snap,
+// because scripts restore the newest such file.
+func (r *restorer) savePresent() error {
+	file := cmp.Or(r.backup, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z")+".backup")
+	if _, err := os.Lstat(file); err == nil {
+		return fmt.Errorf("the backup file %s exists already: give -backup another name", file)
+	}
+	content, meta, err := r.agent.Snapshot().Save(nil)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(saveSnapshot(content, file), content.Close()); err != nil {
+		return err
+	}
+	r.Fail("Saved the present state (index %d). To go back: consul snapshot restore %s", meta.LastIndex, file)
+	return nil
+}
+
+func printComparison(a *command.App, archive, present snapfile.Summary) {
+	rows := [][]string{{"Data", "Archive", "Present"}, {"Index", fmt.Sprint(archive.Index), fmt.Sprint(present.Index)}}
+	for _, t := range []struct{ table, title string }{
+		{"nodes", "Nodes"}, {"services", "Service instances"}, {"checks", "Checks"}, {"keys", "Keys"}, {"sessions", "Sessions"},
+		{"queries", "Prepared queries"}, {"config-entries", "Config entries"},
+		{"acl-tokens", "ACL tokens"}, {"acl-policies", "ACL policies"},
+		{"acl-roles", "ACL roles"}, {"acl-auth-methods", "ACL auth methods"}, {"acl-binding-rules", "ACL binding rules"},
+	} {
+		if then, now := archive.Counts[t.table], present.Counts[t.table]; then+now > 0 {
+			rows = append(rows, []string{t.title, strconv.Itoa(then), strconv.Itoa(now)})
+		}
+	}
+	a.Table(rows)
+	if archive.ClusterID != present.ClusterID {
+		a.Say("The archive is of another cluster, %s; this one is %s.", archive.ClusterID, present.ClusterID)
+	}
+	if present.Counts["acl-tokens"] > 0 {
+		a.Say("After the restore only the tokens of the archive are valid.")
+	}
+}
