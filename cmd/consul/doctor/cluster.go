@@ -41,7 +41,7 @@ const (
 )
 
 // servers returns the live servers in the local datacenter, excluding this node.
-func (p *examination) servers() (out []*api.AgentMember) {
+func (p *checker) servers() (out []*api.AgentMember) {
 	for _, m := range p.members {
 		if m.Tags["role"] == "consul" && m.Name != p.Node.Name && m.Status == memberAlive {
 			out = append(out, m)
@@ -52,7 +52,7 @@ func (p *examination) servers() (out []*api.AgentMember) {
 
 // remoteClocks compares the local clock with the other servers' clocks, using the Date header of
 // their HTTP responses.
-func (p *examination) remoteClocks(ctx context.Context) {
+func (p *checker) remoteClocks(ctx context.Context) {
 	if p.self == nil || p.Ports.HTTP <= 0 || len(p.servers()) == 0 {
 		return
 	}
@@ -81,7 +81,7 @@ func (p *examination) remoteClocks(ctx context.Context) {
 
 // clockDifference returns the clock offset of the server at url. It is positive if that server is
 // ahead of the local clock.
-func (p *examination) clockDifference(ctx context.Context, client *http.Client, url string) (time.Duration, error) {
+func (p *checker) clockDifference(ctx context.Context, client *http.Client, url string) (time.Duration, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return 0, err
@@ -104,7 +104,7 @@ func (p *examination) clockDifference(ctx context.Context, client *http.Client, 
 
 // roundTrips checks that the round-trip times between servers, as measured by gossip, are short
 // enough for raft's timeouts.
-func (p *examination) roundTrips(ctx context.Context) {
+func (p *checker) roundTrips(ctx context.Context) {
 	if !p.hasLeader || len(p.servers()) == 0 {
 		return
 	}
@@ -149,7 +149,7 @@ func (p *examination) roundTrips(ctx context.Context) {
 
 // datacenters checks connectivity in both directions between this server and each remote
 // datacenter.
-func (p *examination) datacenters(ctx context.Context) {
+func (p *checker) datacenters(ctx context.Context) {
 	remote := map[string][]*api.AgentMember{}
 	for _, m := range p.wan {
 		if dc := m.Tags["dc"]; dc != "" && dc != p.Node.Datacenter && m.Status != memberLeft {
@@ -173,7 +173,7 @@ func (p *examination) datacenters(ctx context.Context) {
 
 // dialServer connects to the gossip port and the server port of m. UDP, which gossip also
 // needs, is not checked.
-func (p *examination) dialServer(ctx context.Context, m *api.AgentMember) {
+func (p *checker) dialServer(ctx context.Context, m *api.AgentMember) {
 	ports := []string{strconv.Itoa(int(m.Port))}
 	if rpc := m.Tags["port"]; rpc != "" {
 		ports = append(ports, rpc)
@@ -191,7 +191,7 @@ func (p *examination) dialServer(ctx context.Context, m *api.AgentMember) {
 
 // checkReturnPath checks whether the servers of dc have measured the round-trip time to
 // this server. They can only do so if this server answers their probes.
-func (p *examination) checkReturnPath(ctx context.Context, dc string, deadline time.Time) {
+func (p *checker) checkReturnPath(ctx context.Context, dc string, deadline time.Time) {
 	var err error
 	decided := p.await(ctx, deadline, func() bool {
 		var seen []api.CoordinateDatacenterMap
@@ -215,7 +215,7 @@ func (p *examination) checkReturnPath(ctx context.Context, dc string, deadline t
 }
 
 // protections checks whether ACLs and gossip encryption are enabled.
-func (p *examination) protections(context.Context) {
+func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultPolicy == "allow" {
@@ -237,7 +237,7 @@ func (p *examination) protections(context.Context) {
 
 // gossipVerification reports settings that allow unencrypted gossip even though a key is set. It
 // checks both the configuration files and the running agent.
-func (p *examination) gossipVerification() {
+func (p *checker) gossipVerification() {
 	before := len(p.found)
 	for _, s := range []struct {
 		key, running, effect string

@@ -22,8 +22,8 @@ const (
 	packageData   = "/var/lib/consul"
 	// agentTimeout bounds the first request. An agent may wait 10 s for its servers to check the token.
 	agentTimeout = 20 * time.Second
-	// examinationTimeout is the time limit for all checks together.
-	examinationTimeout = 2 * time.Minute
+	// runTimeout is the time limit for all checks together.
+	runTimeout = 2 * time.Minute
 )
 
 // Level is the severity of a finding.
@@ -83,9 +83,9 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 		if *data != "" {
 			in.Fragments = append(in.Fragments, fmt.Sprintf("data_dir = %q", *data))
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), examinationTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
 		defer cancel()
-		found, ok := examine(ctx, c, m, in)
+		found, ok := runChecks(ctx, c, m, in)
 		if !ok {
 			return 1
 		}
@@ -94,8 +94,8 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	return c
 }
 
-// examination holds the state of one doctor run: the inputs to the checks and their findings.
-type examination struct {
+// checker holds the state of one doctor run: the inputs to the checks and their findings.
+type checker struct {
 	*configs.Settings
 	machine
 	client  *api.Client
@@ -109,22 +109,22 @@ type examination struct {
 	hasLeader bool
 }
 
-func (p *examination) ok(check, format string, args ...any) {
+func (p *checker) ok(check, format string, args ...any) {
 	p.found = append(p.found, Finding{check, OK, fmt.Sprintf(format, args...), ""})
 }
 
-func (p *examination) advise(check, cure, format string, args ...any) {
+func (p *checker) advise(check, cure, format string, args ...any) {
 	p.found = append(p.found, Finding{check, Advice, fmt.Sprintf(format, args...), cure})
 }
 
-func (p *examination) fault(check, cure, format string, args ...any) {
+func (p *checker) fault(check, cure, format string, args ...any) {
 	p.found = append(p.found, Finding{check, Fault, fmt.Sprintf(format, args...), cure})
 }
 
-// examine runs all checks. It prints an error and returns false if it cannot create the
+// runChecks runs all checks. It prints an error and returns false if it cannot create the
 // API client.
-func examine(ctx context.Context, c *command.Command, m machine, in *configs.Input) ([]Finding, bool) {
-	p := &examination{machine: m}
+func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input) ([]Finding, bool) {
+	p := &checker{machine: m}
 	s, warnings, err := configs.Resolve(in, m.host)
 	if err != nil {
 		for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
@@ -152,7 +152,7 @@ func examine(ctx context.Context, c *command.Command, m machine, in *configs.Inp
 // checkedHere is the suffix of address warnings that may not apply on a different machine.
 const checkedHere = " (checked on this machine)"
 
-func (p *examination) configuration(warnings []string) {
+func (p *checker) configuration(warnings []string) {
 	clean := true
 	for _, w := range warnings {
 		if text, network := strings.CutSuffix(w, checkedHere); network {
@@ -171,7 +171,7 @@ func (p *examination) configuration(warnings []string) {
 
 // connect creates the API client. The address is the configured one, unless a flag or the
 // environment sets it.
-func (p *examination) connect(c *command.Command) bool {
+func (p *checker) connect(c *command.Command) bool {
 	addr := c.Flags.Lookup("http-addr")
 	if addr.Value.String() == "" && os.Getenv(api.HTTPAddrEnvName) == "" && len(p.Addresses.HTTP) > 0 {
 		if err := addr.Value.Set(reachable(p.Addresses.HTTP[0]).String()); err != nil {
@@ -186,7 +186,7 @@ func (p *examination) connect(c *command.Command) bool {
 
 // agent reads the running agent's configuration and members. A stopped agent is not a fault,
 // because doctor can be used before the first start.
-func (p *examination) agent(ctx context.Context) {
+func (p *checker) agent(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	q := new(api.QueryOptions).WithContext(ctx)
@@ -233,7 +233,7 @@ func (p *examination) agent(ctx context.Context) {
 }
 
 // ownsData reports whether the node ID in the data directory matches the responding agent's.
-func (p *examination) ownsData(self map[string]map[string]any) bool {
+func (p *checker) ownsData(self map[string]map[string]any) bool {
 	id, err := os.ReadFile(filepath.Join(p.Paths.DataDir, "node-id"))
 	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))
 }

@@ -20,7 +20,7 @@ const tokenNotice = 7 * 24 * time.Hour
 
 // followed checks each Consul datacenter in the federation block, first by contacting it directly
 // and then by asking the leader for its status.
-func (p *examination) followed(ctx context.Context) {
+func (p *checker) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
 		transport, err := cfg.Transport(nil)
 		if err != nil {
@@ -51,7 +51,7 @@ func (p *examination) followed(ctx context.Context) {
 	}
 }
 
-func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Client) {
+func (p *checker) followedAgent(ctx context.Context, agent *consulhttp.Client) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	where := agent.Datacenter + " at " + agent.URL
@@ -87,7 +87,7 @@ func (p *examination) followedAgent(ctx context.Context, agent *consulhttp.Clien
 }
 
 // providerHosts resolves a cloud auto-join entry in retry_join to a space-separated list of hosts.
-func (p *examination) providerHosts(ctx context.Context, key, item string) string {
+func (p *checker) providerHosts(ctx context.Context, key, item string) string {
 	hosts, err := cloudjoin.Addrs(ctx, item)
 	if err != nil {
 		p.fault("joining", "try the string as the agent's user: echo 'provider=...' | "+cloudjoin.Program+" -v", "%s: %v", key, err)

@@ -29,7 +29,7 @@ func TestFollowed(t *testing.T) {
 	}))
 	defer old.Close()
 	for token, want := range map[string]string{"good": "answers with 2 services", "ended": "has expired", "ending": "expires at 2001", "": "ACLs hide"} {
-		p := &examination{Settings: &configs.Settings{}, machine: machine{now: time.Now}}
+		p := &checker{Settings: &configs.Settings{}, machine: machine{now: time.Now}}
 		p.Federation.Followed = []bridge.Config{{Datacenter: "dc1", Source: bridge.Source{Addresses: []string{old.URL}, Token: token}}}
 		p.followed(t.Context())
 		if last := p.found[len(p.found)-1]; !strings.Contains(last.Text, want) || (last.Level == OK) != (token == "good") {

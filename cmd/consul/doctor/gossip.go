@@ -16,7 +16,7 @@ const maxBlocked = 10
 
 // blockedGossip reports and returns the members that have failed for this agent's gossip, although the
 // leader finds them alive.
-func (p *examination) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
+func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	failed := slices.DeleteFunc(slices.Clone(p.members), func(m *api.AgentMember) bool {
 		return m.Status != memberFailed || m.Tags["restart"] != "" // the leader waits for a member that restarts
 	})

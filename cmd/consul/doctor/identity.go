@@ -17,7 +17,7 @@ import (
 const rootWarning = 90 * 24 * time.Hour
 
 // identity checks the service mesh certificates. It reports nothing if the mesh is not in use.
-func (p *examination) identity(ctx context.Context) {
+func (p *checker) identity(ctx context.Context) {
 	if p.self == nil {
 		return
 	}
@@ -31,7 +31,7 @@ func (p *examination) identity(ctx context.Context) {
 	}
 }
 
-func (p *examination) judgeIdentity(status ca.Status, now time.Time) {
+func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 	before := len(p.found)
 	first := slices.IndexFunc(status.Servers, func(s ca.ServerStatus) bool { return len(s.Certificates) > 0 })
 	used := first >= 0 || len(status.Leaves) > 0
@@ -64,7 +64,7 @@ func (p *examination) judgeIdentity(status ca.Status, now time.Time) {
 }
 
 // judgeLifetime reports a certificate that should have been replaced by now.
-func (p *examination) judgeLifetime(l ca.Lifetime, now time.Time) {
+func (p *checker) judgeLifetime(l ca.Lifetime, now time.Time) {
 	left, late := l.NotAfter.Sub(now), l.NotAfter.Sub(l.NotBefore)/3
 	cure, cause := `see "Troubleshooting" in docs/ca.md`, ""
 	if l.Kind == ca.KindRoot {

@@ -27,7 +27,7 @@ func TestJudgeIdentity(t *testing.T) {
 		"has ended":                      {Leaves: cert(ca.KindService, 72, -1, "")},
 		"has no certificate":             {Leaves: []ca.Lifetime{{Kind: ca.KindAgent}}},
 	} {
-		var p examination
+		var p checker
 		p.judgeIdentity(status, now)
 		if len(p.found) > 1 || !strings.Contains(fmt.Sprint(p.found), want) {
 			t.Errorf("found %v, want %q", p.found, want)

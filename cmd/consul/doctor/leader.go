@@ -19,7 +19,7 @@ import (
 const electionTime = 3 * time.Second
 
 // await calls done once a second until it returns true or the deadline has passed.
-func (p *examination) await(ctx context.Context, deadline time.Time, done func() bool) bool {
+func (p *checker) await(ctx context.Context, deadline time.Time, done func() bool) bool {
 	for !done() {
 		if ctx.Err() != nil || !p.now().Before(deadline) {
 			return false
@@ -31,7 +31,7 @@ func (p *examination) await(ctx context.Context, deadline time.Time, done func()
 
 // leader checks that the cluster has a leader; the request needs no token. A missing leader is
 // listed first, because it explains most other findings.
-func (p *examination) leader(ctx context.Context) {
+func (p *checker) leader(ctx context.Context) {
 	if !p.answers {
 		return
 	}
@@ -72,7 +72,7 @@ func (p *examination) leader(ctx context.Context) {
 }
 
 // membership reports failed members, and servers that are split across several raft clusters.
-func (p *examination) membership(ctx context.Context) {
+func (p *checker) membership(ctx context.Context) {
 	blocked := p.blockedGossip(ctx)
 	for _, m := range slices.Concat(p.members, p.wan) {
 		if m.Status != memberFailed || blocked[m] {
@@ -94,7 +94,7 @@ func (p *examination) membership(ctx context.Context) {
 // alone reports whether the agent is running and sees no other live member. It uses the agent's
 // member counts, because ACLs may filter the member list. An agent that reaches no server cannot
 // verify tokens and may withhold the counts too; it is then considered alone.
-func (p *examination) alone() bool {
+func (p *checker) alone() bool {
 	stats, ok := p.self["Stats"]["serf_lan"].(map[string]any)
 	if !ok {
 		return p.noServer
@@ -108,7 +108,7 @@ func (p *examination) alone() bool {
 
 // isolation diagnoses an agent that has not joined any retry_join address. It reports whether it
 // found a fault.
-func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) bool {
+func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool {
 	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool {
 		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
 			a.Addr() == p.Addresses.Bind || p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
@@ -134,7 +134,7 @@ func (p *examination) isolation(ctx context.Context, targets []netip.AddrPort) b
 
 // reachableOf returns the addresses that accept connections. It dials them concurrently, because
 // each unreachable host takes dialTimeout to fail.
-func (p *examination) reachableOf(ctx context.Context, addrs []netip.AddrPort) []netip.AddrPort {
+func (p *checker) reachableOf(ctx context.Context, addrs []netip.AddrPort) []netip.AddrPort {
 	open := make([]netip.AddrPort, len(addrs))
 	var wg sync.WaitGroup
 	for i, a := range addrs {

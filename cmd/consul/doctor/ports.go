@@ -21,7 +21,7 @@ type endpoint struct {
 }
 
 // endpoints returns the addresses of all enabled listeners.
-func (p *examination) endpoints() []endpoint {
+func (p *checker) endpoints() []endpoint {
 	var out []endpoint
 	add := func(name, key string, addrs []netip.AddrPort, networks ...string) {
 		for _, a := range addrs {
@@ -49,7 +49,7 @@ func (p *examination) endpoints() []endpoint {
 
 // ports checks whether the agent listens at each endpoint, or, if no agent runs, whether
 // the port is free.
-func (p *examination) ports(context.Context) {
+func (p *checker) ports(context.Context) {
 	free, held := 0, 0
 	for _, d := range p.endpoints() {
 		where := d.network + " " + d.at.String()
@@ -88,7 +88,7 @@ func (p *examination) ports(context.Context) {
 
 // addresses checks whether the machine has the configured addresses, and whether other
 // machines can reach the advertised one.
-func (p *examination) addresses(context.Context) {
+func (p *checker) addresses(context.Context) {
 	bad := false
 	missing := func(key string, a netip.Addr) {
 		if a.IsValid() && errors.Is(p.listen("udp", net.JoinHostPort(a.String(), "0")), syscall.EADDRNOTAVAIL) {
@@ -112,7 +112,7 @@ func (p *examination) addresses(context.Context) {
 }
 
 // own returns the addresses of this machine.
-func (p *examination) own() (out []string) {
+func (p *checker) own() (out []string) {
 	ifaces, err := p.host.Interfaces()
 	if err != nil {
 		return []string{"(they cannot be listed: " + err.Error() + ")"}
@@ -148,7 +148,7 @@ func portOf(s string, usual int) uint16 {
 }
 
 // joining checks retry_join and retry_join_wan.
-func (p *examination) joining(ctx context.Context) {
+func (p *checker) joining(ctx context.Context) {
 	p.joinAddresses(ctx, "retry_join", p.Joining.LAN, p.Addresses.AdvertiseLAN)
 	if len(p.Joining.WAN) > 0 {
 		p.joinAddresses(ctx, "retry_join_wan", p.Joining.WAN, p.Addresses.AdvertiseWAN)
@@ -166,7 +166,7 @@ func (p *examination) joining(ctx context.Context) {
 
 // joinAddresses resolves each address in list. It reports names that do not resolve, and lists
 // with fewer than two other hosts, since one host is a single point of failure.
-func (p *examination) joinAddresses(ctx context.Context, key string, list []string, self netip.Addr) {
+func (p *checker) joinAddresses(ctx context.Context, key string, list []string, self netip.Addr) {
 	if len(list) == 0 {
 		return
 	}
@@ -217,7 +217,7 @@ func (p *examination) joinAddresses(ctx context.Context, key string, list []stri
 
 // onePerPort reports whether list names a port other than this agent's gossip ports, which
 // indicates another agent on the same machine.
-func (p *examination) onePerPort(list []string) bool {
+func (p *checker) onePerPort(list []string) bool {
 	for _, s := range list {
 		if _, port, err := net.SplitHostPort(s); err == nil &&
 			port != strconv.Itoa(p.Ports.SerfLAN) && port != strconv.Itoa(p.Ports.SerfWAN) {
@@ -227,7 +227,7 @@ func (p *examination) onePerPort(list []string) bool {
 	return false
 }
 
-func (p *examination) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
+func (p *checker) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
 		return []netip.Addr{a}, nil
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // builtinProxy checks the sidecars and virtual address redirection, if the proxy is enabled.
-func (p *examination) builtinProxy(ctx context.Context) {
+func (p *checker) builtinProxy(ctx context.Context) {
 	if p.self == nil || p.Connect.Proxy == nil {
 		return
 	}

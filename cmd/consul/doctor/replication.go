@@ -9,7 +9,7 @@ import (
 )
 
 // replication checks whether a secondary datacenter has stopped copying from its primary.
-func (p *examination) replication(ctx context.Context) {
+func (p *checker) replication(ctx context.Context) {
 	if !p.hasLeader {
 		return
 	}

@@ -28,7 +28,7 @@ type resolver struct {
 
 // localResolver checks whether programs on this machine can resolve the agent's names
 // through the system resolver, and says which configuration is missing.
-func (p *examination) localResolver(ctx context.Context) {
+func (p *checker) localResolver(ctx context.Context) {
 	if len(p.Addresses.DNS) == 0 {
 		p.advise("dns", "set ports.dns", "the agent's DNS server is off")
 		return
@@ -78,7 +78,7 @@ func dnsmasqLine(at netip.AddrPort, domain string) string {
 
 // resolver returns the local resolver of this machine: systemd-resolved or dnsmasq. It
 // returns nil if neither is found.
-func (p *examination) resolver(servers []netip.Addr, at netip.AddrPort, domain string) *resolver {
+func (p *checker) resolver(servers []netip.Addr, at netip.AddrPort, domain string) *resolver {
 	quoted := regexp.QuoteMeta(domain)
 	switch {
 	case slices.Contains(servers, netip.AddrFrom4([4]byte{127, 0, 0, 53})) || p.exists("/run/systemd/resolve/stub-resolv.conf"):
@@ -102,7 +102,7 @@ func (p *examination) resolver(servers []netip.Addr, at netip.AddrPort, domain s
 
 // forwardsTo reports whether r is configured to forward domain to the agent's address. If r
 // forwards it elsewhere, the second result is that other address.
-func (p *examination) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok bool, wrong string) {
+func (p *checker) forwardsTo(r *resolver, at netip.AddrPort, domain string) (ok bool, wrong string) {
 	for _, pattern := range r.files {
 		files, err := filepath.Glob(p.etc(pattern))
 		if err != nil {
@@ -127,7 +127,7 @@ func (p *examination) forwardsTo(r *resolver, at netip.AddrPort, domain string) 
 }
 
 // nameservers returns the addresses in resolv.conf.
-func (p *examination) nameservers() (out []netip.Addr) {
+func (p *checker) nameservers() (out []netip.Addr) {
 	text, err := os.ReadFile(p.etc("/etc/resolv.conf"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.advise("dns", "ls -l /etc/resolv.conf", "cannot read /etc/resolv.conf: %v", err)
@@ -142,7 +142,7 @@ func (p *examination) nameservers() (out []netip.Addr) {
 	return out
 }
 
-func (p *examination) exists(path string) bool {
+func (p *checker) exists(path string) bool {
 	_, err := os.Stat(p.etc(path))
 	return err == nil
 }

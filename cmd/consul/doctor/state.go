@@ -33,7 +33,7 @@ const (
 	expiryNotice = 30 * 24 * time.Hour
 )
 
-func (p *examination) clock(context.Context) {
+func (p *checker) clock(context.Context) {
 	switch ok, err := p.synced(); {
 	case err != nil:
 		p.advise("clock", "check with: timedatectl", "could not check whether the clock is synchronised: %v", err)
@@ -45,7 +45,7 @@ func (p *examination) clock(context.Context) {
 	}
 }
 
-func (p *examination) limits(context.Context) {
+func (p *checker) limits(context.Context) {
 	pid := p.pid()
 	n, err := p.files(pid)
 	if err != nil && pid != 0 { // another user's process
@@ -71,7 +71,7 @@ func (p *examination) limits(context.Context) {
 
 // pid returns the running agent's process ID, read from the raft lock file or from pid_file, or 0
 // if it is unknown.
-func (p *examination) pid() int {
+func (p *checker) pid() int {
 	if p.self == nil {
 		return 0
 	}
@@ -87,7 +87,7 @@ func (p *examination) pid() int {
 }
 
 // data checks the data directory.
-func (p *examination) data(context.Context) {
+func (p *checker) data(context.Context) {
 	dir := p.Paths.DataDir
 	if dir == "" {
 		p.ok("data", "this agent stores nothing on disk")
@@ -112,7 +112,7 @@ func (p *examination) data(context.Context) {
 }
 
 // checkNewDataDir checks whether the agent can create the directory.
-func (p *examination) checkNewDataDir(dir string) {
+func (p *checker) checkNewDataDir(dir string) {
 	parent := filepath.Dir(dir)
 	if info, err := os.Stat(parent); err != nil || !info.IsDir() {
 		p.fault("data", "create it: install -d -m 0700 -o consul -g consul "+dir, "neither %s nor the directory above it exists", dir)
@@ -124,7 +124,7 @@ func (p *examination) checkNewDataDir(dir string) {
 
 // checkOwner reports files that the agent cannot read or replace, and a directory that
 // other users can read or write.
-func (p *examination) checkOwner(dir string, info fs.FileInfo) {
+func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	if mode := info.Mode().Perm(); mode&0o022 != 0 {
 		p.fault("data", "chmod 700 "+dir, "%s can be changed by other users (mode %04o)", dir, mode)
 	} else if mode&0o077 != 0 {
@@ -165,7 +165,7 @@ func uid(info fs.FileInfo) (uint32, bool) {
 	return 0, false
 }
 
-func (p *examination) checkSpace(dir string) {
+func (p *checker) checkSpace(dir string) {
 	const cure = "free space on that file system, or move the directory (data_dir) to a larger one"
 	r, err := p.room(dir)
 	switch {
@@ -183,7 +183,7 @@ func (p *examination) checkSpace(dir string) {
 
 // checkDamage reports files that are unexpectedly empty, as can happen after a crash or when the
 // disk fills up.
-func (p *examination) checkDamage(dir string) {
+func (p *checker) checkDamage(dir string) {
 	var leftover int
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -222,7 +222,7 @@ func (p *examination) checkDamage(dir string) {
 
 // certificates loads the configured certificates as the agent does, and checks their
 // dates.
-func (p *examination) certificates(context.Context) {
+func (p *checker) certificates(context.Context) {
 	part := func(file, key, ca, path string, in, out, name bool) tlsx.Part {
 		return tlsx.Part{
 			CertFile: file, KeyFile: key, CAFile: ca, CAPath: path, VerifyIncoming: in, VerifyOutgoing: out, VerifyServerHostname: name,

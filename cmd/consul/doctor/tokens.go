@@ -11,7 +11,7 @@ import (
 )
 
 // tokens checks that the agent's own tokens have the permissions they need.
-func (p *examination) tokens(ctx context.Context) {
+func (p *checker) tokens(ctx context.Context) {
 	if p.self == nil || !p.ACL.Enabled || p.noServer {
 		return
 	}
