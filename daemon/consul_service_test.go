@@ -33,7 +33,7 @@ func TestConsulServiceInConfig(t *testing.T) {
 	t.Run("defined", func(t *testing.T) {
 		n := launch(t, addr, "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", `service { name = "consul" tags = ["ui"] port = 8500 meta { own = "1" } }`)
 		first := entry(t, n, func(e *api.ServiceEntry) bool { return slices.Contains(e.Service.Tags, "ui") })
-		if m := first.Service.Meta; first.Service.Port != 8500 || m["own"] != "1" || m["raft_version"] != "3" || m["version"] != version.Human() {
+		if m := first.Service.Meta; first.Service.Port != 8500 || m["own"] != "1" || m["raft_version"] != "3" || m["version"] != version.Version {
 			t.Errorf("it is %+v", first.Service)
 		}
 	})

@@ -438,7 +438,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
 		Near:     near.byNode,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
-		Identity: d.settings.Node.Name, Version: "consul " + version.Human(),
+		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
 	}
 	if d.guard != nil {
 		deps.Hides = d.guard.HidesService

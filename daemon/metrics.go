@@ -29,8 +29,8 @@ func metricsFilter(s *configs.Settings) metrics.Filter {
 func (d *Daemon) publish() {
 	r := d.opts.Metrics
 	r.CollectRuntime()
-	r.Gauge(metrics.Version, metrics.Label{Name: "version", Value: version.Human()},
-		metrics.Label{Name: "pre_release", Value: version.Prerelease}).Set(1)
+	r.Gauge(metrics.Version, metrics.Label{Name: "version", Value: version.Version},
+		metrics.Label{Name: "pre_release", Value: ""}).Set(1)
 	if d.settings.Telemetry.HostMetrics {
 		machine.PublishMetrics(r, d.settings.Paths.DataDir)
 	}

@@ -5,8 +5,8 @@ set -euo pipefail
 binary=$(realpath "$1") build=$(realpath "$2") go=${GO:-go}
 cd "$(dirname "$0")/../packaging"
 if [ -z "${VERSION:-}" ]; then
-	# 1.21.0-dev comes before 1.21.0: packagers write that with a tilde.
-	VERSION=$("$binary" version | sed -n '1s/^Consul v//p' | sed 's/-/~/')
+	# dpkg and rpm sort 1.21.0+0.3.0 after 1.21.0~dev, the version of releases 0.1.0 and 0.2.0.
+	VERSION=$("$binary" version | sed -n '1s/^Consul v//p')
 fi
 ARCH=${ARCH:-$("$go" env GOARCH)}
 STAGE=$build/stage

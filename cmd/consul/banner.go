@@ -32,7 +32,7 @@ func banner(s *configs.Settings, nodeID string) string {
 		fmt.Fprintf(&b, "%*s: %s\n", bannerKeyWidth, key, fmt.Sprintf(format, args...))
 	}
 	b.WriteString("==> Starting Consul agent...\n")
-	line("Version", "'%s'", version.Human())
+	line("Version", "'%s'", version.Version)
 	line("Build Date", "'%s'", version.BuildDate)
 	line("Node ID", "'%s'", nodeID)
 	line("Node name", "'%s'", s.Node.Name)

@@ -17,7 +17,7 @@ const (
 
 func versionText() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Consul v%s\n", version.Human())
+	fmt.Fprintf(&b, "Consul v%s\n", version.Version)
 	if version.Revision != "" {
 		fmt.Fprintf(&b, "Revision %s\n", version.Revision)
 	}
@@ -44,7 +44,7 @@ func versionCommand(a *command.App) *command.Command {
 				Version, Revision, Prerelease, BuildDate string
 				RPC                                      struct{ Default, Min, Max int }
 			}
-			v.Version, v.Revision, v.Prerelease, v.BuildDate = version.Version, version.Revision, version.Prerelease, version.BuildDate
+			v.Version, v.Revision, v.BuildDate = version.Version, version.Revision, version.BuildDate
 			v.RPC.Default, v.RPC.Min, v.RPC.Max = protocolDefault, protocolMin, protocolMax
 			return c.JSON(v, "    ")
 		default:

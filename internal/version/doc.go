@@ -1,2 +1,2 @@
-// Package version reports the binary's version, which is set at link time (see the Makefile).
+// Package version reports the version of the binary.
 package version

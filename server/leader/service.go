@@ -82,7 +82,7 @@ func OwnService(s *ServerInfo) *catalog.Service {
 	meta := map[string]string{
 		"raft_version": "3", "serf_protocol_current": "2", "serf_protocol_min": "1", "serf_protocol_max": "5",
 		"non_voter": strconv.FormatBool(s.NonVoter), "read_replica": strconv.FormatBool(s.NonVoter),
-		"version": cmp.Or(s.Version, version.Human()),
+		"version": cmp.Or(s.Version, version.Version),
 	}
 	return &catalog.Service{
 		ID: catalog.ServiceConsul, Name: catalog.ServiceConsul, Port: s.Port,

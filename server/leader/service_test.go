@@ -14,7 +14,7 @@ import (
 // server's agent has added to its instance of "consul".
 func TestConfiguredConsulServiceIsKept(t *testing.T) {
 	server := client("s", leader.Alive)
-	server.Server = &leader.ServerInfo{Port: 8300, Version: version.Human()} // as in its gossip tags
+	server.Server = &leader.ServerInfo{Port: 8300, Version: version.Version} // as in its gossip tags
 	syncNode := func(w *fakeCluster) { w.nodes["s"] = &catalog.Node{ID: server.ID, Name: "s"} }
 	syncAll := func(w *fakeCluster) {
 		syncNode(w)
