@@ -2,6 +2,7 @@ package configs
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 )
 
@@ -42,15 +44,13 @@ func (r *resolver) validateDNS(d dnsserver.Config) {
 	if len(d.Addrs) == 0 { // validate the settings even when DNS is disabled
 		d.Addrs = dnsserver.DefaultConfig().Addrs
 	}
-	err := d.Validate()
-	if err == nil {
-		return
-	}
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		key, _, _ := strings.Cut(line, " ")
-		key, _, _ = strings.Cut(strings.TrimSuffix(key, ":"), "[")
+	for _, err := range fault.Split(d.Validate()) {
+		key := ""
+		if e, ok := errors.AsType[*fault.KeyError](err); ok {
+			key = e.Key
+		}
 		if key != "datacenter" { // resolver.node already reports datacenter errors
-			r.errorf(key, "%s", line)
+			r.errorf(key, "%v", err)
 		}
 	}
 }

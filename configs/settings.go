@@ -2,7 +2,7 @@ package configs
 
 import (
 	"errors"
-	"strings"
+	"fmt"
 	"time"
 
 	"consul.internal/agent"
@@ -51,29 +51,23 @@ type Settings struct {
 	where     hclconf.Found // source position of each key, used by Place
 }
 
-// Place annotates err with source positions. Each message line that begins with a configuration
-// key, such as "tls.https: cert_file ...", is prefixed with the file and line that set the key.
+// Place prefixes each error in err that is about a configuration key (see fault.KeyError) with the
+// file and line that set the key.
 func (s *Settings) Place(err error) error {
-	if err == nil {
-		return nil
-	}
-	lines := strings.Split(err.Error(), "\n")
-	placed := false
-	for i, line := range lines {
-		key, rest, _ := strings.Cut(line, ":")
-		word, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
-		word = strings.TrimSuffix(word, ":")
-		for _, name := range []string{key + "." + word, "tls.defaults." + word, key} {
-			if at, ok := s.where[name]; ok {
-				lines[i], placed = hclconf.Place(at)+": "+line, true
+	parts := fault.Split(err)
+	for i, part := range parts {
+		keys := fault.Keys(part)
+		if len(keys) == 2 { // a TLS block and a key in it, which the block may inherit
+			keys = []string{keys[0] + "." + keys[1], "tls.defaults." + keys[1], keys[0]}
+		}
+		for _, key := range keys {
+			if at, ok := s.where[key]; ok {
+				parts[i] = fmt.Errorf("%s: %w", hclconf.Place(at), part)
 				break
 			}
 		}
 	}
-	if !placed {
-		return err
-	}
-	return fault.With(fault.Of(err), errors.New(strings.Join(lines, "\n")))
+	return errors.Join(parts...)
 }
 
 // Node identifies this agent.

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"reflect"
@@ -10,11 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"go.uber.org/zap"
+
 	"consul.internal/configs"
 	"consul.internal/federation/bridge"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/fault"
 	"consul.internal/rpc"
-	"go.uber.org/zap"
 )
 
 // bridges manages a server's bridges to Consul datacenters. A source with the same name as the local
@@ -71,7 +72,7 @@ func newSources(s *configs.Settings, network Network) (map[string]*source, error
 	for _, cfg := range s.Federation.Followed {
 		t, err := cfg.Transport(dial)
 		if err != nil {
-			return nil, fmt.Errorf("federation.datacenter.%s: %w", cfg.Datacenter, err)
+			return nil, fault.InKey("federation.datacenter."+cfg.Datacenter, "federation.datacenter.%s: %w", cfg.Datacenter, err)
 		}
 		out[cfg.Datacenter] = &source{cfg: cfg, transport: t}
 	}

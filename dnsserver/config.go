@@ -107,8 +107,8 @@ func udpInFlight() int { return 256 * runtime.GOMAXPROCS(0) }
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fault.Newf(fault.Invalid, format, args...))
+	bad := func(key, format string, args ...any) {
+		errs = append(errs, fault.InKey(key, format, args...))
 	}
 	c.validateNames(bad)
 	for i, a := range c.Addrs {
@@ -117,45 +117,45 @@ func (c *Config) Validate() error {
 			_, err = strconv.ParseUint(port, 10, 16)
 		}
 		if err != nil || net.ParseIP(strings.SplitN(host, "%", 2)[0]) == nil {
-			bad("addresses.dns, ports.dns: %q is not an IP address and a port", a)
+			bad("addresses.dns", "addresses.dns, ports.dns: %q is not an IP address and a port", a)
 		}
 		if slices.Contains(c.Addrs[:i], a) && !strings.HasSuffix(a, ":0") {
-			bad("addresses.dns: %s is listed twice", a)
+			bad("addresses.dns", "addresses.dns: %s is listed twice", a)
 		}
 	}
 	for _, a := range c.TLSAddrs {
 		if _, err := netip.ParseAddrPort(a); err != nil {
-			bad("addresses.dns, ports.dns_tls: %q is not an IP address and a port", a)
+			bad("addresses.dns", "addresses.dns, ports.dns_tls: %q is not an IP address and a port", a)
 		}
 	}
 	if len(c.Addrs) == 0 {
-		bad("addresses.dns and client_addr have no address to serve DNS on")
+		bad("addresses.dns", "addresses.dns and client_addr have no address to serve DNS on")
 	}
 	if c.NodeTTL < 0 {
-		bad("dns_config.node_ttl: %v is negative; use 0 or more", c.NodeTTL)
+		bad("dns_config.node_ttl", "dns_config.node_ttl: %v is negative; use 0 or more", c.NodeTTL)
 	}
 	if c.PTRTTL < 0 {
-		bad("dns_config.ptr_ttl: %v is negative; use 0 or more", c.PTRTTL)
+		bad("dns_config.ptr_ttl", "dns_config.ptr_ttl: %v is negative; use 0 or more", c.PTRTTL)
 	}
 	for name, ttl := range c.ServiceTTL {
 		if ttl < 0 {
-			bad("dns_config.service_ttl[%q]: %v is negative; use 0 or more", name, ttl)
+			bad("dns_config.service_ttl", "dns_config.service_ttl[%q]: %v is negative; use 0 or more", name, ttl)
 		}
 		if i := strings.IndexByte(name, '*'); name == "" || i >= 0 && i != len(name)-1 {
-			bad("dns_config.service_ttl[%q]: must be a service name, a prefix that ends with *, or *", name)
+			bad("dns_config.service_ttl", "dns_config.service_ttl[%q]: must be a service name, a prefix that ends with *, or *", name)
 		}
 	}
 	if c.UDPAnswerLimit < 0 {
-		bad("dns_config.udp_answer_limit: %d is negative; use 0 or more", c.UDPAnswerLimit)
+		bad("dns_config.udp_answer_limit", "dns_config.udp_answer_limit: %d is negative; use 0 or more", c.UDPAnswerLimit)
 	}
 	if c.ARecordLimit < 0 {
-		bad("dns_config.a_record_limit: %d is negative; use 0 or more", c.ARecordLimit)
+		bad("dns_config.a_record_limit", "dns_config.a_record_limit: %d is negative; use 0 or more", c.ARecordLimit)
 	}
 	if c.MaxStale < 0 {
-		bad("dns_config.max_stale: %v is negative; use 0 or more", c.MaxStale)
+		bad("dns_config.max_stale", "dns_config.max_stale: %v is negative; use 0 or more", c.MaxStale)
 	}
 	if c.Sort != sortRandom && c.Sort != sortNear {
-		bad("dns_config.sort cannot be %q: use %s or %s", c.Sort, sortRandom, sortNear)
+		bad("dns_config.sort", "dns_config.sort cannot be %q: use %s or %s", c.Sort, sortRandom, sortNear)
 	}
 	c.Guard.validate(bad)
 	errs = append(errs, c.Transfer.Validate(), c.Recursion.Validate(), c.Observe.Validate(), c.Chaos.Validate())
@@ -165,34 +165,35 @@ func (c *Config) Validate() error {
 	l := &c.Limits
 	if l.UDPInFlight <= 0 || l.TCPConns <= 0 || l.TCPConnsPerAddr <= 0 || l.TCPIdle <= 0 ||
 		l.QueryTimeout <= 0 || l.RemoteTimeout <= 0 || l.DrainTimeout <= 0 || l.LogPanicInterval <= 0 {
-		bad("dnsserver: each value of Config.Limits must be above zero")
+		bad("", "dnsserver: each value of Config.Limits must be above zero")
 	}
 	return errors.Join(errs...)
 }
 
-func (c *Config) validateNames(bad func(string, ...any)) {
+func (c *Config) validateNames(bad func(key, format string, args ...any)) {
 	if err := checkDomain(c.Domain); err != nil {
-		bad("domain: %w", err)
+		bad("domain", "domain: %w", err)
 	}
 	if !catalog.ValidDNSLabel(c.Datacenter) && !validDatacenter(c.Datacenter) {
-		bad("datacenter: %q is not valid in a DNS name: use letters, digits, hyphens and underscores", c.Datacenter)
+		bad("datacenter", "datacenter: %q is not valid in a DNS name: use letters, digits, hyphens and underscores", c.Datacenter)
 	}
 	if c.AltDomain == "" {
 		return
 	}
 	if err := checkDomain(c.AltDomain); err != nil {
-		bad("alt_domain: %w", err)
+		bad("alt_domain", "alt_domain: %w", err)
 		return
 	}
 	alt := catalog.Fold(dns.Fqdn(strings.TrimPrefix(c.AltDomain, ".")))
 	first, _, _ := strings.Cut(alt, ".")
 	switch {
 	case alt == catalog.Fold(dns.Fqdn(strings.TrimPrefix(c.Domain, "."))):
-		bad("alt_domain: %q is the same as domain; remove it", c.AltDomain)
+		bad("alt_domain", "alt_domain: %q is the same as domain; remove it", c.AltDomain)
 	case zone.IsKeyword(first):
-		bad("alt_domain: %q starts with %q, which is a keyword in DNS names; choose another", c.AltDomain, first)
+		bad("alt_domain", "alt_domain: %q starts with %q, which is a keyword in DNS names; choose another", c.AltDomain, first)
 	case first == catalog.Fold(c.Datacenter):
-		bad("alt_domain: %q starts with the name of the datacenter, which makes names below it ambiguous; choose another", c.AltDomain)
+		bad("alt_domain", "alt_domain: %q starts with the name of the datacenter, which makes names below it ambiguous; "+
+			"choose another", c.AltDomain)
 	}
 }
 

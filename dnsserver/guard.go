@@ -41,15 +41,16 @@ func Loopback() []netip.Prefix {
 	return []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8), netip.PrefixFrom(netip.IPv6Loopback(), 128)}
 }
 
-func (g *Guard) validate(bad func(string, ...any)) {
+func (g *Guard) validate(bad func(key, format string, args ...any)) {
 	if g.MaxUDP != 0 && g.MaxUDP < zone.PlainSize {
-		bad("dns_config.max_udp_size: %d is less than the %d bytes that every client accepts", g.MaxUDP, zone.PlainSize)
+		bad("dns_config.max_udp_size",
+			"dns_config.max_udp_size: %d is less than the %d bytes that every client accepts", g.MaxUDP, zone.PlainSize)
 	}
 	if g.Rate < 0 {
-		bad("dns_config.response_rate_limit: %d is negative; use 0 or more", g.Rate)
+		bad("dns_config.response_rate_limit", "dns_config.response_rate_limit: %d is negative; use 0 or more", g.Rate)
 	}
 	if g.Unknown < 0 {
-		bad("dns_config.unknown_name_limit: %d is negative; use 0 or more", g.Unknown)
+		bad("dns_config.unknown_name_limit", "dns_config.unknown_name_limit: %d is negative; use 0 or more", g.Unknown)
 	}
 }
 

@@ -45,18 +45,18 @@ func (c *Config) On() bool { return c.Tap.Socket != "" || c.QueryLog.rate() > 0 
 func (c *Config) Validate() error {
 	switch {
 	case c.Tap.Socket != "" && !filepath.IsAbs(c.Tap.Socket):
-		return fault.Newf(fault.Invalid, "dns_config.dnstap.socket: %q is not an absolute path", c.Tap.Socket)
+		return fault.InKey("dns_config.dnstap.socket", "dns_config.dnstap.socket: %q is not an absolute path", c.Tap.Socket)
 	case len(c.Tap.Socket) > maxSocket:
-		return fault.Newf(fault.Invalid,
+		return fault.InKey("dns_config.dnstap.socket",
 			"dns_config.dnstap.socket: %q is longer than the %d bytes that a Unix socket's path can have", c.Tap.Socket, maxSocket)
 	case c.Tap.Sample < 0:
-		return fault.Newf(fault.Invalid, "dns_config.dnstap.sample: %d is negative; use 0 or more", c.Tap.Sample)
+		return fault.InKey("dns_config.dnstap.sample", "dns_config.dnstap.sample: %d is negative; use 0 or more", c.Tap.Sample)
 	case c.QueryLog.Path != "" && !filepath.IsAbs(c.QueryLog.Path):
-		return fault.Newf(fault.Invalid, "dns_config.query_log.path: %q is not an absolute path", c.QueryLog.Path)
+		return fault.InKey("dns_config.query_log.path", "dns_config.query_log.path: %q is not an absolute path", c.QueryLog.Path)
 	case c.QueryLog.Sample < 0:
-		return fault.Newf(fault.Invalid, "dns_config.query_log.sample: %d is negative; use 0 or more", c.QueryLog.Sample)
+		return fault.InKey("dns_config.query_log.sample", "dns_config.query_log.sample: %d is negative; use 0 or more", c.QueryLog.Sample)
 	case c.QueryLog.MaxBytes < 0 || c.QueryLog.MaxFiles < 0:
-		return fault.Newf(fault.Invalid, "dns_config.query_log: rotate_bytes and rotate_max_files must not be negative")
+		return fault.InKey("dns_config.query_log", "dns_config.query_log: rotate_bytes and rotate_max_files must not be negative")
 	}
 	return nil
 }

@@ -80,32 +80,32 @@ func PrivateRanges() []netip.Prefix {
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fault.Newf(fault.Invalid, format, args...))
+	bad := func(key, format string, args ...any) {
+		errs = append(errs, fault.InKey(key, format, args...))
 	}
 	for i, u := range c.Upstreams {
 		if err := usable(u); err != nil {
-			bad("recursors: %s: %w", u, err)
+			bad("recursors", "recursors: %s: %w", u, err)
 		}
 		if slices.Contains(c.Upstreams[:i], u) {
-			bad("recursors: %s is listed twice", u)
+			bad("recursors", "recursors: %s is listed twice", u)
 		}
 	}
 	if c.Timeout < time.Millisecond {
-		bad("dns_config.recursor_timeout cannot be %s. Must be 1ms or more", c.Timeout)
+		bad("dns_config.recursor_timeout", "dns_config.recursor_timeout cannot be %s. Must be 1ms or more", c.Timeout)
 	}
 	if c.Strategy != Sequential && c.Strategy != Random {
-		bad("dns_config.recursor_strategy cannot be %q: use %s or %s", c.Strategy, Sequential, Random)
+		bad("dns_config.recursor_strategy", "dns_config.recursor_strategy cannot be %q: use %s or %s", c.Strategy, Sequential, Random)
 	}
 	for _, p := range c.Allow {
 		if !p.IsValid() {
-			bad("dns_config.recursion_allow: %v is not a network", p)
+			bad("dns_config.recursion_allow", "dns_config.recursion_allow: %v is not a network", p)
 		}
 	}
 	l := &c.Limits
 	if l.Waiting <= 0 || l.InFlight <= 0 || l.PerUpstream <= 0 || l.Total <= 0 || l.CacheEntries < 0 || l.CacheBytes < 0 ||
 		l.MaxTTL <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
-		bad("recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
+		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
 	return errors.Join(errs...)
 }
@@ -124,7 +124,7 @@ func (c *Config) CheckLoop(listening []netip.AddrPort, local func(netip.Addr) bo
 				same = u.Addr().IsLoopback() || local(u.Addr())
 			}
 			if same {
-				return fault.Newf(fault.Invalid,
+				return fault.InKey("recursors",
 					"recursors: %s is this agent's own DNS address (%s), which would cause a loop; "+
 						"use the DNS server that resolves names outside the domain", u, l)
 			}

@@ -78,30 +78,35 @@ func (c *Config) On() bool { return len(c.Allow)+len(c.Keys) > 0 }
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fault.Newf(fault.Invalid, format, args...)) }
+	bad := func(key, format string, args ...any) { errs = append(errs, fault.InKey(key, format, args...)) }
 	for i, k := range c.Keys {
 		if _, ok := dns.IsDomainName(k.Name); !ok || k.Name == "" || strings.HasPrefix(k.Name, ".") {
-			bad("dns_config.transfer.key: %q is not a valid key name: use letters, digits, hyphens and dots", k.Name)
+			bad("dns_config.transfer.key",
+				"dns_config.transfer.key: %q is not a valid key name: use letters, digits, hyphens and dots", k.Name)
 		}
 		if slices.ContainsFunc(c.Keys[:i], func(o Key) bool { return o.fqdn() == k.fqdn() }) {
-			bad("dns_config.transfer.key: %s is defined twice", k.Name)
+			bad("dns_config.transfer.key", "dns_config.transfer.key: %s is defined twice", k.Name)
 		}
 		if !slices.Contains(algorithms(), k.algorithm()) {
-			bad("dns_config.transfer.key.%s.algorithm cannot be %q: use hmac-sha256, hmac-sha384 or hmac-sha512", k.Name, k.Algorithm)
+			bad("dns_config.transfer.key."+k.Name+".algorithm",
+				"dns_config.transfer.key.%s.algorithm cannot be %q: use hmac-sha256, hmac-sha384 or hmac-sha512", k.Name, k.Algorithm)
 		}
 		if raw, err := base64.StdEncoding.DecodeString(k.Secret); err != nil || len(raw) < minSecret {
-			bad("dns_config.transfer.key.%s.secret must be at least %d bytes in base64", k.Name, minSecret)
+			bad("dns_config.transfer.key."+k.Name+".secret",
+				"dns_config.transfer.key.%s.secret must be at least %d bytes in base64", k.Name, minSecret)
 		}
 	}
 	switch {
 	case len(c.Notify) > maxNotify:
-		bad("dns_config.transfer.notify has more than %d secondaries; configure some of them to transfer the zone from others", maxNotify)
+		bad("dns_config.transfer.notify",
+			"dns_config.transfer.notify has more than %d secondaries; configure some of them to transfer the zone from others", maxNotify)
 	case len(c.Notify) > 0 && !c.On():
-		bad("dns_config.transfer.notify has secondaries, but none may transfer the zone: set allow or key in dns_config.transfer")
+		bad("dns_config.transfer.notify",
+			"dns_config.transfer.notify has secondaries, but none may transfer the zone: set allow or key in dns_config.transfer")
 	case c.NotifyKey != "" && c.key(Key{Name: c.NotifyKey}.fqdn()) == nil:
-		bad("dns_config.transfer.notify_key: there is no key %q in dns_config.transfer", c.NotifyKey)
+		bad("dns_config.transfer.notify_key", "dns_config.transfer.notify_key: there is no key %q in dns_config.transfer", c.NotifyKey)
 	case len(c.Notify) > 0 && len(c.Keys) > 1 && c.NotifyKey == "":
-		bad("dns_config.transfer.notify_key: must name one of the keys, as there are several")
+		bad("dns_config.transfer.notify_key", "dns_config.transfer.notify_key: must name one of the keys, as there are several")
 	}
 	return errors.Join(errs...)
 }

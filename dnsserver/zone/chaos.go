@@ -20,7 +20,7 @@ type Chaos struct {
 func (c *Chaos) Validate() error {
 	for _, text := range []string{c.Version, c.Hostname} {
 		if len(text) > maxString || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-			return fault.Newf(fault.Invalid,
+			return fault.InKey("dns_config.version_bind",
 				"dns_config.version_bind and dns_config.hostname_bind must each have at most %d characters, all printable ASCII", maxString)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"consul.internal/internal/fault"
 )
 
 const (
@@ -44,17 +46,17 @@ func (c *Config) Validate() error {
 		return nil
 	}
 	if err := CheckBase(c.Base); err != nil {
-		return fmt.Errorf("ui_config.metrics_proxy.base_url: %w", err)
+		return fault.InKey("ui_config.metrics_proxy.base_url", "ui_config.metrics_proxy.base_url: %w", err)
 	}
 	for _, p := range c.Paths {
 		if err := CheckPath(p); err != nil {
-			return fmt.Errorf("ui_config.metrics_proxy.path_allowlist: %w", err)
+			return fault.InKey("ui_config.metrics_proxy.path_allowlist", "ui_config.metrics_proxy.path_allowlist: %w", err)
 		}
 	}
 	for name, values := range c.Header {
 		for _, v := range values {
 			if err := CheckHeader(name, v); err != nil {
-				return fmt.Errorf("ui_config.metrics_proxy.add_headers: %w", err)
+				return fault.InKey("ui_config.metrics_proxy.add_headers", "ui_config.metrics_proxy.add_headers: %w", err)
 			}
 		}
 	}

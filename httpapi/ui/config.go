@@ -2,17 +2,17 @@ package ui
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strings"
 	"time"
+
+	"go.uber.org/zap"
 
 	dnsnames "consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/internal/fault"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/kv"
-	"go.uber.org/zap"
 )
 
 // DefaultPath is the default URL prefix of the web UI, as in Consul.
@@ -43,11 +43,12 @@ func (c *Config) Validate() error {
 	at := c.At()
 	if strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.") ||
 		strings.HasPrefix(at, "/v1/") || strings.HasPrefix(at, "/debug/") {
-		return errors.New("ui_config.content_path: must be a path such as /ui/, without special characters and not below /v1/ or /debug/")
+		return fault.InKey("ui_config.content_path",
+			"ui_config.content_path: must be a path such as /ui/, without special characters and not below /v1/ or /debug/")
 	}
 	if c.Dashboard != "" {
 		if err := metricsproxy.CheckDashboard(c.Dashboard); err != nil {
-			return fmt.Errorf("ui_config.dashboard_url_templates: %w", err)
+			return fault.InKey("ui_config.dashboard_url_templates", "ui_config.dashboard_url_templates: %w", err)
 		}
 	}
 	return nil

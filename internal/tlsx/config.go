@@ -54,7 +54,7 @@ func version(name string) (uint16, error) {
 	case "TLSv1_3", "tls13":
 		return tls.VersionTLS13, nil
 	}
-	return 0, fault.Newf(fault.Invalid, "tls_min_version %q is unknown; use TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", name)
+	return 0, fault.InKey("tls_min_version", "tls_min_version %q is unknown; use TLSv1_0, TLSv1_1, TLSv1_2 or TLSv1_3", name)
 }
 
 // suites parses a comma-separated list of cipher suites. It also returns the names of those that
@@ -69,7 +69,7 @@ func suites(list string) (ids []uint16, weak []string, err error) {
 		good, bad := tls.CipherSuites(), tls.InsecureCipherSuites()
 		if i := slices.IndexFunc(good, named); i >= 0 {
 			if slices.Equal(good[i].SupportedVersions, []uint16{tls.VersionTLS13}) {
-				return nil, nil, fault.Newf(fault.Invalid,
+				return nil, nil, fault.InKey("tls_cipher_suites",
 					"tls_cipher_suites: %s is a suite of TLS 1.3, where suites cannot be selected; remove it", name)
 			}
 			ids = append(ids, good[i].ID)
@@ -77,7 +77,7 @@ func suites(list string) (ids []uint16, weak []string, err error) {
 			ids = append(ids, bad[i].ID)
 			weak = append(weak, name)
 		} else {
-			return nil, nil, fault.Newf(fault.Invalid,
+			return nil, nil, fault.InKey("tls_cipher_suites",
 				"tls_cipher_suites: %q is unknown; names look like TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name)
 		}
 	}

@@ -25,6 +25,9 @@ type kind struct {
 	asks bool
 }
 
+// wrap attributes err to the protocol's block.
+func (k kind) wrap(err error) error { return fault.InKey(k.block, "%s: %w", k.block, err) }
+
 // loaded holds one protocol's parsed and validated settings. It is immutable.
 type loaded struct {
 	part     Part
@@ -41,19 +44,19 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 	var weak []string
 	var err error
 	if l.min, err = version(part.MinVersion); err != nil {
-		return nil, fmt.Errorf("%s: %w", k.block, err)
+		return nil, k.wrap(err)
 	}
 	if l.suites, weak, err = suites(part.CipherSuites); err != nil {
-		return nil, fmt.Errorf("%s: %w", k.block, err)
+		return nil, k.wrap(err)
 	}
 	if l.roots, err = authorities(part, now); err != nil {
-		return nil, fmt.Errorf("%s: %w", k.block, err)
+		return nil, k.wrap(err)
 	}
 	if l.cert, err = certificate(part); err != nil {
-		return nil, fmt.Errorf("%s: %w", k.block, err)
+		return nil, k.wrap(err)
 	}
 	if err := l.switches(); err != nil {
-		return nil, fmt.Errorf("%s: %w", k.block, err)
+		return nil, k.wrap(err)
 	}
 	l.warn(k, cfg, weak, now)
 	return l, nil
@@ -63,15 +66,15 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 func (l *loaded) switches() error {
 	switch {
 	case l.part.VerifyIncoming && l.roots == nil:
-		return fault.Newf(fault.Invalid, "verify_incoming needs authorities to verify with; set ca_file or ca_path")
+		return fault.InKey("verify_incoming", "verify_incoming needs authorities to verify with; set ca_file or ca_path")
 	case l.part.VerifyIncoming && l.cert == nil && !l.part.UseAutoCert:
-		return fault.Newf(fault.Invalid, "verify_incoming needs a certificate of this agent's own; set cert_file and key_file")
+		return fault.InKey("verify_incoming", "verify_incoming needs a certificate of this agent's own; set cert_file and key_file")
 	case l.part.VerifyOutgoing && l.roots == nil:
 		name := "verify_outgoing"
 		if l.part.VerifyServerHostname {
 			name = "verify_server_hostname"
 		}
-		return fault.Newf(fault.Invalid, "%s needs authorities to verify with; set ca_file or ca_path", name)
+		return fault.InKey(name, "%s needs authorities to verify with; set ca_file or ca_path", name)
 	}
 	return nil
 }
@@ -100,7 +103,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 	if part.CAPath != "" {
 		entries, err := os.ReadDir(part.CAPath)
 		if err != nil {
-			return nil, fault.Newf(fault.Invalid, "ca_path: %w", err)
+			return nil, fault.InKey("ca_path", "ca_path: %w", err)
 		}
 		for _, e := range entries {
 			if path := filepath.Join(part.CAPath, e.Name()); isFile(path) {
@@ -121,7 +124,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 			return nil, err
 		}
 		if len(certs) == 0 && file == part.CAFile {
-			return nil, fault.Newf(fault.Invalid,
+			return nil, fault.InKey("ca_file",
 				"ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
 		}
 		for _, c := range certs {
@@ -139,7 +142,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 			"the certificate authority %q in %s expired on %s; make a new one, and certificates signed by it",
 			expired.Subject.CommonName, expiredFile, day(expired.NotAfter))
 	case !valid:
-		return nil, fault.Newf(fault.Invalid, "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
+		return nil, fault.InKey("ca_path", "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
 	}
 	return pool, nil
 }
@@ -152,7 +155,7 @@ func isFile(path string) bool {
 func readCertificates(file string) ([]*x509.Certificate, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "ca_file: %w", err)
+		return nil, fault.InKey("ca_file", "ca_file: %w", err)
 	}
 	var certs []*x509.Certificate
 	for {
@@ -176,17 +179,17 @@ func certificate(part Part) (*tls.Certificate, error) {
 	case part.CertFile == "" && part.KeyFile == "":
 		return nil, nil
 	case part.KeyFile == "":
-		return nil, fault.Newf(fault.Invalid, "cert_file %s has no key; set key_file", part.CertFile)
+		return nil, fault.InKey("cert_file", "cert_file %s has no key; set key_file", part.CertFile)
 	case part.CertFile == "":
-		return nil, fault.Newf(fault.Invalid, "key_file %s has no certificate; set cert_file", part.KeyFile)
+		return nil, fault.InKey("key_file", "key_file %s has no certificate; set cert_file", part.KeyFile)
 	}
 	certPEM, err := os.ReadFile(part.CertFile)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "cert_file: %w", err)
+		return nil, fault.InKey("cert_file", "cert_file: %w", err)
 	}
 	keyPEM, err := os.ReadFile(part.KeyFile)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "key_file: %w", err)
+		return nil, fault.InKey("key_file", "key_file: %w", err)
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
