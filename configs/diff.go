@@ -44,7 +44,7 @@ func Applied(old, new *Settings) []string {
 	changed, _ := Diff(old, new)
 	var applied []string
 	for _, k := range Keys() {
-		if k.Built && k.Reload && !strings.HasPrefix(k.Doc, "no effect") && slices.Contains(changed, k.Name) {
+		if k.Built && k.Reload && !k.Ignored && slices.Contains(changed, k.Name) {
 			applied = append(applied, k.Name)
 		}
 	}

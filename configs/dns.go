@@ -66,9 +66,9 @@ func dotted(s string) string {
 type dnsFile struct {
 	dnsserver.Config `hcl:",inline"`
 	Transfer         transferFile   `hcl:"transfer" doc:"zone transfers to secondaries, off unless allow or key is set; servers only"`
-	AllowStale       *bool          `hcl:"allow_stale" always:"true" doc:"no effect: every agent answers DNS from its own memory"`
-	UseCache         *bool          `hcl:"use_cache" always:"true" doc:"no effect: DNS is always answered from memory"`
-	CacheMaxAge      *time.Duration `hcl:"cache_max_age" doc:"no effect: DNS is always answered from memory"`
+	AllowStale       *bool          `hcl:"allow_stale" always:"true" ignored:"every agent answers DNS from its own memory"`
+	UseCache         *bool          `hcl:"use_cache" always:"true" ignored:"DNS is always answered from memory"`
+	CacheMaxAge      *time.Duration `hcl:"cache_max_age" ignored:"DNS is always answered from memory"`
 	PreferNSpace     *bool          `hcl:"prefer_namespace" later:"enterprise" doc:"read a two-part name as a namespace"`
 }
 

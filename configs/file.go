@@ -12,6 +12,8 @@ import (
 //
 //	hcl     the key's name, followed by any aliases
 //	doc     a one-line description for users
+//	ignored instead of doc, why the key changes nothing; the key is accepted with a warning
+//	always  with ignored, the value that gets no warning because it is in force: "true" or "any"
 //	reload  "yes" if a change takes effect without a restart
 //	later   the unimplemented feature that the key belongs to; the key is accepted
 //	        with a warning. On a block, the tag applies to all nested keys.
@@ -38,7 +40,7 @@ type file struct {
 	RaftSnapshotThreshold *int              `hcl:"raft_snapshot_threshold" doc:"number of new log entries that triggers a snapshot"`
 	RaftSnapshotInterval  *time.Duration    `hcl:"raft_snapshot_interval" doc:"how often to check whether a snapshot is due"`
 	RaftTrailingLogs      *int              `hcl:"raft_trailing_logs" doc:"number of log entries to retain after a snapshot"`
-	RaftLogStore          raftLogStoreFile  `hcl:"raft_logstore" later:"never" doc:"no effect: the raft log store is not configurable and always verifies what it reads"`
+	RaftLogStore          raftLogStoreFile  `hcl:"raft_logstore" later:"never" ignored:"the raft log store is not configurable and always verifies what it reads"`
 	Performance           performanceFile   `hcl:"performance" doc:"timing for raft, RPC and graceful leave"`
 	Limits                limitsFile        `hcl:"limits" doc:"limits on requests and connections"`
 
@@ -64,10 +66,10 @@ type file struct {
 	DNS                dnsFile        `hcl:"dns_config" reload:"yes" doc:"DNS server settings"`
 	Recursors          []string       `hcl:"recursors" reload:"yes" doc:"upstream DNS servers for names outside the domain, as IP or IP:port (default port 53)"`
 	DiscoveryMaxStale  *time.Duration `hcl:"discovery_max_stale" reload:"yes" doc:"let any server answer HTTP discovery requests if its data is no staler than this"`
-	UseStreaming       *bool          `hcl:"use_streaming_backend" always:"true" doc:"no effect: servers always stream changes to agents"`
+	UseStreaming       *bool          `hcl:"use_streaming_backend" always:"true" ignored:"servers always stream changes to agents"`
 	DefaultQueryTime   *time.Duration `hcl:"default_query_time" doc:"how long a blocking query waits if the request has no wait parameter"`
 	MaxQueryTime       *time.Duration `hcl:"max_query_time" doc:"maximum time a blocking query may wait"`
-	EnableCentralConf  *bool          `hcl:"enable_central_service_config" always:"true" doc:"no effect: always on"`
+	EnableCentralConf  *bool          `hcl:"enable_central_service_config" always:"true" ignored:"always on"`
 	DisableCoordinates *bool          `hcl:"disable_coordinates" doc:"do not send network coordinates"`
 
 	// Services and checks.
@@ -108,7 +110,7 @@ type file struct {
 	Segments             []segmentFile     `hcl:"segments" later:"enterprise" doc:"network segments of a server"`
 	Partition            *string           `hcl:"partition" later:"enterprise" doc:"admin partition of this agent"`
 	Locality             *catalog.Locality `hcl:"locality" doc:"region and zone of this agent; shown with the node"`
-	Cache                cacheFile         `hcl:"cache" later:"never" doc:"no effect: servers push changes to the agent's cache"`
+	Cache                cacheFile         `hcl:"cache" later:"never" ignored:"servers push changes to the agent's cache"`
 	RPC                  rpcFile           `hcl:"rpc" doc:"streaming between agents"`
 	SessionGrace         *time.Duration    `hcl:"session_grace" doc:"servers only: how long sessions outlive the failure of their node; 0s ends them at once"`
 	SessionTTLMin        *time.Duration    `hcl:"session_ttl_min" doc:"servers only: minimum TTL for new sessions; at least 1s"`
@@ -125,10 +127,10 @@ type file struct {
 	EnableSyslog         *bool             `hcl:"enable_syslog" doc:"also log to syslog"`
 	SyslogFacility       *string           `hcl:"syslog_facility" doc:"syslog facility"`
 	EnableDebug          *bool             `hcl:"enable_debug" doc:"serve runtime profiles at /debug/pprof"`
-	DisableUpdateCheck   *bool             `hcl:"disable_update_check" always:"any" doc:"no effect: the agent never checks for updates"`
-	DisableAnonSignature *bool             `hcl:"disable_anonymous_signature" always:"any" doc:"no effect: the agent never checks for updates"`
-	Version              *string           `hcl:"version" later:"never" doc:"no effect: the agent always reports the version of its binary"`
-	DisableCharFilter    *bool             `hcl:"disable_http_unprintable_char_filter" always:"true" doc:"no effect: paths may contain any character, and names with control characters are rejected at registration"`
+	DisableUpdateCheck   *bool             `hcl:"disable_update_check" always:"any" ignored:"the agent never checks for updates"`
+	DisableAnonSignature *bool             `hcl:"disable_anonymous_signature" always:"any" ignored:"the agent never checks for updates"`
+	Version              *string           `hcl:"version" later:"never" ignored:"the agent always reports the version of its binary"`
+	DisableCharFilter    *bool             `hcl:"disable_http_unprintable_char_filter" always:"true" ignored:"paths may contain any character, and names with control characters are rejected at registration"`
 	ACL                  aclFile           `hcl:"acl" doc:"access control"`
 	TLS                  tlsFile           `hcl:"tls" doc:"TLS certificates, keys and verification"`
 	ServerName           *string           `hcl:"server_name" doc:"with enable_agent_tls_for_checks, the certificate name expected by checks that set no tls_server_name; default is the check's host"`
@@ -144,9 +146,9 @@ type file struct {
 	LicensePath          *string           `hcl:"license_path" later:"enterprise" doc:"path to the license file"`
 	Audit                auditFile         `hcl:"audit" doc:"audit log of HTTP requests"`
 	Reporting            map[string]any    `hcl:"reporting" later:"enterprise" doc:"license usage reporting"`
-	RaftBoltDB           map[string]any    `hcl:"raft_boltdb" later:"never" doc:"no effect: the raft log is not stored in BoltDB"`
+	RaftBoltDB           map[string]any    `hcl:"raft_boltdb" later:"never" ignored:"the raft log is not stored in BoltDB"`
 	SnapshotAgent        map[string]any    `hcl:"snapshot_agent" later:"enterprise" doc:"scheduled snapshots"`
-	NoKeyValidation      *bool             `hcl:"disable_kv_key_validation" always:"any" doc:"no effect: key names are always accepted as given"`
+	NoKeyValidation      *bool             `hcl:"disable_kv_key_validation" always:"any" ignored:"key names are always accepted as given"`
 	Experiments          []string          `hcl:"experiments" later:"never" doc:"experimental Consul features to enable"`
 
 	_ struct{} `hcl:"retry_join_ec2" removed:"use retry_join with addresses or a cloud join string (provider=...)"`
@@ -159,6 +161,6 @@ type performanceFile struct {
 	LeaveDrainTime       *time.Duration `hcl:"leave_drain_time" doc:"how long an agent keeps serving requests while it leaves"`
 	RaftMultiplier       *int           `hcl:"raft_multiplier" doc:"multiplier for raft timeouts, from 1 (fastest) to 10"`
 	RPCHoldTimeout       *time.Duration `hcl:"rpc_hold_timeout" doc:"how long a request waits for a leader"`
-	GRPCKeepaliveEvery   *time.Duration `hcl:"grpc_keepalive_interval" later:"never" doc:"no effect: active connections have their own, faster failure detection"`
-	GRPCKeepaliveTimeout *time.Duration `hcl:"grpc_keepalive_timeout" later:"never" doc:"no effect: active connections have their own, faster failure detection"`
+	GRPCKeepaliveEvery   *time.Duration `hcl:"grpc_keepalive_interval" later:"never" ignored:"active connections have their own, faster failure detection"`
+	GRPCKeepaliveTimeout *time.Duration `hcl:"grpc_keepalive_timeout" later:"never" ignored:"active connections have their own, faster failure detection"`
 }

@@ -34,7 +34,7 @@ type cacheFile struct {
 }
 
 type rpcFile struct {
-	EnableStreaming *bool `hcl:"enable_streaming" always:"true" doc:"no effect: always on"`
+	EnableStreaming *bool `hcl:"enable_streaming" always:"true" ignored:"always on"`
 }
 
 type autoConfigFile struct {

@@ -17,6 +17,7 @@ type Key struct {
 	Type    string   // "string", "duration", "list of object", ...
 	Default string   // in HCL syntax; "" if there is no default
 	Doc     string   // one-line description
+	Ignored bool     // the key is accepted but changes nothing; Doc says why
 	Reload  bool     // changes take effect without a restart
 	Built   bool     // the key is implemented
 	Part    string   // if not Built, the feature the key belongs to, or "never" if none is planned
@@ -42,6 +43,9 @@ func walkKeys(path string, t reflect.Type, v reflect.Value, outer Key, out *[]Ke
 		k := Key{
 			Name: path + names[0], Other: names[1:], Type: hclconf.TypeName(sf.Type), Doc: sf.Tag.Get("doc"),
 			Reload: outer.Reload && sf.Tag.Get("reload") != "no" || sf.Tag.Get("reload") == "yes", Built: outer.Built, Part: outer.Part,
+		}
+		if why := sf.Tag.Get("ignored"); why != "" {
+			k.Ignored, k.Doc = true, "no effect: "+why
 		}
 		if later := sf.Tag.Get("later"); later != "" {
 			k.Built, k.Part = false, later

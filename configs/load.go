@@ -257,13 +257,11 @@ func (l *loader) warn(at hclconf.Range, msg string) {
 // idle warns about a key that has no effect. It stays silent if the value merely disables
 // something (false, "") or matches the fixed behavior given by the field's "always" tag.
 func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field) {
-	why, none := strings.CutPrefix(field.Tag.Get("doc"), "no effect")
-	why = strings.TrimLeft(why, ":, ")
-	always, later := field.Tag.Get("always"), field.Tag.Get("later")
+	why, always, later := field.Tag.Get("ignored"), field.Tag.Get("always"), field.Tag.Get("later")
 	switch {
-	case !none && later == "", always == "any", always == "true" && key.Value.Bool, always == "" && asksNothing(key.Value):
+	case why == "" && later == "", always == "any", always == "true" && key.Value.Bool, always == "" && asksNothing(key.Value):
 		return
-	case none:
+	case why != "":
 	case later == "enterprise":
 		why = "it configures a Consul Enterprise feature"
 	case later == "mesh":

@@ -17,7 +17,7 @@ type telemetryFile struct {
 	CirconusSubmissionURL  *string        `hcl:"circonus_submission_url" later:"never" doc:"Circonus"`
 	CirconusSubmitInterval *string        `hcl:"circonus_submission_interval" later:"never" doc:"Circonus"`
 	DisableHostname        *bool          `hcl:"disable_hostname" doc:"omit the host name from gauge names sent to statsd and statsite"`
-	DisableCompat19        *bool          `hcl:"disable_compat_1.9" always:"any" doc:"no effect: Consul 1.9 compatibility metrics are never emitted"`
+	DisableCompat19        *bool          `hcl:"disable_compat_1.9" always:"any" ignored:"Consul 1.9 compatibility metrics are never emitted"`
 	DisablePerTenancyUsage *bool          `hcl:"disable_per_tenancy_usage_metrics" later:"enterprise" doc:"disable per-tenant usage metrics"`
 	DogstatsdAddr          *string        `hcl:"dogstatsd_addr" doc:"host:port of a DogStatsD server that receives the metrics over UDP every ten seconds"`
 	DogstatsdTags          []string       `hcl:"dogstatsd_tags" doc:"tags added to every metric sent to DogStatsD"`

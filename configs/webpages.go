@@ -11,8 +11,8 @@ type uiFile struct {
 	Dir                     *string           `hcl:"dir" doc:"directory containing a custom web interface"`
 	ContentPath             *string           `hcl:"content_path" doc:"URL path of the web interface"`
 	MetricsProvider         *string           `hcl:"metrics_provider" doc:"metrics provider for a custom web interface; with a provider other than prometheus, metrics_proxy.path_allowlist has no default"`
-	MetricsProviderFiles    []string          `hcl:"metrics_provider_files" later:"never" doc:"no effect: the built-in web interface draws no charts and runs no third-party scripts"`
-	MetricsProviderOptsJSON *string           `hcl:"metrics_provider_options_json" later:"never" doc:"no effect: the built-in web interface draws no charts and runs no third-party scripts"`
+	MetricsProviderFiles    []string          `hcl:"metrics_provider_files" later:"never" ignored:"the built-in web interface draws no charts and runs no third-party scripts"`
+	MetricsProviderOptsJSON *string           `hcl:"metrics_provider_options_json" later:"never" ignored:"the built-in web interface draws no charts and runs no third-party scripts"`
 	MetricsProxy            uiMetricsFile     `hcl:"metrics_proxy" doc:"proxy that forwards queries to a metrics backend"`
 	DashboardURLTemplates   map[string]string `hcl:"dashboard_url_templates" doc:"dashboard URL templates; the one named service is linked from each service's page, with {{Service.Name}} and {{Datacenter}} substituted"`
 	HCPEnabled              *bool             `hcl:"hcp_enabled" later:"never" doc:"HashiCorp Cloud Platform (HCP) features"`

@@ -149,7 +149,7 @@ func keyRow(k configs.Key) string {
 		reload = "yes"
 	}
 	about := strings.ReplaceAll(k.Doc, "|", `\|`)
-	if why := withoutEffect(k); why != "" && !strings.HasPrefix(about, "no effect") {
+	if why := withoutEffect(k); why != "" && !k.Ignored {
 		about += "; **no effect**" + why
 	}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", name, k.Type, value, reload, about)
