@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 )
 
@@ -111,7 +112,7 @@ func (s *Syncer) run(ctx context.Context) {
 		case p.denied():
 			denials++
 			// Retry soon: the servers may not know the node or the token yet.
-			full.Reset(min(retryMin<<min(denials-1, 16), s.interval()))
+			full.Reset(sleep.Doubled(denials, retryMin, s.interval()))
 		case compare:
 			denials = 0
 			full.Reset(s.interval())
@@ -138,7 +139,7 @@ func (s *Syncer) run(ctx context.Context) {
 // leader is elected. compare reports whether a comparison is due; ok is false if ctx is done.
 func (s *Syncer) recover(ctx context.Context, full <-chan time.Time, wait time.Duration, failures int) (compare, ok bool) {
 	if s.passes.anyWaiting() {
-		wait = min(wait, requestRetry<<min(failures-1, 10))
+		wait = sleep.Doubled(failures, requestRetry, wait)
 	}
 	retry := time.NewTimer(wait)
 	defer retry.Stop()
@@ -167,10 +168,7 @@ func (s *Syncer) recover(ctx context.Context, full <-chan time.Time, wait time.D
 
 // backoff returns the delay after n consecutive failures, reduced by up to 50% jitter.
 func (s *Syncer) backoff(n int) time.Duration {
-	d := retryMax
-	if n <= 6 { // 250 ms doubled six times reaches the maximum
-		d = min(retryMin<<(n-1), retryMax)
-	}
+	d := sleep.Doubled(n, retryMin, retryMax)
 	return d/2 + time.Duration(s.deps.Rand(int64(d/2)))
 }
 

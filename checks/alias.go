@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -21,28 +22,24 @@ const (
 // read, the alias keeps its last status.
 func (r *Runner) follow(c *check) {
 	var last uint64
-	retry := aliasRetryMin
+	failures := 0
 	for {
 		f, err := r.deps.Follow(c.ctx, c.id, c.def, last)
 		if c.ctx.Err() != nil {
 			return
 		}
 		if err == nil {
-			retry, last = aliasRetryMin, f.Index
+			failures, last = 0, f.Index
 			status, output := aliasStatus(c.def, f)
 			r.report(c, status, output)
 			continue
 		}
 		r.deps.Logger.Warn("could not read the service or node of an alias check; its status is unchanged until a retry succeeds",
 			zap.String("check", c.id), zap.Error(err))
-		pause := time.NewTimer(retry/2 + time.Duration(r.deps.Rand(int64(retry/2))))
-		select {
-		case <-pause.C:
-		case <-c.ctx.Done():
-			pause.Stop()
+		failures, last = failures+1, 0
+		if !sleep.For(c.ctx, sleep.Backoff(failures, aliasRetryMin, aliasRetryMax)) {
 			return
 		}
-		retry, last = min(retry*2, aliasRetryMax), 0
 	}
 }
 

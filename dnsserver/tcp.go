@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/dnsserver/observe"
 	"consul.internal/internal/connlimit"
+	"consul.internal/internal/sleep"
 )
 
 const (
@@ -31,18 +32,18 @@ const (
 
 // serveTCP accepts connections until the server closes.
 func (s *Server) serveTCP(l net.Listener) {
-	pause := readPause
+	failures := 0
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			s.pause(pause)
-			pause = min(2*pause, maxAcceptPause)
+			failures++
+			s.pause(sleep.Doubled(failures, readPause, maxAcceptPause))
 			continue
 		}
-		pause = readPause
+		failures = 0
 		s.mu.Lock()
 		if s.closing {
 			s.mu.Unlock()

@@ -3,11 +3,11 @@ package federation
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"reflect"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 )
@@ -162,7 +162,7 @@ func (t *task) mayAsk() bool {
 	if now.Before(t.askAt) {
 		return false
 	}
-	t.askAt = now.Add(jitter(t.askWait))
+	t.askAt = now.Add(around(t.askWait))
 	t.askWait = min(t.askWait*2, pauseMaxRelay)
 	return true
 }
@@ -173,7 +173,7 @@ func (t *task) pause(ctx context.Context) bool {
 	if !now.Before(t.until) {
 		return false
 	}
-	timer := time.NewTimer(min(jitter(t.wait), t.until.Sub(now)))
+	timer := time.NewTimer(min(around(t.wait), t.until.Sub(now)))
 	defer timer.Stop()
 	t.wait = min(t.wait*3/2, t.waitMax)
 	select {
@@ -184,7 +184,8 @@ func (t *task) pause(ctx context.Context) bool {
 	}
 }
 
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
+// around returns a random time that is d on average.
+func around(d time.Duration) time.Duration { return sleep.Jitter(d * 4 / 3) }
 
 // noLeader returns the error for a call that timed out waiting for a leader.
 func (t *task) noLeader() error {

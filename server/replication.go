@@ -4,17 +4,18 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
-	"go.uber.org/zap"
 )
 
 const (
@@ -73,14 +74,11 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		failures++
 		current = false
 		s.replications.update(r.name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
-		pause := min(retryMin<<min(failures-1, 6), retryMax)
+		pause := sleep.Doubled(failures, retryMin, retryMax)
 		if stopped {
 			pause = sourceInterval
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2+1)):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, sleep.Jitter(pause))
 	}
 }
 

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"go.uber.org/zap"
+	"consul.internal/internal/sleep"
 )
 
 const (
@@ -93,7 +94,7 @@ func (w *Watcher) Check() {
 
 // check checks all tokens and returns the time until the next check.
 func (w *Watcher) check(ctx context.Context) time.Duration {
-	next := checkEvery/2 + rand.N(checkEvery/2) // jitter spreads the load from many agents
+	next := sleep.Jitter(checkEvery) // jitter spreads the load from many agents
 	present := map[use]bool{}
 	for _, kind := range []Kind{Default, Agent, Replication, DNS, FileService} {
 		secret := w.store.Get(kind)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"consul.internal/internal/sleep"
 )
 
 const (
@@ -29,29 +31,23 @@ type tap struct {
 // run connects and sends exchanges until ctx is done. While there is no receiver, the oldest
 // exchanges stay in the queue.
 func (t *tap) run(ctx context.Context) {
-	pause, warned := retryFirst, false
+	failures := 0
 	for ctx.Err() == nil {
 		f, err := t.connect(ctx)
 		if err == nil {
 			t.log.Info("connected to the dnstap receiver", zap.String("socket", t.cfg.Socket))
-			pause, warned = retryFirst, false
+			failures = 0
 			err = t.send(f, ctx.Done())
 		}
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if !warned {
+		failures++
+		if failures == 1 {
 			t.log.Warn("could not send dnstap messages; retrying until a receiver listens on the socket",
 				zap.String("socket", t.cfg.Socket), zap.Error(err))
-			warned = true
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		timer.Stop()
-		pause = min(2*pause, retryMost)
+		sleep.For(ctx, sleep.Doubled(failures, retryFirst, retryMost))
 	}
 }
 

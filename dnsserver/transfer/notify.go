@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/sleep"
 )
 
 // secondary sends NOTIFY messages to one secondary DNS server.
@@ -49,7 +50,7 @@ func (t *secondary) trigger() {
 
 // run sends NOTIFY messages until ctx is done, retrying with backoff until the secondary replies.
 func (t *secondary) run(ctx context.Context) {
-	pause, failing := t.s.limits.notifyMin, false
+	failures := 0
 	for {
 		select {
 		case <-t.pending:
@@ -63,26 +64,21 @@ func (t *secondary) run(ctx context.Context) {
 			return
 		case err == nil:
 			t.s.count.told.Add(1)
-			if failing {
+			if failures > 0 {
 				log.Info("a secondary DNS server replies to NOTIFY messages again, so it learns of changes at once")
 			}
-			pause, failing = t.s.limits.notifyMin, false
+			failures = 0
 		default:
 			t.s.count.untold.Add(1)
-			if !failing {
+			if failures == 0 {
 				log.Warn("could not notify a secondary DNS server that the zone has changed; retrying until it replies. "+
 					"Check that it runs and that this agent can reach it", zap.Error(err))
 			}
-			failing = true
+			failures++
 			t.trigger()
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, sleep.Doubled(failures, t.s.limits.notifyMin, t.s.limits.notifyMax)) {
 			return
-		}
-		if failing {
-			pause = min(2*pause, t.s.limits.notifyMax)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (f *follower) keep(ctx context.Context, w *watch) {
 			} else if both.Err() == nil {
 				r.fail(err, backoff == maxBackoff)
 				backoff = min(4*backoff, maxBackoff)
-				sleep.For(both, backoff/2+rand.N(backoff/2))
+				sleep.For(both, sleep.Jitter(backoff))
 			}
 		}
 		stop()

@@ -5,13 +5,19 @@ import (
 	"time"
 )
 
-// Backoff returns the delay after the given number of consecutive failures. The delay starts at
-// first and doubles with each failure, capped at longest. Random jitter subtracts up to half.
+// Backoff returns the delay after the given number of consecutive failures: Doubled with Jitter.
 func Backoff(failures int, first, longest time.Duration) time.Duration {
+	return Jitter(Doubled(failures, first, longest))
+}
+
+// Doubled returns first for up to one failure and twice as much for each further one, but at most longest.
+func Doubled(failures int, first, longest time.Duration) time.Duration {
 	pause := first
 	for ; failures > 1 && pause < longest; failures-- {
 		pause *= 2
 	}
-	pause = min(pause, longest)
-	return pause - rand.N(pause/2+1)
+	return min(pause, longest)
 }
+
+// Jitter returns a random time between d/2 and d, so that agents which fail together do not retry together.
+func Jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }

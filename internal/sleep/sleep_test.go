@@ -21,3 +21,23 @@ func TestFor(t *testing.T) {
 		}
 	})
 }
+
+func TestBackoff(t *testing.T) {
+	const s = time.Second
+	for failures, want := range map[int]time.Duration{0: s, 1: s, 2: 2 * s, 5: 16 * s, 6: 30 * s, 1 << 30: 30 * s} {
+		if got := Doubled(failures, s, 30*s); got != want {
+			t.Errorf("Doubled(%d) = %v, want %v", failures, got, want)
+		}
+		seen := map[time.Duration]bool{}
+		for range 100 {
+			got := Backoff(failures, s, 30*s)
+			if got < want/2 || got > want {
+				t.Fatalf("Backoff(%d) = %v, want %v to %v", failures, got, want/2, want)
+			}
+			seen[got] = true
+		}
+		if len(seen) == 1 {
+			t.Errorf("Backoff(%d) has no jitter", failures)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"reflect"
 	"time"
 
@@ -55,7 +54,7 @@ func NoEvents(value any) bool {
 // Follow runs q repeatedly as a blocking query. It returns the first error from a callback, or
 // nil when ctx is done.
 func Follow(ctx context.Context, client *api.Client, q Query, calls Calls) error {
-	f := &follower{client: client, query: q, calls: calls, retry: firstRetry, token: context.Background()}
+	f := &follower{client: client, query: q, calls: calls, token: context.Background()}
 	for ctx.Err() == nil {
 		if err := f.step(ctx); err != nil {
 			return err
@@ -70,12 +69,12 @@ type follower struct {
 	query  Query
 	calls  Calls
 
-	token  context.Context // see Calls.Token
-	index  uint64
-	last   any  // last value passed to Changed
-	called bool // Changed has been called at least once
-	cut    bool // the last result caused a CutError
-	retry  time.Duration
+	token    context.Context // see Calls.Token
+	index    uint64
+	last     any  // last value passed to Changed
+	called   bool // Changed has been called at least once
+	cut      bool // the last result caused a CutError
+	failures int  // consecutive failed queries
 }
 
 // step performs one query, and calls Changed or waits after a failure.
@@ -83,7 +82,7 @@ func (f *follower) step(life context.Context) error {
 	events := f.query.Type == "event" // event indexes are unordered, and resetting to 0 would replay events
 	if f.calls.Token != nil {
 		if token := f.calls.Token(); token != f.token {
-			f.token, f.retry = token, firstRetry
+			f.token, f.failures = token, 0
 			if !events {
 				f.index = 0 // the new token may see different items at the same index
 			}
@@ -112,7 +111,7 @@ func (f *follower) step(life context.Context) error {
 		f.cut = false
 		return nil // query again: this result may predate the restored permissions
 	}
-	f.retry = firstRetry
+	f.failures = 0
 	f.index = max(now, 1)
 	if now < before && !events {
 		f.index = 0 // the index went backwards, so the servers' state was replaced; start over
@@ -126,13 +125,13 @@ func (f *follower) step(life context.Context) error {
 
 // fail reports an error and waits, with backoff.
 func (f *follower) fail(ctx context.Context, err error) error {
-	pause := f.retry/2 + rand.N(f.retry/2) // jitter
+	f.failures++
+	pause := sleep.Backoff(f.failures, firstRetry, lastRetry)
 	if f.calls.Failed != nil {
 		if err := f.calls.Failed(err, pause); err != nil {
 			return err
 		}
 	}
 	sleep.For(ctx, pause)
-	f.retry = min(2*f.retry, lastRetry)
 	return nil
 }
