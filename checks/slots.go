@@ -2,11 +2,11 @@ package checks
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 )
 
@@ -23,7 +23,7 @@ const (
 // hanging checks leaves room for the others.
 type slots struct {
 	general, reserved chan struct{}
-	warned            atomic.Int64 // time of the last warning, in Unix nanoseconds
+	warning           logx.Throttle
 }
 
 func newSlots(n int) *slots {
@@ -84,8 +84,7 @@ func (c *check) probeOnce(quick bool) (status catalog.Status, output string, fin
 }
 
 func (r *Runner) warnFull(c *check) {
-	now, last := time.Now().UnixNano(), c.slots.warned.Load()
-	if now-last >= int64(fullWarningInterval) && c.slots.warned.CompareAndSwap(last, now) {
+	if c.slots.warning.Allow(fullWarningInterval) {
 		r.deps.Logger.Warn("Too many checks are slow or hang, so slow checks wait for each other; repair them or shorten their timeout",
 			zap.String("check", c.id), zap.Int("running", cap(c.slots.general)))
 	}

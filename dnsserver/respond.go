@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/netip"
 	"runtime/debug"
-	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
@@ -305,9 +304,7 @@ func questionName(m *dns.Msg) string {
 // Limits.LogPanicInterval.
 func (s *Server) panicked(query string, v any) {
 	s.count.panics.Add(1)
-	now := time.Now().UnixNano()
-	last := s.logged.Load()
-	if now-last < int64(s.live.Load().cfg.Limits.LogPanicInterval) || !s.logged.CompareAndSwap(last, now) {
+	if !s.panicLog.Allow(s.live.Load().cfg.Limits.LogPanicInterval) {
 		return
 	}
 	s.deps.Logger.Error("bug: a DNS query caused a panic; please report this",

@@ -26,6 +26,7 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 )
 
@@ -69,8 +70,8 @@ type Server struct {
 	count    counters
 	timers   timers
 	guards   guards
-	fast     *fast        // nil if the source does not report changes
-	logged   atomic.Int64 // time of the last logged panic, in Unix nanoseconds
+	fast     *fast // nil if the source does not report changes
+	panicLog logx.Throttle
 
 	ctx       context.Context // parent context of all queries
 	cancel    context.CancelCauseFunc

@@ -8,10 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/gossip/cloudjoin"
-	"consul.internal/internal/fault"
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/zap"
+
+	"consul.internal/gossip/cloudjoin"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 )
 
 const (
@@ -54,7 +56,7 @@ type Joiner struct {
 	pause   time.Duration
 	found   bool
 	missing bool // some of Names could not be joined
-	warned  time.Time
+	warning logx.Throttle
 
 	answered atomic.Bool // see Searching
 }
@@ -200,8 +202,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	case err == nil || len(j.Names) == 0:
 		return nil
 	}
-	if now := time.Now(); now.Sub(j.warned) >= warnPause {
-		j.warned = now
+	if j.warning.Allow(warnPause) {
 		j.log.Warn("Join cluster failed, will retry", zap.String("cluster", j.Kind),
 			zap.Duration("retry_interval", j.Every), zap.Error(err))
 	}

@@ -40,7 +40,7 @@ type lingeringConns struct{ count atomic.Int64 }
 // refuse sends a 429 response on a connection that exceeds a limit, then closes it. The response
 // is plaintext, so TLS clients cannot read it.
 func (s *Server) refuse(c net.Conn, from netip.Addr) {
-	if s.refusalLog.allow(time.Now()) {
+	if s.refusalLog.Allow(refusalLogInterval) {
 		s.log.Warn("refused an HTTP connection, because its client has reached limits.http_max_conns_per_client, "+
 			"or all clients together the agent's limit of open files; close idle connections or raise these limits",
 			zap.Stringer("from", from))

@@ -74,7 +74,7 @@ type Server struct {
 	// closing is canceled when the server closes.
 	closing    context.Context
 	cancel     context.CancelFunc
-	refusalLog throttle
+	refusalLog logx.Throttle
 	lingering  lingeringConns
 	newConns   newConns
 	conns      connTracker
@@ -84,17 +84,8 @@ type Server struct {
 	zips       sync.Pool // pool of *gzip.Writer
 }
 
-// throttle rate-limits a log message.
-type throttle struct{ last atomic.Int64 }
-
 // refusalLogInterval is the minimum interval between log messages about refused connections.
 const refusalLogInterval = 10 * time.Second
-
-// allow reports whether refusalLogInterval has passed since it last returned true.
-func (p *throttle) allow(now time.Time) bool {
-	last := p.last.Load()
-	return now.UnixNano()-last >= int64(refusalLogInterval) && p.last.CompareAndSwap(last, now.UnixNano())
-}
 
 // errClosing is the cause with which blocking queries are canceled when the server closes.
 var errClosing = errors.New("the HTTP request was stopped, because the agent is shutting down")

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/rpc"
 	"consul.internal/store/disklog"
 )
@@ -90,7 +91,7 @@ func (s *Store) resignVote(cluster, what string) error {
 	if s.disk != nil {
 		dir = s.disk.dir
 	}
-	var warned time.Time
+	var warning logx.Throttle
 	for {
 		ctx, cancel := context.WithTimeout(s.ctx, demoteTimeout)
 		if s.IsLeader() { // a leader cannot demote itself
@@ -101,8 +102,7 @@ func (s *Store) resignVote(cluster, what string) error {
 		if err == nil && out.Granted {
 			return nil
 		}
-		if time.Since(warned) >= demoteWarnInterval {
-			warned = time.Now()
+		if warning.Allow(demoteWarnInterval) {
 			why := ""
 			if err == nil {
 				why = out.Reason

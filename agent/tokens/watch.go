@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/internal/sleep"
 )
 
@@ -56,11 +57,11 @@ type use struct {
 
 // tokenStatus records the outcome of recent checks of a token.
 type tokenStatus struct {
-	accessor string               // "" if the token has not been valid since the agent started
-	doubted  time.Time            // when the token was first rejected
-	invalid  bool                 // the token has been logged as invalid
-	warned   time.Time            // when the last expiry warning was logged
-	refused  map[string]time.Time // when each datacenter's rejection of the token was last logged
+	accessor  string    // "" if the token has not been valid since the agent started
+	doubted   time.Time // when the token was first rejected
+	invalid   bool      // the token has been logged as invalid
+	expiryLog logx.Throttle
+	refused   map[string]time.Time // when each datacenter's rejection of the token was last logged
 }
 
 // NewWatcher returns a Watcher that checks the tokens in store by calling ask.
@@ -159,8 +160,7 @@ func (w *Watcher) update(u use, said *acl.Resolved, err error) time.Duration {
 	if left > warnBefore {
 		return min(checkEvery, left-warnBefore)
 	}
-	if now.Sub(s.warned) >= warnEvery {
-		s.warned = now
+	if s.expiryLog.Allow(warnEvery) {
 		w.log.Warn("An ACL token of this agent expires soon, and then "+consequence[u.kind]+". Create another one and "+remedy(u.kind),
 			zap.String("token", string(u.kind)), zap.String("accessor", said.Accessor), zap.Time("ends", *said.Ends))
 	}

@@ -62,9 +62,7 @@ func (r *Recursor) isLoop(q dns.Question) bool {
 // reportLoop counts a loop and logs it at most once per loopWarning.
 func (r *Recursor) reportLoop(q dns.Question) {
 	r.count.loops.Add(1)
-	now := time.Now().UnixNano()
-	last := r.warned.Load()
-	if last != 0 && now-last < int64(loopWarning) || !r.warned.CompareAndSwap(last, now) {
+	if !r.loopLog.Allow(loopWarning) {
 		return
 	}
 	r.deps.Logger.Warn(

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 )
 
 // Deps holds the dependencies of a Recursor. The caller retains ownership of them.
@@ -38,7 +39,7 @@ type Recursor struct {
 	settings atomic.Pointer[settings]
 	cache    *cache
 	count    counters
-	warned   atomic.Int64 // time of the last loop warning, in Unix nanoseconds
+	loopLog  logx.Throttle
 
 	reloading sync.Mutex
 

@@ -7,12 +7,12 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
@@ -50,7 +50,7 @@ type Server struct {
 	slots  chan struct{} // semaphore limiting concurrent transfers
 	wake   chan struct{} // signals that the inbox is not empty
 	count  struct{ full, incremental, refused, broken, told, untold atomic.Uint64 }
-	log    logLimiter
+	log    logx.Throttle
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -179,23 +179,4 @@ func (s *Server) config() *Config { return s.cfg.Load() }
 func sameRules(a, b zone.Options) bool {
 	return a.Domain == b.Domain && a.Datacenter == b.Datacenter && a.NodeTTL == b.NodeTTL && a.SOA == b.SOA &&
 		a.OnlyPassing == b.OnlyPassing && maps.Equal(a.ServiceTTL, b.ServiceTTL)
-}
-
-// logLimiter allows one log line per interval and counts the lines it suppresses.
-type logLimiter struct {
-	mu     sync.Mutex
-	last   time.Time
-	hidden int
-}
-
-func (r *logLimiter) allowed(every time.Duration) (hidden int, ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := time.Now()
-	if !r.last.IsZero() && now.Sub(r.last) < every {
-		r.hidden++
-		return 0, false
-	}
-	hidden, r.hidden, r.last = r.hidden, 0, now
-	return hidden, true
 }

@@ -115,7 +115,7 @@ func (s *Server) Verify(m *dns.Msg, wire []byte, from netip.Addr) (signer *Signe
 // refuse counts a refused transfer and logs it, at most once per limits.refusals.
 func (s *Server) refuse(from netip.Addr, why error) {
 	s.count.refused.Add(1)
-	if hidden, ok := s.log.allowed(s.limits.refusals); ok {
+	if hidden, ok := s.log.Count(s.limits.refusals); ok {
 		s.deps.Logger.Warn(
 			"refused a zone transfer to a secondary DNS server; if it should have the zone, check dns_config.transfer",
 			zap.Stringer("to", from), zap.Error(why), zap.Int("others_since", hidden))

@@ -6,9 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
+	"consul.internal/internal/logx"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/ca"
-	"go.uber.org/zap"
 )
 
 const (
@@ -59,7 +61,7 @@ func (a *Authority) Lead(ctx context.Context) {
 // run returned; a zero delay means no timeout.
 func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Context) (time.Duration, error)) {
 	defer a.setFailure(duty, nil)
-	var warned time.Time
+	var warning logx.Throttle
 	for failures := 0; ; {
 		seen := a.deps.Store.CA()
 		pause, err := run(ctx)
@@ -76,10 +78,9 @@ func (a *Authority) repeat(ctx context.Context, duty string, run func(context.Co
 			err = nil
 		}
 		a.setFailure(duty, err)
-		if err != nil && time.Since(warned) >= warnInterval {
+		if err != nil && warning.Allow(warnInterval) {
 			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"",
 				zap.String("duty", duty), zap.Error(err))
-			warned = time.Now()
 		}
 		wait, cancel := ctx, func() {}
 		if pause > 0 {

@@ -108,8 +108,7 @@ func (r *Reconciler) keep(m Member) {
 	r.pings.update(m, func(w *watched) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.warned) >= keptWarning {
-		r.warned = time.Now()
+	if r.keptLog.Allow(keptWarning) {
 		r.Log.Warn("gossip does not reach a member that is connected to a server; its health stays passing. "+
 			"Allow TCP and UDP between all agents on the gossip port; \"consul doctor\" lists the members",
 			zap.String("member", m.Name), zap.String("address", m.Address), zap.Int("gossip_port", r.gossipPort(m)))

@@ -11,9 +11,11 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
+	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
-	"go.uber.org/zap"
 )
 
 const (
@@ -99,7 +101,7 @@ type Reconciler struct {
 	inherited map[string]bool // members that were failed or absent then
 	unproven  []string        // live members that keep has not passed to spread since the last reconciliation
 	spread    chan string     // members to probe as if they were suspects; nil until Run
-	warned    time.Time       // about a kept member
+	keptLog   logx.Throttle
 }
 
 // Run reconciles immediately, after each membership change and once a minute, until ctx is done.
