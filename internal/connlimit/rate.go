@@ -7,16 +7,12 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // Rate is a token-bucket rate limiter. A nil Rate allows everything.
-type Rate struct {
-	perSecond, burst float64
-
-	mu    sync.Mutex
-	level float64 // tokens in the bucket
-	last  time.Time
-}
+type Rate struct{ limiter *rate.Limiter }
 
 // NewRate returns a Rate that allows perSecond events per second, or nil (no limit) if perSecond
 // is negative. A burst below 1 defaults to one second's worth of events.
@@ -24,35 +20,20 @@ func NewRate(perSecond float64, burst int) *Rate {
 	if perSecond < 0 || math.IsInf(perSecond, 1) || math.IsNaN(perSecond) {
 		return nil
 	}
-	b := float64(burst)
-	if burst < 1 {
-		b = max(perSecond, 1)
+	switch {
+	case perSecond == 0:
+		burst = 0 // a rate of 0 allows nothing
+	case burst < 1:
+		burst = SecondsWorth(perSecond)
 	}
-	if perSecond == 0 {
-		b = 0 // a rate of 0 allows nothing
-	}
-	return &Rate{perSecond: perSecond, burst: b, level: b}
+	return &Rate{rate.NewLimiter(rate.Limit(perSecond), burst)}
 }
 
+// SecondsWorth returns the burst size that holds one second of events, and at least one event.
+func SecondsWorth(perSecond float64) int { return int(min(max(perSecond, 1), math.MaxInt32)) }
+
 // Allow reports whether an event may happen at time now and, if so, consumes a token.
-func (r *Rate) Allow(now time.Time) bool {
-	if r == nil {
-		return true
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.last.IsZero() && now.After(r.last) {
-		r.level = min(r.level+now.Sub(r.last).Seconds()*r.perSecond, r.burst)
-	}
-	if now.After(r.last) {
-		r.last = now
-	}
-	if r.level < 1 {
-		return false
-	}
-	r.level--
-	return true
-}
+func (r *Rate) Allow(now time.Time) bool { return r == nil || r.limiter.AllowN(now, 1) }
 
 // LimitWriter wraps out in a writer that silently drops Write calls in excess of rate.
 func LimitWriter(out io.Writer, rate *Rate) io.Writer { return &limitedWriter{out, rate} }
@@ -69,7 +50,7 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 	return w.out.Write(p)
 }
 
-// maxSources is the maximum number of tracked addresses, which take about 1 MiB. Beyond that,
+// maxSources is the maximum number of tracked addresses, which take about 2 MiB. Beyond that,
 // the least recently seen address is evicted.
 const maxSources = 8192
 

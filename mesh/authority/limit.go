@@ -5,6 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
+	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/ca"
@@ -16,8 +19,7 @@ const limitWait = 500 * time.Millisecond
 // limiter enforces CSRMaxPerSecond and CSRMaxConcurrent.
 type limiter struct {
 	mu    sync.Mutex
-	rate  float64
-	due   time.Time // when the backlog of admitted requests drains at the configured rate
+	rate  *rate.Limiter
 	slots chan struct{}
 }
 
@@ -48,17 +50,16 @@ func (l *limiter) reserve(s ca.Settings) (time.Duration, chan struct{}) {
 	if cap(l.slots) != s.CSRMaxConcurrent {
 		l.slots = make(chan struct{}, s.CSRMaxConcurrent)
 	}
-	now := time.Now()
-	if l.rate != s.CSRMaxPerSecond || l.due.Before(now) {
-		l.rate, l.due = s.CSRMaxPerSecond, now
+	if limit := rate.Limit(s.CSRMaxPerSecond); l.rate == nil || l.rate.Limit() != limit {
+		l.rate = rate.NewLimiter(limit, connlimit.SecondsWorth(s.CSRMaxPerSecond))
 	}
-	if l.rate == 0 {
+	if s.CSRMaxPerSecond == 0 {
 		return 0, l.slots
 	}
-	interval := time.Duration(min(float64(time.Second)/l.rate, float64(ca.MaxLeafTTL)))
-	wait := l.due.Sub(now) - max(time.Second-interval, 0)
-	if wait <= limitWait {
-		l.due = l.due.Add(interval)
+	turn := l.rate.Reserve()
+	wait := turn.Delay()
+	if wait > limitWait {
+		turn.Cancel()
 	}
 	return wait, l.slots
 }
