@@ -9,12 +9,13 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"consul.internal/internal/fault"
 	"github.com/hashicorp/go-uuid"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/lenient"
 )
 
 // Names of the supported CA providers.
@@ -75,12 +76,9 @@ func defaultTTLs() map[string]any {
 	return map[string]any{"LeafCertTTL": "72h", "IntermediateCertTTL": "8760h", "RootCertTTL": "87600h"}
 }
 
-// fold normalizes a key so that its CamelCase and snake_case spellings compare equal.
-func fold(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
-
 // SettingName returns the name of the Settings field that key refers to, or "" if there is none.
 func SettingName(key string) string {
-	key = fold(key)
+	key = lenient.FoldKey(key)
 	f, ok := reflect.TypeFor[Settings]().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) })
 	if !ok || f.Anonymous {
 		return ""
@@ -132,7 +130,7 @@ func (s *Settings) decode(values map[string]any) error {
 			return fmt.Errorf("%s and %s are the same setting: remove one", other, key)
 		}
 		seen[name] = key
-		if want := assign(reflect.ValueOf(s).Elem().FieldByName(name).Addr().Interface(), value); want != "" {
+		if want := assign(reflect.ValueOf(s).Elem().FieldByName(name), value); want != "" {
 			return fmt.Errorf("the CA setting %s must be %s", key, want) // omit the value, which may be a secret
 		}
 	}
@@ -141,38 +139,28 @@ func (s *Settings) decode(values map[string]any) error {
 
 // assign stores a JSON or HCL value in field. If the value is unsuitable, assign returns a
 // description of the expected type.
-func assign(field, value any) (want string) {
-	text := fmt.Sprint(value)
+func assign(field reflect.Value, value any) (want string) {
+	var d lenient.Decoder
+	d.Into(field, value, "")
 	_, isText := value.(string)
-	number, err := strconv.ParseFloat(text, 64)
-	isNumber := err == nil && number >= 0 && number < math.MaxInt64
-	switch p := field.(type) {
-	case *string:
-		*p = text
-		if !isText {
-			return "a string"
-		}
-	case *bool:
-		if *p, err = strconv.ParseBool(text); err != nil {
-			return "true or false"
-		}
-	case *float64:
-		*p = number
-		if !isNumber {
-			return "a number, 0 or more"
-		}
-	case *int:
-		if *p = int(number); !isNumber || float64(*p) != number {
-			return "a whole number, 0 or more"
-		}
-	case *time.Duration:
-		if isNumber && !isText {
-			*p = time.Duration(number)
-		} else if *p, err = time.ParseDuration(text); err != nil {
-			return `a duration such as "72h"`
-		}
+	_, isList := value.([]any)
+	ok := d.Err() == nil && !isList
+	switch v := field.Interface().(type) {
+	case string:
+		ok, want = isText, "a string"
+	case bool:
+		want = "true or false"
+	case float64:
+		ok, want = ok && v >= 0 && v < math.MaxInt64, "a number, 0 or more"
+	case int:
+		ok, want = ok && v >= 0, "a whole number, 0 or more"
+	case time.Duration:
+		ok, want = ok && (v >= 0 || isText), `a duration such as "72h"`
 	}
-	return ""
+	if ok {
+		return ""
+	}
+	return want
 }
 
 func (s *Settings) validate() error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/lenient"
 )
 
 // hidden is the placeholder for secrets in responses. In a request it means "keep the stored value".
@@ -16,8 +17,8 @@ const hidden = "hidden"
 // keys and other providers' keys are stored too.
 func isSecret(key string, value any) bool {
 	named := slices.ContainsFunc([]string{"token", "secret", "password", "authmethod"},
-		func(part string) bool { return strings.Contains(fold(key), part) })
-	return value != nil && value != "" && (named || fold(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY"))
+		func(part string) bool { return strings.Contains(lenient.FoldKey(key), part) })
+	return value != nil && value != "" && (named || lenient.FoldKey(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY"))
 }
 
 // Shown returns a copy of c with secrets redacted, for use in API responses.
@@ -47,7 +48,7 @@ func (c Config) WithSecretsOf(stored Config) (Config, error) {
 			continue
 		}
 		// Do not reuse the token if Address changes, or a request could leak it to any host.
-		moved := fold(key) == "token" && fmt.Sprint(c.value("Address")) != fmt.Sprint(stored.value("Address"))
+		moved := lenient.FoldKey(key) == "token" && fmt.Sprint(c.value("Address")) != fmt.Sprint(stored.value("Address"))
 		if c.Config[key] = stored.value(key); c.Config[key] == nil || moved {
 			return Config{}, fault.Newf(fault.Invalid,
 				"%s is %q, which keeps the stored value, but there is none for this configuration: give the value itself", key, hidden)
@@ -59,7 +60,7 @@ func (c Config) WithSecretsOf(stored Config) (Config, error) {
 // value returns the non-empty value of the named setting under any accepted spelling, or nil.
 func (c Config) value(name string) any {
 	for key, value := range c.Config {
-		if fold(key) == fold(name) && value != nil && value != "" {
+		if lenient.FoldKey(key) == lenient.FoldKey(name) && value != nil && value != "" {
 			return value
 		}
 	}

@@ -1,21 +1,17 @@
 package configentry
 
 import (
-	"encoding/json"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/lenient"
 )
 
-// Duration is a time.Duration that is encoded in JSON as a string such as "15s". Fields of type
-// time.Duration are encoded as nanoseconds instead, as in Consul.
-type Duration time.Duration
-
-// MarshalJSON implements json.Marshaler.
-func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(d).String()) }
+// Duration is a time.Duration that JSON shows as a string, such as "5s".
+type Duration = lenient.Duration
 
 // ServiceRouter routes requests for a service by path, header, parameter or method.
 type ServiceRouter struct {

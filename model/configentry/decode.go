@@ -2,17 +2,11 @@ package configentry
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"reflect"
-	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/lenient"
 )
 
 // DecodeJSON decodes one JSON object. Data after it is ignored.
@@ -48,296 +42,29 @@ func Decode(tree map[string]any) (*Entry, error) {
 		return nil, CheckKind(name)
 	}
 	e := &Entry{Kind: name}
-	d := decoder{fields: map[reflect.Type]map[string]int{}}
+	var d lenient.Decoder
 	own := map[string]any{}
 	var h struct {
 		Kind, Name, Namespace, Partition string
 		Meta                             map[string]string
 		Hash, CreateIndex, ModifyIndex   uint64
 	}
-	common := fieldsOf(reflect.TypeOf(h))
+	common := lenient.Fields(reflect.TypeOf(h))
 	rest := map[string]any{}
 	for key, v := range tree {
-		if _, ok := common[foldKey(key)]; ok {
+		if _, ok := common[lenient.FoldKey(key)]; ok {
 			rest[key] = v
 		} else {
 			own[key] = v
 		}
 	}
-	d.into(reflect.ValueOf(&h).Elem(), rest, "")
-	d.into(reflect.ValueOf(k.make(&e.Body)).Elem(), own, "")
+	d.Into(reflect.ValueOf(&h).Elem(), rest, "")
+	d.Into(reflect.ValueOf(k.make(&e.Body)).Elem(), own, "")
 	for what, v := range map[string]string{"namespace": h.Namespace, "partition": h.Partition} {
 		if v != "" && v != "default" {
-			d.fail("Invalid %s %q: the only one is \"default\"", what, v)
+			d.Fail("Invalid %s %q: the only one is \"default\"", what, v)
 		}
 	}
 	e.Name, e.Meta, e.Hash, e.CreateIndex, e.ModifyIndex = h.Name, h.Meta, h.Hash, h.CreateIndex, h.ModifyIndex
-	return e, d.err()
-}
-
-// decoder fills structs from trees and collects errors.
-type decoder struct {
-	wrong  []string // the first fault.MaxListed errors
-	errors int
-	fields map[reflect.Type]map[string]int // results of fieldsOf
-}
-
-func (d *decoder) fail(format string, args ...any) {
-	d.errors++
-	if d.errors <= fault.MaxListed {
-		d.wrong = append(d.wrong, fmt.Sprintf(format, args...))
-	}
-}
-
-// err returns the errors in Consul's format.
-func (d *decoder) err() error {
-	if d.errors == 0 {
-		return nil
-	}
-	slices.Sort(d.wrong)
-	return fault.List(fault.Invalid, d.errors, d.wrong)
-}
-
-// foldKey returns the same string for a key in CamelCase and in snake_case.
-func foldKey(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
-
-// fieldsOf maps each field's folded name, and its alias tag if any, to the field's index in t.
-func fieldsOf(t reflect.Type) map[string]int {
-	out := make(map[string]int, t.NumField())
-	for i := range t.NumField() {
-		out[foldKey(t.Field(i).Name)] = i
-		if other := t.Field(i).Tag.Get("alias"); other != "" {
-			out[other] = i
-		}
-	}
-	return out
-}
-
-// into decodes v into the destination value. Like Consul, it accepts loosely typed input, such
-// as a quoted number or a single item in place of a list.
-func (d *decoder) into(to reflect.Value, v any, path string) {
-	if v == nil {
-		return
-	}
-	if l, ok := v.([]any); ok && len(l) == 1 && to.Kind() != reflect.Slice && to.Kind() != reflect.Interface {
-		v = l[0] // an HCL block arrives as a one-element list
-	}
-	switch to.Type() {
-	case reflect.TypeFor[time.Duration](), reflect.TypeFor[Duration]():
-		d.duration(to, v, path)
-		return
-	case reflect.TypeFor[time.Time]():
-		d.time(to, v, path)
-		return
-	case reflect.TypeFor[[]byte]():
-		if s, ok := v.(string); ok {
-			b, err := base64.StdEncoding.DecodeString(s)
-			if err != nil {
-				b = []byte(s)
-			}
-			to.SetBytes(b)
-			return
-		}
-	}
-	switch to.Kind() {
-	case reflect.Pointer:
-		p := reflect.New(to.Type().Elem())
-		d.into(p.Elem(), v, path)
-		to.Set(p)
-	case reflect.Struct:
-		d.structure(to, v, path)
-	case reflect.Map:
-		d.mapping(to, v, path)
-	case reflect.Slice:
-		list, ok := v.([]any)
-		if !ok {
-			list = []any{v}
-		}
-		out := reflect.MakeSlice(to.Type(), len(list), len(list))
-		for i, item := range list {
-			d.into(out.Index(i), item, fmt.Sprintf("%s[%d]", path, i))
-		}
-		to.Set(out)
-	case reflect.Interface:
-		if p := d.plain(v, path); p != nil {
-			to.Set(reflect.ValueOf(p))
-		}
-	default:
-		d.scalar(to, v, path)
-	}
-}
-
-func (d *decoder) structure(to reflect.Value, v any, path string) {
-	tree, ok := v.(map[string]any)
-	if !ok {
-		d.fail("'%s' expected a map, got '%s'", path, typeName(v))
-		return
-	}
-	fields := d.fields[to.Type()]
-	if fields == nil {
-		fields = fieldsOf(to.Type())
-		d.fields[to.Type()] = fields
-	}
-	for _, key := range slices.Sorted(maps.Keys(tree)) {
-		i, ok := fields[foldKey(key)]
-		if !ok {
-			d.fail("invalid config key %q", joinPath(path, key))
-			continue
-		}
-		d.into(to.Field(i), tree[key], joinPath(path, to.Type().Field(i).Name))
-	}
-}
-
-func (d *decoder) mapping(to reflect.Value, v any, path string) {
-	tree, ok := v.(map[string]any)
-	if !ok {
-		d.fail("'%s' expected a map, got '%s'", path, typeName(v))
-		return
-	}
-	out := reflect.MakeMapWithSize(to.Type(), len(tree))
-	for _, key := range slices.Sorted(maps.Keys(tree)) {
-		item := reflect.New(to.Type().Elem()).Elem()
-		d.into(item, tree[key], joinPath(path, key))
-		out.SetMapIndex(reflect.ValueOf(key), item)
-	}
-	to.Set(out)
-}
-
-// maxPath limits the path in an error. Each item below a key has a copy of it.
-const maxPath = 160
-
-func joinPath(path, key string) string {
-	if len(path) > maxPath {
-		return path
-	}
-	if len(path)+len(key) > maxPath {
-		key = key[:maxPath-len(path)] + "..."
-	}
-	if path == "" {
-		return key
-	}
-	return path + "." + key
-}
-
-func (d *decoder) duration(to reflect.Value, v any, path string) {
-	s, ok := v.(string)
-	if !ok {
-		d.scalar(to, v, path)
-		return
-	}
-	t, err := time.ParseDuration(s)
-	if err != nil {
-		d.fail("error decoding '%s': %v", path, err)
-		return
-	}
-	to.SetInt(int64(t))
-}
-
-func (d *decoder) time(to reflect.Value, v any, path string) {
-	s, _ := v.(string)
-	t, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		d.fail("error decoding '%s': %v", path, err)
-		return
-	}
-	to.Set(reflect.ValueOf(t))
-}
-
-func (d *decoder) scalar(to reflect.Value, v any, path string) {
-	text, ok := textOf(v)
-	var err error
-	switch {
-	case !ok:
-		d.fail("'%s' expected type '%s', got '%s'", path, to.Type(), typeName(v))
-		return
-	case to.Kind() == reflect.String:
-		to.SetString(text)
-	case to.Kind() == reflect.Bool:
-		var b bool
-		b, err = strconv.ParseBool(text)
-		to.SetBool(b)
-	case to.CanInt():
-		var n int64
-		n, err = strconv.ParseInt(whole(text), 10, to.Type().Bits())
-		to.SetInt(n)
-	case to.CanUint():
-		var n uint64
-		n, err = strconv.ParseUint(whole(text), 10, to.Type().Bits())
-		to.SetUint(n)
-	case to.CanFloat():
-		var f float64
-		f, err = strconv.ParseFloat(text, to.Type().Bits())
-		to.SetFloat(f)
-	}
-	if err != nil {
-		d.fail("cannot parse '%s' as %s: %v", path, to.Kind(), err)
-	}
-}
-
-// whole rewrites an integral value such as 5.0 or 1e3 as a plain integer. Other text is
-// returned unchanged.
-func whole(text string) string {
-	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, ".eE") && f == float64(int64(f)) {
-		return strconv.FormatInt(int64(f), 10)
-	}
-	return text
-}
-
-func textOf(v any) (string, bool) {
-	switch v := v.(type) {
-	case string:
-		return v, true
-	case bool:
-		return strconv.FormatBool(v), true
-	case json.Number:
-		return v.String(), true
-	case int64:
-		return strconv.FormatInt(v, 10), true
-	case float64:
-		return strconv.FormatFloat(v, 'g', -1, 64), true
-	}
-	return "", false
-}
-
-// plain converts a free-form value to types that all encodings support.
-func (d *decoder) plain(v any, path string) any {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n
-		}
-		f, err := v.Float64()
-		if err != nil {
-			d.fail("cannot parse '%s' as a number: %v", path, err)
-			return nil
-		}
-		return f
-	case []any:
-		out := make([]any, len(v))
-		for i := range v {
-			out[i] = d.plain(v[i], path)
-		}
-		return out
-	case map[string]any:
-		out := make(map[string]any, len(v))
-		for k := range v {
-			out[k] = d.plain(v[k], joinPath(path, k))
-		}
-		return out
-	}
-	return v
-}
-
-func typeName(v any) string {
-	switch v.(type) {
-	case map[string]any:
-		return "map"
-	case []any:
-		return "list"
-	case string:
-		return "string"
-	case bool:
-		return "bool"
-	}
-	return "number"
+	return e, d.Err()
 }
