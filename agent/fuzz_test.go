@@ -107,12 +107,12 @@ type nobody struct{}
 func (nobody) UpdateCheck(string, catalog.Status, string) {}
 
 func fuzzRunner(f *testing.F) *checks.Runner {
-	follow := func(ctx context.Context, _ string, _ *definition.Check, _ uint64) (checks.Followed, error) {
+	read := func(ctx context.Context, _ string, _ *definition.Check, _ uint64) (checks.Aliased, error) {
 		<-ctx.Done()
-		return checks.Followed{}, ctx.Err()
+		return checks.Aliased{}, ctx.Err()
 	}
 	// The first run is due at the end of the interval, after the check was removed.
-	r, err := checks.New(checks.Config{}, checks.Deps{Sink: nobody{}, Follow: follow, Rand: func(n int64) int64 { return n - 1 }})
+	r, err := checks.New(checks.Config{}, checks.Deps{Sink: nobody{}, Aliased: read, Rand: func(n int64) int64 { return n - 1 }})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -42,9 +42,9 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	l.reg = &registrar{cfg: &l.cfg, log: deps.Logger, state: l.state, files: &files{dir: cfg.DataDir, log: deps.Logger}}
 	l.reg.ports = &ports{files: l.reg.files, state: l.state}
 	l.ttl = newTTLStates(l.reg)
-	follower := &follower{node: cfg.NodeName, state: l.state, caller: deps.Caller, target: l.syncer.target}
+	aliases := &aliasReader{node: cfg.NodeName, state: l.state, caller: deps.Caller, target: l.syncer.target}
 	runner, err := checks.New(checks.Config{OutputMaxSize: cfg.CheckOutputMaxSize, Systemd: cfg.Systemd},
-		checks.Deps{Sink: l.ttl, Follow: follower.follow, TLS: deps.CheckTLS, Logger: deps.Logger, Rand: deps.Rand})
+		checks.Deps{Sink: l.ttl, Aliased: aliases.read, TLS: deps.CheckTLS, Logger: deps.Logger, Rand: deps.Rand})
 	if err != nil {
 		return nil, err
 	}

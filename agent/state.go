@@ -370,7 +370,7 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 		output = ""
 	}
 	first, wasUnchecked := e.pending, e.unchecked
-	e.pending, e.unchecked = false, status == catalog.Critical && s.followsUnchecked(id, e)
+	e.pending, e.unchecked = false, status == catalog.Critical && s.aliasesUnchecked(id, e)
 	e.graced = e.graced || e.unchecked
 	confirms := wasUnchecked && e.unconfirmed()
 	if !first && !confirms && e.check.Status == status && e.check.Output == output {
@@ -454,14 +454,14 @@ func (s *state) watch() (uint64, <-chan struct{}) {
 	return s.version, s.updated
 }
 
-// followed returns the checks that an alias check depends on. self is the ID of the alias
+// aliased returns the checks that an alias check depends on. self is the ID of the alias
 // check.
-func (s *state) followed(self, serviceID string) (found []*catalog.Check, exists bool) {
+func (s *state) aliased(self, serviceID string) (found []*catalog.Check, exists bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, id := range slices.Sorted(maps.Keys(s.checks)) {
 		e := s.checks[id]
-		if id == self || !follows(e.check, serviceID) {
+		if id == self || !inAlias(e.check, serviceID) {
 			continue
 		}
 		found = append(found, e.check)
@@ -470,10 +470,10 @@ func (s *state) followed(self, serviceID string) (found []*catalog.Check, exists
 	return found, exists || serviceID == ""
 }
 
-// follows reports whether an alias check for serviceID depends on c, that is, whether c belongs to
+// inAlias reports whether an alias check for serviceID depends on c, that is, whether c belongs to
 // that service or to its node. Node-level alias checks are excluded, because two of them would
 // keep each other critical.
-func follows(c *catalog.Check, serviceID string) bool {
+func inAlias(c *catalog.Check, serviceID string) bool {
 	if c.ServiceID == "" {
 		return c.Type != string(definition.AliasCheck)
 	}

@@ -24,16 +24,16 @@ func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 	return ids
 }
 
-// followsUnchecked reports whether alias is an alias check of this node that is critical only because
-// the checks that it follows are unchecked. mu must be held.
-func (s *state) followsUnchecked(id string, alias *checkEntry) bool {
+// aliasesUnchecked reports whether alias is an alias check of this node that is critical only because
+// the checks that it depends on are unchecked. mu must be held.
+func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 	d := alias.def
 	if d == nil || d.Kind() != definition.AliasCheck || d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name) {
 		return false
 	}
 	found := false
 	for other, e := range s.checks {
-		if other == id || e.check.Status != catalog.Critical || !follows(e.check, d.AliasService) {
+		if other == id || e.check.Status != catalog.Critical || !inAlias(e.check, d.AliasService) {
 			continue
 		}
 		if !e.unchecked {

@@ -18,13 +18,13 @@ const (
 	aliasRetryMax = 30 * time.Second
 )
 
-// follow updates an alias check whenever the checks it depends on change. While they cannot be
+// runAlias updates an alias check whenever the checks it depends on change. While they cannot be
 // read, the alias keeps its last status.
-func (r *Runner) follow(c *check) {
+func (r *Runner) runAlias(c *check) {
 	var last uint64
 	failures := 0
 	for {
-		f, err := r.deps.Follow(c.ctx, c.id, c.def, last)
+		f, err := r.deps.Aliased(c.ctx, c.id, c.def, last)
 		if c.ctx.Err() != nil {
 			return
 		}
@@ -44,7 +44,7 @@ func (r *Runner) follow(c *check) {
 }
 
 // aliasStatus returns the worst status among the checks that an alias depends on.
-func aliasStatus(d *definition.Check, f Followed) (catalog.Status, string) {
+func aliasStatus(d *definition.Check, f Aliased) (catalog.Status, string) {
 	if !f.Found {
 		if d.AliasService != "" {
 			return catalog.Critical, fmt.Sprintf("Service %q could not be found", d.AliasService)

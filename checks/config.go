@@ -69,16 +69,16 @@ type Sink interface {
 	UpdateCheck(id string, status catalog.Status, output string)
 }
 
-// Followed is a snapshot of the checks that an alias check depends on.
-type Followed struct {
+// Aliased is a snapshot of the checks that an alias check depends on.
+type Aliased struct {
 	Checks []*catalog.Check // excludes the alias check itself
 	Found  bool             // the service (or node) exists
-	Index  uint64           // pass as the last argument of the next FollowFunc call
+	Index  uint64           // pass as the last argument of the next AliasFunc call
 }
 
-// FollowFunc returns the checks that an alias check depends on. If last is a non-zero index, it
+// AliasFunc returns the checks that an alias check depends on. If last is a non-zero index, it
 // blocks until the checks may have changed after that index or ctx is done.
-type FollowFunc func(ctx context.Context, id string, d *definition.Check, last uint64) (Followed, error)
+type AliasFunc func(ctx context.Context, id string, d *definition.Check, last uint64) (Aliased, error)
 
 // TLSFunc returns the TLS settings for checks: the client certificate, trusted CAs and server name.
 // It is called for each connection, so that renewed certificates take effect. The caller may modify
@@ -87,11 +87,11 @@ type TLSFunc func() *tls.Config
 
 // Deps are the components that a Runner uses.
 type Deps struct {
-	Sink   Sink
-	Follow FollowFunc        // nil disables alias checks
-	TLS    TLSFunc           // nil means the system's root CAs and no client certificate
-	Logger *zap.Logger       // optional
-	Rand   func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
+	Sink    Sink
+	Aliased AliasFunc         // nil disables alias checks
+	TLS     TLSFunc           // nil means the system's root CAs and no client certificate
+	Logger  *zap.Logger       // optional
+	Rand    func(int64) int64 // returns a number in [0, n); nil means math/rand/v2
 }
 
 func (d Deps) withDefaults() Deps {

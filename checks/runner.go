@@ -114,7 +114,7 @@ func (r *Runner) start(c *check, ttlLeft time.Duration) error {
 		c.deadline = time.Now().Add(ttlLeft)
 		c.timer = time.AfterFunc(ttlLeft, func() { r.runActive(c, r.expire) })
 	case definition.AliasCheck:
-		r.wg.Go(func() { r.follow(c) })
+		r.wg.Go(func() { r.runAlias(c) })
 	default:
 		// The first probes are spread over the interval, so that the checks do not
 		// all run at the same time after a restart.
@@ -162,8 +162,8 @@ func (r *Runner) prepare(c *check) error {
 	switch c.kind {
 	case definition.TTLCheck:
 	case definition.AliasCheck:
-		if r.deps.Follow == nil {
-			return fmt.Errorf("bug: alias check %q cannot run: Deps.Follow is not set", c.id)
+		if r.deps.Aliased == nil {
+			return fmt.Errorf("bug: alias check %q cannot run: Deps.Aliased is not set", c.id)
 		}
 	case definition.HTTPCheck:
 		c.probe = httpProbe(d, r.clients.get(d), c.maxSize)

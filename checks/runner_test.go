@@ -206,17 +206,17 @@ func TestManyChecks(t *testing.T) {
 func TestAlias(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sink := newRecord()
-		news := make(chan Followed)
+		news := make(chan Aliased)
 		fail := make(chan error, 1)
 		r := newTestRunner(t, sink, func(_ *Config, d *Deps) {
-			d.Follow = func(ctx context.Context, id string, _ *definition.Check, last uint64) (Followed, error) {
+			d.Aliased = func(ctx context.Context, id string, _ *definition.Check, last uint64) (Aliased, error) {
 				select {
 				case f := <-news:
 					return f, nil
 				case err := <-fail:
-					return Followed{}, err
+					return Aliased{}, err
 				case <-ctx.Done():
-					return Followed{}, ctx.Err()
+					return Aliased{}, ctx.Err()
 				}
 			}
 		})
@@ -224,13 +224,13 @@ func TestAlias(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, step := range []struct {
-			in   Followed
+			in   Aliased
 			want string
 		}{
-			{Followed{}, `0s x critical Service "web" could not be found`},
-			{Followed{Found: true}, "0s x passing No checks found."},
-			{Followed{Found: true, Checks: []*catalog.Check{{Status: catalog.Passing}}}, "0s x passing All checks passing."},
-			{Followed{Found: true, Checks: []*catalog.Check{{Name: "a", Status: catalog.Warning}, {Name: "b", Status: catalog.Critical, Output: "down"}}},
+			{Aliased{}, `0s x critical Service "web" could not be found`},
+			{Aliased{Found: true}, "0s x passing No checks found."},
+			{Aliased{Found: true, Checks: []*catalog.Check{{Status: catalog.Passing}}}, "0s x passing All checks passing."},
+			{Aliased{Found: true, Checks: []*catalog.Check{{Name: "a", Status: catalog.Warning}, {Name: "b", Status: catalog.Critical, Output: "down"}}},
 				`0s x critical Aliased check "b" failing: down`},
 		} {
 			step.in.Index = uint64(i + 1)
@@ -241,7 +241,7 @@ func TestAlias(t *testing.T) {
 		fail <- fmt.Errorf("no servers")
 		time.Sleep(time.Minute)
 		sink.want(t) // unchanged
-		news <- Followed{Found: true}
+		news <- Aliased{Found: true}
 		synctest.Wait()
 		if got := sink.take(); len(got) != 1 {
 			t.Errorf("after a failure: %q", got)

@@ -24,13 +24,13 @@ func giving(t *testing.T, keys ...transfer.Key) *Server {
 	t.Helper()
 	d := view.NewDirectory()
 	n := &catalog.Node{Name: "n1", Address: "10.0.0.1"}
-	whole := []changefeed.Change{{Op: changefeed.NodeSet, Node: n},
+	total := []changefeed.Change{{Op: changefeed.NodeSet, Node: n},
 		{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}}}}
-	d.Apply(changefeed.Batch{Index: 7, Reset: true, Changes: whole})
+	d.Apply(changefeed.Batch{Index: 7, Reset: true, Changes: total})
 	d.SetReady()
 	tr, err := transfer.New(transfer.Deps{
 		Logger: zap.NewNop(), Index: d.Index, Ready: func(context.Context) error { return nil },
-		Snapshot: func() []changefeed.Change { return whole },
+		Snapshot: func() []changefeed.Change { return total },
 	})
 	if err != nil {
 		t.Fatal(err)

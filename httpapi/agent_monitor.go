@@ -37,13 +37,13 @@ func (s agentAPI) monitor(w http.ResponseWriter, r *http.Request) (any, error) {
 	if json {
 		contentType = "application/json"
 	}
-	follow(r, newStream(w, contentType), lines)
+	streamLog(r, newStream(w, contentType), lines)
 	return edge.Sent{}, nil
 }
 
-// follow streams log lines until the client disconnects or the agent shuts down. Queued lines
+// streamLog streams log lines until the client disconnects or the agent shuts down. Queued lines
 // are batched into a single write.
-func follow(r *http.Request, out *stream, lines *logx.Listener) {
+func streamLog(r *http.Request, out *stream, lines *logx.Listener) {
 	if out.flush() != nil {
 		return
 	}

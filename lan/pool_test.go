@@ -104,7 +104,7 @@ func (l *lab) await(within time.Duration, what string, cond func() bool) time.Du
 	return time.Since(began)
 }
 
-func whole(n int, pools ...*Pool) func() bool {
+func allAlive(n int, pools ...*Pool) func() bool {
 	return func() bool {
 		for _, p := range pools {
 			if alive(p) != n {
@@ -163,7 +163,7 @@ func TestAnyStartOrder(t *testing.T) {
 				pools = append(pools, l.open(l.config(i+1, i < 3, "host1")))
 				time.Sleep(time.Second)
 			}
-			worst = max(worst, l.await(10*time.Second, fmt.Sprintf("one pool in order %v", order), whole(5, pools...)))
+			worst = max(worst, l.await(10*time.Second, fmt.Sprintf("one pool in order %v", order), allAlive(5, pools...)))
 			for _, p := range pools {
 				if len(p.Servers()) != 3 {
 					t.Errorf("order %v: servers %v", order, p.Servers())
@@ -181,10 +181,10 @@ func TestFirstComesLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		b, c := l.open(l.config(2, true, "10.0.0.1")), l.open(l.config(3, true, "10.0.0.1", "10.0.0.2"))
-		l.await(5*time.Second, "two have joined", whole(2, b, c))
+		l.await(5*time.Second, "two have joined", allAlive(2, b, c))
 		time.Sleep(10 * time.Second)
 		a := l.open(l.config(1, true))
-		l.await(3*time.Second, "one pool", whole(3, a, b, c))
+		l.await(3*time.Second, "one pool", allAlive(3, a, b, c))
 		closeAll(t, a, b, c)
 	})
 }
@@ -207,12 +207,12 @@ func TestAllMove(t *testing.T) {
 			}
 		}
 		start(0)
-		l.await(10*time.Second, "one pool", whole(3, pools...))
+		l.await(10*time.Second, "one pool", allAlive(3, pools...))
 		time.Sleep(5 * time.Second)
 		closeAll(t, pools...)
 		time.Sleep(time.Minute)
 		start(7)
-		l.await(10*time.Second, "one pool again", whole(3, pools...))
+		l.await(10*time.Second, "one pool again", allAlive(3, pools...))
 		time.Sleep(time.Minute)
 		for _, s := range pools[0].Servers() {
 			if !strings.HasPrefix(s.Addr.String(), "10.0.7.") || s.Status != gossip.StatusAlive {
@@ -232,14 +232,14 @@ func TestSnapshotAlone(t *testing.T) {
 		c := l.config(2, false, "10.0.0.1")
 		c.Gossip.SnapshotPath = filepath.Join(t.TempDir(), "local.snapshot")
 		b := l.open(c)
-		l.await(5*time.Second, "joined", whole(2, a, b))
+		l.await(5*time.Second, "joined", allAlive(2, a, b))
 		time.Sleep(3 * time.Second)
 		closeAll(t, a, b)
 		c.RetryJoin = nil
 		b = l.open(c)
 		time.Sleep(5 * time.Minute)
 		a = l.open(l.config(1, true))
-		l.await(31*time.Second, "joined again", whole(2, a, b))
+		l.await(31*time.Second, "joined again", allAlive(2, a, b))
 		closeAll(t, a, b)
 	})
 }
@@ -275,11 +275,11 @@ func TestTemplateAndLateMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		a, c := l.open(l.config(1, true)), l.open(l.config(3, false, "{{ anything }}"))
-		l.await(5*time.Second, "joined", whole(2, a, c))
+		l.await(5*time.Second, "joined", allAlive(2, a, c))
 		// 10.0.0.2 is in retry_join too. It starts later and joins nobody.
 		time.Sleep(5 * time.Minute)
 		b := l.open(l.config(2, true))
-		l.await(31*time.Second, "the late one is found", whole(3, a, b, c))
+		l.await(31*time.Second, "the late one is found", allAlive(3, a, b, c))
 		closeAll(t, a, b, c)
 	})
 }

@@ -48,8 +48,8 @@ type ACLBootstrapRequest struct {
 // authorization required.
 type ACLResolveRequest struct {
 	Target
-	// Abroad is set if the request comes from a remote datacenter, where local tokens are not valid.
-	Abroad bool
+	// FromRemote is set if the request comes from a remote datacenter, where local tokens are not valid.
+	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
 }
 
 // ACLResolveReply carries a token's accessor ID, expiry and policies.

@@ -28,7 +28,7 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 	now := s.store.State().ACLs(nil)
 	token := now.TokenBySecret(secret)
 	switch {
-	case token == nil && s.deps.Primary != nil && !in.Abroad:
+	case token == nil && s.deps.Primary != nil && !in.FromRemote:
 		said, err := s.deps.Primary.Resolved(ctx, secret)
 		if err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 		return &rpc.ACLResolveReply{Resolved: *said}, nil
 	case token == nil && secret == acl.AnonymousSecret:
 		token = acl.Anonymous()
-	case token == nil, token.Expired(time.Now()), in.Abroad && token.Local:
+	case token == nil, token.Expired(time.Now()), in.FromRemote && token.Local:
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	}
 	return &rpc.ACLResolveReply{Resolved: acl.Resolved{
@@ -71,7 +71,7 @@ func AskPrimary(remote rpc.Caller, primary string) acl.Ask {
 		ctx, cancel := context.WithTimeout(ctx, primaryTimeout)
 		defer cancel()
 		out, err := rpc.Call(ctx, remote, rpc.ACLResolve, &rpc.ACLResolveRequest{
-			Target: rpc.Target{Datacenter: primary, Token: secret}, Abroad: true,
+			Target: rpc.Target{Datacenter: primary, Token: secret}, FromRemote: true,
 		})
 		if err != nil {
 			return nil, err

@@ -88,7 +88,7 @@ func TestCutAnswers(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				var got []string
-				err = watch.Follow(ctx, client, tt.q, watch.Calls{
+				err = watch.Run(ctx, client, tt.q, watch.Calls{
 					CheckRights: Check,
 					Changed: func(_ context.Context, _ uint64, value any) error {
 						got = append(got, fmt.Sprint(len(shown(value))))

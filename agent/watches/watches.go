@@ -131,7 +131,7 @@ func (w *Runner) Set(wanted []Watch) {
 
 func (w *Runner) run(ctx context.Context, one Watch) {
 	log := w.deps.Log.With(zap.String("type", one.Query.Type))
-	_ = watch.Follow(ctx, w.deps.Client, one.Query, watch.Calls{
+	_ = watch.Run(ctx, w.deps.Client, one.Query, watch.Calls{
 		CheckRights: watchrights.Check,
 		Token:       w.token.current,
 		Changed: func(ctx context.Context, index uint64, value any) error {
@@ -161,7 +161,7 @@ func (w *Runner) run(ctx context.Context, one Watch) {
 			log.Warn("could not read the data of a watch; retrying", zap.Error(err), zap.Duration("retry", again))
 			return nil
 		},
-	}) // Follow returns only when ctx is done
+	}) // Run returns only when ctx is done
 }
 
 // outputHead keeps the first bytes that are written to it.

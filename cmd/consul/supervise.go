@@ -39,7 +39,7 @@ func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var wg sync.WaitGroup
-	code, err := p.follow(ctx, cancel, &wg, signals)
+	code, err := p.handleEvents(ctx, cancel, &wg, signals)
 	if !errors.Is(err, errForced) { // a forced exit does not wait for goroutines
 		cancel()
 		wg.Wait()
@@ -47,7 +47,7 @@ func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	return code, err
 }
 
-func (p *process) follow(ctx context.Context, cancel context.CancelFunc, wg *sync.WaitGroup, signals <-chan os.Signal) (int, error) {
+func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, wg *sync.WaitGroup, signals <-chan os.Signal) (int, error) {
 	opened := make(chan error, 1)
 	wg.Go(func() { opened <- p.open(ctx) })
 	var reloaded chan error // not nil while a reload runs

@@ -48,7 +48,7 @@ type limits struct {
 	catchUp      time.Duration // how long a transfer waits for recent changes
 	catchUpUDP   time.Duration // how long a reply over UDP waits for recent changes
 	journalBytes int           // maximum size of the journal
-	pending      int           // maximum number of changes queued for the follower
+	pending      int           // maximum number of changes queued for the updater
 	refusals     time.Duration // minimum interval between log lines about refused transfers
 	notifyReply  time.Duration // how long to wait for the reply to a NOTIFY
 	notifyMin    time.Duration // minimum interval between NOTIFY messages to a secondary
@@ -61,7 +61,7 @@ func defaultLimits() limits {
 		queueTime:    5 * time.Second,        // shorter than secondaries' own timeouts
 		message:      10 * time.Second,       // ample for a 16 KiB message
 		total:        15 * time.Minute,       // a transfer pins its zone version in memory for up to this long
-		catchUp:      2 * time.Second,        // the follower normally catches up in milliseconds
+		catchUp:      2 * time.Second,        // the updater normally catches up in milliseconds
 		catchUpUDP:   100 * time.Millisecond, // short, so that spoofed queries cannot tie up the UDP workers
 		journalBytes: 16 << 20,               // hours of history in a quiet datacenter
 		pending:      1 << 16,                // a few seconds' worth at the peak change rate

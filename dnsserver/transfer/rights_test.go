@@ -90,7 +90,7 @@ func TestRights(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c, _ := whole(t, rrs); strings.Contains(strings.Join(c.sorted(), " "), "web") {
+		if c, _ := total(t, rrs); strings.Contains(strings.Join(c.sorted(), " "), "web") {
 			t.Errorf("after a change of rights: %v", rrs)
 		}
 		st.s.SetRights(view.Filter{}, fault.Newf(fault.Denied, "ACL not found"))

@@ -123,7 +123,7 @@ func (s *Server) Configure(cfg Config, opt zone.Options) error {
 	ctx, cancel := context.WithCancel(s.ctx)
 	r := &run{opt: opt, cancel: cancel}
 	s.run, s.inbox = r, inbox{rebuild: true}
-	r.wg.Go(func() { s.follow(ctx, opt) })
+	r.wg.Go(func() { s.update(ctx, opt) })
 	for _, to := range cfg.Notify {
 		t := newSecondary(s, to, &cfg, opt)
 		s.secondaries = append(s.secondaries, t)
@@ -148,7 +148,7 @@ func (s *Server) stop() {
 		r.cancel()
 		r.wg.Wait()
 	}
-	s.mu.Lock() // the follower may have published a version before exiting
+	s.mu.Lock() // the updater may have published a version before exiting
 	s.version = nil
 	s.mu.Unlock()
 }

@@ -48,7 +48,7 @@ func newGuarded(t *testing.T, cfg Config, guarded bool, change func(*Server)) *s
 	st := &state{dir: view.NewDirectory()}
 	st.dir.SetReady()
 	s, err := New(Deps{
-		Logger: zap.NewNop(), Ready: func(context.Context) error { return nil }, Index: st.dir.Index, Snapshot: st.whole, Guarded: guarded,
+		Logger: zap.NewNop(), Ready: func(context.Context) error { return nil }, Index: st.dir.Index, Snapshot: st.total, Guarded: guarded,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func newGuarded(t *testing.T, cfg Config, guarded bool, change func(*Server)) *s
 }
 
 // total returns the state as changes.
-func (st *state) whole() []changefeed.Change {
+func (st *state) total() []changefeed.Change {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	var out []changefeed.Change
@@ -169,11 +169,11 @@ func (st *state) full(t *testing.T) (copyOf, uint32) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return whole(t, rrs)
+	return total(t, rrs)
 }
 
 // total returns the records of an AXFR, or of an IXFR with the whole zone.
-func whole(t *testing.T, rrs []dns.RR) (copyOf, uint32) {
+func total(t *testing.T, rrs []dns.RR) (copyOf, uint32) {
 	t.Helper()
 	if len(rrs) < 2 || rrs[0].String() != rrs[len(rrs)-1].String() || rrs[0].Header().Rrtype != dns.TypeSOA {
 		t.Fatalf("no SOA record around a transfer of %d records", len(rrs))
@@ -196,7 +196,7 @@ func (c copyOf) update(t *testing.T, rrs []dns.RR) (next copyOf, serial uint32, 
 		return c, serial, "none"
 	}
 	if _, changes := rrs[1].(*dns.SOA); !changes {
-		next, serial = whole(t, rrs)
+		next, serial = total(t, rrs)
 		return next, serial, "whole"
 	}
 	part := 0

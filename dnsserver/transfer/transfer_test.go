@@ -132,7 +132,7 @@ func TestIncremental(t *testing.T) {
 // one that is older than the journal or than other options gets the whole zone.
 func TestIncrementalEnds(t *testing.T) {
 	st := newState(t, allowed(), func(s *Server) { s.limits.journalBytes = 3000 })
-	_, _ = st.full(t) // wait for the follower
+	_, _ = st.full(t) // wait for the updater
 	filler := make([]changefeed.Change, 0, 40)
 	for i := range 40 { // otherwise the changes would be larger than the zone
 		filler = append(filler, node(fmt.Sprintf("filler%d", i), "10.3.0.1", nil))
@@ -198,7 +198,7 @@ func TestOneSerial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, at := whole(t, rrs)
+	got, at := total(t, rrs)
 	if i < 5*50*7 || at != serial || !slices.Equal(got.sorted(), before.sorted()) {
 		t.Errorf("%d changes: serial %d, want %d; %d records, want %d", i/7, at, serial, len(got), len(before))
 	}
@@ -401,7 +401,7 @@ func packed(t *testing.T, m *dns.Msg) []byte {
 	return wire
 }
 
-// TestOverflow tests that the zone is rebuilt if changes arrive faster than the follower
+// TestOverflow tests that the zone is rebuilt if changes arrive faster than the updater
 // applies them.
 func TestOverflow(t *testing.T) {
 	st := newState(t, allowed(), func(s *Server) { s.limits.pending = 10 })
@@ -410,7 +410,7 @@ func TestOverflow(t *testing.T) {
 	}
 	got, serial := st.full(t)
 	fresh := newState(t, allowed(), nil)
-	fresh.apply(st.whole()...)
+	fresh.apply(st.total()...)
 	want, _ := fresh.full(t)
 	if serial != uint32(st.index) || !slices.Equal(got.sorted(), want.sorted()) {
 		t.Errorf("serial %d of %d; %d records, want %d", serial, st.index, len(got), len(want))

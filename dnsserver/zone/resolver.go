@@ -18,7 +18,7 @@ const maxRedirects = 8
 // rules whose failover applies, or nil. The home rules are those that have failed over to the target, if
 // any. It does not modify q and may be called concurrently.
 func (q *query) lookup(ctx context.Context, at catalog.Target, home *view.Rules) (found steer.Target, rules *view.Rules) {
-	abroad, stale := false, false
+	remote, stale := false, false
 	for range maxRedirects {
 		svc, st, err := q.z.src.Service(ctx, at.Datacenter, at.Service)
 		stale = stale || st.Stale
@@ -28,13 +28,13 @@ func (q *query) lookup(ctx context.Context, at catalog.Target, home *view.Rules)
 		if svc == nil {
 			return found, nil
 		}
-		if rules = svc.Rules; rules != nil && rules.Redirect != nil && !abroad {
+		if rules = svc.Rules; rules != nil && rules.Redirect != nil && !remote {
 			from := at
 			at = view.Follow(from, *rules.Redirect)
-			if abroad = !q.z.sameDatacenter(at.Datacenter, from.Datacenter); abroad {
+			if remote = !q.z.sameDatacenter(at.Datacenter, from.Datacenter); remote {
 				ctx = q.remoteCtx
 			}
-			if abroad || at.Service != from.Service {
+			if remote || at.Service != from.Service {
 				continue
 			}
 		}
@@ -45,7 +45,7 @@ func (q *query) lookup(ctx context.Context, at catalog.Target, home *view.Rules)
 			svc = &view.Service{Instances: svc.Instances, Rules: rules.Defining(found.Subset, home)}
 		}
 		found.Instances = here.healthyOf(inSubset(svc, found.Subset))
-		if abroad {
+		if remote {
 			return found, nil
 		}
 		return found, rules

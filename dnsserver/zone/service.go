@@ -188,7 +188,7 @@ func (q *query) aliasOf(insts []*catalog.Instance) string {
 // alias answers with a CNAME pointing to host, plus host's records if it is in the zone.
 func (q *query) alias(host string, ttl uint32) Reply {
 	r := Reply{Answer: []dns.RR{&dns.CNAME{Hdr: header(q.name.Owner, dns.TypeCNAME, ttl), Target: host}}}
-	more, end := q.follow(host, q.qtype, q.chain-1, ttl)
+	more, end := q.resolveTarget(host, q.qtype, q.chain-1, ttl)
 	for _, rr := range more {
 		// A loop in the catalog leads back to the first record.
 		if rr.Header().Rrtype == dns.TypeCNAME && slices.ContainsFunc(r.Answer, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
@@ -215,9 +215,9 @@ const (
 	endNoData                 // the final name is in the zone but has no records of the requested type
 )
 
-// follow resolves target if it is in the zone. The returned records inherit ttl from the
+// resolveTarget resolves target if it is in the zone. The returned records inherit ttl from the
 // referring record.
-func (q *query) follow(target string, qtype uint16, chain int, ttl uint32) ([]dns.RR, chainEnd) {
+func (q *query) resolveTarget(target string, qtype uint16, chain int, ttl uint32) ([]dns.RR, chainEnd) {
 	if chain <= 0 || qtype == dns.TypeCNAME {
 		return nil, endOpen
 	}
@@ -283,7 +283,7 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 			if e.addr.IsValid() {
 				r.Extra = append(r.Extra, addrRR(target, e.addr, ttl))
 			} else if len(r.Extra) < mostExtra {
-				more, _ := q.follow(target, dns.TypeANY, maxChain, ttl)
+				more, _ := q.resolveTarget(target, dns.TypeANY, maxChain, ttl)
 				r.Extra = appendOwners(r.Extra, more, owner, targets)
 			}
 		}

@@ -84,7 +84,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 	var all []aclRow
 	switch kind {
 	case "tokens":
-		out, err := follow(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
+		out, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options()}, tokensMeta)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 			all = append(all, tokenRow(t))
 		}
 	case "policies":
-		out, err := follow(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
+		out, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()}, policiesMeta)
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +100,7 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 			all = append(all, aclRow{ID: p.ID, Name: p.Name, Description: p.Description, Links: p.Datacenters})
 		}
 	case "roles":
-		out, err := follow(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
+		out, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()}, rolesMeta)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func accessItem(c *call, pg *page) error {
 	opts := c.options()
 	switch d.Kind {
 	case "tokens":
-		out, err := follow(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id},
+		out, err := readLive(c, pg, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: opts, Accessor: id},
 			func(o *rpc.ACLTokenReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err
@@ -182,7 +182,7 @@ func accessItem(c *call, pg *page) error {
 		d.Rights, err = readRights(c, pg, d.Token)
 		return err
 	case "policies":
-		out, err := follow(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
+		out, err := readLive(c, pg, rpc.ACLPolicyGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
 			func(o *rpc.ACLPolicyReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err
@@ -192,7 +192,7 @@ func accessItem(c *call, pg *page) error {
 		}
 		d.Rules, pg.Title = shorten(d.Policy.Rules, c.limit(maxShownText)), d.Policy.Name
 	case "roles":
-		out, err := follow(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
+		out, err := readLive(c, pg, rpc.ACLRoleGet, &rpc.ACLGetRequest{ReadOptions: opts, ID: id},
 			func(o *rpc.ACLRoleReply) *rpc.ReadMeta { return &o.ReadMeta })
 		if err != nil {
 			return err

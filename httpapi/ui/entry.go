@@ -23,7 +23,7 @@ func entries(c *call, pg *page) error {
 	pg.Title = "Config entries"
 	d := &entriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := follow(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options()}, entriesMeta)
+	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options()}, entriesMeta)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func entry(c *call, pg *page) error {
 	if name == "" {
 		return missing("The address must have the kind and the name of a config entry.")
 	}
-	out, err := follow(c, pg, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: c.options(), Kind: kind, Name: name}, entriesMeta)
+	out, err := readLive(c, pg, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: c.options(), Kind: kind, Name: name}, entriesMeta)
 	if err != nil {
 		return err
 	}

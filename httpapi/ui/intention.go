@@ -22,7 +22,7 @@ type intentionsData struct {
 }
 
 func readIntentions(c *call, pg *page) ([]*intention.Intention, error) {
-	out, err := follow(c, pg, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: c.options()},
+	out, err := readLive(c, pg, rpc.IntentionList, &rpc.IntentionListRequest{ReadOptions: c.options()},
 		func(o *rpc.IntentionsReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {
 		return nil, err

@@ -88,7 +88,7 @@ func notice(c *call) string {
 func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	opts := rpc.ReadOf(in)
 	opts.Consistency = rpc.Default
-	out, err := follow(c, pg, m, in, meta)
+	out, err := readLive(c, pg, m, in, meta)
 	if err == nil {
 		return out, nil
 	}
@@ -96,7 +96,7 @@ func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *
 		return nil, err
 	}
 	opts.Consistency = rpc.Stale
-	return follow(c, pg, m, in, meta)
+	return readLive(c, pg, m, in, meta)
 }
 
 type keyData struct {

@@ -121,7 +121,7 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 }
 
 func (d *keysData) addMatches(c *call, pg *page, folder string) error {
-	out, err := follow(c, pg, rpc.KeyFind,
+	out, err := readLive(c, pg, rpc.KeyFind,
 		&rpc.KeyFindRequest{ReadOptions: c.options(), Prefix: folder, Search: strings.TrimSpace(d.Search)}, foundMeta)
 	if errors.Is(err, fault.NotFound) {
 		return d.addFolder(c, pg, folder) // older servers do not implement KeyFind

@@ -163,7 +163,7 @@ func summarize(c *call, pg *page, q summary.Query) (summary.Result, error) {
 	if !errors.Is(err, fault.NotFound) {
 		return summary.Result{}, err
 	}
-	all, err := follow(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()},
+	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()},
 		func(o *rpc.InventoryReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {
 		return summary.Result{}, err

@@ -14,8 +14,8 @@ import (
 // watch waits until data on a page changes.
 type watch func(ctx context.Context) error
 
-// follow performs a read RPC and adds a watch so that pg updates when the result changes.
-func follow[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
+// readLive performs a read RPC and adds a watch so that pg updates when the result changes.
+func readLive[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, m, in)
 	if err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ type nodeService struct {
 func node(c *call, pg *page) error {
 	name := c.part(1)
 	pg.Title, pg.samePath = name, []string{"nodes"}
-	out, err := follow(c, pg, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name},
+	out, err := readLive(c, pg, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name},
 		func(o *rpc.NodeReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func node(c *call, pg *page) error {
 	if out.Node == nil {
 		return missing("This node is not registered in " + c.dc + ", or your token may not read it.")
 	}
-	checks, err := follow(c, pg, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name}, checksMeta)
+	checks, err := readLive(c, pg, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name}, checksMeta)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func node(c *call, pg *page) error {
 		}
 		d.Services = append(d.Services, row)
 	}
-	sessions, err := follow(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name}, sessionsMeta)
+	sessions, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options(), Node: name}, sessionsMeta)
 	if err == nil { // without session:read, the page omits sessions
 		d.Sessions = sessions.Sessions[:min(len(sessions.Sessions), c.limit(metaShown))]
 		d.More = len(sessions.Sessions) - len(d.Sessions)

@@ -25,7 +25,7 @@ func queries(c *call, pg *page) error {
 	pg.Title = "Prepared queries"
 	d := &queriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := follow(c, pg, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()}, queriesMeta)
+	out, err := readLive(c, pg, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()}, queriesMeta)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ type queryData struct {
 func preparedQuery(c *call, pg *page) error {
 	id := c.part(1)
 	pg.Title, pg.samePath = id, []string{"queries"}
-	out, err := follow(c, pg, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: c.options(), ID: id}, queriesMeta)
+	out, err := readLive(c, pg, rpc.QueryGet, &rpc.QueryGetRequest{ReadOptions: c.options(), ID: id}, queriesMeta)
 	if err != nil {
 		return err
 	}

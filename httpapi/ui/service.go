@@ -150,7 +150,7 @@ func service(c *call, pg *page) error {
 	pg.samePath = c.at[:2]
 	d := &serviceData{filters: filtersOf(c), Name: name}
 	pg.Data = d
-	out, err := follow(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
+	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ type instanceData struct {
 func instance(c *call, pg *page, name string) error {
 	node, id := c.part(3), c.part(4)
 	pg.Title, pg.template, pg.samePath = id, "instance", c.at[:2]
-	out, err := follow(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
+	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
 	if err != nil {
 		return err
 	}

@@ -35,12 +35,12 @@ func sessions(c *call, pg *page) error {
 	pg.Title = "Locks and sessions"
 	d := &sessionsData{filters: filtersOf(c), Partial: true}
 	pg.Data = d
-	out, err := follow(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options()}, sessionsMeta)
+	out, err := readLive(c, pg, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: c.options()}, sessionsMeta)
 	if err != nil {
 		return err
 	}
 	held := map[string][]string{}
-	if locks, err := follow(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Locked: true}, foundMeta); err == nil {
+	if locks, err := readLive(c, pg, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Locked: true}, foundMeta); err == nil {
 		d.Partial = locks.Matches > len(locks.Keys)
 		for _, k := range locks.Keys {
 			held[k.Session] = append(held[k.Session], k.Key)

@@ -181,15 +181,15 @@ func copyRoots(next *ca.State, primary *ca.Roots) {
 	next.Roots.Roots = list
 }
 
-// follower keeps a secondary datacenter's intermediate chained to the primary's active root.
-type follower struct {
+// secondary keeps a secondary datacenter's intermediate chained to the primary's active root.
+type secondary struct {
 	*Authority
 	index    uint64 // index of the primary's roots as last processed
 	reported uint64 // index of the local state last reported to the primary
 }
 
 // step waits up to rpc.MaxWait for the primary's roots to change, then updates the local CA.
-func (f *follower) step(ctx context.Context) error {
+func (f *secondary) step(ctx context.Context) error {
 	index := f.index
 	f.index = 0 // if this step fails, the next query must not block
 	out, err := rpc.Call(ctx, f.deps.Remote, rpc.CARoots, &rpc.CARootsRequest{
@@ -221,7 +221,7 @@ func (f *follower) step(ctx context.Context) error {
 
 // adopt stores the primary's roots, then renews the intermediate if needed. The roots go first so
 // that they are trusted even if no intermediate can be obtained.
-func (f *follower) adopt(ctx context.Context, primary *ca.Roots) error {
+func (f *secondary) adopt(ctx context.Context, primary *ca.Roots) error {
 	err := f.change(ctx, func(next *ca.State) error {
 		if next.Roots.TrustDomain == primary.TrustDomain {
 			copyRoots(next, primary)

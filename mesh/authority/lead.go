@@ -17,8 +17,8 @@ const (
 	// upkeepInterval is how often the leader checks for due renewals. The shortest-lived
 	// intermediate has a renewal window of 90 minutes.
 	upkeepInterval = 20 * time.Minute
-	// followPause is the minimum interval between requests for the primary's roots.
-	followPause = 200 * time.Millisecond
+	// rootsPause is the minimum interval between requests for the primary's roots.
+	rootsPause = 200 * time.Millisecond
 	// retryMin and retryMax bound the backoff after a background task fails.
 	retryMin, retryMax = time.Second, 30 * time.Second
 	// warnInterval is the minimum interval between warnings about a failing task.
@@ -32,9 +32,9 @@ const (
 
 // Names of the tasks whose last error is recorded in Authority.failures.
 const (
-	dutyUpkeep = "upkeep"
-	dutyFollow = "following the primary datacenter"
-	dutySign   = "signing"
+	dutyUpkeep    = "upkeep"
+	dutySecondary = "following the primary datacenter"
+	dutySign      = "signing"
 )
 
 // errUnused makes a task retry without logging a warning, since the mesh is not in use.
@@ -49,9 +49,9 @@ func (a *Authority) Lead(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if !a.isPrimary() {
-		f := &follower{Authority: a}
+		f := &secondary{Authority: a}
 		wg.Go(func() {
-			a.repeat(ctx, dutyFollow, func(ctx context.Context) (time.Duration, error) { return followPause, f.step(ctx) })
+			a.repeat(ctx, dutySecondary, func(ctx context.Context) (time.Duration, error) { return rootsPause, f.step(ctx) })
 		})
 	}
 	a.repeat(ctx, dutyUpkeep, a.upkeep)

@@ -10,7 +10,7 @@ import (
 // Status returns this server's CA status without contacting the provider.
 func (a *Authority) Status() ca.ServerStatus {
 	var out ca.ServerStatus
-	if err := cmp.Or(a.failure(dutyUpkeep), a.failure(dutyFollow)); err != nil {
+	if err := cmp.Or(a.failure(dutyUpkeep), a.failure(dutySecondary)); err != nil {
 		out.Upkeep = err.Error()
 	}
 	i, err := a.issuer()

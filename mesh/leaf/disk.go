@@ -122,7 +122,7 @@ func (m *Manager) load() {
 		}
 	}
 	if m.roots.value != nil {
-		m.follow()
+		m.startWatch()
 		m.renewOutdated(&m.roots.value.Roots)
 	}
 }

@@ -55,9 +55,9 @@ type Manager struct {
 	saving sync.Mutex // serializes writes of the roots file; acquired before mu
 	saved  *Roots
 
-	mu        sync.Mutex
-	roots     source[Roots]
-	following bool
+	mu       sync.Mutex
+	roots    source[Roots]
+	watching bool
 	// offered holds roots from an unrelated CA. They are trusted only once that CA has signed a leaf.
 	offered   *ca.Roots
 	entries   map[ca.ID]*entry // keys omit the trust domain and datacenter
@@ -251,7 +251,7 @@ func (m *Manager) add(id ca.ID) *entry {
 	if m.ctx.Err() == nil {
 		m.wg.Go(func() { m.keep(e) })
 	}
-	m.follow()
+	m.startWatch()
 	return e
 }
 

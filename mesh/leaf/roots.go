@@ -38,7 +38,7 @@ func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.follow()
+	m.startWatch()
 	r := &m.roots
 	for before := r.attempts; ; m.wait(ctx, r.changed) {
 		switch {
@@ -58,12 +58,12 @@ func (m *Manager) Roots(ctx context.Context, after uint64) (*Roots, error) {
 	}
 }
 
-// follow starts the goroutine that watches the roots, if it is not running. m.mu must be held.
-func (m *Manager) follow() {
-	if m.following || m.ctx.Err() != nil {
+// startWatch starts the goroutine that watches the roots, if it is not running. m.mu must be held.
+func (m *Manager) startWatch() {
+	if m.watching || m.ctx.Err() != nil {
 		return
 	}
-	m.following = true
+	m.watching = true
 	m.wg.Go(func() {
 		var index uint64
 		for failures := 0; m.ctx.Err() == nil; {

@@ -109,12 +109,12 @@ func (c *chain) walk() error {
 					service = d.Service
 				}
 			}
-			if err := c.follow(service, subset); err != nil {
+			if err := c.descend(service, subset); err != nil {
 				return err
 			}
 		}
 	}
-	if err := c.follow(c.name, ""); err != nil {
+	if err := c.descend(c.name, ""); err != nil {
 		return err
 	}
 	advanced := c.set.Get(KindServiceRouter, c.name) != nil || c.set.Get(KindServiceSplitter, c.name) != nil
@@ -126,9 +126,9 @@ func (c *chain) walk() error {
 	return nil
 }
 
-// follow validates the chain from service onward: first the service's splitter, unless a subset
+// descend validates the chain from service onward: first the service's splitter, unless a subset
 // is given, and then the resolvers it leads to.
-func (c *chain) follow(service, subset string) error {
+func (c *chain) descend(service, subset string) error {
 	c.visited[service] = true
 	if p := Protocol(c.set, service); p != c.protocol {
 		return fault.Newf(fault.Invalid, "discovery chain %q uses inconsistent protocols; service %q has %q which is not %q",
@@ -156,7 +156,7 @@ func (c *chain) follow(service, subset string) error {
 		if next == service {
 			err = c.resolve(next, s.ServiceSubset)
 		} else {
-			err = c.follow(next, s.ServiceSubset)
+			err = c.descend(next, s.ServiceSubset)
 		}
 		if err != nil {
 			return err

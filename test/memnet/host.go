@@ -208,13 +208,13 @@ func (h *Host) DialContext(ctx context.Context, network, addr string) (net.Conn,
 
 // dial simulates the TCP handshake, retrying with backoff if the SYN or its reply is lost.
 func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
-	way, ip := h.route(to)
+	path, ip := h.route(to)
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.link(way).count.Dials++
+	n.link(path).count.Dials++
 	for try := range synTries {
-		there, back, passes := n.handshake(way, to.Port())
+		there, back, passes := n.handshake(path, to.Port())
 		if !passes {
 			if err := n.sleep(ctx, synWait<<try); err != nil {
 				return nil, err
@@ -224,7 +224,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 		if err := n.sleep(ctx, there); err != nil {
 			return nil, err
 		}
-		c, err := h.handleSYN(way, netip.AddrPortFrom(ip, h.port()), to)
+		c, err := h.handleSYN(path, netip.AddrPortFrom(ip, h.port()), to)
 		if errors.Is(err, errBacklog) {
 			if err := n.sleep(ctx, synWait<<try); err != nil {
 				return nil, err
@@ -238,7 +238,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 			return nil, sleepErr
 		}
 		if err != nil {
-			n.link(way).count.Refused++
+			n.link(path).count.Refused++
 			return nil, err
 		}
 		return c, nil
@@ -247,34 +247,34 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 }
 
 // handshake randomly decides whether a SYN and its reply get through, and how long each takes.
-func (n *Net) handshake(way pair, port uint16) (there, back time.Duration, passes bool) {
-	if n.stalled(way) || n.drops[portWay{way, port}] || n.frozen(way) && n.hosts[way.from].frozen {
+func (n *Net) handshake(path pair, port uint16) (there, back time.Duration, passes bool) {
+	if n.stalled(path) || n.drops[portPath{path, port}] || n.frozen(path) && n.hosts[path.from].frozen {
 		return 0, 0, false
 	}
-	for _, w := range []pair{way, way.back()} {
+	for _, w := range []pair{path, path.back()} {
 		if happens(&n.link(w).streams, n.rule(w).Loss) {
 			return 0, 0, false
 		}
 	}
-	return n.rule(way).latency(&n.link(way).streams), n.rule(way.back()).latency(&n.link(way.back()).streams), true
+	return n.rule(path).latency(&n.link(path).streams), n.rule(path.back()).latency(&n.link(path.back()).streams), true
 }
 
 var errBacklog = errors.New("backlog full")
 
 // handleSYN queues a new connection at the destination's listener and returns the dialer's end.
-func (h *Host) handleSYN(way pair, from, to netip.AddrPort) (*conn, error) {
+func (h *Host) handleSYN(path pair, from, to netip.AddrPort) (*conn, error) {
 	n := h.net
-	if n.refused(way) {
+	if n.refused(path) {
 		return nil, syscall.ECONNREFUSED
 	}
-	l, ok := find(n.hosts[way.to].listeners, to)
+	l, ok := find(n.hosts[path.to].listeners, to)
 	if !ok {
 		return nil, syscall.ECONNREFUSED
 	}
 	if len(l.backlog) >= maxBacklog {
 		return nil, errBacklog
 	}
-	mine, theirs := n.connect(way, from, to)
+	mine, theirs := n.connect(path, from, to)
 	l.backlog = append(l.backlog, theirs)
 	l.ready.wake()
 	return mine, nil

@@ -16,7 +16,7 @@ type Net struct {
 	base  Rule
 	rules map[pair]Rule
 	links map[pair]*link
-	drops map[portWay]bool // ports that CutPort has cut
+	drops map[portPath]bool // ports that CutPort has cut
 	hosts map[netip.Addr]*Host
 	pipes map[*pipe]struct{} // directions of streams that may still be read
 	order uint64             // packets sent so far
@@ -27,7 +27,7 @@ type Net struct {
 // New returns an empty network. When using testing/synctest, call it inside the bubble.
 func New(seed uint64) *Net {
 	return &Net{
-		seed: seed, rules: map[pair]Rule{}, links: map[pair]*link{}, drops: map[portWay]bool{},
+		seed: seed, rules: map[pair]Rule{}, links: map[pair]*link{}, drops: map[portPath]bool{},
 		hosts: map[netip.Addr]*Host{}, pipes: map[*pipe]struct{}{},
 	}
 }
@@ -116,12 +116,12 @@ func (n *Net) Heal(a, b string) {
 // CutPort drops what the first host sends to one port of the second, as a firewall does. Packets
 // to the port vanish, dials get no answer, and the streams that were dialed there stall.
 func (n *Net) CutPort(from, to string, port uint16) {
-	n.change(func() { n.drops[portWay{pair{parse(from), parse(to)}, port}] = true })
+	n.change(func() { n.drops[portPath{pair{parse(from), parse(to)}, port}] = true })
 }
 
 // HealPort undoes CutPort.
 func (n *Net) HealPort(from, to string, port uint16) {
-	n.change(func() { delete(n.drops, portWay{pair{parse(from), parse(to)}, port}) })
+	n.change(func() { delete(n.drops, portPath{pair{parse(from), parse(to)}, port}) })
 }
 
 // Isolate cuts a host off from all other existing hosts.

@@ -83,22 +83,22 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	if c.closed {
 		return 0, c.fault("write", net.ErrClosed)
 	}
-	way, ip := c.host.route(to)
+	path, ip := c.host.route(to)
 	if !c.at.Addr().IsUnspecified() {
 		ip = c.at.Addr()
 	}
-	rule, link := n.rule(way), n.link(way)
+	rule, link := n.rule(path), n.link(path)
 	link.count.Packets++
 	link.count.PacketBytes += int64(len(b))
 	switch {
-	case rule.Cut || rule.Refuse || n.drops[portWay{way, to.Port()}] || n.frozen(way):
+	case rule.Cut || rule.Refuse || n.drops[portPath{path, to.Port()}] || n.frozen(path):
 		link.count.PacketsCut++
 		return len(b), nil
 	case happens(&link.packets, rule.Loss):
 		link.count.PacketsLost++
 		return len(b), nil
 	}
-	peer, ok := find(n.hosts[way.to].packets, to)
+	peer, ok := find(n.hosts[path.to].packets, to)
 	if !ok || len(peer.queue) >= maxQueued {
 		link.count.PacketsLeft++
 		return len(b), nil

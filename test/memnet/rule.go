@@ -31,8 +31,8 @@ type pair struct{ from, to netip.Addr }
 
 func (p pair) back() pair { return pair{p.to, p.from} }
 
-// portWay is the direction from a host to one port of another.
-type portWay struct {
+// portPath is the direction from a host to one port of another.
+type portPath struct {
 	pair
 	port uint16
 }

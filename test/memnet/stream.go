@@ -38,7 +38,7 @@ type segment struct {
 // pipe is one direction of a stream. Everything in it is guarded by Net.mu.
 type pipe struct {
 	link  pair
-	dial  portWay // who dialed the stream, and which port
+	dial  portPath // who dialed the stream, and which port
 	queue []segment
 	size  int       // bytes in queue
 	last  time.Time // arrival time of the latest segment, to preserve order
@@ -131,10 +131,10 @@ type conn struct {
 
 var _ net.Conn = (*conn)(nil)
 
-func (n *Net) connect(way pair, from, to netip.AddrPort) (mine, theirs *conn) {
+func (n *Net) connect(path pair, from, to netip.AddrPort) (mine, theirs *conn) {
 	moved := &signal{}
-	dial := portWay{way, to.Port()}
-	there, back := &pipe{link: way, dial: dial, moved: moved}, &pipe{link: way.back(), dial: dial, moved: moved}
+	dial := portPath{path, to.Port()}
+	there, back := &pipe{link: path, dial: dial, moved: moved}, &pipe{link: path.back(), dial: dial, moved: moved}
 	n.pipes[there], n.pipes[back] = struct{}{}, struct{}{}
 	mine = &conn{net: n, in: back, out: there, local: from, remote: to}
 	theirs = &conn{net: n, in: there, out: back, local: to, remote: from}

@@ -43,8 +43,8 @@ type Counters struct {
 	Bytes   int64
 }
 
-// way is one direction between two hosts.
-type way struct{ from, to *Host }
+// direction is one direction between two hosts.
+type direction struct{ from, to *Host }
 
 // wire is the switch's state for one direction between two hosts.
 type wire struct {
@@ -59,8 +59,8 @@ type Net struct {
 
 	mu     sync.Mutex
 	base   Link
-	links  map[way]Link
-	wires  map[way]*wire
+	links  map[direction]Link
+	wires  map[direction]*wire
 	hosts  map[netip.Addr]*Host
 	number map[*Host]uint64 // creation order, used to seed each wire
 	order  uint64
@@ -68,7 +68,7 @@ type Net struct {
 
 func newNet(seed uint64) *Net {
 	return &Net{
-		seed: seed, links: map[way]Link{}, wires: map[way]*wire{},
+		seed: seed, links: map[direction]Link{}, wires: map[direction]*wire{},
 		hosts: map[netip.Addr]*Host{}, number: map[*Host]uint64{},
 	}
 }
@@ -84,17 +84,17 @@ func (n *Net) SetDefault(l Link) {
 func (n *Net) Set(from, to *Host, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links[way{from, to}] = l
+	n.links[direction{from, to}] = l
 }
 
 // Link returns the conditions in effect for one direction between two hosts.
 func (n *Net) Link(from, to *Host) Link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.link(way{from, to})
+	return n.link(direction{from, to})
 }
 
-func (n *Net) link(w way) Link {
+func (n *Net) link(w direction) Link {
 	if l, own := n.links[w]; own {
 		return l
 	}
@@ -109,9 +109,9 @@ func (n *Net) alter(a, b *Host, both bool, change func(*Link)) {
 }
 
 func (n *Net) alterLocked(a, b *Host, both bool, change func(*Link)) {
-	ways := []way{{a, b}}
+	ways := []direction{{a, b}}
 	if both {
-		ways = append(ways, way{b, a})
+		ways = append(ways, direction{b, a})
 	}
 	for _, w := range ways {
 		l := n.link(w)
@@ -188,10 +188,10 @@ func (n *Net) HealAll() {
 func (n *Net) Counters(from, to *Host) Counters {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.wire(way{from, to}).count
+	return n.wire(direction{from, to}).count
 }
 
-func (n *Net) wire(w way) *wire {
+func (n *Net) wire(w direction) *wire {
 	x := n.wires[w]
 	if x == nil {
 		x = &wire{chance: rand.New(rand.NewPCG(n.seed, n.number[w.from]<<32|n.number[w.to]))}
@@ -314,7 +314,7 @@ func (n *Net) forward(from *Host, data []byte) {
 		return
 	}
 	now := time.Now()
-	at, order, passes := n.fate(way{from, to}, len(data), now)
+	at, order, passes := n.fate(direction{from, to}, len(data), now)
 	n.mu.Unlock()
 	if !passes {
 		return
@@ -322,13 +322,13 @@ func (n *Net) forward(from *Host, data []byte) {
 	full := to.port.put(data, at, order, now)
 	if full {
 		n.mu.Lock()
-		n.wire(way{from, to}).count.Full++
+		n.wire(direction{from, to}).count.Full++
 		n.mu.Unlock()
 	}
 }
 
 // fate applies the link's conditions to a packet and returns whether and when it arrives.
-func (n *Net) fate(w way, size int, now time.Time) (at time.Time, order uint64, passes bool) {
+func (n *Net) fate(w direction, size int, now time.Time) (at time.Time, order uint64, passes bool) {
 	l, x := n.link(w), n.wire(w)
 	x.count.Packets++
 	x.count.Bytes += int64(size)

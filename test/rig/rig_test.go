@@ -378,7 +378,7 @@ func TestJitterKeepsOrder(t *testing.T) {
 	var last time.Time
 	now := time.Now()
 	for range 100 {
-		at, _, passes := n.fate(way{a, b}, 1, now)
+		at, _, passes := n.fate(direction{a, b}, 1, now)
 		if !passes || at.Before(last) || at.Before(now.Add(time.Second)) || at.After(now.Add(2*time.Second)) {
 			t.Fatalf("arrives %v after sending, %v after the one before", at.Sub(now), at.Sub(last))
 		}

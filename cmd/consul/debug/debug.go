@@ -371,7 +371,7 @@ func unlessDone(ctx context.Context, err error) error {
 
 // logs saves the agent's log.
 func (b *bundle) logs(ctx context.Context) error {
-	lines, err := followLog(ctx, b.client, debugLevel, false)
+	lines, err := streamLog(ctx, b.client, debugLevel, false)
 	if err != nil {
 		return unlessDone(ctx, err)
 	}

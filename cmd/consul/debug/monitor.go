@@ -20,7 +20,7 @@ level may be more verbose than the agent's own.`).WithClient(false)
 	return c.DoWithClient(func(client *api.Client) int {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		lines, err := followLog(ctx, client, *level, *json)
+		lines, err := streamLog(ctx, client, *level, *json)
 		if err != nil {
 			c.Fail("Error starting monitor: %s", err)
 			return 1
@@ -43,9 +43,9 @@ level may be more verbose than the agent's own.`).WithClient(false)
 	})
 }
 
-// followLog streams the agent's log lines until ctx is done. An empty line means that the
+// streamLog streams the agent's log lines until ctx is done. An empty line means that the
 // agent has closed the stream.
-func followLog(ctx context.Context, client *api.Client, level string, json bool) (<-chan string, error) {
+func streamLog(ctx context.Context, client *api.Client, level string, json bool) (<-chan string, error) {
 	q := (&api.QueryOptions{}).WithContext(ctx)
 	if json {
 		return client.Agent().MonitorJSON(level, ctx.Done(), q)

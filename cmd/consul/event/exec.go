@@ -137,7 +137,7 @@ func (x *execution) run(ctx context.Context, job *remoteexec.Job) (code int) {
 		x.Fail("%s", err)
 		return 1
 	}
-	if err := x.follow(ctx); err != nil {
+	if err := x.printOutput(ctx); err != nil {
 		x.Fail("Failed to read the job's results from the KV store: %s", err)
 		return 1
 	}
@@ -206,9 +206,9 @@ func (x *execution) publish(ctx context.Context, job *remoteexec.Job) error {
 	return nil
 }
 
-// follow prints the nodes' output until they have been silent for the -wait duration, or twice
+// printOutput prints the nodes' output until they have been silent for the -wait duration, or twice
 // that while any program is still running.
-func (x *execution) follow(ctx context.Context) error {
+func (x *execution) printOutput(ctx context.Context) error {
 	var index uint64
 	for ctx.Err() == nil {
 		quiet := x.wait

@@ -74,7 +74,7 @@ var errShown = errors.New("shown")
 
 func showOnce(ctx context.Context, c *command.Command, client *api.Client, q watch.Query) int {
 	code := 0
-	err := watch.Follow(ctx, client, q, watch.Calls{
+	err := watch.Run(ctx, client, q, watch.Calls{
 		Changed: func(_ context.Context, _ uint64, value any) error {
 			code = c.JSON(value, "    ")
 			return errShown
@@ -93,7 +93,7 @@ func showOnce(ctx context.Context, c *command.Command, client *api.Client, q wat
 func handle(ctx context.Context, c *command.Command, client *api.Client, q watch.Query, args []string) int {
 	program := &watch.Program{Args: args, Out: c.Out, Err: c.Err}
 	began := false
-	err := watch.Follow(ctx, client, q, watch.Calls{
+	err := watch.Run(ctx, client, q, watch.Calls{
 		CheckRights: watchrights.Check,
 		Changed: func(ctx context.Context, index uint64, value any) error {
 			began = true

@@ -48,7 +48,7 @@ func (a *Agent) Run(ctx context.Context) {
 	defer wg.Wait()
 	places := make(chan struct{}, maxJobs)
 	began := false
-	_ = watch.Follow(ctx, a.Client, watch.Query{Type: "event", Name: EventName}, watch.Calls{
+	_ = watch.Run(ctx, a.Client, watch.Query{Type: "event", Name: EventName}, watch.Calls{
 		Changed: func(ctx context.Context, _ uint64, value any) error {
 			events, _ := value.([]*api.UserEvent)
 			for _, e := range events {

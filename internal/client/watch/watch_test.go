@@ -63,14 +63,14 @@ func (s *script) client(t *testing.T) *api.Client {
 	return c
 }
 
-// follow runs a query for a minute of fake time and returns the reported changes and
+// run runs a query for a minute of fake time and returns the reported changes and
 // failures.
-func follow(t *testing.T, s *script, q Query) []string {
+func run(t *testing.T, s *script, q Query) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var told []string
-	err := Follow(ctx, s.client(t), q, Calls{
+	err := Run(ctx, s.client(t), q, Calls{
 		Changed: func(_ context.Context, index uint64, value any) error {
 			text, err := json.Marshal(value)
 			told = append(told, strconv.FormatUint(index, 10)+" "+string(text))
@@ -90,7 +90,7 @@ func follow(t *testing.T, s *script, q Query) []string {
 	return told
 }
 
-func TestFollow(t *testing.T) {
+func TestRun(t *testing.T) {
 	const one, two = `[{"Node":"n1"}]`, `[{"Node":"n1"},{"Node":"n2"}]`
 	nodes := func(body string) string {
 		var list []*api.Node
@@ -138,7 +138,7 @@ func TestFollow(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &script{steps: tt.steps}
-				if got := follow(t, s, tt.q); strings.Join(got, "\n") != strings.Join(tt.want, "\n") {
+				if got := run(t, s, tt.q); strings.Join(got, "\n") != strings.Join(tt.want, "\n") {
 					t.Errorf("told\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(tt.want, "\n"))
 				}
 				rest := strings.Join(s.asked, "\n")
@@ -154,14 +154,14 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestBackoff checks that Follow waits between attempts while the servers fail.
+// TestBackoff checks that Run waits between attempts while the servers fail.
 func TestBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{}
 		for range 100 {
 			s.steps = append(s.steps, step{code: 500})
 		}
-		if got := follow(t, s, Query{Type: "nodes"}); len(got) < 4 || len(got) > 12 {
+		if got := run(t, s, Query{Type: "nodes"}); len(got) < 4 || len(got) > 12 {
 			t.Errorf("%d attempts in a minute", len(got))
 		}
 	})
@@ -181,7 +181,7 @@ func TestEvents(t *testing.T) {
 	index := new(api.Event).IDToIndex
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{steps: []step{{index: index(a), body: event(a)}, {index: index(b), body: event(a, b)}, {index: index(c), body: event(a, b, c)}}}
-		got := follow(t, s, Query{Type: "event", Name: "deploy"})
+		got := run(t, s, Query{Type: "event", Name: "deploy"})
 		if len(got) != 3 {
 			t.Fatalf("told %q", got)
 		}
@@ -197,7 +197,7 @@ func TestCallsEndIt(t *testing.T) {
 	enough := errors.New("enough")
 	for _, steps := range [][]step{{{index: 1, body: "[]"}}, {{code: 500}}} {
 		s := &script{steps: steps}
-		err := Follow(t.Context(), s.client(t), Query{Type: "nodes"}, Calls{
+		err := Run(t.Context(), s.client(t), Query{Type: "nodes"}, Calls{
 			Changed: func(context.Context, uint64, any) error { return enough },
 			Failed:  func(error, time.Duration) error { return enough },
 		})
@@ -324,7 +324,7 @@ func TestNewToken(t *testing.T) {
 		defer cancel()
 		first, end := context.WithTimeout(t.Context(), time.Second)
 		defer end()
-		err := Follow(ctx, s.client(t), Query{Type: "nodes"}, Calls{
+		err := Run(ctx, s.client(t), Query{Type: "nodes"}, Calls{
 			Changed: func(context.Context, uint64, any) error { return nil },
 			Token: func() context.Context {
 				if first.Err() == nil {

@@ -180,7 +180,7 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 	case p.register:
 		err = p.stayRegistered(ctx)
 	case p.hash != "":
-		p.followRegistration(ctx, set)
+		p.watchRegistration(ctx, set)
 	default:
 		<-ctx.Done()
 	}
@@ -190,8 +190,8 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 	return err
 }
 
-// followRegistration watches the proxy's registration and calls set on each update until ctx is done.
-func (p *process) followRegistration(ctx context.Context, set func()) {
+// watchRegistration watches the proxy's registration and calls set on each update until ctx is done.
+func (p *process) watchRegistration(ctx context.Context, set func()) {
 	for failed := false; ctx.Err() == nil; {
 		err := p.read(ctx, p.svc.ID)
 		if err == nil {

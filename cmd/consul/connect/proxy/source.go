@@ -51,9 +51,9 @@ type watch struct {
 	err   error
 }
 
-// follow returns the latest cached result for key. The first call for a key starts a goroutine that
+// watched returns the latest cached result for key. The first call for a key starts a goroutine that
 // keeps the result current by calling fetch as a blocking query.
-func follow[T any](ctx context.Context, s *source, key string, fetch func(*api.QueryOptions) (*T, *api.QueryMeta, error)) (*T, error) {
+func watched[T any](ctx context.Context, s *source, key string, fetch func(*api.QueryOptions) (*T, *api.QueryMeta, error)) (*T, error) {
 	s.mu.Lock()
 	w := s.watches[key]
 	if w == nil {
@@ -102,7 +102,7 @@ func statusOf(err error) int {
 
 // Identity implements proxy.Source.
 func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identity, error) {
-	leaf, err := follow(ctx, s, "leaf/"+service, func(q *api.QueryOptions) (*tls.Certificate, *api.QueryMeta, error) {
+	leaf, err := watched(ctx, s, "leaf/"+service, func(q *api.QueryOptions) (*tls.Certificate, *api.QueryMeta, error) {
 		l, meta, err := s.client.Agent().ConnectCALeaf(service, q)
 		if err != nil {
 			return nil, nil, err
@@ -113,7 +113,7 @@ func (s *source) Identity(ctx context.Context, service, _ string) (proxy.Identit
 	if err != nil {
 		return proxy.Identity{}, err
 	}
-	trust, err := follow(ctx, s, "roots", func(q *api.QueryOptions) (*proxy.Identity, *api.QueryMeta, error) {
+	trust, err := watched(ctx, s, "roots", func(q *api.QueryOptions) (*proxy.Identity, *api.QueryMeta, error) {
 		list, meta, err := s.client.Agent().ConnectCARoots(q)
 		if err != nil {
 			return nil, nil, err
@@ -141,7 +141,7 @@ type entries struct {
 // entries returns all config entries of a kind. It watches the whole list, because a query for a
 // single missing entry does not block.
 func (s *source) entries(ctx context.Context, kind, service string) (*entries, error) {
-	return follow(ctx, s, kind+"/"+service, func(q *api.QueryOptions) (*entries, *api.QueryMeta, error) {
+	return watched(ctx, s, kind+"/"+service, func(q *api.QueryOptions) (*entries, *api.QueryMeta, error) {
 		out := new(entries)
 		meta, err := s.client.Raw().Query("/v1/config/"+kind, &out.list, q)
 		if err != nil || kind != configentry.KindServiceIntentions {
@@ -190,7 +190,7 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 		ctx, cancel = context.WithTimeout(ctx, 0)
 		defer cancel()
 	}
-	instances, err := follow(ctx, s, "health/"+datacenter+"/"+service,
+	instances, err := watched(ctx, s, "health/"+datacenter+"/"+service,
 		func(q *api.QueryOptions) (*[]*catalog.Instance, *api.QueryMeta, error) {
 			var list []*catalog.Instance
 			q.Datacenter = datacenter

@@ -19,7 +19,7 @@ const (
 	lastRetry = 30 * time.Second
 )
 
-// Calls holds the callbacks for Follow. They are never called concurrently.
+// Calls holds the callbacks for Run. They are never called concurrently.
 type Calls struct {
 	// Changed is called with the first result and whenever the result changes. Returning an
 	// error stops the watch.
@@ -51,10 +51,10 @@ func NoEvents(value any) bool {
 	return ok && len(events) == 0
 }
 
-// Follow runs q repeatedly as a blocking query. It returns the first error from a callback, or
+// Run runs q repeatedly as a blocking query. It returns the first error from a callback, or
 // nil when ctx is done.
-func Follow(ctx context.Context, client *api.Client, q Query, calls Calls) error {
-	f := &follower{client: client, query: q, calls: calls, token: context.Background()}
+func Run(ctx context.Context, client *api.Client, q Query, calls Calls) error {
+	f := &watcher{client: client, query: q, calls: calls, token: context.Background()}
 	for ctx.Err() == nil {
 		if err := f.step(ctx); err != nil {
 			return err
@@ -63,8 +63,8 @@ func Follow(ctx context.Context, client *api.Client, q Query, calls Calls) error
 	return nil
 }
 
-// follower is the state of Follow.
-type follower struct {
+// watcher is the state of Run.
+type watcher struct {
 	client *api.Client
 	query  Query
 	calls  Calls
@@ -78,7 +78,7 @@ type follower struct {
 }
 
 // step performs one query, and calls Changed or waits after a failure.
-func (f *follower) step(life context.Context) error {
+func (f *watcher) step(life context.Context) error {
 	events := f.query.Type == "event" // event indexes are unordered, and resetting to 0 would replay events
 	if f.calls.Token != nil {
 		if token := f.calls.Token(); token != f.token {
@@ -124,7 +124,7 @@ func (f *follower) step(life context.Context) error {
 }
 
 // fail reports an error and waits, with backoff.
-func (f *follower) fail(ctx context.Context, err error) error {
+func (f *watcher) fail(ctx context.Context, err error) error {
 	f.failures++
 	pause := sleep.Backoff(f.failures, firstRetry, lastRetry)
 	if f.calls.Failed != nil {

@@ -25,7 +25,7 @@ type version struct {
 	rights  *rights
 }
 
-// inbox holds the batches that the follower has yet to apply.
+// inbox holds the batches that the updater has yet to apply.
 type inbox struct {
 	batches []changefeed.Batch
 	changes int
@@ -52,8 +52,8 @@ func (s *Server) Apply(b changefeed.Batch) {
 	}
 }
 
-// follower keeps the records up to date, in one goroutine.
-type follower struct {
+// updater keeps the records up to date, in one goroutine.
+type updater struct {
 	s       *Server
 	builder *builder
 	table   *table
@@ -65,12 +65,12 @@ type follower struct {
 	rights     *rights
 }
 
-// follow applies queued changes and publishes new zone versions until ctx is done.
-func (s *Server) follow(ctx context.Context, opt zone.Options) {
+// update applies queued changes and publishes new zone versions until ctx is done.
+func (s *Server) update(ctx context.Context, opt zone.Options) {
 	if s.deps.Ready(ctx) != nil {
 		return // ctx is done
 	}
-	f := &follower{s: s}
+	f := &updater{s: s}
 	for {
 		s.mu.Lock()
 		in, visible := s.inbox, s.rights
@@ -100,7 +100,7 @@ func (s *Server) follow(ctx context.Context, opt zone.Options) {
 
 // rebuild regenerates all records from a full snapshot. It clears the journal, because earlier
 // versions may have been built under different rules.
-func (f *follower) rebuild(opt zone.Options, visible *rights) {
+func (f *updater) rebuild(opt zone.Options, visible *rights) {
 	f.builder, f.table, f.records, f.rights = newBuilder(opt, visible), newTable(), 0, visible
 	f.dirty, f.dependents = map[view.Subject]bool{}, map[string]map[string]bool{}
 	f.builder.dir.OnChange(func(sub view.Subject) {
@@ -116,7 +116,7 @@ func (f *follower) rebuild(opt zone.Options, visible *rights) {
 }
 
 // apply applies a batch and reports whether any record changed.
-func (f *follower) apply(b changefeed.Batch) bool {
+func (f *updater) apply(b changefeed.Batch) bool {
 	if b.Index <= f.builder.dir.Index() {
 		return false // already included in the snapshot
 	}
@@ -130,7 +130,7 @@ func (f *follower) apply(b changefeed.Batch) bool {
 }
 
 // refresh builds the records of all names that have changed, and returns the differences.
-func (f *follower) refresh() (changes []change) {
+func (f *updater) refresh() (changes []change) {
 	for sub := range f.dirty {
 		if sub.Kind == view.KindService {
 			for user := range f.dependents[sub.Name] {
@@ -161,7 +161,7 @@ func (f *follower) refresh() (changes []change) {
 
 // service builds a service's records and tracks the other services that they depend on.
 // Dependencies are never removed; at worst, an obsolete one causes a needless rebuild.
-func (f *follower) service(name string) *recordSet {
+func (f *updater) service(name string) *recordSet {
 	f.builder.lookups.take()
 	b := f.builder.service(name)
 	for other := range f.builder.lookups.take() {
@@ -184,7 +184,7 @@ func compare(a, b record) int {
 }
 
 // replace stores a record set and appends the changed records to changes.
-func (f *follower) replace(changes []change, k kind, name string, next *recordSet) []change {
+func (f *updater) replace(changes []change, k kind, name string, next *recordSet) []change {
 	key := string(k) + name
 	old := f.table.get(key)
 	if old == nil && next == nil {
@@ -228,7 +228,7 @@ func (f *follower) replace(changes []change, k kind, name string, next *recordSe
 
 // refer adjusts a target's reference count and returns the new count. The target is removed
 // when the count reaches zero.
-func (f *follower) refer(r record, by int) int {
+func (f *updater) refer(r record, by int) int {
 	key := string(kindAddr) + string(r)
 	refs := by
 	if b := f.table.get(key); b != nil {
@@ -242,7 +242,7 @@ func (f *follower) refer(r record, by int) int {
 	return refs
 }
 
-func (f *follower) version() *version {
+func (f *updater) version() *version {
 	return &version{
 		soa: f.builder.soa(), serial: f.builder.dir.Index(), names: f.builder.names,
 		blocks: f.table.snapshot(), records: f.records, journal: f.journal, rights: f.rights,
