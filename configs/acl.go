@@ -56,7 +56,7 @@ type managedProvider struct {
 // ACL holds the resolved access control settings.
 type ACL struct {
 	Enabled          bool
-	DefaultPolicy    string // allow or deny
+	DefaultPolicy    string // allow or deny, for display; decisions use DefaultAllow
 	DownPolicy       string // allow, deny, extend-cache or async-cache
 	TokenTTL         time.Duration
 	PolicyTTL        time.Duration
@@ -77,3 +77,6 @@ type Tokens struct {
 	Replication       string
 	ConfigFileService string
 }
+
+// DefaultAllow reports whether acl.default_policy is allow.
+func (a ACL) DefaultAllow() bool { return a.DefaultPolicy == "allow" }

@@ -276,7 +276,7 @@ func (r *resolver) operations(s *Settings) server.Config {
 		DefaultQueryTime: value(f.DefaultQueryTime), MaxQueryTime: value(f.MaxQueryTime), SessionGrace: value(f.SessionGrace),
 		MeshOff: !s.Connect.Enabled, CA: r.authority(s), DefaultIntention: value(f.DefaultIntention),
 		ACL: server.ACL{
-			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy,
+			Enabled: s.ACL.Enabled, DefaultAllow: s.ACL.DefaultAllow(), KeyListPolicy: s.ACL.KeyListPolicy,
 			DownPolicy: s.ACL.DownPolicy, InitialManagement: s.ACL.Tokens.InitialManagement, TokenReplication: s.ACL.TokenReplication,
 		},
 	}

@@ -26,7 +26,7 @@ func agentTokens(enabled bool, s *configs.Settings) map[tokens.Kind]string {
 
 func resolverConfig(s *configs.Settings) acl.ResolverConfig {
 	return acl.ResolverConfig{
-		Options:    acl.Options{DefaultAllow: s.ACL.DefaultPolicy == "allow", KeyListPolicy: s.ACL.KeyListPolicy},
+		Options:    acl.Options{DefaultAllow: s.ACL.DefaultAllow(), KeyListPolicy: s.ACL.KeyListPolicy},
 		Datacenter: s.Node.Datacenter,
 		// A token is cached together with its policies and roles, so the shortest TTL applies.
 		TTL:        min(s.ACL.TokenTTL, s.ACL.PolicyTTL, s.ACL.RoleTTL),
@@ -63,7 +63,7 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 // stay enabled until restart, and a missing configuration file must not open up the cluster.
 func (d *Daemon) setDefaultPolicy(s *configs.Settings) {
 	if d.guard != nil && s.ACL.Enabled {
-		d.guard.SetDefault(s.ACL.DefaultPolicy == "allow")
+		d.guard.SetDefault(s.ACL.DefaultAllow())
 	}
 }
 

@@ -28,7 +28,7 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 		Datacenters: func() []string { return append(d.views.all.Mirrored(), d.pools.Datacenters()...) },
 		Default: func() intention.Default {
 			return intention.Default{Policy: s.Operations.DefaultIntention,
-				ACLAllow: d.latest.Load().HTTP.ACLDefaultPolicy != intention.Deny}
+				ACLAllow: d.latest.Load().HTTP.DefaultAllow()}
 		},
 	}
 	d.proxy = proxy.New(*s.Connect.Proxy, proxy.Deps{

@@ -52,7 +52,7 @@ func (s agentAPI) reviewTokens(_ http.ResponseWriter, r *http.Request) (any, err
 // unless ACLs are enabled with a default policy of "allow".
 func (s *Server) withOrigin(r *http.Request) *http.Request {
 	cfg := s.config()
-	if !cfg.ACLs || cfg.ACLDefaultPolicy != "allow" {
+	if !cfg.ACLs || !cfg.DefaultAllow() {
 		return r
 	}
 	origin := rpc.Origin{Node: cfg.NodeName, Request: r.Method + " " + audit.Path(r.URL.Path, edge.Token(r))}

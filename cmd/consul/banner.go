@@ -23,10 +23,6 @@ func banner(s *configs.Settings, nodeID string) string {
 	for i, a := range s.Addresses.Client {
 		client[i] = a.String()
 	}
-	policy := s.ACL.DefaultPolicy
-	if policy == "" {
-		policy = "allow"
-	}
 	var b strings.Builder
 	line := func(key, format string, args ...any) {
 		fmt.Fprintf(&b, "%*s: %s\n", bannerKeyWidth, key, fmt.Sprintf(format, args...))
@@ -44,7 +40,7 @@ func banner(s *configs.Settings, nodeID string) string {
 	line("Gossip Encryption", "%v", s.Gossip.Key != "")
 	line("Auto-Encrypt-TLS", "%v", s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS)
 	line("ACL Enabled", "%v", s.ACL.Enabled)
-	line("ACL Default Policy", "%s", policy)
+	line("ACL Default Policy", "%s", s.ACL.DefaultPolicy)
 	tls := func(p configs.TLSPart) string {
 		return fmt.Sprintf("Verify Incoming: %v, Verify Outgoing: %v, Min Version: %s",
 			p.VerifyIncoming, p.VerifyOutgoing, cmp.Or(p.MinVersion, "TLSv1_2"))

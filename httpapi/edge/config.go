@@ -43,3 +43,6 @@ type Base struct {
 	// Guard resolves tokens; nil disables access control.
 	Guard Guard
 }
+
+// DefaultAllow reports whether acl.default_policy is allow, or ACLs are off.
+func (s Settings) DefaultAllow() bool { return s.ACLDefaultPolicy != "deny" }

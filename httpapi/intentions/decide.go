@@ -31,7 +31,7 @@ func (a handlers) decide(ctx context.Context, opts rpc.ReadOptions, source, dest
 	if opts.Datacenter != "" && opts.Datacenter != cfg.Datacenter {
 		return out.Decision, nil
 	}
-	own := intention.Default{Policy: cfg.DefaultIntention, ACLAllow: cfg.ACLDefaultPolicy != intention.Deny}
+	own := intention.Default{Policy: cfg.DefaultIntention, ACLAllow: cfg.DefaultAllow()}
 	return out.Decision.WithDefault(own.With(out.Decision.Default)), nil
 }
 

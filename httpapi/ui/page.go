@@ -145,7 +145,7 @@ type problem struct {
 func (c *call) setProblem(pg *page, err error) {
 	pg.Problem, pg.status = problemOf(err)
 	p, cfg := pg.Problem, c.Settings()
-	hidden := pg.status == http.StatusNotFound && pg.template != "problem" && cfg.ACLDefaultPolicy != "allow"
+	hidden := pg.status == http.StatusNotFound && pg.template != "problem" && !cfg.DefaultAllow()
 	switch loggedIn := edge.OwnToken(c.r) != ""; {
 	case !cfg.ACLs:
 	case !loggedIn && (p.Denied || hidden) && c.r.Method == http.MethodGet:

@@ -103,7 +103,7 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 		if allowed, ruled := ask(acl.Merge(all...)); ruled {
 			return verdict{allowed, strings.Join(by[allowed], ", ")}
 		}
-		return verdict{p.Resource != acl.ACL && c.Settings().ACLDefaultPolicy == "allow", "no rule applies, so the default policy decides"}
+		return verdict{p.Resource != acl.ACL && c.Settings().DefaultAllow(), "no rule applies, so the default policy decides"}
 	}
 }
 

@@ -218,7 +218,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, deadline time.
 func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
-		if p.ACL.DefaultPolicy == "allow" {
+		if p.ACL.DefaultAllow() {
 			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/acl.md`, "requests without a token have all rights")
 		}
 	} else {

@@ -28,7 +28,7 @@ func (p *checker) tokens(ctx context.Context) {
 		}
 		return
 	}
-	if review.DefaultAllow != (p.ACL.DefaultPolicy == "allow") {
+	if review.DefaultAllow != p.ACL.DefaultAllow() {
 		p.fault("acl", "run: consul reload; see docs/acl.md",
 			"default_policy is %s in the configuration, but not in the running agent", p.ACL.DefaultPolicy)
 	}
