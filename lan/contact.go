@@ -143,8 +143,7 @@ func (l *ServerList) recordContacts(called []contact, answers []bool) (changed b
 		if c == nil {
 			continue
 		}
-		if answers[i] && c.answered.IsZero() && time.Since(l.warned) >= contactWarning {
-			l.warned = time.Now()
+		if answers[i] && c.answered.IsZero() && l.contactLog.Allow(contactWarning) {
 			l.log.Warn("gossip does not reach a server that answers at its server port; this agent keeps using it. "+
 				"If this repeats, allow TCP and UDP between all agents on the gossip port",
 				zap.String("server", describe(c.server)), zap.Int("gossip_port", l.gossipPortOf(c.server.Name)))

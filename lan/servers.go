@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"go.uber.org/zap"
 
 	"consul.internal/gossip"
-	"go.uber.org/zap"
+	"consul.internal/internal/logx"
 )
 
 // ServerListDeps holds the dependencies of a ServerList.
@@ -36,7 +37,7 @@ type ServerList struct {
 	foreign    map[string]bool     // IDs of servers that belong to other raft clusters
 	contacts   map[string]*contact // by node ID
 	newContact chan struct{}       // signals an addition to contacts
-	warned     time.Time           // about a contact
+	contactLog logx.Throttle
 	file       serversFile
 }
 
