@@ -162,14 +162,7 @@ type autopilotFile struct {
 }
 
 // Joining lists the agents to join and controls how failed joins are retried.
-type Joining struct {
-	LAN         []string
-	WAN         []string
-	Interval    time.Duration
-	IntervalWAN time.Duration
-	Max         int // maximum number of attempts; 0 means unlimited
-	MaxWAN      int
-}
+type Joining struct{ LAN, WAN gossip.Retry }
 
 // Gossip configures the LAN and WAN gossip pools. Zero values select the pool's defaults.
 type Gossip struct {

@@ -14,6 +14,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/observe"
+	"consul.internal/gossip"
 	"consul.internal/httpapi"
 	"consul.internal/httpapi/ui"
 	"consul.internal/internal/fault"
@@ -97,7 +98,7 @@ func TestDefaults(t *testing.T) {
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: server.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
 		Leaving:    Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
-		Joining:    Joining{Interval: 30 * time.Second, IntervalWAN: 30 * time.Second},
+		Joining:    Joining{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},
 		Federation: Federation{LostAfter: 5 * time.Second},
 		Gossip:     Gossip{ReconnectTimeout: 72 * time.Hour, ReconnectWAN: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
 		ACL:        ACL{DefaultPolicy: "allow", DownPolicy: "extend-cache", TokenTTL: 30 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second},
@@ -224,10 +225,10 @@ func TestOlderNames(t *testing.T) {
 		*e.Telemetry.StatsdAddr != "s" || s.DNS.Recursion.Upstreams[0].String() != "1.1.1.1:53" {
 		t.Errorf("settings %+v", e)
 	}
-	if got := strings.Join(s.Joining.LAN, " "); got != "c b a" {
+	if got := strings.Join(s.Joining.LAN.RetryJoin, " "); got != "c b a" {
 		t.Errorf("retry_join %s", got)
 	}
-	if got := strings.Join(s.Joining.WAN, " "); got != "w" {
+	if got := strings.Join(s.Joining.WAN.RetryJoin, " "); got != "w" {
 		t.Errorf("retry_join_wan %s", got)
 	}
 	got := strings.Join(warnings, "\n")

@@ -64,9 +64,13 @@ func (r *resolver) settings() *Settings {
 		DrainTime:       value(f.Performance.LeaveDrainTime),
 	}
 	s.Joining = Joining{
-		LAN: r.targets("retry_join", f.RetryJoin), WAN: r.targets("retry_join_wan", f.RetryJoinWAN),
-		Interval: value(f.RetryInterval), IntervalWAN: value(f.RetryIntervalWAN),
-		Max: value(f.RetryMax), MaxWAN: value(f.RetryMaxWAN),
+		LAN: gossip.Retry{
+			RetryJoin: r.targets("retry_join", f.RetryJoin), RetryInterval: value(f.RetryInterval), RetryMax: value(f.RetryMax),
+		},
+		WAN: gossip.Retry{
+			RetryJoin:     r.targets("retry_join_wan", f.RetryJoinWAN),
+			RetryInterval: value(f.RetryIntervalWAN), RetryMax: value(f.RetryMaxWAN),
+		},
 	}
 	s.Gossip = r.gossip()
 	s.Federation = r.federation(s)

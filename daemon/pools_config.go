@@ -38,7 +38,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 			cfg.Identity.WANAddr = at
 		}
 	}
-	cfg.RetryJoin, cfg.RetryInterval, cfg.RetryMax = s.Joining.LAN, s.Joining.Interval, s.Joining.Max
+	cfg.Retry = s.Joining.LAN
 	g := &cfg.Gossip
 	g.Bind = s.Addresses.SerfLAN
 	g.Advertise = netip.AddrPortFrom(s.Addresses.AdvertiseLAN, s.Addresses.SerfLAN.Port())
@@ -80,7 +80,7 @@ func applyTiming(t *gossip.Timers, s configs.GossipTiming) {
 func wanConfig(s *configs.Settings, nodeID string) wan.Config {
 	cfg := wan.DefaultConfig()
 	cfg.Identity = lanConfig(s, nodeID).Identity
-	cfg.RetryJoin, cfg.RetryInterval, cfg.RetryMax = s.Joining.WAN, s.Joining.IntervalWAN, s.Joining.MaxWAN
+	cfg.Retry = s.Joining.WAN
 	g, local := &cfg.Gossip, lanConfig(s, nodeID).Gossip
 	g.Bind = s.Addresses.SerfWAN
 	g.Advertise = netip.AddrPortFrom(s.Addresses.AdvertiseWAN, s.Addresses.SerfWAN.Port())

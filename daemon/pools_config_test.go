@@ -18,10 +18,10 @@ func settings(name, ip string, server bool) *configs.Settings {
 	at := netip.MustParseAddr(ip)
 	s.Addresses.Bind, s.Addresses.AdvertiseLAN, s.Addresses.AdvertiseWAN = at, at, at
 	s.Addresses.SerfLAN = netip.AddrPortFrom(at, 8301)
-	s.Joining.Interval, s.Gossip.ReconnectTimeout = time.Second, 8*time.Hour
+	s.Joining.LAN.RetryInterval, s.Gossip.ReconnectTimeout = time.Second, 8*time.Hour
 	if server {
 		s.Ports.SerfWAN, s.Addresses.SerfWAN = 8302, netip.AddrPortFrom(at, 8302)
-		s.Joining.IntervalWAN, s.Gossip.ReconnectWAN = time.Second, 8*time.Hour
+		s.Joining.WAN.RetryInterval, s.Gossip.ReconnectWAN = time.Second, 8*time.Hour
 	}
 	return s
 }

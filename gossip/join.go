@@ -29,14 +29,37 @@ const (
 	warnPause = 10 * time.Second
 )
 
+// Retry holds retry_join, retry_interval and retry_max, or the same keys of the WAN pool.
+type Retry struct {
+	RetryJoin     []string      // addresses, host names or go-sockaddr templates, with an optional port; or cloud providers
+	RetryInterval time.Duration // time between attempts, after a few quick ones at the start
+	RetryMax      int           // number of intervals after which the Joiner gives up; 0 means never
+}
+
+// DefaultRetry returns Consul's defaults, with no addresses to join.
+func DefaultRetry() Retry { return Retry{RetryInterval: 30 * time.Second} }
+
+// Check returns all errors in r. suffix completes the names of the keys: "" or "_wan".
+func (r Retry) Check(suffix string) error {
+	var errs []error
+	if r.RetryInterval <= 0 {
+		errs = append(errs, fault.Newf(fault.Invalid, "retry_interval%s must be positive", suffix))
+	}
+	if r.RetryMax < 0 {
+		errs = append(errs, fault.Newf(fault.Invalid, "retry_max%s must not be negative", suffix))
+	}
+	for _, item := range r.RetryJoin {
+		errs = append(errs, CheckTarget(item))
+	}
+	return errors.Join(errs...)
+}
+
 // Search configures a Joiner.
 type Search struct {
-	Kind  string        // "LAN" or "WAN", for the log
-	Self  string        // this member's name
-	Names []string      // addresses, host names or go-sockaddr templates, with an optional port; or cloud providers
-	Every time.Duration // interval between attempts, after a few quick ones at the start
-	Max   int           // number of intervals after which the Joiner gives up; 0 means never
-	// Incomplete reports whether to keep joining Names even though other members are alive, for
+	Kind string // "LAN" or "WAN", for the log
+	Self string // this member's name
+	Retry
+	// Incomplete reports whether to keep joining RetryJoin even though other members are alive, for
 	// example because they are all in the local datacenter. Optional.
 	Incomplete func() bool
 }
@@ -48,14 +71,14 @@ type Joiner struct {
 	log    *zap.Logger
 	find   Resolver
 	gaveUp chan error
-	hosts  []string // Names without the providers
+	hosts  []string // RetryJoin without the providers
 	cloud  providers
 
 	started time.Time
 	began   time.Time // start of this series of attempts; zero while other members are alive
 	pause   time.Duration
 	found   bool
-	missing bool // some of Names could not be joined
+	missing bool // some of RetryJoin could not be joined
 	warning logx.Throttle
 
 	answered atomic.Bool // see Searching
@@ -66,7 +89,7 @@ func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
 	j := &Joiner{Search: s, pool: pool, log: log, find: find, gaveUp: make(chan error, 1)}
 	j.cloud.ask, j.cloud.done = cloudjoin.Addrs, make(chan struct{}, 1)
 	j.cloud.log = log
-	for _, item := range s.Names {
+	for _, item := range s.RetryJoin {
 		if cloudjoin.Is(item) {
 			j.cloud.items = append(j.cloud.items, item)
 		} else {
@@ -79,10 +102,10 @@ func NewJoiner(pool *Pool, find Resolver, s Search, log *zap.Logger) *Joiner {
 // GaveUp returns a channel that receives an error once the join attempts are exhausted.
 func (j *Joiner) GaveUp() <-chan error { return j.gaveUp }
 
-// Searching reports whether the Joiner has neither found what it looks for, nor heard from all of Names.
-func (j *Joiner) Searching() bool { return len(j.Names) > 0 && !j.answered.Load() }
+// Searching reports whether the Joiner has neither found what it looks for, nor heard from all of RetryJoin.
+func (j *Joiner) Searching() bool { return len(j.RetryJoin) > 0 && !j.answered.Load() }
 
-// Join exchanges state with the agents named by items, which use the syntax of Search.Names. It
+// Join exchanges state with the agents named by items, which use the syntax of Search.RetryJoin. It
 // returns how many answered, and an error only if none did.
 func (j *Joiner) Join(ctx context.Context, items []string) (int, error) {
 	addrs, err := j.find.all(ctx, items)
@@ -104,9 +127,9 @@ func (j *Joiner) Join(ctx context.Context, items []string) (int, error) {
 func (j *Joiner) Run(ctx context.Context) {
 	j.started = time.Now()
 	defer j.cloud.wg.Wait()
-	if len(j.Names) > 0 {
+	if len(j.RetryJoin) > 0 {
 		var shown []string
-		for _, item := range j.Names {
+		for _, item := range j.RetryJoin {
 			shown = append(shown, cloudjoin.Describe(item))
 		}
 		j.log.Info("Joining cluster...", zap.String("cluster", j.Kind), zap.Strings("retry_join", shown))
@@ -119,7 +142,7 @@ func (j *Joiner) Run(ctx context.Context) {
 		if err != nil && j.exhausted() {
 			j.gaveUp <- fault.Newf(fault.Unavailable,
 				"no agent of retry_join could be joined for %v (retry_max %d times retry_interval %v): %w",
-				time.Since(j.began).Round(time.Second), j.Max, j.Every, err)
+				time.Since(j.began).Round(time.Second), j.RetryMax, j.RetryInterval, err)
 			return
 		}
 		if !j.rest(ctx, j.next()) {
@@ -141,7 +164,7 @@ func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 		if left <= 0 {
 			return true
 		}
-		if j.began.IsZero() && len(j.Names) > 0 && left < d {
+		if j.began.IsZero() && len(j.RetryJoin) > 0 && left < d {
 			if j.pool.alone() || j.incomplete() {
 				return true
 			}
@@ -184,8 +207,8 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	n := 0
 	if len(targets) > 0 {
 		n, err = j.pool.Join(ctx, targets, true)
-	} else if own || len(j.Names) == 0 {
-		err = nil // Names lists only this agent
+	} else if own || len(j.RetryJoin) == 0 {
+		err = nil // RetryJoin lists only this agent
 	}
 	j.missing = unresolved || n < len(targets)
 	alone = j.pool.alone() || j.incomplete()
@@ -199,12 +222,12 @@ func (j *Joiner) attempt(ctx context.Context) error {
 		}
 		j.began, j.found = time.Time{}, true
 		return nil
-	case err == nil || len(j.Names) == 0:
+	case err == nil || len(j.RetryJoin) == 0:
 		return nil
 	}
 	if j.warning.Allow(warnPause) {
 		j.log.Warn("Join cluster failed, will retry", zap.String("cluster", j.Kind),
-			zap.Duration("retry_interval", j.Every), zap.Error(err))
+			zap.Duration("retry_interval", j.RetryInterval), zap.Error(err))
 	}
 	return err
 }
@@ -229,25 +252,27 @@ func (j *Joiner) known() map[netip.AddrPort]bool {
 	return at
 }
 
-func (j *Joiner) incomplete() bool { return j.Incomplete != nil && len(j.Names) > 0 && j.Incomplete() }
+func (j *Joiner) incomplete() bool {
+	return j.Incomplete != nil && len(j.RetryJoin) > 0 && j.Incomplete()
+}
 
 // next returns the time until the next attempt.
 func (j *Joiner) next() time.Duration {
 	switch {
 	case j.began.IsZero() && j.missing && time.Since(j.started) < quickPhase:
-		// An agent in Names that has no retry_join of its own may start after the rest have
+		// An agent in RetryJoin that has no retry_join of its own may start after the rest have
 		// joined. Retry soon, because it forms a separate pool until the next attempt.
-		return min(quickRetry, j.Every)
+		return min(quickRetry, j.RetryInterval)
 	case j.began.IsZero():
-		return j.Every // more agents in Names may start later
+		return j.RetryInterval // more agents in RetryJoin may start later
 	}
 	if time.Since(j.began) >= quickPhase {
 		j.pause *= 2
 	}
-	j.pause = min(j.pause, max(j.Every, quickRetry))
-	return min(j.pause, j.Every)
+	j.pause = min(j.pause, max(j.RetryInterval, quickRetry))
+	return min(j.pause, j.RetryInterval)
 }
 
 func (j *Joiner) exhausted() bool {
-	return j.Max > 0 && !j.found && !j.began.IsZero() && time.Since(j.began) >= time.Duration(j.Max)*j.Every
+	return j.RetryMax > 0 && !j.found && !j.began.IsZero() && time.Since(j.began) >= time.Duration(j.RetryMax)*j.RetryInterval
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"time"
+
+	"go.uber.org/zap"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/fault"
-	"go.uber.org/zap"
 )
 
 // Config configures the agent's membership in the LAN pool.
@@ -18,38 +17,24 @@ type Config struct {
 	Gossip   gossip.Config
 	Identity Identity
 
-	RetryJoin     []string      // addresses, host names or go-sockaddr templates, with an optional port
-	RetryInterval time.Duration // time between join attempts, after a few quick initial retries
-	RetryMax      int           // give up joining after this many intervals; 0 means never
+	gossip.Retry
 }
 
 const (
 	// DefaultPort is the default port of the LAN pool.
 	DefaultPort = 8301
-	// retryInterval is the default for retry_interval, matching Consul.
-	retryInterval = 30 * time.Second
 	// label keeps the LAN and WAN pools separate even if they share an encryption key.
 	label = "lan"
 )
 
 // DefaultConfig returns the defaults for a client agent, with no addresses to join.
 func DefaultConfig() Config {
-	return Config{Gossip: gossip.DefaultLAN(), RetryInterval: retryInterval}
+	return Config{Gossip: gossip.DefaultLAN(), Retry: gossip.DefaultRetry()}
 }
 
 // Validate returns all errors in the configuration.
 func (c Config) Validate() error {
-	errs := []error{c.Identity.Validate(), c.gossip().Validate()}
-	if c.RetryInterval <= 0 {
-		errs = append(errs, fault.Newf(fault.Invalid, "retry_interval must be positive"))
-	}
-	if c.RetryMax < 0 {
-		errs = append(errs, fault.Newf(fault.Invalid, "retry_max must not be negative"))
-	}
-	for _, item := range c.RetryJoin {
-		errs = append(errs, gossip.CheckTarget(item))
-	}
-	return errors.Join(errs...)
+	return errors.Join(c.Identity.Validate(), c.gossip().Validate(), c.Retry.Check(""))
 }
 
 func (c Config) gossip() gossip.Config {

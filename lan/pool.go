@@ -42,8 +42,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		},
 		gossip.Resolver{Port: port, Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
-			Kind: "LAN", Self: cfg.Identity.Name, Names: cfg.RetryJoin, Every: cfg.RetryInterval, Max: cfg.RetryMax,
-			Incomplete: p.noServers,
+			Kind: "LAN", Self: cfg.Identity.Name, Retry: cfg.Retry, Incomplete: p.noServers,
 		})
 	return p, err
 }

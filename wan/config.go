@@ -18,9 +18,7 @@ type Config struct {
 	Gossip   gossip.Config
 	Identity gossip.Identity // the same identity that the server uses in the LAN pool
 
-	RetryJoin     []string      // servers of other datacenters: addresses, host names or go-sockaddr templates
-	RetryInterval time.Duration // time between join attempts, after a few quick initial retries
-	RetryMax      int           // give up joining after this many intervals; 0 means never
+	gossip.Retry
 	// RemovedPath is the file that persists the list of removed datacenters. If empty, the list is
 	// kept only in memory.
 	RemovedPath string
@@ -32,8 +30,6 @@ type Config struct {
 const (
 	// DefaultPort is the default port of the WAN pool.
 	DefaultPort = 8302
-	// retryInterval is the default for retry_interval_wan, matching Consul.
-	retryInterval = 30 * time.Second
 	// label keeps the WAN and LAN pools separate even if they share an encryption key.
 	label = "wan"
 	// indirectChecks is higher than in the LAN pool: when two datacenters are connected only through
@@ -52,7 +48,7 @@ const (
 
 // DefaultConfig returns the default WAN settings, with no addresses to join.
 func DefaultConfig() Config {
-	c := Config{Gossip: gossip.DefaultWAN(), RetryInterval: retryInterval}
+	c := Config{Gossip: gossip.DefaultWAN(), Retry: gossip.DefaultRetry()}
 	c.Gossip.Timers.IndirectChecks = indirectChecks
 	return c
 }
@@ -60,18 +56,10 @@ func DefaultConfig() Config {
 // Validate returns all errors in the configuration.
 func (c Config) Validate() error {
 	errs := []error{c.Identity.Validate(), c.gossip().Validate()}
-	wrong := func(bad bool, text string) {
-		if bad {
-			errs = append(errs, fault.Newf(fault.Invalid, "%s", text))
-		}
+	if !c.Identity.Server {
+		errs = append(errs, fault.Newf(fault.Invalid, "only servers can be in the WAN pool"))
 	}
-	wrong(!c.Identity.Server, "only servers can be in the WAN pool")
-	wrong(c.RetryInterval <= 0, "retry_interval_wan must be positive")
-	wrong(c.RetryMax < 0, "retry_max_wan must not be negative")
-	for _, item := range c.RetryJoin {
-		errs = append(errs, gossip.CheckTarget(item))
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.Retry.Check("_wan"))...)
 }
 
 // name returns the server's name in the pool.

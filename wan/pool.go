@@ -53,8 +53,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		gossip.Deps{Logger: deps.Logger, Check: p.check, Network: deps.Network},
 		gossip.Resolver{Port: cfg.port(), Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
-			Kind: "WAN", Self: cfg.name(), Names: cfg.RetryJoin, Every: cfg.RetryInterval, Max: cfg.RetryMax,
-			Incomplete: p.isolated,
+			Kind: "WAN", Self: cfg.name(), Retry: cfg.Retry, Incomplete: p.isolated,
 		})
 	return p, err
 }

@@ -62,7 +62,7 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 		"NodeID": nodeID, "NodeMeta": s.Node.Meta, "NodeName": s.Node.Name, "PrimaryDatacenter": s.Node.PrimaryDatacenter,
 		"RPCAdvertiseAddr": tcpAddr(a.AdvertiseLAN, p.Server),
 		"RPCBindAddr":      tcpAddr(a.Bind, p.Server), "RPCHoldTimeout": s.Operations.RPCHoldTimeout,
-		"RetryJoinLAN": s.Joining.LAN, "RetryJoinWAN": s.Joining.WAN,
+		"RetryJoinLAN": s.Joining.LAN.RetryJoin, "RetryJoinWAN": s.Joining.WAN.RetryJoin,
 		"SerfAdvertiseAddrLAN": tcpAddr(a.AdvertiseLAN, p.SerfLAN), "SerfAdvertiseAddrWAN": tcpAddr(a.AdvertiseWAN, p.SerfWAN),
 		"SerfBindAddrLAN": "tcp://" + a.SerfLAN.String(), "SerfBindAddrWAN": "tcp://" + a.SerfWAN.String(),
 		"SerfPortLAN": p.SerfLAN, "SerfPortWAN": p.SerfWAN, "ServerMode": s.Server.Enabled, "ServerPort": p.Server,
@@ -88,7 +88,7 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 
 // olderNames returns settings under the names that earlier versions gave them.
 func olderNames(s *configs.Settings) map[string]any {
-	a, o, soa := &s.Agent, &s.Operations, &s.DNS.SOA
+	a, o, soa, lan, wan := &s.Agent, &s.Operations, &s.DNS.SOA, &s.Joining.LAN, &s.Joining.WAN
 	return map[string]any{
 		"ChecksDiscardOutput": a.Set.DiscardCheckOutput, "ChecksOutputMaxSize": a.CheckOutputMaxSize,
 		"ChecksUpdateInterval": a.CheckUpdateInterval,
@@ -96,8 +96,9 @@ func olderNames(s *configs.Settings) map[string]any {
 		"DNSAllowStale": true, "DNSNearestFirst": s.DNS.Sort == "near", "DNSRecursionAllow": s.DNS.Recursion.Allow,
 		"DNSRecursorTimeout": s.DNS.Recursion.Timeout, "DNSRecursorsRandom": s.DNS.Recursion.Strategy == "random",
 		"DNSSOAExpire": soa.Expire, "DNSSOAMinTTL": soa.MinTTL, "DNSSOARefresh": soa.Refresh, "DNSSOARetry": soa.Retry,
-		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir,
-		"HTTPUIPath":         s.HTTP.Pages.Path,
+		"HTTPAllowAnyChar": false, "HTTPDashboard": s.HTTP.Pages.Dashboard, "HTTPUIDir": s.HTTP.Pages.Dir, "HTTPUIPath": s.HTTP.Pages.Path,
+		"JoiningLAN": lan.RetryJoin, "JoiningInterval": lan.RetryInterval, "JoiningMax": lan.RetryMax,
+		"JoiningWAN": wan.RetryJoin, "JoiningIntervalWAN": wan.RetryInterval, "JoiningMaxWAN": wan.RetryMax,
 		"QueriesDefaultTime": o.DefaultQueryTime, "QueriesMaxTime": o.MaxQueryTime, "QueriesDiscoveryMaxStale": s.HTTP.DiscoveryMaxStale,
 		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout,
 		"ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,

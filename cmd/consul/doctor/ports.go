@@ -100,7 +100,8 @@ func (p *checker) addresses(context.Context) {
 	for _, a := range p.Addresses.Client {
 		missing("client_addr", a)
 	}
-	if a := p.Addresses.AdvertiseLAN; a.IsLoopback() && slices.ContainsFunc(p.Joining.LAN, func(s string) bool { return !loopback(s) }) {
+	if a := p.Addresses.AdvertiseLAN; a.IsLoopback() &&
+		slices.ContainsFunc(p.Joining.LAN.RetryJoin, func(s string) bool { return !loopback(s) }) {
 		bad = true
 		p.fault("addresses",
 			"set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
@@ -149,11 +150,11 @@ func portOf(s string, usual int) uint16 {
 
 // joining checks retry_join and retry_join_wan.
 func (p *checker) joining(ctx context.Context) {
-	p.joinAddresses(ctx, "retry_join", p.Joining.LAN, p.Addresses.AdvertiseLAN)
-	if len(p.Joining.WAN) > 0 {
-		p.joinAddresses(ctx, "retry_join_wan", p.Joining.WAN, p.Addresses.AdvertiseWAN)
+	p.joinAddresses(ctx, "retry_join", p.Joining.LAN.RetryJoin, p.Addresses.AdvertiseLAN)
+	if len(p.Joining.WAN.RetryJoin) > 0 {
+		p.joinAddresses(ctx, "retry_join_wan", p.Joining.WAN.RetryJoin, p.Addresses.AdvertiseWAN)
 	}
-	if len(p.Joining.LAN) > 0 || p.Server.Bootstrap || p.Dev {
+	if len(p.Joining.LAN.RetryJoin) > 0 || p.Server.Bootstrap || p.Dev {
 		return
 	}
 	if len(p.members) > 1 {

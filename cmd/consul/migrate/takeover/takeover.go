@@ -135,7 +135,7 @@ func (c *conversion) validate() (*configs.Settings, error) {
 			c.withOrigins(dir, err.Error()))
 	case s.Paths.DataDir != c.NewDataDir:
 		return nil, errors.New("a file of -with sets data_dir: use -new-data-dir instead")
-	case len(s.Joining.LAN) == 0:
+	case len(s.Joining.LAN.RetryJoin) == 0:
 		return nil, errors.New("no agent of the new cluster is named: give -retry-join, or retry_join in a file of -with")
 	case slices.Contains(c.oldKeys, s.Gossip.Key):
 		return nil, errors.New("the new gossip key is the old one, so the two clusters could mix: give the new cluster a key of its own")
@@ -145,7 +145,7 @@ func (c *conversion) validate() (*configs.Settings, error) {
 		c.differs("no gossip key keeps the clusters apart: " +
 			"end the old agent with \"consul leave\", so that its cluster does not contact this machine again")
 	}
-	if slices.ContainsFunc(s.Joining.LAN, func(item string) bool { return slices.Contains(c.oldJoin, item) }) {
+	if slices.ContainsFunc(s.Joining.LAN.RetryJoin, func(item string) bool { return slices.Contains(c.oldJoin, item) }) {
 		c.differs("retry_join has an item of the old agent: it must lead to the new cluster only")
 	}
 	if s.TLS.InternalRPC.VerifyOutgoing {
