@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/view"
 )
 
 // bridges manages a server's bridges to Consul datacenters. A source with the same name as the local
@@ -219,6 +220,14 @@ func (b *bridges) catalog(datacenter string) *followedCatalog {
 func (b *bridges) caller(datacenter string) rpc.Caller {
 	if c := b.catalog(datacenter); c != nil {
 		return c.caller
+	}
+	return nil
+}
+
+// feed returns the Feed of a followed remote datacenter, or nil if there is none.
+func (b *bridges) feed(datacenter string) *view.Feed {
+	if c := b.catalog(datacenter); c != nil {
+		return c.feed
 	}
 	return nil
 }

@@ -265,7 +265,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.pools.Peers, Ping: d.ping,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools,
-		Datacenters: remoteDatacenters{d.pools, &d.views}, Log: log,
+		Datacenters: d.pools, FollowedFeed: d.views.bridges.feed, Relay: d.views.relay, Log: log,
 		Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
 	})
 	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {

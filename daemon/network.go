@@ -98,7 +98,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
 		},
-		ClusterSize: d.pools.Size, Followed: d.views.bridges.caller,
+		ClusterSize: d.pools.Size, Followed: d.views.bridges.caller, FollowedFeed: d.views.bridges.feed,
 	}
 	if local == nil {
 		deps.Pong = d.pong
@@ -133,7 +133,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	}
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
-		Subscribe: d.views.subscribe, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
+		Subscribe: d.srv.Subscribe, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
 		MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {

@@ -3,8 +3,6 @@ package daemon
 import (
 	"context"
 
-	"consul.internal/federation/pools"
-	"consul.internal/rpc"
 	"consul.internal/view"
 )
 
@@ -14,12 +12,6 @@ type remoteCaller struct{ d *Daemon }
 
 // names lets server.Server look up remote services in the views, which are created after it.
 type names struct{ d *Daemon }
-
-// remoteDatacenters implements server.Datacenters using the gossip pools and the views.
-type remoteDatacenters struct {
-	*pools.Pools
-	views *views
-}
 
 func (e remoteCaller) Call(ctx context.Context, method string, in, out any) error {
 	return e.d.router.Call(ctx, method, in, out)
@@ -34,11 +26,3 @@ func (n names) State(ctx context.Context, datacenter string) (view.State, error)
 }
 
 func (n names) Token() string { return n.d.tokens.DNS() }
-
-// Follow implements server.Datacenters.
-func (a remoteDatacenters) Follow(ctx context.Context, dc string, direct bool, c rpc.Stream) error {
-	if followed := a.views.bridges.catalog(dc); followed != nil {
-		return followed.feed.ServeStream(ctx, c)
-	}
-	return a.views.all.ServeStream(ctx, dc, direct, c)
-}

@@ -6,11 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"consul.internal/acl"
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/rpc"
-	"consul.internal/rpc/push"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 	"consul.internal/view/saved"
@@ -18,17 +16,16 @@ import (
 
 // views holds the in-memory catalog data from which this agent answers DNS queries.
 type views struct {
-	datacenter string
-	queries    *prepared.Cache
-	source     zone.Source        // resolves names in any datacenter
-	all        *datacenters.Views // the concrete value behind source
-	dir        *view.Directory    // the datacenter's names; on servers only
-	feed       *view.Feed         // pushes names to subscribers; on servers only
-	names      *view.Mirror       // the datacenter's names; on clients only
-	bridges    bridges            // followed Consul datacenters; on servers only
-	saved      *saved.Saved       // keeps names across restarts; optional
-	turn       sync.Mutex         // held while the DNS token changes
-	secret     string             // DNS token used by the current subscriptions; guarded by turn
+	queries *prepared.Cache
+	source  zone.Source        // resolves names in any datacenter
+	all     *datacenters.Views // the concrete value behind source
+	dir     *view.Directory    // the datacenter's names; on servers only
+	feed    *view.Feed         // pushes names to subscribers; on servers only
+	names   *view.Mirror       // the datacenter's names; on clients only
+	bridges bridges            // followed Consul datacenters; on servers only
+	saved   *saved.Saved       // keeps names across restarts; optional
+	turn    sync.Mutex         // held while the DNS token changes
+	secret  string             // DNS token used by the current subscriptions; guarded by turn
 }
 
 // far reports whether this agent's servers are far away.
@@ -55,22 +52,13 @@ func heartbeat(server bool) time.Duration {
 	return time.Second
 }
 
-// subscribe handles another agent's subscription to names in the local datacenter, or in a remote
-// one that this server relays.
-func (v *views) subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
-	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
-	if r.Datacenter == "" || r.Datacenter == v.datacenter {
-		return v.feed.Subscribe(ctx, wake)
-	}
-	if c := v.bridges.catalog(r.Datacenter); c != nil {
-		return c.feed.Subscribe(ctx, wake)
-	}
-	return v.all.Subscribe(ctx, r.Datacenter, r.Hop > 1, wake)
+// relay opens another agent's session at v.all, which is created after the server.
+func (v *views) relay(ctx context.Context, dc string, direct bool, wake func()) (view.Subscriber, error) {
+	return v.all.Subscribe(ctx, dc, direct, wake)
 }
 
 // openServer creates a server's view, which the store feeds with every name in the local datacenter.
 func (v *views) openServer(d *Daemon) {
-	v.datacenter = d.settings.Node.Datacenter
 	v.dir = view.NewDirectory()
 	v.feed = view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{
 		Origin: func() (string, uint64) {
@@ -113,7 +101,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	deps := view.MirrorDeps{
-		Source: viewSource{d.router, &v.bridges}, Budget: view.NewBudget(view.DefaultBudgetConfig()),
+		Source: d.router, Budget: view.NewBudget(view.DefaultBudgetConfig()),
 		Logger: d.log.Named("views"), Members: d.pools.Size, Refused: d.dnsRefused(),
 	}
 	deps.Replaced = func() { d.local.SyncNow() }
@@ -172,7 +160,7 @@ func (v *views) openRemote(ctx context.Context, d *Daemon, own datacenters.Own, 
 		},
 	}
 	deps := datacenters.Deps{
-		Own: own, Source: viewSource{d.router, &v.bridges}, Budget: budget,
+		Own: own, Source: d.router, Budget: budget,
 		Known: d.pools.Known, Services: d.remoteServices(), Logger: d.log.Named("views"),
 		Refused: d.dnsRefused(),
 	}

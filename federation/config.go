@@ -8,6 +8,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
+	"consul.internal/view"
 	"go.uber.org/zap"
 )
 
@@ -19,6 +20,7 @@ type Server struct {
 	Datacenter string
 	RTT        time.Duration // estimated round-trip time; 0 if unknown
 	Failed     bool          // the WAN pool reports the server as failed; remote servers only
+	Level      int           // the level of log commands in the server's gossip tags; 0 if unknown
 }
 
 // Local is the server in this process.
@@ -47,8 +49,7 @@ type Deps struct {
 	Local Local // nil on client agents
 	// Dial connects to a server. Optional; without it no other server can be reached.
 	Dial func(context.Context, Server) (net.Conn, error)
-	// DialNames opens a dedicated connection for view subscriptions. If nil, subscriptions share the
-	// connection made by Dial.
+	// DialNames opens a dedicated connection for view subscriptions. Only Session needs it.
 	DialNames func(context.Context, Server) (net.Conn, error)
 	// Pong answers the pings of servers; see push.Client. Optional.
 	Pong func() push.Pong
@@ -57,6 +58,8 @@ type Deps struct {
 	// Followed returns a Caller backed by this server's local copy of the given datacenter, or nil
 	// if the server keeps no such copy. Optional.
 	Followed func(datacenter string) rpc.Caller
+	// FollowedFeed returns the Feed of that copy, or nil. Optional.
+	FollowedFeed func(datacenter string) *view.Feed
 	// ClusterSize returns the number of members in the datacenter. Optional.
 	ClusterSize func() int
 	Logger      *zap.Logger

@@ -157,6 +157,10 @@ func (c *cluster) router(t *testing.T, id string, host *memnet.Host, local feder
 	r, err := federation.New(federation.Config{Datacenter: "dc1", NodeID: id, HoldTimeout: hold}, federation.Deps{
 		Local: local, Contract: contract(), Logger: c.log, ClusterSize: func() int { return 10 },
 		Dial: func(ctx context.Context, s federation.Server) (net.Conn, error) { return host.Dial(ctx, s.Addr) },
+		DialNames: func(context.Context, federation.Server) (net.Conn, error) { // these servers have no push
+			near, far := net.Pipe()
+			return near, far.Close()
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -12,11 +12,12 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
+	"consul.internal/view"
 	"go.uber.org/zap"
 )
 
-// Router sends each call to a server that can perform it. It implements rpc.Caller and
-// rpc.Streamer.
+// Router sends each call to a server that can perform it. It implements rpc.Caller,
+// rpc.Streamer and view.Source.
 type Router struct {
 	cfg  Config
 	deps Deps
@@ -41,6 +42,7 @@ type Router struct {
 var _ interface {
 	rpc.Caller
 	rpc.Streamer
+	view.Source
 } = (*Router)(nil)
 
 // New returns a Router with an empty server list. It can be used before Open, which only starts
@@ -51,6 +53,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	if deps.Followed == nil {
 		deps.Followed = func(string) rpc.Caller { return nil }
+	}
+	if deps.FollowedFeed == nil {
+		deps.FollowedFeed = func(string) *view.Feed { return nil }
 	}
 	if deps.Contract == nil {
 		deps.Contract = rpc.All()

@@ -100,9 +100,6 @@ type noDatacenters struct{}
 
 func (noDatacenters) Datacenters() []string         { return []string{"dc1"} }
 func (noDatacenters) ForgetDatacenter(string) error { return nil }
-func (noDatacenters) Follow(context.Context, string, bool, rpc.Stream) error {
-	return fault.Newf(fault.NotFound, "there is none")
-}
 
 // refused reports whether an error is a denied permission.
 func refused(err error) bool {

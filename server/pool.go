@@ -5,7 +5,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/rpc"
-	"consul.internal/rpc/remote"
 	"consul.internal/server/authz"
 	"github.com/hashicorp/go-memdb"
 )
@@ -29,9 +28,6 @@ type DatacenterPool interface {
 	Datacenters() []string
 	// ForgetDatacenter removes a datacenter permanently.
 	ForgetDatacenter(datacenter string) error
-	// Follow serves a subscription to a remote datacenter's catalog. If the direct flag is set, it
-	// fails unless this server has its own subscription to that datacenter.
-	Follow(ctx context.Context, datacenter string, direct bool, c rpc.Stream) error
 }
 
 func (s poolOps) forget(ctx context.Context, in *rpc.ForgetDatacenterRequest) (*rpc.Empty, error) {
@@ -79,13 +75,4 @@ func (s catalogOps) usage(ctx context.Context, in *rpc.UsageRequest) (*rpc.Usage
 		return index, nil
 	})
 	return out, err
-}
-
-// viewFollow serves a catalog subscription for the local datacenter, or for a remote datacenter
-// that this server subscribes to.
-func (s *Server) viewFollow(ctx context.Context, c rpc.Stream) error {
-	if dc := rpc.DatacenterFrom(ctx); dc != "" && dc != s.cfg.Datacenter {
-		return s.deps.Datacenters.Follow(ctx, dc, remote.Hop(ctx) > 1, c)
-	}
-	return s.deps.Feed.ServeStream(ctx, c)
 }

@@ -72,6 +72,10 @@ type Deps struct {
 	Leases Leases
 	// Followed returns the status of the external Consul datacenters being followed; optional.
 	Followed func() []rpc.FollowedDatacenter
+	// FollowedFeed returns the Feed of a followed datacenter, or nil; optional.
+	FollowedFeed func(datacenter string) *view.Feed
+	// Relay opens a session for the names of a remote datacenter; see datacenters.Views.Subscribe. Optional.
+	Relay func(ctx context.Context, datacenter string, direct bool, wake func()) (view.Subscriber, error)
 }
 
 // New returns a Server that performs operations on deps.Store.
@@ -154,7 +158,7 @@ func (s *Server) registerHandlers() {
 	handleCA(s)
 	handleConfigEntries(s, configOps{s})
 	handleACLs(s, aclOps{s})
-	s.streams[rpc.ViewFollow.Name] = s.viewFollow
+	s.streams[rpc.ViewFollow.Name] = s.subscribeByStream
 	s.streams[rpc.SnapshotSave.Name] = snapshot.save
 	s.streams[rpc.SnapshotRestore.Name] = snapshot.restore
 }

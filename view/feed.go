@@ -328,24 +328,12 @@ func (f *Feed) everyName() []uint64 {
 // Session opens a session with a blocking Recv. The session ends when ctx is done or when it or
 // the Feed is closed.
 func (f *Feed) Session(ctx context.Context) (Session, error) {
-	return sessionOf(f.polled(ctx))
-}
-
-func (f *Feed) polled(ctx context.Context) (*polled, error) {
-	return newPolled(ctx, f.cfg.Heartbeat, func(wake func()) (*feedSession, error) { return f.subscribe(ctx, wake) })
+	return sessionOf(newPolled(ctx, f.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return f.Subscribe(ctx, wake) }))
 }
 
 // Subscribe opens a non-blocking session for a transport to drive. The wake callback signals that
 // an event may be ready. It runs with the Feed locked, so it must not block or call the session.
 func (f *Feed) Subscribe(ctx context.Context, wake func()) (Subscriber, error) {
-	s, err := f.subscribe(ctx, wake)
-	if err != nil {
-		return nil, err // avoid returning a typed nil
-	}
-	return s, nil
-}
-
-func (f *Feed) subscribe(ctx context.Context, wake func()) (*feedSession, error) {
 	s := &feedSession{feed: f, ctx: ctx, subscriptions: map[Subject]*feedSubscription{}}
 	s.wake, s.ended = wake, make(chan struct{})
 	f.mu.Lock()

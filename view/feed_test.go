@@ -320,7 +320,7 @@ func TestServe(t *testing.T) {
 		s.apply(1, set("a", "w", "web", ""))
 		here, there := newPipe()
 		served := make(chan error, 1)
-		go func() { served <- s.feed.ServeStream(t.Context(), there) }()
+		go func() { served <- view.ServeStream(t.Context(), there, s.feed.Subscribe) }()
 		ses := view.NewStreamSession(here)
 		if err := ses.Send(view.Ask{Subject: svc("web")}); err != nil {
 			t.Fatal(err)
@@ -333,7 +333,7 @@ func TestServe(t *testing.T) {
 			t.Errorf("serving ended with %v", err)
 		}
 		here, there = newPipe()
-		go func() { served <- s.feed.ServeStream(t.Context(), there) }()
+		go func() { served <- view.ServeStream(t.Context(), there, s.feed.Subscribe) }()
 		synctest.Wait()
 		s.feed.Close()
 		if err := <-served; !isUnavailable(err) {

@@ -10,15 +10,6 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// Opener opens a session at one particular server.
-type Opener func(context.Context) (Session, error)
-
-// Alternatives is implemented by a Session whose datacenter other servers can serve too.
-type Alternatives interface {
-	// Others returns the other servers, the most promising first.
-	Others() []Opener
-}
-
 const (
 	// searchPause is the least time between two searches for a better server. With the two seconds that it takes to
 	// become stale, it keeps a name stale for less than five.
@@ -36,7 +27,7 @@ var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale, and
 // search ends a session that stays stale when another server has proved that it can do better. The mirror keeps its
 // session meanwhile, so agents do not move while there is no leader anywhere. The more agents there are, the less
 // often each one looks.
-func (c *connector) search(ctx context.Context, session *serverSession, others Alternatives) Opener {
+func (c *connector) search(ctx context.Context, session *serverSession, others func() []Opener) Opener {
 	for {
 		select {
 		case <-session.doubt:
@@ -49,7 +40,7 @@ func (c *connector) search(ctx context.Context, session *serverSession, others A
 		if !c.doubts(session) {
 			continue
 		}
-		if better := c.firstCurrent(ctx, others.Others()); better != nil && c.doubts(session) {
+		if better := c.firstCurrent(ctx, others()); better != nil && c.doubts(session) {
 			return better
 		}
 		sleep.For(ctx, searchPause)

@@ -188,12 +188,12 @@ func (c *connector) runSession() error {
 	if err != nil {
 		return err
 	}
-	session := c.attach(s)
+	session := c.attach(s.Peer())
 	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
 	var wg sync.WaitGroup
 	wg.Go(func() { cancel(c.read(session, s, &heard)) })
 	wg.Go(func() { cancel(c.write(ctx, s)) })
-	if others, ok := s.(Alternatives); ok {
+	if others := s.Peer().Others; others != nil {
 		wg.Go(func() {
 			if c.better = c.search(ctx, session, others); c.better != nil {
 				cancel(errBetter)
@@ -246,9 +246,7 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 			t.Reset(c.askAfter() - silence)
 		default:
 			asked = true
-			if p, ok := s.(interface{ Ping() error }); ok {
-				_ = p.Ping() // if the ping fails, the session ends anyway
-			}
+			_ = s.Ping() // if the ping fails, the session ends anyway
 			// Forward the latest heartbeat to relay subscribers before switching servers, or their names
 			// would turn stale prematurely.
 			c.m.mu.Lock()
@@ -293,20 +291,13 @@ func (c *connector) write(ctx context.Context, s Session) error {
 	}
 }
 
-// attach makes s the active session. It resubscribes to the name index first, then to names with
+// attach makes the session with peer the active one. It resubscribes to the name index first, then to names with
 // waiting lookups, then to the remaining names.
-func (c *connector) attach(s Session) *serverSession {
+func (c *connector) attach(peer Peer) *serverSession {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
-	session := &serverSession{direct: true, opened: time.Now(), doubt: make(chan struct{}, 1)}
-	if h, ok := s.(interface{ Handshake() time.Duration }); ok {
-		session.handshake = h.Handshake()
-	}
-	if r, ok := s.(interface{ Relayed() bool }); ok {
-		session.direct = !r.Relayed()
-	}
-	if p, ok := s.(interface{ Peer() string }); ok {
-		session.peer = p.Peer()
+	session := &serverSession{
+		direct: !peer.Relayed, peer: peer.Description, handshake: peer.Handshake, opened: time.Now(), doubt: make(chan struct{}, 1),
 	}
 	c.m.stats.Sessions++
 	session.id = rand.Uint64() | 1

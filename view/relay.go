@@ -25,24 +25,12 @@ var errNotDirect = fault.Newf(fault.Unavailable,
 // Session opens a session with a blocking Recv. If direct is set, the session lasts only while
 // the mirror is connected directly to the remote datacenter rather than through another relay.
 func (r *Relay) Session(ctx context.Context, direct bool) (Session, error) {
-	return sessionOf(r.polled(ctx, direct))
-}
-
-func (r *Relay) polled(ctx context.Context, direct bool) (*polled, error) {
-	return newPolled(ctx, r.cfg.Heartbeat, func(wake func()) (*relaySession, error) { return r.subscribe(ctx, direct, wake) })
+	return sessionOf(newPolled(ctx, r.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return r.Subscribe(ctx, direct, wake) }))
 }
 
 // Subscribe is like Session but returns a non-blocking session for a transport to drive. See
 // Feed.Subscribe for the constraints on wake.
 func (r *Relay) Subscribe(ctx context.Context, direct bool, wake func()) (Subscriber, error) {
-	s, err := r.subscribe(ctx, direct, wake)
-	if err != nil {
-		return nil, err // avoid returning a typed nil
-	}
-	return s, nil
-}
-
-func (r *Relay) subscribe(ctx context.Context, direct bool, wake func()) (*relaySession, error) {
 	m := r.m
 	s := &relaySession{m: m, cfg: r.cfg, ctx: ctx, direct: direct, subscriptions: map[Subject]*relaySubscription{}}
 	s.wake, s.ended = wake, make(chan struct{})

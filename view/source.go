@@ -183,8 +183,23 @@ const (
 type Session interface {
 	Send(Ask) error
 	Recv() (Event, error)
+	// Ping asks for a heartbeat now. It does nothing if the transport cannot ask.
+	Ping() error
+	Peer() Peer
 	Close() error
 }
+
+// Peer describes the server at the other end of a Session. What the transport does not know is zero.
+type Peer struct {
+	Description string        // for people
+	Relayed     bool          // the server is outside the session's datacenter, and forwards its data
+	Handshake   time.Duration // how long the server took to accept the session
+	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.
+	Others func() []Opener
+}
+
+// Opener opens a session at one particular server.
+type Opener func(context.Context) (Session, error)
 
 // Source opens sessions. After a session fails, it should pick a different server for the next
 // one. A session ends when its context is done.

@@ -17,22 +17,12 @@ type Stream interface {
 	Close() error
 }
 
-// ServeStream serves a session over a stream until either side ends it. It closes the
-// stream.
-func (f *Feed) ServeStream(ctx context.Context, c Stream) error {
-	return serve(ctx, f.polled, c)
-}
-
-// ServeStream serves a session over c until either side ends it. See Relay.Session for the
-// meaning of direct.
-func (r *Relay) ServeStream(ctx context.Context, direct bool, c Stream) error {
-	return serve(ctx, func(ctx context.Context) (*polled, error) { return r.polled(ctx, direct) }, c)
-}
-
-func serve(ctx context.Context, open func(context.Context) (*polled, error), c Stream) error {
+// ServeStream serves a session over c until either side ends it, and closes c. The subscribe function opens the
+// session, as Feed.Subscribe does.
+func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Context, wake func()) (Subscriber, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s, err := open(ctx)
+	s, err := newPolled(ctx, DefaultFeedConfig().Heartbeat, func(wake func()) (Subscriber, error) { return subscribe(ctx, wake) })
 	if err != nil {
 		return errors.Join(err, c.Close())
 	}
@@ -97,5 +87,10 @@ func (s streamSession) Recv() (Event, error) {
 	}
 	return e, nil
 }
+
+// Ping does nothing, because a stream has no message for it.
+func (s streamSession) Ping() error { return nil }
+
+func (s streamSession) Peer() Peer { return Peer{} }
 
 func (s streamSession) Close() error { return s.stream.Close() }

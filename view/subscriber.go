@@ -33,7 +33,7 @@ type polled struct {
 
 // newPolled opens a Subscriber and wraps it in a Session that emits heartbeats at the given
 // interval.
-func newPolled[S Subscriber](ctx context.Context, every time.Duration, open func(wake func()) (S, error)) (*polled, error) {
+func newPolled(ctx context.Context, every time.Duration, open func(wake func()) (Subscriber, error)) (*polled, error) {
 	p := &polled{ctx: ctx, woken: make(chan struct{}, 1), interval: every, nextBeat: time.Now()}
 	s, err := open(func() {
 		select {
@@ -78,6 +78,11 @@ func (p *polled) Recv() (Event, error) {
 		}
 	}
 }
+
+// Ping does nothing, because a session inside the process cannot be cut off.
+func (p *polled) Ping() error { return nil }
+
+func (p *polled) Peer() Peer { return Peer{} }
 
 // sessionOf converts p to a Session, avoiding a typed nil when err is non-nil.
 func sessionOf(p *polled, err error) (Session, error) {

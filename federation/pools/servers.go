@@ -37,7 +37,7 @@ func (p *Pools) refresh() {
 }
 
 func toRoute(sv gossip.ServerMember) federation.Server {
-	return federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter}
+	return federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Addr.String(), Datacenter: sv.Datacenter, Level: sv.Level}
 }
 
 func (p *Pools) remoteServers() (out []federation.Server) {

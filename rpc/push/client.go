@@ -15,13 +15,11 @@ import (
 	"consul.internal/view"
 )
 
-// ErrUnsupported is returned by Open if the server closes the connection without responding,
-// either because it predates this protocol or because it is shutting down.
-var ErrUnsupported = fault.Newf(fault.Unavailable,
-	"the server did not accept a connection for catalog updates: it runs an older version, or is shutting down")
+// ErrUnanswered is returned by Open if the server closes the connection without responding.
+var ErrUnanswered = fault.Newf(fault.Unavailable,
+	"the server closed the connection for catalog updates: it is shutting down, or refuses this agent (see its log)")
 
-// Session is the agent's side of a session. It implements rpc.Stream for view.Ask and
-// view.Event.
+// Session is the agent's side of a session. It implements view.Session.
 type Session struct {
 	conn  net.Conn
 	in    *bufio.Reader
@@ -76,11 +74,11 @@ func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 
 func (s *Session) handshake(h hello) error {
 	if err := s.send(h); err != nil {
-		return ErrUnsupported
+		return ErrUnanswered
 	}
 	data, err := readFrame(s.in, maxAsk)
 	if err != nil {
-		return ErrUnsupported
+		return ErrUnanswered
 	}
 	var a answer
 	if err := s.codec.Decode(data, &a); err != nil {
@@ -134,27 +132,25 @@ func (s *Session) flush() {
 	s.flushing = false
 }
 
-// Send queues v, a view.Ask, to be sent to the server.
-func (s *Session) Send(v any) error { return s.send(v) }
+// Send queues an Ask to be sent to the server.
+func (s *Session) Send(a view.Ask) error { return s.send(a) }
 
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 
-// Recv waits for the next event and stores it in its argument, which must be a *view.Event.
-func (s *Session) Recv(into any) error {
-	out, ok := into.(*view.Event)
-	if !ok {
-		return fault.Newf(fault.Invalid, "bug: a session receives events, not %T", into)
-	}
+// Peer returns nothing, because only the dialer knows the server.
+func (s *Session) Peer() view.Peer { return view.Peer{} }
+
+// Recv waits for the next event.
+func (s *Session) Recv() (view.Event, error) {
 	data, err := s.readAnsweringPings()
 	if errors.Is(err, io.EOF) {
-		return fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
+		return view.Event{}, fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
 	}
 	if err != nil {
-		return fmt.Errorf("could not read catalog updates from the server: %w", fault.With(fault.Unavailable, err))
+		return view.Event{}, fmt.Errorf("could not read catalog updates from the server: %w", fault.With(fault.Unavailable, err))
 	}
-	*out, err = readEvent(data, s.codec)
-	return err
+	return readEvent(data, s.codec)
 }
 
 // Close ends the session.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"consul.internal/rpc/push"
-	"consul.internal/view"
 )
 
 // TestPing checks whose answers count. Another connection that claims the node's name is always open.
@@ -43,7 +42,7 @@ func TestPing(t *testing.T) {
 						t.Fatal(err)
 					}
 					wg.Go(func() {
-						for s.Recv(new(view.Event)) == nil {
+						for _, err := s.Recv(); err == nil; _, err = s.Recv() {
 						}
 					})
 					return s

@@ -140,8 +140,8 @@ func web() view.Subject { return view.Subject{Kind: view.KindService, Name: "web
 func next(t *testing.T, s *push.Session) view.Event {
 	t.Helper()
 	for {
-		var e view.Event
-		if err := s.Recv(&e); err != nil {
+		e, err := s.Recv()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if !e.Heartbeat {
@@ -190,8 +190,8 @@ func TestHeartbeats(t *testing.T) {
 		beat := func(after time.Duration) view.Event {
 			t.Helper()
 			began := time.Now()
-			var e view.Event
-			if err := s.Recv(&e); err != nil || !e.Heartbeat || e.Token.Index != 7 ||
+			e, err := s.Recv()
+			if err != nil || !e.Heartbeat || e.Token.Index != 7 ||
 				time.Since(began) > after || time.Since(began) < after-100*time.Millisecond {
 				t.Fatalf("after %v: %+v, %v; want a heartbeat after %v", time.Since(began), e, err, after)
 			}
@@ -238,7 +238,7 @@ func TestSlowAgents(t *testing.T) {
 			t.Errorf("the change took %v", time.Since(began))
 		}
 		for time.Since(began) < time.Minute {
-			if err := s.Recv(new(view.Event)); err != nil {
+			if _, err := s.Recv(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -263,7 +263,7 @@ func TestRefused(t *testing.T) {
 			_, _ = far.Read(make([]byte, 1))
 			far.Close()
 		}()
-		if _, err := d.client.Open(t.Context(), near, push.Request{}, time.Second); !errors.Is(err, push.ErrUnsupported) {
+		if _, err := d.client.Open(t.Context(), near, push.Request{}, time.Second); !errors.Is(err, push.ErrUnanswered) {
 			t.Errorf("an older server: %v", err)
 		}
 	})
@@ -384,7 +384,7 @@ func FuzzServer(f *testing.F) {
 			return
 		}
 		defer s.Close()
-		for s.Recv(new(view.Event)) == nil {
+		for _, err := s.Recv(); err == nil; _, err = s.Recv() {
 		}
 	})
 }

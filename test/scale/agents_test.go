@@ -83,15 +83,10 @@ func (s *source) Session(ctx context.Context, dc string) (view.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return session{view.NewStreamSession(p), p}, nil
+	return session{p}, nil
 }
 
-type session struct {
-	view.Session
-	p *push.Session
-}
-
-func (s session) Ping() error { return s.p.Ping() }
+type session struct{ view.Session }
 
 // Recv keeps only the sum of new names in the name index. That has two names for each agent, and
 // one process cannot hold 10,000 copies of it.

@@ -425,19 +425,8 @@ func (w *Views) Below(ctx context.Context, dc, name string) bool {
 	return err == nil && r.mirror.Below(ctx, "", name)
 }
 
-// ServeStream serves subscriptions to the remote datacenter dc over c until either side closes
-// the stream. If direct is set, the session also ends when this agent loses its direct
-// connection to a server in dc.
-func (w *Views) ServeStream(ctx context.Context, dc string, direct bool, c view.Stream) error {
-	r, err := w.relay(ctx, dc)
-	if err != nil {
-		return errors.Join(err, c.Close())
-	}
-	return r.ServeStream(ctx, direct, c)
-}
-
-// Subscribe is like ServeStream but returns a session for the transport to drive. See
-// view.Feed.Subscribe for the constraints on wake.
+// Subscribe opens another agent's session for the remote datacenter dc. If direct is set, the session ends when this
+// agent loses its direct connection to a server in dc. See view.Feed.Subscribe for the constraints on wake.
 func (w *Views) Subscribe(ctx context.Context, dc string, direct bool, wake func()) (view.Subscriber, error) {
 	r, err := w.relay(ctx, dc)
 	if err != nil {

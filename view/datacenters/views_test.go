@@ -46,6 +46,10 @@ type session struct {
 
 func token() view.Token { return view.Token{Cluster: "c", Epoch: 1, Index: 5} }
 
+func (s *session) Ping() error { return nil }
+
+func (s *session) Peer() view.Peer { return view.Peer{} }
+
 func (s *session) Send(a view.Ask) error {
 	if a.Stop || a.Subject.Kind != view.KindService {
 		return nil

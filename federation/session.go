@@ -1,0 +1,111 @@
+package federation
+
+import (
+	"context"
+	"errors"
+
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/rpc/remote"
+	"consul.internal/view"
+)
+
+// levelWithoutPush is the Server.Level of release 0.1.0, which serves subscriptions by gRPC only.
+const levelWithoutPush = 1
+
+// Session opens a session for the subscriptions to a datacenter. It implements view.Source. If the session fails,
+// its server is tried last next time.
+func (r *Router) Session(ctx context.Context, datacenter string) (view.Session, error) {
+	if feed := r.deps.FollowedFeed(datacenter); feed != nil {
+		return feed.Session(ctx)
+	}
+	return openIn(ctx, r, datacenter, r.openSession)
+}
+
+func (r *Router) openSession(ctx context.Context, w route) (view.Session, error) {
+	s, l, err := connect(ctx, r, w, func(ctx context.Context) (view.Session, error) { return r.sessionAt(ctx, w.server) })
+	if err != nil {
+		return nil, err
+	}
+	return trackedSession{s, l, w.set.subscribed(w.server.ID)}, nil
+}
+
+// sessionAt opens a session on a connection of its own. It uses gRPC only for a server that gossip shows to be of
+// release 0.1.0, and that does not answer: the server may have been upgraded since.
+func (r *Router) sessionAt(ctx context.Context, sv Server) (view.Session, error) {
+	c, err := r.deps.DialNames(ctx, sv)
+	if err != nil {
+		return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
+	}
+	to := push.Request{Datacenter: rpc.DatacenterFrom(ctx), Hop: max(remote.Hop(ctx), 1), Node: r.cfg.NodeName}
+	s, err := r.push.Open(ctx, c, to, r.cfg.Heartbeat)
+	switch {
+	case err == nil:
+		return s, nil
+	case !errors.Is(err, push.ErrUnanswered):
+		return nil, err
+	case sv.Level != levelWithoutPush:
+		return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
+	}
+	stream, err := r.streamAt(ctx, sv, rpc.ViewFollow.Name)
+	if err != nil {
+		return nil, err
+	}
+	return view.NewStreamSession(stream), nil
+}
+
+type trackedSession struct {
+	view.Session
+	link  *link
+	ended func()
+}
+
+func (s trackedSession) Recv() (view.Event, error) {
+	e, err := s.Session.Recv()
+	return e, s.link.received(err)
+}
+
+func (s trackedSession) Close() error {
+	s.ended()
+	return s.link.close(s.Session)
+}
+
+func (s trackedSession) Peer() view.Peer {
+	w := s.link.route
+	text := "server " + w.server.Name + " of " + w.server.Datacenter + " at " + w.server.Addr
+	if w.relay {
+		text += ", which forwards the data of another server"
+	}
+	return view.Peer{Description: text, Relayed: w.relay, Handshake: s.link.took, Others: s.others}
+}
+
+// others returns the other servers at which the same session can be opened, in the order of preference.
+func (s trackedSession) others() []view.Opener {
+	r, dc, own := s.link.r, s.link.dc, s.link.route
+	across := r.isRemote(dc) && r.deps.Local != nil
+	var routes []route
+	if across {
+		routes, _ = r.routes(dc, 0) // a datacenter that is not known has none
+	} else {
+		for _, sv := range own.set.candidates() {
+			routes = append(routes, route{server: sv, set: own.set})
+		}
+	}
+	var others []view.Opener
+	for _, other := range routes {
+		if other.server.ID == own.server.ID {
+			continue
+		}
+		others = append(others, func(ctx context.Context) (view.Session, error) {
+			if dc != "" {
+				ctx = rpc.ToDatacenter(ctx, dc)
+			}
+			if across {
+				ctx = other.onward(ctx)
+			}
+			return r.openSession(ctx, other)
+		})
+	}
+	return others
+}

@@ -1,0 +1,36 @@
+package server
+
+import (
+	"context"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/rpc/remote"
+	"consul.internal/view"
+)
+
+// Subscribe opens another agent's session, whether it comes by push or by gRPC. The session is served from this
+// datacenter's names, from the copy of a followed Consul, or by the relay of a remote datacenter.
+func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
+	ctx = acl.Hurry(ctx) // a DNS query waits for each new subscription
+	if r.Datacenter == "" || r.Datacenter == s.cfg.Datacenter {
+		return s.deps.Feed.Subscribe(ctx, wake)
+	}
+	if s.deps.FollowedFeed != nil {
+		if feed := s.deps.FollowedFeed(r.Datacenter); feed != nil {
+			return feed.Subscribe(ctx, wake)
+		}
+	}
+	if s.deps.Relay == nil {
+		return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)
+	}
+	return s.deps.Relay(ctx, r.Datacenter, r.Hop > 1, wake)
+}
+
+// subscribeByStream serves the session of an agent that uses gRPC for it.
+func (s *Server) subscribeByStream(ctx context.Context, c rpc.Stream) error {
+	r := push.Request{Datacenter: rpc.DatacenterFrom(ctx), Hop: remote.Hop(ctx)}
+	return view.ServeStream(ctx, c, func(ctx context.Context, wake func()) (view.Subscriber, error) { return s.Subscribe(ctx, r, wake) })
+}
