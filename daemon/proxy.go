@@ -35,7 +35,7 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 		Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
 	})
 	d.views.all.OnChange(func(_ string, changed view.Subject) {
-		if changed.IsPolicy() {
+		if changed.Kind == view.KindPolicy {
 			d.proxy.PolicyChanged()
 		}
 	})
@@ -61,8 +61,8 @@ func (d *Daemon) drainProxy(ctx context.Context) {
 // before b is pushed to subscribers.
 func (d *Daemon) addDefaultIntention(b changefeed.Batch) {
 	for _, c := range b.Changes {
-		if r := c.Resolver; r != nil && r.Mesh != nil && r.Mesh.Service == catalog.AllServices {
-			r.Mesh.DefaultIntention = d.settings.Operations.DefaultIntention
+		if doc := c.Document; doc != nil && doc.Policy != nil && doc.Policy.Service == catalog.AllServices {
+			doc.Policy.DefaultIntention = d.settings.Operations.DefaultIntention
 		}
 	}
 }

@@ -21,6 +21,10 @@ func (n names) Service(ctx context.Context, datacenter, name string) (*view.Serv
 	return n.d.views.source.Service(ctx, datacenter, name)
 }
 
+func (n names) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+	return n.d.views.source.Endpoints(ctx, datacenter, service)
+}
+
 func (n names) State(ctx context.Context, datacenter string) (view.State, error) {
 	return n.d.views.source.State(ctx, datacenter)
 }

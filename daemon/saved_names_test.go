@@ -8,6 +8,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"consul.internal/view"
 )
 
 // TestSavedNamesSurviveAReload checks that a client has the names of DNS and of the mesh after a
@@ -20,10 +21,18 @@ func TestSavedNamesSurviveAReload(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		c.check(c1.d.Local().RegisterService(t.Context(), &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}, agent.RegisterOptions{}))
 		knows := func(when string) {
-			for _, name := range []string{"db", catalog.Endpoints.Of("db"), catalog.Policy.Of("db"),
-				catalog.Policy.Of(catalog.AllServices), catalog.Owner.Of("240.0.0.1")} {
-				if svc, _, err := c1.d.Names().Service(t.Context(), "", name); svc == nil {
-					t.Errorf("%q is missing %s: %v", name, when, err)
+			names := c1.d.AllViews()
+			if svc, _, err := names.Service(t.Context(), "", "db"); svc == nil {
+				t.Errorf("the service is missing %s: %v", when, err)
+			}
+			if svc, _, err := names.Endpoints(t.Context(), "", "db"); svc.Mesh() == nil {
+				t.Errorf("the endpoints are missing %s: %v", when, err)
+			}
+			for _, s := range []view.Subject{
+				view.PolicySubject("db"), view.PolicySubject(catalog.AllServices), {Kind: view.KindOwner, Name: "240.0.0.1"},
+			} {
+				if doc, _, err := names.Document(t.Context(), "", s); doc == nil {
+					t.Errorf("%s is missing %s: %v", s, when, err)
 				}
 			}
 		}

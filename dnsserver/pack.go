@@ -116,6 +116,14 @@ func (r *recorder) Service(ctx context.Context, dc, name string) (*view.Service,
 	return v, st, err
 }
 
+// Endpoints implements zone.Source.
+func (r *recorder) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	r.begin(r.canonical(dc), view.EndpointsSubject(service))
+	v, st, err := r.Source.Endpoints(ctx, dc, service)
+	r.end(v != nil, st, err)
+	return v, st, err
+}
+
 // Node implements zone.Source.
 func (r *recorder) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
 	r.begin(r.canonical(dc), view.Subject{Kind: view.KindNode, Name: catalog.Fold(name)})

@@ -19,6 +19,7 @@ import (
 // Names looks up remote datacenters' services in an in-memory view, like zone.Source.
 type Names interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)
 	// Token returns the ACL token with which the view is read.
 	Token() string
@@ -154,11 +155,11 @@ func (s queryOps) viewSuffices(ctx context.Context, dc, token string) bool {
 // targetInView answers from this server's view of the other datacenter. Unless the view is whole for
 // the request's token, the token's rights there filter it, and finding nothing proves nothing.
 func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, in *rpc.QueryExecuteRequest, whole bool) steer.Target {
-	name := catalog.Fold(q.Service.Service)
+	lookUp := s.deps.Names.Service
 	if q.Service.Connect || in.Connect {
-		name = catalog.Endpoints.Of(name)
+		lookUp = s.deps.Names.Endpoints
 	}
-	svc, st, err := s.deps.Names.Service(ctx, dc, name)
+	svc, st, err := lookUp(ctx, dc, catalog.Fold(q.Service.Service))
 	var instances []*catalog.Instance
 	if svc != nil {
 		instances = selectShuffled(q, svc.Instances)

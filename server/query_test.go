@@ -68,6 +68,10 @@ func (m *fakeView) Service(ctx context.Context, dc, _ string) (*view.Service, vi
 	return m.services[dc], st, err
 }
 
+func (m *fakeView) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	return m.Service(ctx, dc, service)
+}
+
 func remoteInstance(node string, status catalog.Status) *catalog.Instance {
 	return &catalog.Instance{
 		Node: &catalog.Node{Name: node}, Service: &catalog.Service{ID: "web", Name: "web"},

@@ -17,11 +17,12 @@ func (d *Directory) Apply(b changefeed.Batch) {
 		return
 	}
 	u := &update{
-		d:        d,
-		services: map[string]edits[catalog.Instance]{},
-		rules:    map[string]*Rules{},
-		nodes:    map[string]*catalog.Node{},
-		addrs:    map[netip.Addr]*addrEdits{},
+		d:         d,
+		services:  map[Subject]edits[catalog.Instance]{},
+		rules:     map[Subject]*Rules{},
+		documents: map[Subject]*changefeed.Document{},
+		nodes:     map[string]*catalog.Node{},
+		addrs:     map[netip.Addr]*addrEdits{},
 	}
 	if b.Reset {
 		u.clear()
@@ -36,11 +37,12 @@ func (d *Directory) Apply(b changefeed.Batch) {
 
 // update stages a batch's changes by name until they are published to readers.
 type update struct {
-	d        *Directory
-	services map[string]edits[catalog.Instance]
-	rules    map[string]*Rules        // a nil value removes the service's rules
-	nodes    map[string]*catalog.Node // a nil value removes the node
-	addrs    map[netip.Addr]*addrEdits
+	d         *Directory
+	services  map[Subject]edits[catalog.Instance]
+	rules     map[Subject]*Rules               // a nil value removes the service's rules
+	documents map[Subject]*changefeed.Document // a nil value removes the document
+	nodes     map[string]*catalog.Node         // a nil value removes the node
+	addrs     map[netip.Addr]*addrEdits
 }
 
 type addrEdits struct {
@@ -61,15 +63,20 @@ func (u *update) clear() {
 	}
 	for s := range u.d.services.values() {
 		if s.Rules != nil {
-			u.setRules(s.Rules.Service, nil)
+			u.setRules(ServiceSubject(s.Name), nil)
 		}
+	}
+	for s := range u.d.endpoints.values() {
+		u.setRules(EndpointsSubject(s.Name), nil)
+	}
+	for d := range u.d.documents.values() {
+		u.documents[documentSubject(d)] = nil
 	}
 }
 
-func (u *update) setRules(service string, r *Rules) {
-	name := catalog.Fold(service)
-	u.service(name) // creates an entry, so that the service is published
-	u.rules[name] = r
+func (u *update) setRules(s Subject, r *Rules) {
+	u.service(s) // creates an entry, so that the service is published
+	u.rules[s] = r
 }
 
 func (u *update) change(c changefeed.Change) {
@@ -96,11 +103,27 @@ func (u *update) change(c changefeed.Change) {
 		}
 	case changefeed.ResolverSet:
 		if r := c.Resolver; r != nil {
-			u.setRules(r.Service, newRules(r))
+			u.setRules(ServiceSubject(r.Service), newRules(r))
 		}
 	case changefeed.ResolverGone:
 		if r := c.Resolver; r != nil {
-			u.setRules(r.Service, nil)
+			u.setRules(ServiceSubject(r.Service), nil)
+		}
+	case changefeed.MeshSet:
+		if m := c.Mesh; m != nil {
+			u.setRules(EndpointsSubject(m.Service), newMeshRules(m))
+		}
+	case changefeed.MeshGone:
+		if m := c.Mesh; m != nil {
+			u.setRules(EndpointsSubject(m.Service), nil)
+		}
+	case changefeed.DocumentSet:
+		if sound(c) {
+			u.documents[documentSubject(c.Document)] = c.Document
+		}
+	case changefeed.DocumentGone:
+		if sound(c) {
+			u.documents[documentSubject(c.Document)] = nil
 		}
 	}
 }
@@ -139,9 +162,9 @@ func (u *update) setInstance(i *catalog.Instance) {
 	}
 	byID[id] = i
 	k := key{node, id}
-	u.service(catalog.Fold(i.Service.Name))[k] = i
-	if name := endpointsOf(i); name != "" {
-		u.service(name)[k] = i
+	u.service(ServiceSubject(i.Service.Name))[k] = i
+	if s, ok := endpointsOf(i); ok {
+		u.service(s)[k] = i
 	}
 	if a, ok := parseAddr(i.Service.Address); ok {
 		u.addr(a).services[k] = i
@@ -159,20 +182,20 @@ func (u *update) dropInstance(node, id string) {
 		delete(u.d.instances, node)
 	}
 	k := key{node, id}
-	u.service(catalog.Fold(old.Service.Name))[k] = nil
-	if name := endpointsOf(old); name != "" {
-		u.service(name)[k] = nil
+	u.service(ServiceSubject(old.Service.Name))[k] = nil
+	if s, ok := endpointsOf(old); ok {
+		u.service(s)[k] = nil
 	}
 	if a, ok := parseAddr(old.Service.Address); ok {
 		u.addr(a).services[k] = nil
 	}
 }
 
-func (u *update) service(name string) edits[catalog.Instance] {
-	e := u.services[name]
+func (u *update) service(s Subject) edits[catalog.Instance] {
+	e := u.services[s]
 	if e == nil {
 		e = edits[catalog.Instance]{}
-		u.services[name] = e
+		u.services[s] = e
 	}
 	return e
 }
@@ -187,24 +210,16 @@ func (u *update) addr(a netip.Addr) *addrEdits {
 }
 
 func (u *update) publish(index uint64) {
-	for name, e := range u.services {
-		next := &Service{Index: index}
-		if held := u.d.services.load(name); held != nil {
-			next.Instances, next.Rules = held.Instances, held.Rules
-		}
-		if r, touched := u.rules[name]; touched {
-			next.Rules = r
-		}
-		next.Instances = merge(next.Instances, e, instanceKey)
-		if next.absent() {
-			u.d.services.delete(name)
-			u.d.names.remove(KindService, name)
+	for s, e := range u.services {
+		u.publishService(s, e, index)
+	}
+	for s, d := range u.documents {
+		if d == nil {
+			u.d.documents.delete(s)
 		} else {
-			next.named(name)
-			u.d.names.add(KindService, name)
-			u.d.services.store(name, next)
+			u.d.documents.store(s, d)
 		}
-		u.d.listeners.notify(KindService, name)
+		u.d.listeners.notify(s.Kind, s.Name)
 	}
 	for name, n := range u.nodes {
 		if was := u.d.nodes.load(name) != nil; was != (n != nil) {
@@ -235,6 +250,26 @@ func (u *update) publish(index uint64) {
 			u.d.listeners.notify(KindAddress, AddressSubject(a).Name)
 		}
 	}
+}
+
+func (u *update) publishService(s Subject, e edits[catalog.Instance], index uint64) {
+	services, next := u.d.servicesOf(s.Kind), &Service{Index: index}
+	if held := services.load(s.Name); held != nil {
+		next.Instances, next.Rules = held.Instances, held.Rules
+	}
+	if r, touched := u.rules[s]; touched {
+		next.Rules = r
+	}
+	next.Instances = merge(next.Instances, e, instanceKey)
+	if next.absent() {
+		services.delete(s.Name)
+		u.d.names.remove(s.Kind, s.Name)
+	} else {
+		next.named(s)
+		u.d.names.add(s.Kind, s.Name)
+		services.store(s.Name, next)
+	}
+	u.d.listeners.notify(s.Kind, s.Name)
 }
 
 func instanceKey(i *catalog.Instance) key {

@@ -68,9 +68,17 @@ func (n *nameHashes) set(kind Kind) *nameSet {
 	return nil
 }
 
-func (n *nameHashes) add(kind Kind, name string) { n.set(kind).add(maphash.String(n.seed, name)) }
+func (n *nameHashes) add(kind Kind, name string) {
+	if s := n.set(kind); s != nil {
+		s.add(n.hash(name))
+	}
+}
 
-func (n *nameHashes) remove(kind Kind, name string) { n.set(kind).remove(maphash.String(n.seed, name)) }
+func (n *nameHashes) remove(kind Kind, name string) {
+	if s := n.set(kind); s != nil {
+		s.remove(n.hash(name))
+	}
+}
 
 // lacks reports whether a name is known not to exist.
 func (n *nameHashes) lacks(kind Kind, name []byte) bool {

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"slices"
 
 	"consul.internal/model/catalog"
@@ -17,7 +18,7 @@ func (s *Service) changes() []changefeed.Change {
 		out[i] = changefeed.Change{Op: changefeed.InstanceSet, Instance: inst}
 	}
 	if s.Rules != nil {
-		out = append(out, s.Rules.change(s.Name))
+		out = append(out, s.rulesChange())
 	}
 	return out
 }
@@ -50,7 +51,7 @@ func goneInstance(i *catalog.Instance) changefeed.Change {
 func difference(old, now *Service) []changefeed.Change {
 	var out []changefeed.Change
 	if old.Rules != now.Rules {
-		out = append(out, now.Rules.change(now.Name))
+		out = append(out, now.rulesChange())
 	}
 	a, b := old.Instances, now.Instances
 	for len(a) > 0 && len(b) > 0 {
@@ -85,7 +86,7 @@ func memberChanges(now *Service, keys map[key]struct{}) []changefeed.Change {
 	out := make([]changefeed.Change, 0, len(keys))
 	for k := range keys {
 		if k == (key{}) {
-			out = append(out, now.Rules.change(now.Name))
+			out = append(out, now.rulesChange())
 			continue
 		}
 		at, found := slices.BinarySearchFunc(now.Instances, k, func(i *catalog.Instance, k key) int { return instanceKey(i).compare(k) })
@@ -150,6 +151,12 @@ func weigh(c changefeed.Change) int {
 	}
 	if c.Resolver != nil {
 		n += weighResolver(c.Resolver)
+	}
+	if m := c.Mesh; m != nil {
+		n += sizeNode + len(m.Service) + len(m.Virtual) + weighResolver(cmp.Or(m.Resolver, new(catalog.Resolver)))
+	}
+	if c.Document != nil {
+		n += weighDocument(c.Document)
 	}
 	return n
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 )
 
 // Service is an immutable snapshot of a service's instances and resolver rules.
@@ -16,6 +17,8 @@ type Service struct {
 	Instances []*catalog.Instance // sorted by node name and service ID; empty only if there are rules
 	Rules     *Rules              // compiled service resolver, or nil
 	Index     uint64              // index of the last batch that changed the service
+
+	endpoints bool // this is the content of a KindEndpoints subject
 }
 
 // Node pairs a catalog node with the index of its last change. It is immutable.
@@ -33,12 +36,14 @@ type Address struct {
 // Directory is an in-memory index of all services, nodes and addresses in one datacenter. Use
 // NewDirectory to create one.
 type Directory struct {
-	services table[string, Service]
-	nodes    table[string, Node]
-	addrs    table[netip.Addr, Address]
-	index    atomic.Uint64
-	ready    atomic.Bool
-	names    nameHashes
+	services  table[string, Service]
+	endpoints table[string, Service]
+	documents table[Subject, changefeed.Document]
+	nodes     table[string, Node]
+	addrs     table[netip.Addr, Address]
+	index     atomic.Uint64
+	ready     atomic.Bool
+	names     nameHashes
 
 	mu        sync.Mutex // held by Apply; guards the fields below
 	instances map[string]map[string]*catalog.Instance
@@ -54,6 +59,16 @@ func NewDirectory() *Directory {
 
 // Service returns the named service, or nil. The lookup is case-insensitive.
 func (d *Directory) Service(name string) *Service { return d.services.load(catalog.Fold(name)) }
+
+// service returns the content of a subject of KindService or KindEndpoints, or nil.
+func (d *Directory) service(s Subject) *Service { return d.servicesOf(s.Kind).load(s.Name) }
+
+func (d *Directory) servicesOf(k Kind) *table[string, Service] {
+	if k == KindEndpoints {
+		return &d.endpoints
+	}
+	return &d.services
+}
 
 // Node returns the named node, or nil. The lookup is case-insensitive.
 func (d *Directory) Node(name string) *Node { return d.nodes.load(catalog.Fold(name)) }

@@ -192,12 +192,19 @@ func (f *Feed) touch(b changefeed.Batch) *touched {
 				f.touchInstance(t, c.Instance)
 			}
 		case changefeed.ResolverSet, changefeed.ResolverGone:
-			s := Subject{KindService, catalog.Fold(c.Resolver.Service)}
-			f.note(t, s)
-			t.members = append(t.members, member{service: s.Name})
+			f.touchRules(t, ServiceSubject(c.Resolver.Service))
+		case changefeed.MeshSet, changefeed.MeshGone:
+			f.touchRules(t, EndpointsSubject(c.Mesh.Service))
+		case changefeed.DocumentSet, changefeed.DocumentGone:
+			f.note(t, documentSubject(c.Document))
 		}
 	}
 	return t
+}
+
+func (f *Feed) touchRules(t *touched, s Subject) {
+	f.note(t, s)
+	t.members = append(t.members, member{service: s})
 }
 
 func (f *Feed) touchNode(t *touched, c changefeed.Change) {
@@ -218,13 +225,13 @@ func (f *Feed) touchNode(t *touched, c changefeed.Change) {
 func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
 	s := Subject{KindService, catalog.Fold(i.Service.Name)}
 	f.note(t, s)
-	if m := (member{s.Name, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) {
+	if m := (member{s, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) {
 		// an instance's old and new versions usually map to the same member
 		t.members = append(t.members, m)
 	}
-	if name := endpointsOf(i); name != "" {
-		f.note(t, Subject{KindService, name})
-		t.members = append(t.members, member{name, instanceKey(i)})
+	if endpoints, ok := endpointsOf(i); ok {
+		f.note(t, endpoints)
+		t.members = append(t.members, member{endpoints, instanceKey(i)})
 	}
 	f.noteAddr(t, i.Service.Address)
 }
@@ -244,15 +251,15 @@ func (f *Feed) note(t *touched, s Subject) {
 // present reports whether a subject exists.
 func (f *Feed) present(s Subject) bool {
 	switch s.Kind {
-	case KindService:
-		return f.dir.Service(s.Name) != nil
+	case KindService, KindEndpoints:
+		return f.dir.service(s) != nil
 	case KindNode:
 		return f.dir.Node(s.Name) != nil
 	case KindAddress:
 		a, ok := parseAddr(s.Name)
 		return ok && f.dir.Address(a) != nil
 	}
-	return false
+	return f.dir.documents.load(s) != nil
 }
 
 // recount updates the name index after a batch.
@@ -298,6 +305,12 @@ func (f *Feed) countNames() {
 				addrs[a] = struct{}{}
 			}
 		}
+	}
+	for s := range f.dir.endpoints.values() {
+		f.counts[EndpointsSubject(s.Name).hash()]++
+	}
+	for d := range f.dir.documents.values() {
+		f.counts[documentSubject(d).hash()]++
 	}
 	for n := range f.dir.Nodes() {
 		for h := range (Subject{KindNode, catalog.Fold(n.Node.Name)}).hashes() {

@@ -32,6 +32,7 @@ type feedSubscription struct {
 	filter  Filter
 	revised bool // the filter has changed since the last event
 	service *Service
+	visible bool   // the last event had a service or a document
 	sent    any    // the version that was sent last; see change.to
 	index   uint64 // position up to which name index changes have been sent
 	sum     uint64 // Ask.Sum, until the first event is sent
@@ -51,7 +52,7 @@ func (s *feedSession) Send(a Ask) error {
 	if _, open := f.sessions[s]; !open {
 		return s.cause()
 	}
-	if !a.Subject.valid() {
+	if !a.Subject.Valid() {
 		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
 	}
 	if old := s.subscriptions[a.Subject]; old != nil {
@@ -233,8 +234,10 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		s.deny(sub, Event{End: EndDenied})
 		return nil
 	}
-	if sub.subject.Kind == KindService && sub.answered && sub.service == nil && sub.filter.service(f.dir.Service(sub.subject.Name)) == nil {
-		return nil // do not reveal that a hidden service changed
+	if k := sub.subject.Kind; k == KindService || k == KindEndpoints || k.isDocument() {
+		if sub.answered && !sub.visible && !s.mayRead(sub) {
+			return nil // do not reveal that a hidden subject changed
+		}
 	}
 	what, shared := s.change(sub)
 	a := f.replies.get(what)
@@ -244,9 +247,17 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 			f.replies.put(what, a)
 		}
 	}
-	sub.service, sub.sent, sub.index = a.service, what.to, f.life.Index
+	sub.service, sub.visible, sub.sent, sub.index = a.service, a.visible, what.to, f.life.Index
 	sub.answered, sub.from, sub.sum = true, Token{}, 0
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
+}
+
+// mayRead reports whether a service, endpoints or a document exist, and the subscriber may read a part of them.
+func (s *feedSession) mayRead(sub *feedSubscription) bool {
+	if sub.subject.Kind.isDocument() {
+		return sub.filter.document(s.feed.dir.documents.load(sub.subject)) != nil
+	}
+	return sub.filter.service(s.feed.dir.service(sub.subject)) != nil
 }
 
 // change returns the reply cache key for the update that sub needs. The reply cannot be shared
@@ -255,8 +266,8 @@ func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 	f := s.feed
 	c = change{subject: sub.subject, rules: sub.filter.Rules}
 	switch sub.subject.Kind {
-	case KindService:
-		c.to = f.dir.Service(sub.subject.Name)
+	case KindService, KindEndpoints:
+		c.to = f.dir.service(sub.subject)
 	case KindNode:
 		c.to = f.dir.Node(sub.subject.Name)
 	case KindAddress:
@@ -269,6 +280,9 @@ func (s *feedSession) change(sub *feedSubscription) (c change, shared bool) {
 			c.from = from
 		}
 		return c, true
+	default:
+		c.to = f.dir.documents.load(sub.subject)
+		return c, true // a document is always sent whole
 	}
 	switch {
 	case sub.answered:
@@ -287,8 +301,8 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 	e := Event{Subject: sub.subject}
 	var service *Service
 	switch sub.subject.Kind {
-	case KindService:
-		service = sub.filter.service(f.dir.Service(sub.subject.Name))
+	case KindService, KindEndpoints:
+		service = sub.filter.service(f.dir.service(sub.subject))
 		s.serviceEvent(sub, &e, service)
 	case KindNode:
 		n := sub.filter.node(f.dir.Node(sub.subject.Name))
@@ -305,6 +319,8 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 		}
 	case KindIndex:
 		s.indexEvent(sub, &e)
+	default:
+		e.Reset, e.Changes = true, documentChanges(sub.filter.document(f.dir.documents.load(sub.subject)))
 	}
 	return newReply(e, service)
 }
@@ -323,15 +339,14 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	}
 	sub.revised = false
 	switch sub.subject.Kind {
-	case KindService:
-		svc := dir.Service(sub.subject.Name)
-		return svc != nil && sub.filter.service(svc) == nil
+	case KindAddress:
+		a, ok := parseAddr(sub.subject.Name)
+		return ok && dir.Address(a) != nil && sub.filter.address(dir.Address(a)) == nil
 	case KindNode:
 		n := dir.Node(sub.subject.Name)
 		return n != nil && sub.filter.node(n) == nil
 	}
-	a, ok := parseAddr(sub.subject.Name)
-	return ok && dir.Address(a) != nil && sub.filter.address(dir.Address(a)) == nil
+	return s.feed.present(sub.subject) && !s.mayRead(sub)
 }
 
 // resumes reports whether a subscriber has content from an earlier session, and the ring has
@@ -367,7 +382,7 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 		e.Changes = memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index))
 	case s.hasSum(sub) && sub.sum == now.sum():
 		if now.Rules != nil { // the sum does not cover the rules' content
-			e.Changes = []changefeed.Change{now.Rules.change(now.Name)}
+			e.Changes = []changefeed.Change{now.rulesChange()}
 		}
 	default:
 		e.Reset = true

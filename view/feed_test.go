@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
+	"github.com/fxamacker/cbor/v2"
 )
 
 func svc(name string) view.Subject { return view.Subject{Kind: view.KindService, Name: name} }
@@ -298,13 +299,11 @@ func (p *pipe) Send(v any) error {
 func (p *pipe) Recv(into any) error {
 	select {
 	case v := <-p.in:
-		switch to := into.(type) {
-		case *view.Ask:
-			*to = v.(view.Ask)
-		case *view.Event:
-			*to = v.(view.Event)
+		data, err := cbor.Marshal(v)
+		if err != nil {
+			return err
 		}
-		return nil
+		return cbor.Unmarshal(data, into)
 	case <-p.mine:
 		return io.ErrClosedPipe
 	case <-p.theirs:

@@ -13,7 +13,7 @@ type Filter struct {
 	// Service and Node report whether a name, as spelled in the catalog, may be read. Set both or
 	// neither.
 	Service, Node func(name string) bool
-	// Intentions reports whether the catalog.Policy of a service may be read; nil allows all.
+	// Intentions reports whether the changefeed.Policy of a service may be read; nil allows all.
 	Intentions func(service string) bool
 	// DefaultDeny is set if the default ACL policy is "deny".
 	DefaultDeny bool
@@ -34,11 +34,11 @@ func (f *Filter) instance(i *catalog.Instance) bool {
 
 // service returns the part of a service that may be read, or nil.
 func (f *Filter) service(s *Service) *Service {
-	if s != nil && catalog.IsDerived(s.Name) {
-		return f.derived(s)
-	}
 	if f.allowsAll() || s == nil {
 		return s
+	}
+	if s.endpoints {
+		return f.endpoints(s)
 	}
 	out := *s
 	if !slices.ContainsFunc(s.Instances, func(i *catalog.Instance) bool { return !f.instance(i) }) {

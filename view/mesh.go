@@ -1,54 +1,66 @@
 package view
 
-import "consul.internal/model/catalog"
+import (
+	"cmp"
+	"context"
 
-// Service mesh data is stored as pseudo-services under derived names (see catalog.Derived).
-// Their instances keep the names that they were registered with.
+	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
+)
 
-// Mesh returns the mesh data stored under a derived name, or nil. The receiver may be nil.
-func (s *Service) Mesh() *catalog.Mesh {
+// The content of a KindEndpoints subject is a Service that has the name of the destination. Its instances are proxies and
+// native instances, which keep the names that they were registered with.
+
+// EndpointsSubject returns the Subject for the mesh endpoints of a service.
+func EndpointsSubject(service string) Subject { return Subject{KindEndpoints, catalog.Fold(service)} }
+
+// endpointsOf returns the subject under which i is listed in the mesh. It reports false if i is not an endpoint.
+func endpointsOf(i *catalog.Instance) (Subject, bool) {
+	s := EndpointsSubject(i.Service.MeshService())
+	return s, s.Name != ""
+}
+
+// NewEndpoints returns endpoints that belong to no view. The argument mesh may be nil.
+func NewEndpoints(service string, instances []*catalog.Instance, mesh *changefeed.Mesh) *Service {
+	return &Service{Name: service, Instances: instances, Rules: newMeshRules(mesh), endpoints: true}
+}
+
+// newMeshRules compiles the resolver in m. It returns nil if m is nil.
+func newMeshRules(m *changefeed.Mesh) *Rules {
+	if m == nil {
+		return nil
+	}
+	r := newRules(cmp.Or(m.Resolver, &catalog.Resolver{Service: m.Service}))
+	r.Mesh = m
+	return r
+}
+
+// Mesh returns how the mesh reaches these endpoints, or nil. The receiver may be nil.
+func (s *Service) Mesh() *changefeed.Mesh {
 	if s == nil || s.Rules == nil {
 		return nil
 	}
 	return s.Rules.Mesh
 }
 
-// NewService returns a standalone Service that belongs to no view. The resolver r may be nil.
-func NewService(name string, instances []*catalog.Instance, r *catalog.Resolver) *Service {
-	return &Service{Name: name, Instances: instances, Rules: newRules(r)}
+// Endpoints looks up the mesh endpoints of a service. An empty datacenter means the local one.
+func (l *Local) Endpoints(_ context.Context, datacenter, service string) (*Service, State, error) {
+	return answer(l, datacenter, l.dir.service, EndpointsSubject(service), (*Filter).service)
 }
 
-// endpointsOf returns the case-folded catalog.Endpoints name under which i is listed, or "" if
-// i is not a mesh endpoint.
-func endpointsOf(i *catalog.Instance) string {
-	if to := i.Service.MeshService(); to != "" {
-		return catalog.Endpoints.Of(catalog.Fold(to))
-	}
-	return ""
+// Endpoints looks up the mesh endpoints of a service, subscribing to them if necessary.
+func (m *Mirror) Endpoints(ctx context.Context, datacenter, service string) (*Service, State, error) {
+	c, st, err := m.find(ctx, datacenter, EndpointsSubject(service))
+	return c.service, st, err
 }
 
-// IsPolicy reports whether s is a derived name of kind catalog.Policy.
-func (s Subject) IsPolicy() bool {
-	_, ok := catalog.Policy.Cut(s.Name)
-	return ok && s.Kind == KindService
-}
-
-// derived returns the part of a derived name that may be read, or nil.
-func (f *Filter) derived(s *Service) *Service {
-	if service, ok := catalog.Policy.Cut(s.Name); ok {
-		return f.policy(service, s)
-	}
-	service, ok := catalog.Endpoints.Cut(s.Name)
-	if !ok && s.Mesh() != nil {
-		service = s.Mesh().Service
-	}
-	switch {
-	case f.allowsAll():
-		return s
-	case !f.Service(service):
+// endpoints returns the part of a service's endpoints that may be read, or nil.
+func (f *Filter) endpoints(s *Service) *Service {
+	if !f.Service(s.Name) {
 		return nil
 	}
-	out := &Service{Name: s.Name, Rules: s.Rules, Index: s.Index}
+	out := *s
+	out.Instances = nil
 	for _, i := range s.Instances {
 		if f.instance(i) {
 			out.Instances = append(out.Instances, i)
@@ -57,19 +69,5 @@ func (f *Filter) derived(s *Service) *Service {
 	if out.absent() {
 		return nil
 	}
-	return out
-}
-
-// policy returns nil if the token may not read the service's intentions. Otherwise it returns s,
-// adding the default ACL policy to the wildcard entry because that setting is not replicated.
-func (f *Filter) policy(service string, s *Service) *Service {
-	switch {
-	case f.Intentions != nil && !f.Intentions(service):
-		return nil
-	case service != catalog.AllServices || !f.DefaultDeny || s.Mesh() == nil:
-		return s
-	}
-	mesh := *s.Mesh()
-	mesh.ACLDeny = true
-	return &Service{Name: s.Name, Index: s.Index, Rules: &Rules{Resolver: &catalog.Resolver{Service: s.Name, Mesh: &mesh}}}
+	return &out
 }

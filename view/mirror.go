@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/steer"
 )
 
@@ -151,13 +152,20 @@ type lookup struct {
 	services table[string, entry]
 	nodes    table[string, entry]
 	addrs    table[netip.Addr, entry]
+	others   table[Subject, entry] // endpoints and documents
+}
+
+// content is what a subject holds. At most one field is set. Unchanged content keeps its pointer.
+type content struct {
+	service  *Service // also for endpoints
+	node     *Node
+	address  *Address
+	document *changefeed.Document
 }
 
 // value is the latest content of a subject. It is immutable.
 type value struct {
-	service *Service
-	node    *Node
-	address *Address
+	content
 	token   Token
 	changed uint64         // index of the last change known to this mirror
 	asOf    time.Time      // when the value was last known to be current
@@ -188,7 +196,7 @@ func (v *value) beat() *heartbeat {
 }
 
 // absent reports whether the name does not exist.
-func (v *value) absent() bool { return v.service == nil && v.node == nil && v.address == nil }
+func (v *value) absent() bool { return v.content == content{} }
 
 // entry is a Mirror's state for one subject. Fields used by lock-free readers are atomic.
 type entry struct {
@@ -363,6 +371,21 @@ func (m *Mirror) Address(ctx context.Context, datacenter string, a netip.Addr) (
 		now = time.Now()
 	}
 	return v.address, v.state(now, m.cfg.StaleAfter), nil
+}
+
+// find looks up endpoints or a document, subscribing if necessary.
+func (m *Mirror) find(ctx context.Context, datacenter string, s Subject) (content, State, error) {
+	if err := m.own(datacenter); err != nil {
+		return content{}, State{}, err
+	}
+	v := m.lookup.others.load(s).answer(time.Now())
+	if v == nil {
+		var err error
+		if v, err = m.query(ctx, s); err != nil {
+			return content{}, m.judged(m.freshness(), nil), err
+		}
+	}
+	return v.content, m.judged(v.state(time.Now(), m.cfg.StaleAfter), v), nil
 }
 
 // State returns how up to date the datacenter's answers are. The error is ErrNotReady

@@ -16,7 +16,7 @@ import (
 // the name and waits up to MirrorConfig.Wait for the first answer. On timeout, it falls back to
 // the last known answer.
 func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
-	if !s.valid() || s == probeSubject() {
+	if !s.Valid() || s == probeSubject() {
 		return nil, fault.Newf(fault.NotFound,
 			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
@@ -82,7 +82,7 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 		return m.Service(ctx, "", name)
 	}
 	s := Subject{KindService, catalog.Fold(name)}
-	if !s.valid() {
+	if !s.Valid() {
 		return nil, State{},
 			fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
@@ -116,7 +116,7 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 // Pin keeps a subscription to a service until unpin is called.
 func (m *Mirror) Pin(name string) (unpin func(), err error) {
 	s := Subject{KindService, catalog.Fold(name)}
-	if !s.valid() {
+	if !s.Valid() {
 		return nil, fault.Newf(fault.Invalid,
 			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
@@ -320,6 +320,8 @@ func (l *lookup) set(e *entry, show bool) {
 		if a, ok := parseAddr(e.subject.Name); ok {
 			put(&l.addrs, a, e, show)
 		}
+	default:
+		put(&l.others, e.subject, e, show)
 	}
 }
 

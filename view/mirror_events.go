@@ -235,23 +235,28 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	return p, nil
 }
 
-// belongs reports whether a change belongs to a subject.
+// belongs reports whether a sound change belongs to a subject.
 func belongs(c changefeed.Change, s Subject) bool {
 	switch s.Kind {
 	case KindService:
 		if c.Resolver != nil {
 			return catalog.EqualFold(c.Resolver.Service, s.Name)
 		}
-		if c.Instance != nil && catalog.IsDerived(s.Name) {
-			return c.Op == changefeed.InstanceGone || endpointsOf(c.Instance) == s.Name
-		}
 		return c.Instance != nil && catalog.EqualFold(c.Instance.Service.Name, s.Name)
 	case KindNode:
 		return c.Node != nil && catalog.EqualFold(c.Node.Name, s.Name)
 	case KindAddress:
 		return true
+	case KindEndpoints:
+		switch c.Op {
+		case changefeed.MeshSet, changefeed.MeshGone:
+			return EndpointsSubject(c.Mesh.Service) == s
+		case changefeed.InstanceSet:
+			return EndpointsSubject(c.Instance.Service.MeshService()) == s
+		}
+		return c.Op == changefeed.InstanceGone
 	}
-	return false
+	return (c.Op == changefeed.DocumentSet || c.Op == changefeed.DocumentGone) && documentSubject(c.Document) == s
 }
 
 func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) error {
@@ -293,7 +298,7 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 // setValue publishes and saves a new value for e, and returns any entries that exceed the budget.
 func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 	var excess []*entry
-	same := old != nil && now.service == old.service && now.node == old.node && now.address == old.address
+	same := old != nil && now.content == old.content
 	e.value.Store(now)
 	if !now.absent() {
 		m.cache.mentioned.add(e.subject.hash())
@@ -338,11 +343,11 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 		v = &value{changed: e.Token.Index}
 	}
 	if !e.Reset && len(e.Changes) == 0 {
-		now.service, now.node, now.address, now.changed = v.service, v.node, v.address, v.changed
+		now.content, now.changed = v.content, v.changed
 		return now
 	}
 	switch e.Subject.Kind {
-	case KindService:
+	case KindService, KindEndpoints:
 		now.service = v.service.next(e)
 	case KindNode:
 		for _, c := range e.Changes {
@@ -369,8 +374,10 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 		if a != nil && len(a.Nodes)+len(a.Services) > 0 {
 			now.address = a
 		}
+	default:
+		now.document = nextDocument(v.document, e)
 	}
-	if now.service == v.service && now.node == v.node && now.address == v.address {
+	if now.content == v.content {
 		now.changed = v.changed
 	}
 	return now
@@ -411,6 +418,8 @@ func (v *value) changes() []changefeed.Change {
 		return v.service.changes()
 	case v.node != nil:
 		return []changefeed.Change{{Op: changefeed.NodeSet, Node: v.node.Node}}
+	case v.document != nil:
+		return documentChanges(v.document)
 	default:
 		return v.address.changes()
 	}

@@ -29,11 +29,11 @@ type Record struct {
 
 // Sound reports whether r is well formed. Use it on records read from outside the process.
 func (r *Record) Sound() bool {
-	if r.Datacenter == "" || !r.Subject.valid() || r.Subject.Kind == KindIndex || len(r.Changes) == 0 {
+	if r.Datacenter == "" || !r.Subject.Valid() || r.Subject.Kind == KindIndex || len(r.Changes) == 0 {
 		return false
 	}
 	for _, c := range r.Changes {
-		if !sound(c) || !belongs(c, r.Subject) || c.Op != changefeed.NodeSet && c.Op != changefeed.InstanceSet && c.Op != changefeed.ResolverSet {
+		if !sound(c) || !belongs(c, r.Subject) || !c.Op.Sets() {
 			return false
 		}
 	}

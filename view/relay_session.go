@@ -36,7 +36,7 @@ func (s *relaySession) Send(a Ask) error {
 	if _, open := m.relaySessions[s]; !open {
 		return s.cause()
 	}
-	if !a.Subject.valid() {
+	if !a.Subject.Valid() {
 		return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", a.Subject.String())
 	}
 	if old := s.subscriptions[a.Subject]; old != nil {
@@ -45,7 +45,7 @@ func (s *relaySession) Send(a Ask) error {
 	if a.Stop {
 		return nil
 	}
-	if a.Subject.IsPolicy() { // the right to read all names does not include intentions
+	if !a.Subject.Kind.mayRelay() {
 		refusal = &Event{End: EndDenied}
 	}
 	if refusal != nil {
@@ -179,7 +179,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	if sub.entry == nil {
 		return s.indexEvents(sub, e, first, v)
 	}
-	same := last != nil && last.service == v.service && last.node == v.node && last.address == v.address
+	same := last != nil && last.content == v.content
 	switch {
 	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.token) && v.steady <= sub.from.Index:
 	case !first && same && last.token.sameLife(v.token):

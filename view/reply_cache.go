@@ -16,6 +16,7 @@ type change struct {
 type reply struct {
 	events  []Event
 	service *Service
+	visible bool // the subject has content for the subscriber
 }
 
 // replyCache caches recent replies, so that a change to a service with thousands of subscribers
@@ -54,7 +55,7 @@ func (r *replyCache) expire(now time.Time) {
 
 // newReply splits e into parts whose encodings are shared by all subscribers.
 func newReply(e Event, s *Service) *reply {
-	a := &reply{split(e), s}
+	a := &reply{split(e), s, s != nil || len(e.Changes) > 0}
 	for i := range a.events {
 		a.events[i].Shared = new(Encoding)
 	}

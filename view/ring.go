@@ -24,8 +24,8 @@ type ringEntry struct {
 // member identifies a service instance, or a service's rules, changed by a batch. Members are kept
 // in slices because a batch usually has just one, and a small map takes ten times the memory.
 type member struct {
-	service string // case-folded service name
-	key     key    // the instance's key, or zero for the rules
+	service Subject // of KindService or KindEndpoints
+	key     key     // the instance's key, or zero for the rules
 }
 
 func (e *ringEntry) bytes() int {
@@ -78,7 +78,7 @@ func (r *ring) memberKeys(s Subject, index uint64) map[key]struct{} {
 	out := map[key]struct{}{}
 	r.since(index, func(e *ringEntry) {
 		for _, m := range e.members {
-			if m.service == s.Name {
+			if m.service == s {
 				out[m.key] = struct{}{}
 			}
 		}

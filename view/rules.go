@@ -12,6 +12,7 @@ import (
 // Rules is a service resolver with its subset filters compiled. It is immutable.
 type Rules struct {
 	*catalog.Resolver
+	Mesh    *changefeed.Mesh                             // nil unless the rules belong to endpoints
 	filters map[string]*filter.Filter[*catalog.Instance] // keyed by subset name
 }
 
@@ -20,7 +21,7 @@ func newRules(r *catalog.Resolver) *Rules {
 	if r == nil {
 		return nil
 	}
-	out := &Rules{r, map[string]*filter.Filter[*catalog.Instance]{}}
+	out := &Rules{Resolver: r, filters: map[string]*filter.Filter[*catalog.Instance]{}}
 	for name, s := range r.Subsets {
 		if s.Filter == "" {
 			continue
@@ -69,24 +70,25 @@ func (r *Rules) equal(o *Rules) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r == o || reflect.DeepEqual(r.Resolver, o.Resolver)
+	return r == o || reflect.DeepEqual(r.Resolver, o.Resolver) && reflect.DeepEqual(r.Mesh, o.Mesh)
 }
 
-// change returns the change that gives a service these rules, or removes its rules if r
-// is nil.
-func (r *Rules) change(service string) changefeed.Change {
-	if r == nil {
-		return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
+// rulesChange returns the change that gives a subscriber the rules of s, or removes them if s has none.
+func (s *Service) rulesChange() changefeed.Change {
+	switch {
+	case s.endpoints && s.Rules == nil:
+		return changefeed.Change{Op: changefeed.MeshGone, Mesh: &changefeed.Mesh{Service: s.Name}}
+	case s.endpoints:
+		return changefeed.Change{Op: changefeed.MeshSet, Mesh: s.Rules.Mesh}
+	case s.Rules == nil:
+		return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: s.Name}}
 	}
-	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: r.Resolver}
+	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: s.Rules.Resolver}
 }
 
 func weighResolver(r *catalog.Resolver) int {
 	n := sizeNode + len(r.Service) + len(r.DefaultSubset)
 	target := func(t catalog.Target) int { return sizeEntry + len(t.Service) + len(t.Subset) + len(t.Datacenter) }
-	if r.Mesh != nil {
-		n += sizeNode + len(r.Mesh.Entries)
-	}
 	if r.Redirect != nil {
 		n += target(*r.Redirect)
 	}
@@ -106,10 +108,10 @@ func weighResolver(r *catalog.Resolver) int {
 // absent reports whether the service has neither instances nor rules.
 func (s *Service) absent() bool { return len(s.Instances) == 0 && s.Rules == nil }
 
-// named sets s.Name to the service's registered spelling, or to key if it is a derived name.
-func (s *Service) named(key string) {
-	if catalog.IsDerived(key) {
-		s.Name = key
+// named sets s.Name to the service's registered spelling. Endpoints get the name of their subject.
+func (s *Service) named(subject Subject) {
+	if subject.Kind == KindEndpoints {
+		s.Name, s.endpoints = subject.Name, true
 		return
 	}
 	if len(s.Instances) > 0 {
@@ -135,7 +137,9 @@ func (s *Service) next(e *Event) *Service {
 		switch c.Op {
 		case changefeed.ResolverSet:
 			now.Rules = newRules(c.Resolver)
-		case changefeed.ResolverGone:
+		case changefeed.MeshSet:
+			now.Rules = newMeshRules(c.Mesh)
+		case changefeed.ResolverGone, changefeed.MeshGone:
 			now.Rules = nil
 		}
 	}
@@ -148,6 +152,6 @@ func (s *Service) next(e *Event) *Service {
 	case slices.Equal(old.Instances, now.Instances) && now.Rules == old.Rules:
 		return s
 	}
-	now.named(e.Subject.Name)
+	now.named(e.Subject)
 	return now
 }

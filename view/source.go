@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,12 +17,15 @@ import (
 // Kind identifies what a Subject refers to.
 type Kind uint8
 
-// Kinds of subjects.
+// Kinds of subjects. Their numbers are sent and saved.
 const (
 	KindService Kind = iota + 1
 	KindNode
 	KindAddress
-	KindIndex // the name index: hashes of all names
+	KindIndex     // the name index: hashes of all names
+	KindEndpoints // a service's proxies and native instances, with its changefeed.Mesh
+	KindPolicy    // the changefeed.Policy of a service
+	KindOwner     // the changefeed.Owner of a virtual address
 )
 
 func (k Kind) String() string {
@@ -36,28 +38,33 @@ func (k Kind) String() string {
 		return "address"
 	case KindIndex:
 		return "index"
+	case KindEndpoints:
+		return "endpoints"
+	case KindPolicy:
+		return "policy"
+	case KindOwner:
+		return "owner"
 	}
 	return "kind " + strconv.Itoa(int(k))
 }
 
-// Subject identifies something that an agent can subscribe to: a service, a node, an address or
-// a datacenter's name index.
+// Subject identifies something that an agent can subscribe to.
 type Subject struct {
 	Kind Kind
 	Name string // case-folded name, or IP address in text form; empty for KindIndex
 }
 
-func (s Subject) String() string { return s.Kind.String() + " " + strings.TrimPrefix(s.Name, "\x00") }
+func (s Subject) String() string { return s.Kind.String() + " " + s.Name }
 
 // maxName is the maximum length of a subject's name. DNS names have 255 bytes at most,
 // but services can be registered with longer ones.
 const maxName = 1024
 
-// valid reports whether s, which may come from another process, is well formed and normalized.
-func (s Subject) valid() bool {
+// Valid reports whether s, which may come from another process, is well formed and normalized.
+func (s Subject) Valid() bool {
 	switch s.Kind {
-	case KindService, KindNode:
-		return s.Name != "" && len(s.Name) <= maxName && catalog.Fold(s.Name) == s.Name
+	case KindService, KindNode, KindEndpoints, KindPolicy, KindOwner:
+		return s.Name != "" && len(s.ToLegacy().Name) <= maxName && catalog.Fold(s.Name) == s.Name && s.FromLegacy() == s
 	case KindAddress:
 		a, ok := parseAddr(s.Name)
 		return ok && a.String() == s.Name
@@ -67,6 +74,9 @@ func (s Subject) valid() bool {
 	return false
 }
 
+// ServiceSubject returns the normalized Subject for a service.
+func ServiceSubject(name string) Subject { return Subject{KindService, catalog.Fold(name)} }
+
 // AddressSubject returns the normalized Subject for an IP address.
 func AddressSubject(a netip.Addr) Subject {
 	return Subject{KindAddress, a.Unmap().WithZone("").String()}
@@ -74,7 +84,10 @@ func AddressSubject(a netip.Addr) Subject {
 
 // hash returns s's key in the name index, which is the same in every process. It is a truncated
 // SHA-256, so an attacker cannot craft a name that collides with an existing one.
-func (s Subject) hash() uint64 { return hashOf(s.Kind, s.Name) }
+func (s Subject) hash() uint64 {
+	s = s.ToLegacy() // agents of all releases share one index
+	return hashOf(s.Kind, s.Name)
+}
 
 func hashOf[T string | []byte](k Kind, name T) uint64 {
 	var b [1 + 255]byte
@@ -228,6 +241,10 @@ func sound(c changefeed.Change) bool {
 		return c.Node != nil
 	case changefeed.ResolverSet, changefeed.ResolverGone:
 		return c.Resolver != nil
+	case changefeed.MeshSet, changefeed.MeshGone:
+		return c.Mesh != nil
+	case changefeed.DocumentSet, changefeed.DocumentGone:
+		return documentSubject(c.Document).Valid()
 	case changefeed.InstanceSet, changefeed.InstanceGone:
 		i := c.Instance
 		if i == nil || i.Node == nil || i.Service == nil {

@@ -40,6 +40,7 @@ func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Conte
 			var a Ask
 			err := c.Recv(&a)
 			if err == nil {
+				a.Subject = a.Subject.FromLegacy()
 				err = s.Send(a)
 			}
 			if err != nil {
@@ -53,7 +54,7 @@ func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Conte
 		if e, err = s.Recv(); err != nil {
 			break
 		}
-		if err = c.Send(e); err != nil {
+		if err = sendLegacy(c, e); err != nil {
 			break
 		}
 	}
@@ -75,11 +76,14 @@ func NewStreamSession(c Stream) Session { return streamSession{c} }
 
 type streamSession struct{ stream Stream }
 
-func (s streamSession) Send(a Ask) error { return s.stream.Send(a) }
+func (s streamSession) Send(a Ask) error {
+	a.Subject = a.Subject.ToLegacy()
+	return s.stream.Send(a)
+}
 
 func (s streamSession) Recv() (Event, error) {
-	var e Event
-	if err := s.stream.Recv(&e); err != nil {
+	e, err := recvLegacy(s.stream)
+	if err != nil {
 		if errors.Is(err, io.EOF) {
 			err = fault.Newf(fault.Unavailable, "the server ended the stream of catalog updates: %w", err)
 		}

@@ -47,7 +47,7 @@ func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
 
 // canAnswer reports whether the request can be served from the view.
 func (r *Caller) canAnswer(in *rpc.ServiceRequest) bool {
-	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.Datacenter) && in.Service != "" && !catalog.IsDerived(in.Service) &&
+	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.Datacenter) && view.ServiceSubject(in.Service).Valid() &&
 		!in.Connect && !in.Ingress && !in.Central && in.Near == "" && (r.Token == nil || in.Token == r.Token())
 }
 

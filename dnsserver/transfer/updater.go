@@ -103,11 +103,7 @@ func (s *Server) update(ctx context.Context, opt zone.Options) {
 func (f *updater) rebuild(opt zone.Options, visible *rights) {
 	f.builder, f.table, f.records, f.rights = newBuilder(opt, visible), newTable(), 0, visible
 	f.dirty, f.dependents = map[view.Subject]bool{}, map[string]map[string]bool{}
-	f.builder.dir.OnChange(func(sub view.Subject) {
-		if !catalog.IsDerived(sub.Name) {
-			f.dirty[sub] = true
-		}
-	})
+	f.builder.dir.OnChange(func(sub view.Subject) { f.dirty[sub] = true })
 	index := f.s.deps.Index() // read before taking the snapshot; later changes arrive in the inbox
 	f.builder.dir.Apply(changefeed.Batch{Index: index, Reset: true, Changes: f.s.deps.Snapshot()})
 	f.dirty[view.Subject{Kind: view.KindService, Name: catalog.ServiceConsul}] = true // force the apex records to be built

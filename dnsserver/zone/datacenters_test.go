@@ -41,6 +41,14 @@ func (p planet) Service(ctx context.Context, dc, name string) (*view.Service, vi
 	return l.Service(ctx, "", name)
 }
 
+func (p planet) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	l, err := p.in(dc)
+	if err != nil {
+		return nil, view.State{}, err
+	}
+	return l.Endpoints(ctx, "", service)
+}
+
 func (p planet) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
 	l, err := p.in(dc)
 	if err != nil {

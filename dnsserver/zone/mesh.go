@@ -43,7 +43,7 @@ func (q *query) mesh() Reply {
 	if q.name.Mesh == labelIngress {
 		return q.missing() // ingress gateways are not supported
 	}
-	svc, st, err := q.z.src.Service(q.ctx, q.name.Datacenter, catalog.Endpoints.Of(q.name.Label))
+	svc, st, err := q.z.src.Endpoints(q.ctx, q.name.Datacenter, q.name.Label)
 	if err != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
 		return q.failed(err)
 	}

@@ -102,9 +102,6 @@ func (z *Zone) Parse(qname string) Name {
 	n.Kind, n.Zone = Nothing, d.name
 	n.Domain = strings.Join(labels[left:], ".") + "."
 	z.parseLabels(&n, folded[:left])
-	if n.Kind == Service && catalog.IsDerived(n.Label) {
-		n.Kind = Nothing
-	}
 	if n.Kind == Addr {
 		n.Owner = catalog.Fold(strings.Join(labels[:left], ".")) + "." + n.Domain
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"strings"
 	"sync"
 
 	"consul.internal/view"
@@ -56,13 +55,24 @@ func (w *Tracer) note(kind, dc, name string, st view.State, err error) {
 // Service implements Source.
 func (w *Tracer) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	v, st, err := w.Source.Service(ctx, dc, name)
-	w.note("service", dc, strings.TrimPrefix(name, "\x00"), st, err)
+	w.noteService(dc, name, v, st, err)
+	return v, st, err
+}
+
+// Endpoints implements Source.
+func (w *Tracer) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	v, st, err := w.Source.Endpoints(ctx, dc, service)
+	w.noteService(dc, labelConnect+"/"+service, v, st, err)
+	return v, st, err
+}
+
+func (w *Tracer) noteService(dc, shown string, v *view.Service, st view.State, err error) {
+	w.note("service", dc, shown, st, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.asked {
 		w.FirstService, w.asked = v, true
 	}
-	return v, st, err
 }
 
 // Node implements Source.

@@ -21,6 +21,8 @@ import (
 // to its last known data, marked as stale.
 type Source interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	// Endpoints returns the proxies and native instances through which the mesh reaches a service.
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	Node(ctx context.Context, datacenter, name string) (*view.Node, view.State, error)
 	Address(ctx context.Context, datacenter string, a netip.Addr) (*view.Address, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)

@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
 	"consul.internal/model/intention"
@@ -167,7 +168,7 @@ func (f *fixture) Policy(_ context.Context, service string) (*Policy, error) {
 func (f *fixture) Endpoints(_ context.Context, _, service string) (*view.Service, view.State, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()
-	return view.NewService(service, slices.Clone(f.instances), f.resolver), view.State{}, nil
+	return view.NewEndpoints(service, slices.Clone(f.instances), &changefeed.Mesh{Resolver: f.resolver}), view.State{}, nil
 }
 
 func (f *fixture) Query(context.Context, string, string, string) (Result, error) {

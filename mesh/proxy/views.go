@@ -3,17 +3,17 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/catalog"
-	"consul.internal/model/configentry"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
 	"consul.internal/view"
@@ -22,7 +22,7 @@ import (
 const (
 	// signPause is the delay after a failed certificate request, since each retry calls a server.
 	signPause = 500 * time.Millisecond
-	// maxPolicies limits the decoded policy cache. It exceeds the number of services on one machine.
+	// maxPolicies limits the policy cache. It exceeds the number of services on one machine.
 	maxPolicies = 4096
 )
 
@@ -30,7 +30,8 @@ const (
 // servers push updates to and which survive server outages and agent restarts.
 type AgentSource struct {
 	Names interface {
-		Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+		Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+		Document(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error)
 	}
 	Leaves      *leaf.Manager
 	Caller      rpc.Caller
@@ -39,12 +40,12 @@ type AgentSource struct {
 	Datacenters func() []string
 
 	mu       sync.Mutex
-	policies map[string]decoded
+	policies map[string]compiled
 }
 
-// decoded is a Policy with the pushed values that it was decoded from.
-type decoded struct {
-	own, all catalog.Mesh
+// compiled is a Policy with the pushed values that it was built from.
+type compiled struct {
+	own, all *changefeed.Policy
 	*Policy
 }
 
@@ -62,10 +63,12 @@ func (s *AgentSource) Identity(ctx context.Context, service, token string) (Iden
 	return Identity{own.TLS, roots.Pool, roots.TrustDomain}, nil
 }
 
-// mesh looks up a derived name, such as catalog.Policy.Of(service), and returns its data or nil.
-func (s *AgentSource) mesh(ctx context.Context, datacenter, name string) (*catalog.Mesh, error) {
-	svc, _, err := s.Names.Service(ctx, datacenter, name)
-	return svc.Mesh(), err
+func (s *AgentSource) pushedPolicy(ctx context.Context, service string) (*changefeed.Policy, error) {
+	doc, _, err := s.Names.Document(ctx, "", view.PolicySubject(service))
+	if doc == nil {
+		return nil, cmp.Or(err, errNoPolicy)
+	}
+	return doc.Policy, nil
 }
 
 var errNoPolicy = errors.New(
@@ -75,34 +78,30 @@ var errNoPolicy = errors.New(
 
 // Policy implements Source.
 func (s *AgentSource) Policy(ctx context.Context, service string) (*Policy, error) {
-	own, err := s.mesh(ctx, "", catalog.Policy.Of(service))
-	if own == nil {
-		return nil, cmp.Or(err, errNoPolicy)
+	own, err := s.pushedPolicy(ctx, service)
+	if err != nil {
+		return nil, err
 	}
-	all, err := s.mesh(ctx, "", catalog.Policy.Of(catalog.AllServices))
-	if all == nil {
-		return nil, cmp.Or(err, errNoPolicy)
+	all, err := s.pushedPolicy(ctx, catalog.AllServices)
+	if err != nil {
+		return nil, err
 	}
 	fallback := s.Default().With(intention.Default{Policy: all.DefaultIntention, ACLAllow: !all.ACLDeny})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d, ok := s.policies[service]; ok && d.own == *own && d.all == *all && d.fallback == fallback {
+	if d, ok := s.policies[service]; ok && d.own.Same(own) && d.all.Same(all) && d.fallback == fallback {
 		return d.Policy, nil
 	}
-	var first, second []*configentry.Entry
-	if err := errors.Join(json.Unmarshal([]byte(own.Entries), &first), json.Unmarshal([]byte(all.Entries), &second)); err != nil {
-		return nil, fmt.Errorf("this agent cannot read the config entries of the servers; upgrade it: %w", err)
-	}
 	if s.policies == nil || len(s.policies) >= maxPolicies {
-		s.policies = map[string]decoded{}
+		s.policies = map[string]compiled{}
 	}
-	s.policies[service] = decoded{*own, *all, NewPolicy(service, append(first, second...), fallback)}
+	s.policies[service] = compiled{own, all, NewPolicy(service, slices.Concat(own.Entries, all.Entries), fallback)}
 	return s.policies[service].Policy, nil
 }
 
 // Endpoints implements Source.
 func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
-	return s.Names.Service(ctx, datacenter, catalog.Endpoints.Of(service))
+	return s.Names.Endpoints(ctx, datacenter, service)
 }
 
 // Query implements Source.
@@ -123,12 +122,12 @@ func (s *AgentSource) Owner(ctx context.Context, a netip.Addr) (datacenter, serv
 	if !ok {
 		datacenter, there, ok = catalog.ParseVirtual(a, s.Datacenters())
 	}
-	var owner *catalog.Mesh
+	var doc *changefeed.Document
 	if ok {
-		owner, err = s.mesh(ctx, datacenter, catalog.Owner.Of(there.String()))
+		doc, _, err = s.Names.Document(ctx, datacenter, view.Subject{Kind: view.KindOwner, Name: there.String()})
 	}
-	if owner == nil {
+	if doc == nil {
 		return "", "", cmp.Or(err, fmt.Errorf("no service has the virtual address %s; the program must resolve the name again", a))
 	}
-	return datacenter, owner.Service, nil
+	return datacenter, doc.Owner.Service, nil
 }

@@ -3,8 +3,6 @@ package catalog
 import (
 	"hash/fnv"
 	"net/netip"
-	"strings"
-	"time"
 )
 
 // TaggedVirtual is the TaggedAddresses key for a service's virtual address.
@@ -22,48 +20,8 @@ func (s *Service) MeshService() string {
 	return ""
 }
 
-// Derived is a prefix for synthetic names that carry mesh data. Views treat these names as
-// services, so they are pushed, relayed and saved like any other. Each prefix begins with a NUL
-// byte, which a registered name cannot contain.
-type Derived string
-
-const (
-	// Endpoints prefixes names that carry a service's proxies, native instances, resolver and
-	// virtual address.
-	Endpoints Derived = "\x00connect/"
-	// Policy prefixes names that carry the config entries for one service's proxies, or for
-	// AllServices. Every mesh service has such a name, even without entries, because a proxy must
-	// distinguish "no intentions" from "unknown".
-	Policy Derived = "\x00policy/"
-	// Owner prefixes names that map a virtual address to its service.
-	Owner Derived = "\x00owner/"
-)
-
-// AllServices is the name of the Policy that applies to every service.
+// AllServices stands for every service, in the name of an intention or a policy.
 const AllServices = "*"
-
-// Of returns the derived name of a service or address.
-func (d Derived) Of(name string) string { return string(d) + name }
-
-// Cut is the inverse of Of. ok is false if derived does not have the prefix d.
-func (d Derived) Cut(derived string) (name string, ok bool) {
-	return strings.CutPrefix(derived, string(d))
-}
-
-// IsDerived reports whether a name is of any Derived kind.
-func IsDerived(name string) bool { return name != "" && name[0] == 0 }
-
-// Mesh is the data that a Derived name carries in addition to its instances and resolver.
-type Mesh struct {
-	Service string // the service that the name describes
-
-	Virtual        string        `cbor:",omitempty"` // Endpoints: the virtual address
-	ConnectTimeout time.Duration `cbor:",omitempty"` // Endpoints: the resolver's connect timeout
-
-	Entries          string `cbor:",omitempty"` // Policy: a JSON list of config entries
-	DefaultIntention string `cbor:",omitempty"` // Policy of AllServices: the server's default_intention_policy
-	ACLDeny          bool   `cbor:",omitempty"` // Policy of AllServices: the server's acl.default_policy is deny
-}
 
 // Each datacenter assigns its services addresses from 240.0.0.0/8. The rest of 240.0.0.0/4, except
 // 255.0.0.0/8, is divided into one /16 per remote datacenter. The block is chosen by hashing the

@@ -8,7 +8,6 @@ type Resolver struct {
 	Subsets       map[string]Subset
 	Redirect      *Target             // use the instances of this target instead
 	Failover      map[string][]Target // targets to try in order if no instance is healthy, by subset ("*" is the default)
-	Mesh          *Mesh               `cbor:",omitempty" json:",omitempty"` // only for Derived names
 }
 
 // Subset selects some of a service's instances.

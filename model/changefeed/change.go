@@ -20,7 +20,20 @@ const (
 	ResolverSet
 	// ResolverGone means that a service's resolver was deleted. Only Resolver.Service is set.
 	ResolverGone
+	// MeshSet means that a service has joined the mesh, or that the way to reach it has changed.
+	MeshSet
+	// MeshGone means that a service has left the mesh. Only Mesh.Service is set.
+	MeshGone
+	// DocumentSet means that a Document was added or changed.
+	DocumentSet
+	// DocumentGone means that a Document was deleted. Only the field that names it is set.
+	DocumentGone
 )
+
+// Sets reports whether o adds or changes something, rather than deletes it.
+func (o Op) Sets() bool {
+	return o == NodeSet || o == InstanceSet || o == ResolverSet || o == MeshSet || o == DocumentSet
+}
 
 // Change is a catalog update delivered to views. It carries the complete new value, so applying it
 // is idempotent.
@@ -29,6 +42,8 @@ type Change struct {
 	Node     *catalog.Node     // NodeSet, NodeGone
 	Instance *catalog.Instance // InstanceSet, InstanceGone
 	Resolver *catalog.Resolver `cbor:",omitempty"` // ResolverSet, ResolverGone
+	Mesh     *Mesh             `cbor:",omitempty"` // MeshSet, MeshGone
+	Document *Document         `cbor:",omitempty"` // DocumentSet, DocumentGone
 }
 
 // Batch groups the changes made by one transaction. Views receive batches in index order.

@@ -158,6 +158,14 @@ func (e *Entry) definition() definition {
 	return k.get(&e.Body)
 }
 
+// Complete reports whether e has every pointer that its readers follow. Use it on entries from another process.
+func (e *Entry) Complete() bool {
+	if e == nil || e.definition() == nil {
+		return false
+	}
+	return e.Body.ServiceIntentions == nil || !slices.Contains(e.Body.ServiceIntentions.Sources, nil)
+}
+
 // These getters implement api.ConfigEntry, so that the official client can write an Entry.
 func (e *Entry) GetKind() string            { return e.Kind }
 func (e *Entry) GetName() string            { return e.Name }

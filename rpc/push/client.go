@@ -21,13 +21,14 @@ var ErrUnanswered = fault.Newf(fault.Unavailable,
 
 // Session is the agent's side of a session. It implements view.Session.
 type Session struct {
-	conn  net.Conn
-	in    *bufio.Reader
-	codec *codec.Codec
-	pong  func() Pong // nil unless the session answers pings
-	stop  func() bool // cancels the context.AfterFunc that closes conn
-	once  sync.Once
-	wg    sync.WaitGroup // tracks the flush goroutine
+	conn    net.Conn
+	in      *bufio.Reader
+	codec   *codec.Codec
+	version int         // of the server's protocol
+	pong    func() Pong // nil unless the session answers pings
+	stop    func() bool // cancels the context.AfterFunc that closes conn
+	once    sync.Once
+	wg      sync.WaitGroup // tracks the flush goroutine
 
 	mu       sync.Mutex // guards the fields below
 	out      []byte     // frames waiting to be sent
@@ -85,6 +86,7 @@ func (s *Session) handshake(h hello) error {
 		return fault.Newf(fault.Invalid, "could not decode the server's answer to a connection for catalog updates: %w", err)
 	}
 	if a.Error == "" {
+		s.version = a.Version
 		return nil
 	}
 	err = fault.With(fault.Kind(a.Kind), errors.New(a.Error))
@@ -133,7 +135,12 @@ func (s *Session) flush() {
 }
 
 // Send queues an Ask to be sent to the server.
-func (s *Session) Send(a view.Ask) error { return s.send(a) }
+func (s *Session) Send(a view.Ask) error {
+	if s.version < typedVersion {
+		a.Subject = a.Subject.ToLegacy()
+	}
+	return s.send(a)
+}
 
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }

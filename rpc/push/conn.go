@@ -17,6 +17,7 @@ type conn struct {
 	in         *bufio.Reader
 	server     *Server
 	node       string // name of the agent, "" if unknown
+	version    int    // of the agent's protocol
 	subscriber view.Subscriber
 	interval   time.Duration // time between heartbeats
 	beat       atomic.Bool   // the next event should be a heartbeat
@@ -68,6 +69,7 @@ func (c *conn) run() error {
 		if err := c.server.codec.Decode(data, &a); err != nil {
 			return fault.Newf(fault.Invalid, "could not decode a catalog subscription of an agent: %w", err)
 		}
+		a.Subject = a.Subject.FromLegacy()
 		if err := c.subscriber.Send(a); err != nil {
 			return err
 		}
@@ -111,7 +113,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 		if e.Heartbeat {
 			c.timer.Reset(untilBeat(time.Now(), c.interval))
 		}
-		if buf, err = appendEvent(buf, c.server.codec, &e); err != nil {
+		if buf, err = appendEvent(buf, c.server.codec, &e, c.version); err != nil {
 			return buf, err
 		}
 		if len(buf) >= full {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/changefeed"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -17,8 +16,10 @@ const (
 	maxAsk = 64 << 10
 	// lengthSize is the size of a frame's length prefix in bytes.
 	lengthSize = 4
-	// version is the protocol version sent in hello. Servers accept any version.
-	version = 1
+	// version is the protocol version, which each side sends in its first frame. Both accept any version.
+	version = 2
+	// typedVersion is the first version with typed subjects for the mesh. An earlier peer gets view.ToLegacy.
+	typedVersion = 2
 )
 
 // hello is the agent's first frame.
@@ -33,22 +34,23 @@ type hello struct {
 
 // answer is the server's first frame.
 type answer struct {
-	Kind  string        `cbor:",omitempty"` // fault kind of Error
-	Error string        `cbor:",omitempty"` // why the session was refused; empty if it was accepted
-	Later time.Duration `cbor:",omitempty"` // retry delay; see view.LaterError.After
+	Version int           `cbor:",omitempty"` // 0 from release 0.2.0
+	Kind    string        `cbor:",omitempty"` // fault kind of Error
+	Error   string        `cbor:",omitempty"` // why the session was refused; empty if it was accepted
+	Later   time.Duration `cbor:",omitempty"` // retry delay; see view.LaterError.After
 }
 
 // content is the part of an Event that is the same for all subscribers in the same
-// state.
-type content struct {
-	Kind    view.Kind           `cbor:"k,omitempty"`
-	Name    string              `cbor:"n,omitempty"`
-	Reset   bool                `cbor:"r,omitempty"`
-	Changes []changefeed.Change `cbor:"c,omitempty"`
-	Added   []uint64            `cbor:"a,omitempty"`
-	Removed []uint64            `cbor:"d,omitempty"`
-	End     string              `cbor:"e,omitempty"`
-	Refused string              `cbor:"f,omitempty"`
+// state. C is changefeed.Change or view.LegacyChange.
+type content[C any] struct {
+	Kind    view.Kind `cbor:"k,omitempty"`
+	Name    string    `cbor:"n,omitempty"`
+	Reset   bool      `cbor:"r,omitempty"`
+	Changes []C       `cbor:"c,omitempty"`
+	Added   []uint64  `cbor:"a,omitempty"`
+	Removed []uint64  `cbor:"d,omitempty"`
+	End     string    `cbor:"e,omitempty"`
+	Refused string    `cbor:"f,omitempty"`
 }
 
 var errFrame = fault.Newf(fault.Invalid, "the server sent a catalog update with an invalid header; the agent connects again")
@@ -137,17 +139,24 @@ func cutHead(b []byte) (h head, rest []byte, err error) {
 const maxAge = 100 * 365 * 24 * time.Hour
 
 // appendEvent appends an Event as a frame. A heartbeat has no content.
-func appendEvent(b []byte, c *codec.Codec, e *view.Event) ([]byte, error) {
+func appendEvent(b []byte, c *codec.Codec, e *view.Event, peerVersion int) ([]byte, error) {
 	return appendFrame(b, func(b []byte) ([]byte, error) {
 		b = head{e.Seq, min(e.LeaderAge, maxAge), e.Token}.append(b)
 		if e.Heartbeat {
 			return b, nil
 		}
-		data, err := e.Shared.Bytes(func() ([]byte, error) {
-			return c.Encode(content{e.Subject.Kind, e.Subject.Name, e.Reset, e.Changes, e.Added, e.Removed, e.End, e.Refused})
-		})
+		if peerVersion < typedVersion && e.Subject.Translated() {
+			s, changes := view.ToLegacy(e.Subject, e.Changes)
+			data, err := c.Encode(contentOf(e, s, changes))
+			return append(b, data...), err
+		}
+		data, err := e.Shared.Bytes(func() ([]byte, error) { return c.Encode(contentOf(e, e.Subject, e.Changes)) })
 		return append(b, data...), err
 	})
+}
+
+func contentOf[C any](e *view.Event, s view.Subject, changes []C) content[C] {
+	return content[C]{s.Kind, s.Name, e.Reset, changes, e.Added, e.Removed, e.End, e.Refused}
 }
 
 // readEvent decodes the frame of an Event.
@@ -161,12 +170,12 @@ func readEvent(b []byte, c *codec.Codec) (view.Event, error) {
 		e.Heartbeat = true
 		return e, nil
 	}
-	var body content
+	var body content[view.LegacyChange]
 	if err := c.Decode(rest, &body); err != nil {
 		return view.Event{}, fault.Newf(fault.Invalid, "could not decode a catalog update from the server: %w", err)
 	}
-	e.Subject = view.Subject{Kind: body.Kind, Name: body.Name}
-	e.Reset, e.Changes, e.Added, e.Removed = body.Reset, body.Changes, body.Added, body.Removed
+	e.Subject, e.Changes = view.FromLegacy(view.Subject{Kind: body.Kind, Name: body.Name}, body.Changes)
+	e.Reset, e.Added, e.Removed = body.Reset, body.Added, body.Removed
 	e.End, e.Refused = body.End, body.Refused
 	return e, nil
 }

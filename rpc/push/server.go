@@ -210,9 +210,9 @@ func (c *conn) handshake(ctx context.Context) error {
 	if err := c.server.codec.Decode(data, &h); err != nil {
 		return fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for catalog updates: %w", err)
 	}
-	c.interval = min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
+	c.version, c.interval = h.Version, min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
 	c.subscriber, err = c.server.admit(ctx, Request{h.Datacenter, h.Hop, h.Node}, c.wake)
-	a := answer{}
+	a := answer{Version: version}
 	if err == nil {
 		c.node, c.pings.offered = h.Node, h.Pings
 	} else {

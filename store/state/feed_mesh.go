@@ -1,8 +1,6 @@
 package state
 
 import (
-	"cmp"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -27,35 +25,37 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 	}
 }
 
-// changes returns the feed changes for the derived names of r's service. r may be nil.
+// changes returns what the feed says about r's service in the mesh. r may be nil.
 func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []changefeed.Change {
 	if r == nil {
 		return nil
 	}
-	set := func(d catalog.Derived, name string, rules *catalog.Resolver, mesh catalog.Mesh) changefeed.Change {
-		mesh.Service, rules = r.Service, cmp.Or(rules, new(catalog.Resolver))
-		rules.Service, rules.Mesh = d.Of(name), &mesh
-		return changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules}
-	}
 	policy := func(entries ...*configentry.Entry) changefeed.Change {
 		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
-		// on error, text is empty and proxies fail closed
-		text, _ := json.Marshal(slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil }))
-		return set(catalog.Policy, r.Service, nil, catalog.Mesh{Entries: string(text)})
+		p := &changefeed.Policy{Service: r.Service, Entries: slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })}
+		return changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Policy: p}}
 	}
 	if r.Number == 0 {
 		return []changefeed.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
 			onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
 	}
-	var rules *catalog.Resolver
-	endpoints := catalog.Mesh{Virtual: r.address()}
+	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address()}
 	if e := entry(configentry.KindServiceResolver, r.Service); e != nil {
-		rules, endpoints.ConnectTimeout = e.Names(), time.Duration(e.Body.ServiceResolver.ConnectTimeout)
+		mesh.Resolver, mesh.ConnectTimeout = e.Names(), time.Duration(e.Body.ServiceResolver.ConnectTimeout)
 	}
 	return []changefeed.Change{
 		policy(entry(configentry.KindServiceDefaults, r.Service)),
-		set(catalog.Owner, r.address(), nil, catalog.Mesh{}),
-		set(catalog.Endpoints, r.Service, rules, endpoints),
+		{Op: changefeed.DocumentSet, Document: &changefeed.Document{Owner: &changefeed.Owner{Address: r.address(), Service: r.Service}}},
+		{Op: changefeed.MeshSet, Mesh: mesh},
+	}
+}
+
+// removals returns the changes that take r's service out of the mesh.
+func (r *virtualRow) removals() []changefeed.Change {
+	return []changefeed.Change{
+		{Op: changefeed.MeshGone, Mesh: &changefeed.Mesh{Service: r.Service}},
+		{Op: changefeed.DocumentGone, Document: &changefeed.Document{Policy: &changefeed.Policy{Service: r.Service}}},
+		{Op: changefeed.DocumentGone, Document: &changefeed.Document{Owner: &changefeed.Owner{Address: r.address()}}},
 	}
 }
 

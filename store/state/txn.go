@@ -26,7 +26,7 @@ type Txn struct {
 	// Keys of changed records, whose final values are sent to the feed.
 	nodes, instances ordered
 	resolvers        ordered // by service name
-	mesh             ordered // services whose derived names have changed
+	mesh             ordered // services whose mesh data have changed
 }
 
 // records is a transaction's view of the tables, with a write buffer in front of memdb.

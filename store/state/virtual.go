@@ -116,9 +116,7 @@ func (t *Txn) releaseVirtual(service string) {
 		return
 	}
 	t.remove(tableVirtual, nameKey(service), r)
-	for _, name := range []string{catalog.Endpoints.Of(r.Service), catalog.Policy.Of(r.Service), catalog.Owner.Of(r.address())} {
-		t.removed = append(t.removed, resolverChange(nil, name))
-	}
+	t.removed = append(t.removed, r.removals()...)
 }
 
 // ManualResult is the result of SetManual.

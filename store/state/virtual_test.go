@@ -15,18 +15,28 @@ import (
 // without the mesh. Afterwards each service of the mesh has an address of its own, and the feed
 // agrees with the state.
 func TestVirtual(t *testing.T) {
-	derived := func(into map[string]*catalog.Resolver, changes []changefeed.Change) map[string]*catalog.Resolver {
+	meshData := func(into map[string]changefeed.Change, changes []changefeed.Change) map[string]changefeed.Change {
 		for _, c := range changes {
-			if c.Op == changefeed.ResolverGone {
-				delete(into, c.Resolver.Service)
-			} else if c.Op == changefeed.ResolverSet && catalog.IsDerived(c.Resolver.Service) {
-				into[c.Resolver.Service] = c.Resolver
+			var key string
+			switch {
+			case c.Mesh != nil:
+				key = "mesh " + c.Mesh.Service
+			case c.Document == nil:
+				continue
+			case c.Document.Policy != nil:
+				key = "policy " + c.Document.Policy.Service
+			default:
+				key = "owner " + c.Document.Owner.Address
+			}
+			into[key] = c
+			if c.Op == changefeed.MeshGone || c.Op == changefeed.DocumentGone {
+				delete(into, key)
 			}
 		}
 		return into
 	}
-	fed, random := map[string]*catalog.Resolver{}, rand.New(rand.NewPCG(7, 22))
-	s := New(func(b changefeed.Batch) { derived(fed, b.Changes) })
+	fed, random := map[string]changefeed.Change{}, rand.New(rand.NewPCG(7, 22))
+	s := New(func(b changefeed.Batch) { meshData(fed, b.Changes) })
 	change := func(tx *Txn) (err error) {
 		n, name := fmt.Sprint("n", random.IntN(4)), []string{"a", "A", "b", "c", "d"}[random.IntN(5)]
 		svc := &catalog.Service{ID: "x", Name: name, Connect: catalog.Connect{Native: random.IntN(2) == 0}}
@@ -58,7 +68,7 @@ func TestVirtual(t *testing.T) {
 		}
 		tx.Commit()
 		all := s.AllChanges()
-		if on := step >= 100; s.Snapshot().HasMesh() != on || !reflect.DeepEqual(fed, derived(map[string]*catalog.Resolver{}, all)) {
+		if on := step >= 100; s.Snapshot().HasMesh() != on || !reflect.DeepEqual(fed, meshData(map[string]changefeed.Change{}, all)) {
 			t.Fatalf("step %d: the feed differs from the state, or the snapshot has the wrong level", step)
 		}
 		for _, c := range all {
@@ -69,8 +79,8 @@ func TestVirtual(t *testing.T) {
 			if _, needed := s.Virtual(nil); step < 100 && address == "" && needed {
 				continue
 			}
-			if owner := fed[catalog.Owner.Of(address)]; owner == nil || address > "240.0.0.5" ||
-				!catalog.EqualFold(owner.Mesh.Service, c.Instance.Service.MeshService()) {
+			if owner := fed["owner "+address].Document; owner == nil || address > "240.0.0.5" ||
+				!catalog.EqualFold(owner.Owner.Service, c.Instance.Service.MeshService()) {
 				t.Fatalf("step %d: %+v has the address of %+v", step, c.Instance.Service, owner)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"go.uber.org/zap"
@@ -34,6 +35,8 @@ type Config struct {
 // Own answers lookups for the local datacenter. It is implemented by view.Local and view.Mirror.
 type Own interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+	Document(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error)
 	Node(ctx context.Context, datacenter, name string) (*view.Node, view.State, error)
 	Address(ctx context.Context, datacenter string, a netip.Addr) (*view.Address, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)
@@ -339,6 +342,24 @@ func (w *Views) Service(ctx context.Context, dc, name string) (s *view.Service, 
 		s, st, err = lookup(ctx, w, dc, func(m *view.Mirror) (*view.Service, view.State, error) { return m.Service(ctx, "", name) })
 	}
 	return s, followedState(st, s != nil && catalog.AnyStale(s.Instances)), err
+}
+
+// Endpoints looks up the mesh endpoints of a service. An empty dc means the local datacenter.
+func (w *Views) Endpoints(ctx context.Context, dc, service string) (s *view.Service, st view.State, err error) {
+	if w.own(dc) {
+		s, st, err = w.deps.Own.Endpoints(ctx, "", service)
+	} else {
+		s, st, err = lookup(ctx, w, dc, func(m *view.Mirror) (*view.Service, view.State, error) { return m.Endpoints(ctx, "", service) })
+	}
+	return s, followedState(st, s != nil && catalog.AnyStale(s.Instances)), err
+}
+
+// Document looks up a document. An empty dc means the local datacenter.
+func (w *Views) Document(ctx context.Context, dc string, s view.Subject) (*changefeed.Document, view.State, error) {
+	if w.own(dc) {
+		return w.deps.Own.Document(ctx, "", s)
+	}
+	return lookup(ctx, w, dc, func(m *view.Mirror) (*changefeed.Document, view.State, error) { return m.Document(ctx, "", s) })
 }
 
 // Node looks up a node by name. An empty dc means the local datacenter.

@@ -10,7 +10,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -24,7 +23,8 @@ const (
 	maxFile     = 256 << 20
 )
 
-// body is the content of a record: a name with its last known answer, or its removal.
+// body is the content of a record: a name with its last known answer, or its removal. It has the legacy
+// form, so that a downgraded agent can read it.
 type body struct {
 	Datacenter string              `cbor:"d"`
 	Kind       view.Kind           `cbor:"k"`
@@ -34,23 +34,26 @@ type body struct {
 	Token      view.Token          `cbor:"t"`
 	Changed    uint64              `cbor:"x,omitempty"`
 	Learned    int64               `cbor:"l,omitempty"` // Unix nanoseconds
-	Changes    []changefeed.Change `cbor:"c,omitempty"`
+	Changes    []view.LegacyChange `cbor:"c,omitempty"`
 }
 
-func (b *body) key() key { return key{b.Datacenter, view.Subject{Kind: b.Kind, Name: b.Name}} }
+func (b *body) subject() view.Subject { return view.Subject{Kind: b.Kind, Name: b.Name} }
+
+func (b *body) key() key { return key{b.Datacenter, b.subject().FromLegacy()} }
 
 func (b *body) record() *view.Record {
-	return &view.Record{
-		Datacenter: b.Datacenter, Subject: b.key().subject, Token: b.Token,
-		Changed: b.Changed, Learned: time.Unix(0, b.Learned), Changes: b.Changes,
-	}
+	r := &view.Record{Datacenter: b.Datacenter, Token: b.Token, Changed: b.Changed, Learned: time.Unix(0, b.Learned)}
+	r.Subject, r.Changes = view.FromLegacy(b.subject(), b.Changes)
+	return r
 }
 
 // bodyOf returns the on-disk form of r, or a tombstone for k if r is nil.
 func bodyOf(k key, r *view.Record) *body {
-	b := &body{Datacenter: k.datacenter, Kind: k.subject.Kind, Name: k.subject.Name, Gone: r == nil}
+	s := k.subject.ToLegacy()
+	b := &body{Datacenter: k.datacenter, Kind: s.Kind, Name: s.Name, Gone: r == nil}
 	if r != nil {
-		b.Token, b.Changed, b.Learned, b.Changes = r.Token, r.Changed, r.Learned.UnixNano(), r.Changes
+		b.Token, b.Changed, b.Learned = r.Token, r.Changed, r.Learned.UnixNano()
+		_, b.Changes = view.ToLegacy(k.subject, r.Changes)
 	}
 	return b
 }

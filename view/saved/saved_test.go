@@ -375,3 +375,28 @@ func TestOwner(t *testing.T) {
 		open("b", "")
 	})
 }
+
+// TestMeshSubjectsAreSavedForRelease020 checks that the file names a policy as a downgraded agent expects.
+func TestMeshSubjectsAreSavedForRelease020(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "names")
+		s, _ := openSaved(t, path)
+		for _, name := range []string{"db", "gone"} {
+			doc := &changefeed.Document{Policy: &changefeed.Policy{Service: name, ACLDeny: true}}
+			changes := []changefeed.Change{{Op: changefeed.DocumentSet, Document: doc}}
+			s.Put(view.Record{Datacenter: "dc1", Subject: view.PolicySubject(name), Changes: changes})
+		}
+		time.Sleep(time.Second)
+		s.Drop("dc1", view.PolicySubject("gone"), false)
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if data, err := os.ReadFile(path); err != nil || !strings.Contains(string(data), "\x00policy/db") {
+			t.Errorf("the file has %q, %v", data, err)
+		}
+		s, _ = openSaved(t, path)
+		if got := s.Load("dc1"); len(got) != 1 || got[0].Subject != view.PolicySubject("db") || !got[0].Changes[0].Document.Policy.ACLDeny {
+			t.Errorf("loaded %+v", got)
+		}
+	})
+}

@@ -18,6 +18,7 @@ import (
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 	"consul.internal/view"
@@ -200,14 +201,13 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 	if err != nil {
 		return nil, st, err
 	}
-	var rules *catalog.Resolver
+	var mesh *changefeed.Mesh
 	for _, e := range resolvers.list {
 		if catalog.EqualFold(e.Name, service) {
-			rules = cmp.Or(e.Names(), new(catalog.Resolver))
-			rules.Mesh = &catalog.Mesh{ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout)}
+			mesh = &changefeed.Mesh{Service: service, Resolver: e.Names(), ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout)}
 		}
 	}
-	return view.NewService(service, *instances, rules), st, nil
+	return view.NewEndpoints(service, *instances, mesh), st, nil
 }
 
 // Query implements proxy.Source.

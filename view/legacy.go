@@ -1,0 +1,187 @@
+package view
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
+	"consul.internal/model/configentry"
+)
+
+// This file translates for release 0.2.0, which has no KindEndpoints, KindPolicy or KindOwner. It sends and saves these
+// subjects as services whose names begin with a NUL byte, with the payload inside the resolver.
+//
+// The legacy form is used in sessions with such agents, by gRPC, in the name index, and in the file of saved names,
+// which a downgraded agent must read. Other kinds are the same in both forms, so a reader always calls FromLegacy.
+
+// legacyPrefix returns the prefix of the legacy names of a kind, or "" if the kind is not translated.
+func legacyPrefix(k Kind) string {
+	switch k {
+	case KindEndpoints:
+		return "\x00connect/"
+	case KindPolicy:
+		return "\x00policy/"
+	case KindOwner:
+		return "\x00owner/"
+	}
+	return ""
+}
+
+// Translated reports whether the legacy form of s and of its changes differs from the current one.
+func (s Subject) Translated() bool { return legacyPrefix(s.Kind) != "" }
+
+// ToLegacy returns s as release 0.2.0 names it.
+func (s Subject) ToLegacy() Subject {
+	if !s.Translated() {
+		return s
+	}
+	return Subject{KindService, legacyPrefix(s.Kind) + s.Name}
+}
+
+// FromLegacy is the inverse of ToLegacy.
+func (s Subject) FromLegacy() Subject {
+	if s.Kind != KindService || !strings.HasPrefix(s.Name, "\x00") {
+		return s
+	}
+	for _, k := range []Kind{KindEndpoints, KindPolicy, KindOwner} {
+		if name, ok := strings.CutPrefix(s.Name, legacyPrefix(k)); ok && name != "" {
+			return Subject{k, name}
+		}
+	}
+	return s
+}
+
+// LegacyChange is the encoded form of a change. It decodes the changes of every release.
+type LegacyChange struct {
+	changefeed.Change
+	Resolver *legacyResolver `cbor:",omitempty"` // hides Change.Resolver
+}
+
+type legacyResolver struct {
+	catalog.Resolver
+	Mesh *legacyMesh `cbor:",omitempty"`
+}
+
+// legacyMesh has the fields of changefeed.Mesh, Policy and Owner.
+type legacyMesh struct {
+	Service          string
+	Virtual          string        `cbor:",omitempty"`
+	ConnectTimeout   time.Duration `cbor:",omitempty"`
+	Entries          string        `cbor:",omitempty"` // a JSON list of config entries
+	DefaultIntention string        `cbor:",omitempty"`
+	ACLDeny          bool          `cbor:",omitempty"`
+}
+
+// ToLegacy returns a subject and its changes in the form of release 0.2.0.
+func ToLegacy(s Subject, changes []changefeed.Change) (Subject, []LegacyChange) {
+	var out []LegacyChange
+	for _, c := range changes {
+		old := LegacyChange{Change: c}
+		switch {
+		case c.Resolver != nil:
+			old.Resolver = &legacyResolver{Resolver: *c.Resolver}
+		case s.Translated() && c.Instance == nil:
+			old = legacyPayload(c)
+			old.Resolver.Service = s.ToLegacy().Name
+		}
+		out = append(out, old)
+	}
+	return s.ToLegacy(), out
+}
+
+// legacyPayload wraps a change of a Mesh or a Document in a resolver without a name.
+func legacyPayload(c changefeed.Change) LegacyChange {
+	r := new(legacyResolver)
+	switch {
+	case c.Op == changefeed.MeshSet:
+		if c.Mesh.Resolver != nil {
+			r.Resolver = *c.Mesh.Resolver
+		}
+		r.Mesh = &legacyMesh{Service: c.Mesh.Service, Virtual: c.Mesh.Virtual, ConnectTimeout: c.Mesh.ConnectTimeout}
+	case c.Op != changefeed.DocumentSet:
+		return LegacyChange{changefeed.Change{Op: changefeed.ResolverGone}, r}
+	case c.Document.Policy != nil:
+		p := c.Document.Policy
+		text, _ := json.Marshal(append([]*configentry.Entry{}, p.Entries...)) // on error, text is empty and proxies fail closed
+		r.Mesh = &legacyMesh{Service: p.Service, Entries: string(text), DefaultIntention: p.DefaultIntention, ACLDeny: p.ACLDeny}
+	default:
+		r.Mesh = &legacyMesh{Service: c.Document.Owner.Service}
+	}
+	return LegacyChange{changefeed.Change{Op: changefeed.ResolverSet}, r}
+}
+
+// FromLegacy is the inverse of ToLegacy. What is in the current form passes unchanged.
+func FromLegacy(old Subject, changes []LegacyChange) (Subject, []changefeed.Change) {
+	s := old.FromLegacy()
+	if len(changes) == 0 {
+		return s, nil
+	}
+	out := make([]changefeed.Change, len(changes))
+	for i, c := range changes {
+		out[i] = c.Change
+		switch {
+		case c.Resolver == nil:
+		case s == old:
+			out[i].Resolver = &c.Resolver.Resolver
+		default:
+			out[i] = c.payload(s)
+		}
+	}
+	return s, out
+}
+
+// payload unwraps the Mesh or Document of s. One that cannot be read counts as deleted, so that proxies fail closed.
+func (c LegacyChange) payload(s Subject) changefeed.Change {
+	m := c.Resolver.Mesh
+	set := c.Op == changefeed.ResolverSet && m != nil
+	if !set {
+		m = new(legacyMesh)
+	}
+	d := new(changefeed.Document)
+	switch s.Kind {
+	case KindEndpoints:
+		if !set {
+			return changefeed.Change{Op: changefeed.MeshGone, Mesh: &changefeed.Mesh{Service: s.Name}}
+		}
+		r := c.Resolver.Resolver
+		r.Service = s.Name
+		mesh := &changefeed.Mesh{Service: s.Name, Virtual: m.Virtual, ConnectTimeout: m.ConnectTimeout, Resolver: &r}
+		return changefeed.Change{Op: changefeed.MeshSet, Mesh: mesh}
+	case KindPolicy:
+		d.Policy = &changefeed.Policy{Service: s.Name, DefaultIntention: m.DefaultIntention, ACLDeny: m.ACLDeny}
+		if json.Unmarshal([]byte(m.Entries), &d.Policy.Entries) != nil {
+			set, d.Policy.Entries = false, nil
+		}
+	default:
+		d.Owner = &changefeed.Owner{Address: s.Name, Service: m.Service}
+	}
+	if !set {
+		return changefeed.Change{Op: changefeed.DocumentGone, Document: d}
+	}
+	return changefeed.Change{Op: changefeed.DocumentSet, Document: d}
+}
+
+// legacyEvent is an Event on a Stream.
+type legacyEvent struct {
+	Event
+	Changes []LegacyChange // hides Event.Changes
+}
+
+func sendLegacy(c Stream, e Event) error {
+	if !e.Subject.Translated() {
+		return c.Send(e)
+	}
+	old := legacyEvent{Event: e}
+	old.Subject, old.Changes = ToLegacy(e.Subject, e.Changes)
+	return c.Send(old)
+}
+
+func recvLegacy(c Stream) (Event, error) {
+	var old legacyEvent
+	err := c.Recv(&old)
+	e := old.Event
+	e.Subject, e.Changes = FromLegacy(old.Subject, old.Changes)
+	return e, err
+}
