@@ -15,7 +15,7 @@ import (
 // so, returns a function that opens the onward stream. View subscriptions are always served locally.
 func (h relay) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
 	dc := rpc.DatacenterFrom(ctx)
-	if dc == "" || name == rpc.ViewFollow.Name {
+	if dc == "" || name == rpc.ViewSubscribe.Name {
 		return nil, false
 	}
 	if h.r.isRemote(dc) {

@@ -48,7 +48,7 @@ func (r *Router) sessionAt(ctx context.Context, sv Server) (view.Session, error)
 	case sv.Level != levelWithoutPush:
 		return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
 	}
-	stream, err := r.streamAt(ctx, sv, rpc.ViewFollow.Name)
+	stream, err := r.streamAt(ctx, sv, rpc.ViewSubscribe.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func TestSessionFallsBackForOldServersOnly(t *testing.T) {
 		if peer := s.Peer(); !strings.Contains(peer.Description, "s0") || peer.Relayed || len(peer.Others()) != 0 {
 			t.Errorf("the peer is %+v", peer)
 		}
-		if _, err := s.Recv(); err == nil || !strings.Contains(err.Error(), rpc.ViewFollow.Name) {
+		if _, err := s.Recv(); err == nil || !strings.Contains(err.Error(), rpc.ViewSubscribe.Name) {
 			t.Errorf("a server of release 0.1.0: %v, want its answer to the gRPC stream", err)
 		}
 	})

@@ -591,7 +591,7 @@ func streamCalls() map[string]call {
 	follow := func(subject view.Subject) call {
 		return func(m *matrix, s string) (bool, error) {
 			var e view.Event
-			err := converse(m, rpc.ViewFollow.Name, &e, &view.Ask{Subject: subject, Secret: s})
+			err := converse(m, rpc.ViewSubscribe.Name, &e, &view.Ask{Subject: subject, Secret: s})
 			return len(e.Changes) > 0, err
 		}
 	}

@@ -158,7 +158,7 @@ func (s *Server) registerHandlers() {
 	handleCA(s)
 	handleConfigEntries(s, configOps{s})
 	handleACLs(s, aclOps{s})
-	s.streams[rpc.ViewFollow.Name] = s.subscribeByStream
+	s.streams[rpc.ViewSubscribe.Name] = s.subscribeByStream
 	s.streams[rpc.SnapshotSave.Name] = snapshot.save
 	s.streams[rpc.SnapshotRestore.Name] = snapshot.restore
 }

@@ -116,7 +116,7 @@ func (b *Budget) release(e *entry) {
 }
 
 // Used returns the number of subscriptions and names, and their memory in bytes.
-func (b *Budget) Used() (follows, names, bytes int) {
+func (b *Budget) Used() (subscriptions, names, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.subscribed), len(b.bytes), b.total

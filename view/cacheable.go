@@ -146,9 +146,9 @@ type cacheHints struct {
 // of hashes.
 type absence struct {
 	hashes  *nameSet
-	proof   *value // shared result for all nonexistent names
-	dropped Token  // copy of nameIndex.dropped
-	parents bool   // whether any node name contains a dot
+	proof   *value   // shared result for all nonexistent names
+	dropped Position // copy of nameIndex.dropped
+	parents bool     // whether any node name contains a dot
 }
 
 // Lacks implements Cacheable.

@@ -108,7 +108,7 @@ const (
 	partHashes  = 64 << 10
 )
 
-// split divides a large event into parts. Only the last part has the token.
+// split divides a large event into parts. Only the last part has the position.
 func split(e Event) []Event {
 	if len(e.Changes) <= partChanges && len(e.Added) <= partHashes && len(e.Removed) <= partHashes {
 		return []Event{e}
@@ -123,7 +123,7 @@ func split(e Event) []Event {
 		rest.Reset = false
 		out = append(out, p)
 		if len(rest.Changes)+len(rest.Added)+len(rest.Removed) == 0 {
-			out[len(out)-1].Token = e.Token
+			out[len(out)-1].Position = e.Position
 			return out
 		}
 	}

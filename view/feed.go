@@ -63,7 +63,7 @@ type Feed struct {
 	wg   sync.WaitGroup // tracks the runMarker goroutine
 
 	mu            sync.Mutex // guards the fields below and all sessions
-	life          Token      // Cluster, Epoch and Index of the last batch
+	life          Position   // Cluster, Epoch and Index of the last batch
 	ring          ring
 	names         nameAnnouncement
 	marker        marker
@@ -108,7 +108,7 @@ func (f *Feed) Apply(b changefeed.Batch) {
 		t = f.touch(b)
 	}
 	f.dir.Apply(b)
-	f.life = Token{cluster, epoch, b.Index}
+	f.life = Position{cluster, epoch, b.Index}
 	if whole {
 		f.countNames()
 		f.replies = replyCache{} // cached replies may refer to indexes from the old epoch

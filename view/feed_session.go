@@ -66,7 +66,7 @@ func (s *feedSession) Send(a Ask) error {
 		if a.Subject != probeSubject() && !s.canAnswer(a.From) {
 			why = Event{End: EndUnavailable} // the ACL token may be in log entries that this server has not applied yet
 		}
-		why.Subject, why.Seq, why.Token = a.Subject, a.Seq, f.life
+		why.Subject, why.Seq, why.Position = a.Subject, a.Seq, f.life
 		return s.end(why)
 	}
 	if len(s.subscriptions) >= f.cfg.Subjects {
@@ -101,13 +101,13 @@ func (s *feedSession) filterOf(a Ask) (filter Filter, rights uint64, err error) 
 }
 
 // canAnswer reports whether this server has caught up with a subscriber's position.
-func (s *feedSession) canAnswer(from Token) bool {
+func (s *feedSession) canAnswer(from Position) bool {
 	f := s.feed
 	now := f.marker.done
 	if f.deps.Applied != nil && f.marker.oldest() == nil {
 		now.Index = max(now.Index, f.deps.Applied())
 	}
-	return f.dir.Ready() && f.life != Token{} && !now.before(from)
+	return f.dir.Ready() && f.life != Position{} && !now.before(from)
 }
 
 func (s *feedSession) wait(sub *feedSubscription) {
@@ -157,7 +157,7 @@ func (s *feedSession) restart() {
 		if !sub.answered {
 			continue // already queued, or waiting for this server to catch up
 		}
-		sub.answered, sub.from, sub.service = false, Token{}, nil
+		sub.answered, sub.from, sub.service = false, Position{}, nil
 		s.markChanged(sub)
 	}
 	s.wake()
@@ -198,9 +198,9 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 // heartbeat returns a heartbeat with the feed's position.
 func (s *feedSession) heartbeat(now time.Time) *pendingBeat {
 	s.feed.replies.expire(now)
-	p := &pendingBeat{token: s.feed.marker.done, age: s.feed.deps.LeaderAge()}
+	p := &pendingBeat{position: s.feed.marker.done, age: s.feed.deps.LeaderAge()}
 	if !s.feed.dir.Ready() {
-		p.token = Token{}
+		p.position = Position{}
 	}
 	return p
 }
@@ -248,7 +248,7 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		}
 	}
 	sub.service, sub.visible, sub.sent, sub.index = a.service, a.visible, what.to, f.life.Index
-	sub.answered, sub.from, sub.sum = true, Token{}, 0
+	sub.answered, sub.from, sub.sum = true, Position{}, 0
 	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
 }
 

@@ -21,7 +21,7 @@ func svc(name string) view.Subject { return view.Subject{Kind: view.KindService,
 func show(events []view.Event) string {
 	var out []string
 	for _, e := range events {
-		line := fmt.Sprintf("%s @%d.%d", e.Subject, e.Token.Epoch, e.Token.Index)
+		line := fmt.Sprintf("%s @%d.%d", e.Subject, e.Position.Epoch, e.Position.Index)
 		if e.Reset {
 			line += " reset"
 		}
@@ -55,7 +55,9 @@ func show(events []view.Event) string {
 }
 
 func TestFeedSession(t *testing.T) {
-	at := func(epoch, index uint64) view.Token { return view.Token{Cluster: "c1", Epoch: epoch, Index: index} }
+	at := func(epoch, index uint64) view.Position {
+		return view.Position{Cluster: "c1", Epoch: epoch, Index: index}
+	}
 	small := func(c *view.FeedConfig) { c.RingBatches = 2 }
 	for _, tt := range []struct {
 		name string
@@ -70,7 +72,7 @@ func TestFeedSession(t *testing.T) {
 		{"only what was missed", nil, view.Ask{Subject: svc("web"), From: at(1, 2)}, nil, "service web @1.5 +b/w"},
 		{"the ring does not go back so far", small, view.Ask{Subject: svc("web"), From: at(1, 2)}, nil, "service web @1.5 reset +a/w +b/w"},
 		{"another epoch", nil, view.Ask{Subject: svc("web"), From: at(0, 5)}, nil, "service web @1.5 reset +a/w +b/w"},
-		{"another cluster", nil, view.Ask{Subject: svc("web"), From: view.Token{Cluster: "c2", Epoch: 1, Index: 9}}, nil, "service web @1.5 reset +a/w +b/w"},
+		{"another cluster", nil, view.Ask{Subject: svc("web"), From: view.Position{Cluster: "c2", Epoch: 1, Index: 9}}, nil, "service web @1.5 reset +a/w +b/w"},
 		{"nothing known, but so far", nil, view.Ask{Subject: svc("web"), From: at(1, 5), Whole: true}, nil, "service web @1.5 reset +a/w +b/w"},
 		{"ahead of us", nil, view.Ask{Subject: svc("web"), From: at(1, 6)}, nil, "service web @0.0 end unavailable"},
 		{"ahead of us by a life", nil, view.Ask{Subject: svc("web"), From: at(2, 1)}, nil, "service web @0.0 end unavailable"},
@@ -160,7 +162,7 @@ func TestFeedHeartbeat(t *testing.T) {
 		began := time.Now()
 		for i := range 5 {
 			e, err := ses.Recv()
-			if err != nil || !e.Heartbeat || e.Token.Index != 1 || time.Since(began) != time.Duration(i)*200*time.Millisecond {
+			if err != nil || !e.Heartbeat || e.Position.Index != 1 || time.Since(began) != time.Duration(i)*200*time.Millisecond {
 				t.Fatalf("heartbeat %d: %+v after %v, %v", i, e, time.Since(began), err)
 			}
 		}
@@ -175,7 +177,7 @@ func TestFeedHeartbeat(t *testing.T) {
 			t.Fatalf("heartbeat before what it claims: %+v", e)
 		}
 		s.apply(2, set("b", "w", "web", ""))
-		if e, _ := ses.Recv(); !e.Heartbeat || e.Token.Index != 1 || e.LeaderAge != 3*time.Second {
+		if e, _ := ses.Recv(); !e.Heartbeat || e.Position.Index != 1 || e.LeaderAge != 3*time.Second {
 			t.Fatalf("got %+v, want the heartbeat of index 1", e)
 		}
 		if e, _ := ses.Recv(); show([]view.Event{e}) != "service web @1.2 +b/w" {
@@ -203,7 +205,7 @@ func TestFeedLimits(t *testing.T) {
 		for _, bad := range []view.Subject{{}, {Kind: 9, Name: "x"}, {Kind: view.KindService}, {Kind: view.KindIndex, Name: "x"},
 			{Kind: view.KindAddress, Name: "x"}, svc("Web"), svc(strings.Repeat("x", 2000))} {
 			if err := ses.Send(view.Ask{Subject: bad}); err == nil {
-				t.Errorf("%+v can be followed", bad)
+				t.Errorf("%+v can be subscribed to", bad)
 			}
 		}
 		var err error
@@ -235,7 +237,7 @@ func TestFeedNotReady(t *testing.T) {
 		ses, _ := f.Session(t.Context())
 		defer ses.Close()
 		_ = ses.Send(view.Ask{Subject: svc("web")})
-		if e, _ := ses.Recv(); !e.Heartbeat || e.Token != (view.Token{}) {
+		if e, _ := ses.Recv(); !e.Heartbeat || e.Position != (view.Position{}) {
 			t.Errorf("a claim before all is loaded: %+v", e)
 		}
 		dir.SetReady()
@@ -263,8 +265,8 @@ func TestFeedParts(t *testing.T) {
 		defer ses.Close()
 		_ = ses.Send(view.Ask{Subject: svc("web")})
 		events := collect(t, ses)
-		if len(events) != 4 || !events[0].Reset || events[1].Reset || events[2].Token.Index != 0 || events[3].Token.Index != 1 {
-			t.Errorf("%d parts: %v %v", len(events), events[0].Reset, events[len(events)-1].Token)
+		if len(events) != 4 || !events[0].Reset || events[1].Reset || events[2].Position.Index != 0 || events[3].Position.Index != 1 {
+			t.Errorf("%d parts: %v %v", len(events), events[0].Reset, events[len(events)-1].Position)
 		}
 		m := newMirror(t, newNetwork(s))
 		if got, _, err := m.Service(t.Context(), "", "web"); err != nil || len(got.Instances) != 1000 {
@@ -339,7 +341,7 @@ func TestServe(t *testing.T) {
 			t.Errorf("the end of the feed: %v", err)
 		}
 		if _, err := view.NewStreamSession(here).Recv(); !isUnavailable(err) || !errors.Is(err, io.EOF) {
-			t.Errorf("the follower got %v", err)
+			t.Errorf("the subscriber got %v", err)
 		}
 	})
 }

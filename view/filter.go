@@ -132,7 +132,7 @@ func (f *Feed) applyFilter(all []*feedSubscription, filter Filter, err error) {
 			s.deny(sub, endWithoutFilter(err))
 		case sub.filter.Rules != filter.Rules:
 			sub.revised = sub.revised || sub.answered
-			sub.filter, sub.answered, sub.from, sub.service = filter, false, Token{}, nil
+			sub.filter, sub.answered, sub.from, sub.service = filter, false, Position{}, nil
 			s.markChanged(sub)
 		}
 	}

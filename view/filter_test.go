@@ -88,7 +88,7 @@ func toldOf(t *testing.T, s view.Session) string {
 	}
 }
 
-func TestFollowersSeeWhatTheyMay(t *testing.T) {
+func TestSubscribersSeeWhatTheyMay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rights{names: map[string]string{"all": "all", "web": "web n1", "node": "n1", "": "x"}}
 		f := filteredFeed(r)
@@ -118,7 +118,7 @@ func TestFollowersSeeWhatTheyMay(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := toldOf(t, s); got != q.want {
-				t.Errorf("%q follows %s: %q, want %q", q.secret, q.ask, got, q.want)
+				t.Errorf("%q subscribes to %s: %q, want %q", q.secret, q.ask, got, q.want)
 			}
 			if err := s.Close(); err != nil {
 				t.Error(err)
@@ -138,7 +138,7 @@ func TestRightsChange(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		follow := func(want string) {
+		subscribe := func(want string) {
 			t.Helper()
 			if err := s.Send(view.Ask{Subject: view.Subject{Kind: view.KindService, Name: "web"}, Secret: "s"}); err != nil {
 				t.Fatal(err)
@@ -155,7 +155,7 @@ func TestRightsChange(t *testing.T) {
 				t.Errorf("may see %q now: %q, want %q", rules, got, want)
 			}
 		}
-		follow("service web: all  web1")
+		subscribe("service web: all  web1")
 		f.Apply(changefeed.Batch{Index: 6, Changes: []changefeed.Change{set("n2", "web2", "web", "10.1.1.1")}}) // hidden, so there is no event
 		if got := toldOf(t, s); got != "service web:" {
 			t.Errorf("a hidden instance changed: %q", got)
@@ -165,11 +165,11 @@ func TestRightsChange(t *testing.T) {
 		f.Reauthorize(t.Context()) // no rights have changed, so there is no event
 		change("web n2", "service web: all  web2")
 		change("n1", "service web: denied")
-		follow("service web: all") // as if it did not exist
+		subscribe("service web: all") // as if it did not exist
 		change("web n1", "service web: all  web1")
 		change("", "service web: denied")
 		if n := f.Stats().Subjects; n != 0 {
-			t.Errorf("%d subjects are followed still", n)
+			t.Errorf("%d subjects still have subscribers", n)
 		}
 		if err := s.Close(); err != nil {
 			t.Error(err)

@@ -24,14 +24,14 @@ func (nobody) Session(context.Context, string) (Session, error) {
 // and all its names must be readable.
 func FuzzEvent(f *testing.F) {
 	for _, e := range []Event{
-		{Heartbeat: true, Token: Token{"c1", 1, 5}},
-		{Subject: Subject{KindService, "web"}, Seq: 1, Token: Token{"c1", 1, 5}, Reset: true,
+		{Heartbeat: true, Position: Position{"c1", 1, 5}},
+		{Subject: Subject{KindService, "web"}, Seq: 1, Position: Position{"c1", 1, 5}, Reset: true,
 			Changes: []changefeed.Change{{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: "a"}, Service: &catalog.Service{Name: "web"}, Checks: []*catalog.Check{{Status: catalog.Warning}},
 			}}}},
 		{Subject: Subject{KindService, "web"}, Seq: 1, End: EndLimit},
-		{Subject: Subject{Kind: KindIndex}, Seq: 2, Token: Token{"c1", 1, 5}, Reset: true, Added: []uint64{1, 2}},
-		{Subject: Subject{KindAddress, "192.0.2.1"}, Seq: 3, Token: Token{"c1", 1, 5}, Reset: true},
+		{Subject: Subject{Kind: KindIndex}, Seq: 2, Position: Position{"c1", 1, 5}, Reset: true, Added: []uint64{1, 2}},
+		{Subject: Subject{KindAddress, "192.0.2.1"}, Seq: 3, Position: Position{"c1", 1, 5}, Reset: true},
 	} {
 		b, err := cbor.Marshal(e)
 		if err != nil {

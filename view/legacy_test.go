@@ -125,3 +125,10 @@ func TestUnreadableLegacyPolicyFailsClosed(t *testing.T) {
 		}
 	}
 }
+
+func TestPositionKeepsItsNameOnTheWire(t *testing.T) {
+	type released struct{ Token struct{ Index uint64 } }
+	if got := recode[released](t, Event{Position: Position{Index: 7}}); got.Token.Index != 7 {
+		t.Errorf("an earlier release reads %+v", got)
+	}
+}

@@ -8,7 +8,7 @@ type marker struct {
 	now     *marking  // fan-out in progress, or nil
 	next    []marking // queued fan-outs, oldest first
 	running bool
-	done    Token // position up to which all subscribers have been notified
+	done    Position // position up to which all subscribers have been notified
 }
 
 type marking struct {

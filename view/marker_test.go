@@ -46,8 +46,8 @@ func many(t *testing.T, s *server, n int) (instances func() map[int]int, names f
 				for _, c := range e.Changes {
 					known[c.Instance.Node.Name] = true
 				}
-				if e.Heartbeat && len(known) < int(e.Token.Index) { // batch i registers instance i
-					t.Errorf("session %d: a heartbeat confirms index %d with %d instances", i, e.Token.Index, len(known))
+				if e.Heartbeat && len(known) < int(e.Position.Index) { // batch i registers instance i
+					t.Errorf("session %d: a heartbeat confirms index %d with %d instances", i, e.Position.Index, len(known))
 				}
 				mu.Lock()
 				behind[i] = len(known)
@@ -75,16 +75,16 @@ func many(t *testing.T, s *server, n int) (instances func() map[int]int, names f
 func TestManySubscribers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer()
-		const followers, changes = 1000, 50
-		instances, _ := many(t, s, followers)
+		const subscribers, changes = 1000, 50
+		instances, _ := many(t, s, subscribers)
 		for i := 1; i <= changes; i++ {
 			s.apply(uint64(i), changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 				Node: &catalog.Node{Name: "n" + strconv.Itoa(i)}, Service: &catalog.Service{ID: "web", Name: "web"},
 			}})
 		}
 		<-time.After(time.Second)
-		if got := instances(); got[changes] != followers {
-			t.Errorf("followers by known instances: %v, want %d with %d", got, followers, changes)
+		if got := instances(); got[changes] != subscribers {
+			t.Errorf("subscribers by known instances: %v, want %d with %d", got, subscribers, changes)
 		}
 		s.feed.Close()
 	})
@@ -95,8 +95,8 @@ func TestManySubscribers(t *testing.T) {
 func TestNamesArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer()
-		const followers, changes = 100, 100
-		_, names := many(t, s, followers)
+		const subscribers, changes = 100, 100
+		_, names := many(t, s, subscribers)
 		synctest.Wait()
 		for i := 1; i <= changes; i++ {
 			s.apply(uint64(i), changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
@@ -105,7 +105,7 @@ func TestNamesArePaced(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 		<-time.After(time.Second)
-		if got := names() / followers; got < 2 || got > 20 { // 100 subscribers get names each 10 ms at most
+		if got := names() / subscribers; got < 2 || got > 20 { // 100 subscribers get names each 10 ms at most
 			t.Errorf("%d events for %d new names", got, changes)
 		}
 		s.feed.Close()

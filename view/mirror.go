@@ -121,10 +121,10 @@ type Mirror struct {
 	history       history
 	judge         judge
 	distance      distance
-	unserved      error  // why the last server could not serve the token; nil once a server has served it
-	floor         Token  // highest position seen from any server; a new name's first answer must not be older
-	last          *value // latest confirmation from a server, or nil if there is none yet
-	rightsVersion uint64 // incremented by each Relay.Reauthorize call
+	unserved      error    // why the last server could not serve the token; nil once a server has served it
+	floor         Position // highest position seen from any server; a new name's first answer must not be older
+	last          *value   // latest confirmation from a server, or nil if there is none yet
+	rightsVersion uint64   // incremented by each Relay.Reauthorize call
 	open          bool
 	opened        bool
 	stats         MirrorStats
@@ -166,17 +166,17 @@ type content struct {
 // value is the latest content of a subject. It is immutable.
 type value struct {
 	content
-	token   Token
-	changed uint64         // index of the last change known to this mirror
-	asOf    time.Time      // when the value was last known to be current
-	session *serverSession // session that keeps the value current, or nil
-	steady  uint64         // the content has been the same from this index on; between two sessions it may have changed and changed back
-	earlier time.Time      // asOf of the session's last heartbeat before the value
+	position Position
+	changed  uint64         // index of the last change known to this mirror
+	asOf     time.Time      // when the value was last known to be current
+	session  *serverSession // session that keeps the value current, or nil
+	steady   uint64         // the content has been the same from this index on; between two sessions it may have changed and changed back
+	earlier  time.Time      // asOf of the session's last heartbeat before the value
 }
 
 // newValue returns a value without content that has just arrived in session, which may be nil.
-func newValue(t Token, session *serverSession, asOf time.Time) *value {
-	v := &value{token: t, changed: t.Index, steady: t.Index, asOf: asOf, session: session}
+func newValue(t Position, session *serverSession, asOf time.Time) *value {
+	v := &value{position: t, changed: t.Index, steady: t.Index, asOf: asOf, session: session}
 	if b := v.beat(); b != nil {
 		v.earlier = b.asOf
 	}
@@ -305,12 +305,12 @@ func (m *Mirror) load() (excess []*entry) {
 		m.lookup.set(e, true)
 		if m.last == nil || v.asOf.After(m.last.asOf) {
 			m.last = v
-			if v.token.Cluster != m.floor.Cluster {
-				m.floor = v.token
+			if v.position.Cluster != m.floor.Cluster {
+				m.floor = v.position
 			}
 		}
-		if v.token.Cluster == m.floor.Cluster {
-			m.floor.raise(v.token)
+		if v.position.Cluster == m.floor.Cluster {
+			m.floor.raise(v.position)
 		}
 		excess = append(excess, m.deps.Budget.charge(e, v.weight())...)
 	}
@@ -449,12 +449,12 @@ func (e *entry) touch(now time.Time) {
 // after that session has ended.
 func (v *value) state(now time.Time, limit time.Duration) State {
 	age := max(0, now.Sub(v.confirmed()))
-	st := State{Index: v.token.Index, Age: age, Stale: age > limit}
+	st := State{Index: v.position.Index, Age: age, Stale: age > limit}
 	if v.session != nil {
 		st.Session, st.From = v.session.id, v.session.peer
 	}
-	if b := v.beat(); b != nil && (v.token == (Token{}) || b.token.sameLife(v.token)) {
-		st.Index = max(st.Index, b.token.Index)
+	if b := v.beat(); b != nil && (v.position == (Position{}) || b.position.sameLife(v.position)) {
+		st.Index = max(st.Index, b.position.Index)
 	}
 	return st
 }
@@ -475,13 +475,13 @@ func later(a, b time.Time) time.Time {
 }
 
 // resume returns the position from which a subscription can continue.
-func (v *value) resume() Token {
+func (v *value) resume() Position {
 	if v == nil {
-		return Token{}
+		return Position{}
 	}
-	t := v.token
-	if b := v.beat(); b != nil && b.token.sameLife(t) {
-		t.Index = max(t.Index, b.token.Index)
+	t := v.position
+	if b := v.beat(); b != nil && b.position.sameLife(t) {
+		t.Index = max(t.Index, b.position.Index)
 	}
 	return t
 }

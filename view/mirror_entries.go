@@ -73,11 +73,11 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	return v, err
 }
 
-// Follow blocks until the named service changes at an index above min, and returns the service,
-// or nil if it does not exist. If min is 0, Follow behaves like Service. It also returns the
+// WaitService blocks until the named service changes at an index above min, and returns the service,
+// or nil if it does not exist. If min is 0, it behaves like Service. It also returns the
 // current value when ctx is done or a snapshot restore resets the catalog's indexes. Pass the
 // returned State.Index as min in the next call.
-func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service, State, error) {
+func (m *Mirror) WaitService(ctx context.Context, name string, min uint64) (*Service, State, error) {
 	if min == 0 {
 		return m.Service(ctx, "", name)
 	}
@@ -104,8 +104,8 @@ func (m *Mirror) Follow(ctx context.Context, name string, min uint64) (*Service,
 			return nil, State{}, err
 		}
 	}
-	life := v.token
-	v, err = m.await(ctx, e, time.Time{}, func(v *value) bool { return v.changed > min || !v.token.sameLife(life) })
+	life := v.position
+	v, err = m.await(ctx, e, time.Time{}, func(v *value) bool { return v.changed > min || !v.position.sameLife(life) })
 	if err != nil {
 		return nil, State{}, err
 	}
@@ -292,8 +292,8 @@ func (m *Mirror) remove(e *entry, failed error) {
 		e.endRelayed(endFor(failed))
 	}
 	m.unsubscribe(e)
-	if v := e.value.Load(); v != nil && !v.absent() && !v.token.before(m.index.dropped) {
-		m.index.dropped = v.token
+	if v := e.value.Load(); v != nil && !v.absent() && !v.position.before(m.index.dropped) {
+		m.index.dropped = v.position
 		m.publishAbsence()
 	}
 	m.cache.mentioned.remove(e.subject.hash())
@@ -378,7 +378,7 @@ func (m *Mirror) warnLimit() {
 		m.warned = now
 		m.deps.Logger.Warn(
 			"more DNS names are in use than this agent can subscribe to; queries for the others go to a server and are slower",
-			zap.String("datacenter", m.cfg.Datacenter), zap.Int("followed", m.deps.Budget.cfg.Subscriptions))
+			zap.String("datacenter", m.cfg.Datacenter), zap.Int("subscriptions", m.deps.Budget.cfg.Subscriptions))
 	}
 }
 
@@ -398,7 +398,7 @@ func (m *Mirror) unsubscribe(e *entry) {
 	}
 	if v := e.value.Load(); v != nil && v.session != nil {
 		still := *v
-		still.token, still.asOf, still.session = v.resume(), v.confirmed(), nil
+		still.position, still.asOf, still.session = v.resume(), v.confirmed(), nil
 		e.value.Store(&still)
 		m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
 	}

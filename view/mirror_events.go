@@ -17,7 +17,7 @@ type nameIndex struct {
 	entry   *entry
 	hashes  *nameSet // nil before the first event
 	all     []uint64 // hashes as a slice, for a Relay; nil after a change
-	dropped Token    // latest position among entries that were removed while their name still existed
+	dropped Position // latest position among entries that were removed while their name still existed
 	absent  *value   // shared result for all nonexistent names; nil if there is no index
 	refused bool     // the server rejected the ACL token; resubscribe once the token works
 }
@@ -48,11 +48,11 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stats.Events++
-	m.noteHistory(e.Token)
+	m.noteHistory(e.Position)
 	asOf := time.Now().Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
-		m.judgeHeartbeat(session, e.Token, asOf)
-		m.handleHeartbeat(session, e.Token, e.LeaderAge, asOf)
+		m.judgeHeartbeat(session, e.Position, asOf)
+		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
 		if m.conn.doubts(session) {
 			signal(session.doubt)
 		}
@@ -85,17 +85,17 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		return nil, m.handleIndex(session, whole, asOf)
 	}
 	old := en.value.Load()
-	if old == nil && whole.Token.before(m.floor) || old != nil && whole.Token.before(old.resume()) {
+	if old == nil && whole.Position.before(m.floor) || old != nil && whole.Position.before(old.resume()) {
 		m.stats.Dropped++
 		return nil, fault.Newf(fault.Unavailable,
 			"the server has an older state of %s than this agent, which tries another server", e.Subject)
 	}
-	m.floor.raise(whole.Token)
+	m.floor.raise(whole.Position)
 	if m.index.refused { // the token is valid now
 		m.index.refused = false
 		m.conn.resubscribe(m.index.entry)
 	}
-	if old != nil && old.token.sameLife(whole.Token) { // the server's state is no older than this one, whatever it knows of its age
+	if old != nil && old.position.sameLife(whole.Position) { // the server's state is no older than this one, whatever it knows of its age
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(whole, session, asOf)
@@ -126,26 +126,26 @@ func (m *Mirror) noteReply(session *serverSession, e *entry) {
 	}
 	session.serves, m.unserved = true, nil
 	if b := session.beat.Load(); b != nil {
-		m.judgeHeartbeat(session, b.token, b.asOf)
+		m.judgeHeartbeat(session, b.position, b.asOf)
 		m.relayHeartbeat(true)
 	}
 }
 
-// handleHeartbeat records a heartbeat. A heartbeat with a zero Token proves only that the server
+// handleHeartbeat records a heartbeat. A heartbeat with a zero Position proves only that the server
 // is alive.
-func (m *Mirror) handleHeartbeat(session *serverSession, t Token, leaderAge time.Duration, asOf time.Time) {
-	if t == (Token{}) {
+func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge time.Duration, asOf time.Time) {
+	if t == (Position{}) {
 		return
 	}
-	if b := session.beat.Load(); b != nil && (t.before(b.token) || !asOf.After(b.asOf)) {
+	if b := session.beat.Load(); b != nil && (t.before(b.position) || !asOf.After(b.asOf)) {
 		if led := leaderAge < LeaderSilence; led != b.hasLeader { // the position is old, but the server has lost or found the leader
-			session.beat.Store(&heartbeat{b.token, b.asOf, led})
+			session.beat.Store(&heartbeat{b.position, b.asOf, led})
 		}
 		return
 	}
 	first := session.beat.Load() == nil
 	session.beat.Store(&heartbeat{t, asOf, leaderAge < LeaderSilence})
-	m.last = &value{token: t, asOf: asOf}
+	m.last = &value{position: t, asOf: asOf}
 	if m.deps.Members != nil && !m.cfg.Relayed {
 		m.confirm.disabled.Store(m.deps.Members() <= nameBurst)
 	}
@@ -214,7 +214,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	}
 	p := en.parts
 	if p == nil {
-		if e.Token != (Token{}) {
+		if e.Position != (Position{}) {
 			return &e, nil
 		}
 		en.parts, en.weight = &e, weight
@@ -227,11 +227,11 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
 	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)
 	p.Removed = append(p.Removed[:len(p.Removed):len(p.Removed)], e.Removed...)
-	if e.Token == (Token{}) {
+	if e.Position == (Position{}) {
 		return nil, nil
 	}
 	en.parts = nil
-	p.Token = e.Token
+	p.Position = e.Position
 	return p, nil
 }
 
@@ -261,7 +261,7 @@ func belongs(c changefeed.Change, s Subject) bool {
 
 func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) error {
 	x := &m.index
-	if x.absent != nil && e.Token.before(x.absent.resume()) {
+	if x.absent != nil && e.Position.before(x.absent.resume()) {
 		m.stats.Dropped++
 		return fault.Newf(fault.Unavailable,
 			"the server has an older list of service and node names than this agent, which tries another server")
@@ -287,10 +287,10 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 		m.relayNames(true, nil, nil)
 		return nil
 	}
-	x.absent = newValue(e.Token, session, asOf)
+	x.absent = newValue(e.Position, session, asOf)
 	m.last = x.absent
 	m.publishAbsence()
-	m.floor.raise(e.Token)
+	m.floor.raise(e.Position)
 	m.relayNames(e.Reset, e.Added, e.Removed)
 	return nil
 }
@@ -338,9 +338,9 @@ func (m *Mirror) uncharge(e *entry) {
 // next returns the result of applying e to v. Unchanged content keeps its pointer, so that
 // readers can detect changes by comparing pointers.
 func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
-	now := newValue(e.Token, session, asOf)
+	now := newValue(e.Position, session, asOf)
 	if v == nil {
-		v = &value{changed: e.Token.Index}
+		v = &value{changed: e.Position.Index}
 	}
 	if !e.Reset && len(e.Changes) == 0 {
 		now.content, now.changed = v.content, v.changed
@@ -353,7 +353,7 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 		for _, c := range e.Changes {
 			now.node = nil
 			if c.Op == changefeed.NodeSet {
-				now.node = &Node{Node: c.Node, Index: e.Token.Index}
+				now.node = &Node{Node: c.Node, Index: e.Position.Index}
 			}
 		}
 		if now.node != nil && v.node != nil && reflect.DeepEqual(now.node.Node, v.node.Node) {

@@ -10,9 +10,9 @@ import (
 	"consul.internal/view"
 )
 
-// TestMirrorAnswersMoreThanItFollows checks that an agent answers all names if it has
+// TestMirrorAnswersMoreThanItSubscribesTo checks that an agent answers all names if it has
 // more of them than subscriptions. Many lookups time out before their answers arrive.
-func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
+func TestMirrorAnswersMoreThanItSubscribesTo(t *testing.T) {
 	const names = 10000
 	bubble(t, func(t *testing.T) {
 		s := newServer()
@@ -36,7 +36,7 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 					}
 				}
 			}
-			if n := len(net.followed()); wrong > 0 || n > limit {
+			if n := len(net.subscribed()); wrong > 0 || n > limit {
 				t.Errorf("%s: %d of %d are wrong; the server has %d subjects", when, wrong, names, n)
 			}
 		}
@@ -55,8 +55,8 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
 		check("after a burst")
-		if follows, known, _ := b.Used(); follows != view.DefaultBudgetConfig().Subscriptions || known < names*9/10 {
-			t.Errorf("%d followed, %d known", follows, known)
+		if subscriptions, known, _ := b.Used(); subscriptions != view.DefaultBudgetConfig().Subscriptions || known < names*9/10 {
+			t.Errorf("%d subscribed, %d known", subscriptions, known)
 		}
 
 		// Names in use replace those that are not.
@@ -67,8 +67,8 @@ func TestMirrorAnswersMoreThanItFollows(t *testing.T) {
 			}
 		}
 		for i := range 100 {
-			if name := fmt.Sprint("s", names-1-i); !net.followed()[svc(name)] {
-				t.Fatalf("%s is in use and not followed", name)
+			if name := fmt.Sprint("s", names-1-i); !net.subscribed()[svc(name)] {
+				t.Fatalf("%s is in use and not subscribed to", name)
 			}
 		}
 		net.isolate(true)

@@ -22,19 +22,19 @@ var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new clus
 
 // history is the cluster and epoch of the latest event. The mirror's mu guards it.
 type history struct {
-	token Token
-	until time.Time // when to stop serving names inherited from a previous cluster
-	kept  bool      // whether any inherited entry is being served
+	position Position
+	until    time.Time // when to stop serving names inherited from a previous cluster
+	kept     bool      // whether any inherited entry is being served
 }
 
 // noteHistory records the cluster and epoch of an event. mu is held.
-func (m *Mirror) noteHistory(t Token) {
+func (m *Mirror) noteHistory(t Position) {
 	h := &m.history
-	if t == (Token{}) || t.sameLife(h.token) {
+	if t == (Position{}) || t.sameLife(h.position) {
 		return
 	}
-	replaced := h.token != Token{}
-	h.token, h.until = t, time.Now().Add(restoreWait)
+	replaced := h.position != Position{}
+	h.position, h.until = t, time.Now().Add(restoreWait)
 	switch {
 	case t.Epoch == changefeed.EpochAccepted:
 		h.until = time.Now()
@@ -57,7 +57,7 @@ func (m *Mirror) inherited(e *entry) bool {
 		return false
 	}
 	v := e.value.Load()
-	return v != nil && !v.absent() && m.history.token.Cluster != "" && v.token.Cluster != m.history.token.Cluster
+	return v != nil && !v.absent() && m.history.position.Cluster != "" && v.position.Cluster != m.history.position.Cluster
 }
 
 // lacks reports whether v has nothing of what old has. The resolver alone does not count, because a new cluster copies it
@@ -79,7 +79,7 @@ func (m *Mirror) mustKeep(e *entry) bool {
 func (m *Mirror) Cluster() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.history.token.Cluster
+	return m.history.position.Cluster
 }
 
 // AwaitsRestore reports whether the servers may have replaced the given cluster without restoring
@@ -89,7 +89,7 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	defer m.mu.Unlock()
 	session := m.conn.session.Load()
 	unknown := session == nil || session.beat.Load() == nil
-	return cluster != "" && (unknown || cluster != m.history.token.Cluster && time.Now().Before(m.history.until))
+	return cluster != "" && (unknown || cluster != m.history.position.Cluster && time.Now().Before(m.history.until))
 }
 
 // keep serves an inherited entry's stale value to the lookups waiting on it. The caller holds m.mu.

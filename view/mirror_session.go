@@ -27,7 +27,7 @@ type serverSession struct {
 }
 
 type heartbeat struct {
-	token     Token
+	position  Position
 	asOf      time.Time
 	hasLeader bool // the server has heard from a leader recently
 }
@@ -385,7 +385,7 @@ func (c *connector) nextAsk() (Ask, bool) {
 					a.From, a.Sum = v.resume(), v.service.sum()
 				}
 			}
-			if a.From == (Token{}) {
+			if a.From == (Position{}) {
 				a.From, a.Whole = c.m.floor, true
 			}
 			return a, true

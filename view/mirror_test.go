@@ -87,8 +87,8 @@ func TestMirrorAnswers(t *testing.T) {
 		synctest.Wait()
 		asked := net.asked(svc("web"))
 		want(t, "gone", say(m, t, "web"), "absent")
-		if net.asked(svc("web")) != asked || net.followed()[svc("web")] || net.asked(svc("none")) != 0 {
-			t.Errorf("asks for what does not exist; followed %v", net.followed())
+		if net.asked(svc("web")) != asked || net.subscribed()[svc("web")] || net.asked(svc("none")) != 0 {
+			t.Errorf("asks for what does not exist; subscribed %v", net.subscribed())
 		}
 		s.apply(8, set("a", "w", "web", ""))
 		synctest.Wait()
@@ -364,14 +364,14 @@ func TestMirrorBudget(t *testing.T) {
 			want(t, "name", say(m, t, fmt.Sprintf("s%d", i)), fmt.Sprintf("s%d: n/%d", i, i))
 		}
 		synctest.Wait()
-		if follows, names, bytes := b.Used(); follows != 10 || names != 20 || bytes < 20*1000 || len(net.followed()) != 11 {
-			t.Errorf("%d followed, %d names, %d bytes; the server has %d", follows, names, bytes, len(net.followed()))
+		if subscriptions, names, bytes := b.Used(); subscriptions != 10 || names != 20 || bytes < 20*1000 || len(net.subscribed()) != 11 {
+			t.Errorf("%d subscribed, %d names, %d bytes; the server has %d", subscriptions, names, bytes, len(net.subscribed()))
 		}
 		// Unused names lose their subscription, which others can use. They are still
 		// answered.
 		time.Sleep(12 * time.Minute)
-		if follows, names, _ := b.Used(); follows != 0 || names != 20 || len(net.followed()) != 1 {
-			t.Errorf("idle: %d followed, %d names; the server has %v", follows, names, net.followed())
+		if subscriptions, names, _ := b.Used(); subscriptions != 0 || names != 20 || len(net.subscribed()) != 1 {
+			t.Errorf("idle: %d subscribed, %d names; the server has %v", subscriptions, names, net.subscribed())
 		}
 		s.apply(6, set("n2", "x", "s3", ""))
 		synctest.Wait()
@@ -438,7 +438,7 @@ func TestMirrorDenied(t *testing.T) {
 		net.count(func() {
 			net.edit = func(e *view.Event) bool {
 				if e.Subject == svc("web") {
-					e.End, e.Changes, e.Reset, e.Token = view.EndDenied, nil, false, view.Token{}
+					e.End, e.Changes, e.Reset, e.Position = view.EndDenied, nil, false, view.Position{}
 				}
 				return true
 			}
@@ -492,7 +492,7 @@ func TestMirrorBadEvents(t *testing.T) {
 	}
 }
 
-func TestMirrorFollow(t *testing.T) {
+func TestMirrorWaitService(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
 		s.apply(5, set("a", "w", "web", ""))
@@ -503,10 +503,10 @@ func TestMirrorFollow(t *testing.T) {
 			st  view.State
 			err error
 		}
-		follow := func(ctx context.Context, name string, min uint64) chan result {
+		wait := func(ctx context.Context, name string, min uint64) chan result {
 			out := make(chan result, 1)
 			go func() {
-				s, st, err := m.Follow(ctx, name, min)
+				s, st, err := m.WaitService(ctx, name, min)
 				out <- result{s, st, err}
 			}()
 			synctest.Wait()
@@ -521,11 +521,11 @@ func TestMirrorFollow(t *testing.T) {
 			default:
 			}
 		}
-		r := <-follow(t.Context(), "web", 0)
+		r := <-wait(t.Context(), "web", 0)
 		if r.err != nil || len(r.s.Instances) != 1 || r.st.Index != 5 {
 			t.Fatalf("now: %+v", r)
 		}
-		c := follow(t.Context(), "web", 5)
+		c := wait(t.Context(), "web", 5)
 		s.apply(6, set("a", "d", "db", ""))
 		time.Sleep(time.Second)
 		none("another service changed", c)
@@ -536,30 +536,30 @@ func TestMirrorFollow(t *testing.T) {
 		if r = <-c; r.err != nil || len(r.s.Instances) != 2 || r.st.Index != 7 || r.st.Age > time.Second {
 			t.Errorf("changed: %+v", r)
 		}
-		c = follow(t.Context(), "later", 7)
+		c = wait(t.Context(), "later", 7)
 		time.Sleep(20 * time.Minute)
 		none("still absent", c)
 		s.apply(8, set("b", "l", "later", ""))
 		if r = <-c; r.err != nil || r.s == nil || r.st.Index != 8 {
 			t.Errorf("came: %+v", r)
 		}
-		c = follow(t.Context(), "later", 8)
+		c = wait(t.Context(), "later", 8)
 		s.apply(9, gone("b", "l"))
 		if r = <-c; r.err != nil || r.s != nil || r.st.Index != 9 {
 			t.Errorf("went: %+v", r)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		c = follow(ctx, "web", 100)
+		c = wait(ctx, "web", 100)
 		cancel()
 		if r = <-c; r.err != nil || len(r.s.Instances) != 2 {
 			t.Errorf("ended: %+v", r)
 		}
-		c = follow(t.Context(), "web", 100)
+		c = wait(t.Context(), "web", 100)
 		s.restore(3, set("z", "w", "web", ""))
 		if r = <-c; r.err != nil || len(r.s.Instances) != 1 || r.st.Index != 3 {
 			t.Errorf("restored: %+v", r)
 		}
-		c = follow(t.Context(), "web", 100)
+		c = wait(t.Context(), "web", 100)
 		m.Close()
 		if r = <-c; r.err != nil || r.s == nil {
 			t.Errorf("closed: %+v", r)

@@ -55,11 +55,11 @@ func (m *Mirror) verdict(now time.Time) *steer.Verdict {
 
 // judgeHeartbeat updates the verdict. A heartbeat confirms the datacenter only in a session that serves names. One
 // without a position comes from a relay that has lost its source, and tells for how long. The caller holds m.mu.
-func (m *Mirror) judgeHeartbeat(session *serverSession, t Token, asOf time.Time) {
+func (m *Mirror) judgeHeartbeat(session *serverSession, t Position, asOf time.Time) {
 	now := time.Now()
 	v := m.verdict(now)
 	switch {
-	case t != Token{} && session.serves:
+	case t != Position{} && session.serves:
 		v.Confirm(now, asOf)
 		if m.cfg.Relayed {
 			v.Excuse(time.Time{})
@@ -102,7 +102,7 @@ func (m *Mirror) judged(st State, v *value) State {
 	if st.LastCurrent.IsZero() { // this agent has only its server's word
 		st.LastCurrent = verdict.Since()
 	}
-	if v != nil && v.token.Cluster != m.history.token.Cluster && m.history.token.Cluster != "" {
+	if v != nil && v.position.Cluster != m.history.position.Cluster && m.history.position.Cluster != "" {
 		st.Lost, st.LastCurrent = st.Lost || st.Age >= steer.StaleAfter+m.cfg.LostAfter, time.Now().Add(-st.Age)
 	}
 	return st

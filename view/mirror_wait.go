@@ -27,8 +27,8 @@ func probeSubject() Subject { return Subject{KindNode, "\x00"} }
 
 // from returns the position that the server must have reached, in the epoch of the
 // session.
-func (r *reach) from(session *serverSession) Token {
-	t := session.beat.Load().token
+func (r *reach) from(session *serverSession) Position {
+	t := session.beat.Load().position
 	t.Index = r.asked
 	return t
 }

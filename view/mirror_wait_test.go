@@ -29,7 +29,7 @@ func TestMirrorWaitIndex(t *testing.T) {
 		if took := time.Since(begun); took != 200*time.Millisecond {
 			t.Errorf("waited %v for a change that came after 200 ms", took)
 		}
-		want(t, "a followed name", say(m, t, "web"), "web: a/w b/w")
+		want(t, "a subscribed name", say(m, t, "web"), "web: a/w b/w")
 		want(t, "a new name", say(m, t, "new"), "new: b/n")
 		want(t, "a name that is gone", say(m, t, "old"), "absent")
 

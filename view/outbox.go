@@ -11,7 +11,7 @@ import (
 type subscription struct {
 	subject  Subject
 	seq      uint64
-	from     Token     // the subscriber's starting position; used until the first event is sent
+	from     Position  // the subscriber's starting position; used until the first event is sent
 	deadline time.Time // when to stop waiting for this server to catch up with the subscriber
 	whole    bool      // the subscriber has no content, so its position is only a lower bound
 	answered bool      // the first event has been sent
@@ -23,10 +23,10 @@ func (t *subscription) base() *subscription { return t }
 // pendingBeat is a queued heartbeat. A heartbeat confirms all earlier changes, so it is sent only
 // after the subjects that were already queued when it became due.
 type pendingBeat struct {
-	token Token
-	age   time.Duration
-	at    time.Time
-	after int // number of queued subjects to send first
+	position Position
+	age      time.Duration
+	at       time.Time
+	after    int // number of queued subjects to send first
 }
 
 // maxEnds is the maximum number of refusals in an outbox. Only a broken subscriber that stops
@@ -107,7 +107,7 @@ func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pen
 	}
 	if b := o.beat; b != nil && b.after == 0 {
 		o.beat = nil
-		return Event{Heartbeat: true, Token: b.token, LeaderAge: b.age + now.Sub(b.at)}, true
+		return Event{Heartbeat: true, Position: b.position, LeaderAge: b.age + now.Sub(b.at)}, true
 	}
 	return Event{}, false
 }

@@ -21,7 +21,7 @@ type Storage interface {
 type Record struct {
 	Datacenter string
 	Subject    Subject
-	Token      Token
+	Position   Position
 	Changed    uint64              // index of the last change
 	Learned    time.Time           // when the answer was last known to be current
 	Changes    []changefeed.Change // changes that rebuild the content from scratch
@@ -46,7 +46,7 @@ func (r *Record) value() *value {
 		return nil
 	}
 	var none *value
-	v := none.next(&Event{Subject: r.Subject, Token: r.Token, Reset: true, Changes: r.Changes}, nil, r.Learned)
+	v := none.next(&Event{Subject: r.Subject, Position: r.Position, Reset: true, Changes: r.Changes}, nil, r.Learned)
 	if v.absent() {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (r *Record) value() *value {
 
 // record converts v to its persistent form.
 func (v *value) record(datacenter string, s Subject) Record {
-	return Record{datacenter, s, v.token, v.changed, v.asOf, v.changes()}
+	return Record{datacenter, s, v.position, v.changed, v.asOf, v.changes()}
 }
 
 // noStorage is a no-op Storage, used when persistence is disabled.

@@ -7,7 +7,7 @@ import (
 )
 
 // Relay serves subscriptions from a Mirror, so that local agents share a single subscription to
-// each name in a remote datacenter. Positions (Tokens) are passed through unchanged, so a
+// each name in a remote datacenter. Positions are passed through unchanged, so a
 // subscriber can resume at any other server.
 type Relay struct {
 	m   *Mirror

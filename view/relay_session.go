@@ -130,7 +130,7 @@ func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 		return &pendingBeat{age: max(0, now.Sub(s.m.verdict(now).Since()))}
 	}
 	b := session.beat.Load()
-	return &pendingBeat{token: b.token, age: max(0, now.Sub(b.asOf))}
+	return &pendingBeat{position: b.position, age: max(0, now.Sub(b.asOf))}
 }
 
 // current returns the value to send for sub, or nil if none is ready. In that case, the mirror's
@@ -173,7 +173,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 		return nil
 	}
 	st := v.state(now, s.m.cfg.StaleAfter)
-	e := Event{Subject: sub.subject, Seq: sub.seq, Token: v.resume(), LeaderAge: st.Age}
+	e := Event{Subject: sub.subject, Seq: sub.seq, Position: v.resume(), LeaderAge: st.Age}
 	first, last := !sub.answered, sub.last
 	sub.answered, sub.last = true, v
 	if sub.entry == nil {
@@ -181,10 +181,10 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	}
 	same := last != nil && last.content == v.content
 	switch {
-	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.token) && v.steady <= sub.from.Index:
-	case !first && same && last.token.sameLife(v.token):
+	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.position) && v.steady <= sub.from.Index:
+	case !first && same && last.position.sameLife(v.position):
 		return nil // unchanged; heartbeats keep the subscriber's copy fresh
-	case !first && last.service != nil && v.service != nil && last.token.sameLife(v.token):
+	case !first && last.service != nil && v.service != nil && last.position.sameLife(v.position):
 		e.Changes = difference(last.service, v.service)
 		if len(e.Changes) > len(v.service.Instances) {
 			e.Reset, e.Changes = true, v.changes()

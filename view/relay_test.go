@@ -320,7 +320,7 @@ func TestRelayConfirms(t *testing.T) {
 					if !ok {
 						break
 					}
-					if e.Heartbeat && e.Token != (view.Token{}) {
+					if e.Heartbeat && e.Position != (view.Position{}) {
 						n++
 					}
 				}

@@ -63,13 +63,13 @@ func newReply(e Event, s *Service) *reply {
 }
 
 // eventsFor returns a copy of the reply's events with the per-subscriber fields filled in.
-func (a *reply) eventsFor(seq uint64, token Token, leaderAge time.Duration) []Event {
+func (a *reply) eventsFor(seq uint64, position Position, leaderAge time.Duration) []Event {
 	out := slices.Clone(a.events)
 	for i := range out {
 		out[i].Seq, out[i].LeaderAge = seq, leaderAge
 	}
-	if len(out) > 0 { // only the last part of a large event has a token
-		out[len(out)-1].Token = token
+	if len(out) > 0 { // only the last part of a large event has a position
+		out[len(out)-1].Position = position
 	}
 	return out
 }

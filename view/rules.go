@@ -128,7 +128,7 @@ func (s *Service) next(e *Event) *Service {
 	if old == nil {
 		old = &Service{}
 	}
-	now := &Service{Index: e.Token.Index, Rules: old.Rules}
+	now := &Service{Index: e.Position.Index, Rules: old.Rules}
 	now.Instances = nextList(old.Instances, e, func(c changefeed.Change) *catalog.Instance { return c.Instance }, instanceKey)
 	if e.Reset {
 		now.Rules = nil

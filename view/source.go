@@ -101,24 +101,24 @@ func hashOf[T string | []byte](k Kind, name T) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Token is a subscriber's position in the stream of changes (not an ACL token). Any server in
-// the same cluster can resume from it. A new subscriber starts with the zero Token.
-type Token struct {
+// Position is a subscriber's place in the log of changes. Any server in
+// the same cluster can resume from it. A new subscriber starts with the zero Position.
+type Position struct {
 	Cluster string
 	Epoch   uint64 // increases when a user restores a snapshot
 	Index   uint64 // the subscriber has all changes up to this index
 }
 
 // sameLife reports whether t and o share a cluster and epoch, making their indexes comparable.
-func (t Token) sameLife(o Token) bool { return t.Cluster == o.Cluster && t.Epoch == o.Epoch }
+func (t Position) sameLife(o Position) bool { return t.Cluster == o.Cluster && t.Epoch == o.Epoch }
 
-// before reports whether t is older than o. Tokens from different clusters are unordered.
-func (t Token) before(o Token) bool {
+// before reports whether t is older than o. Positions from different clusters are unordered.
+func (t Position) before(o Position) bool {
 	return t.Cluster == o.Cluster && (t.Epoch < o.Epoch || t.Epoch == o.Epoch && t.Index < o.Index)
 }
 
 // raise sets t to o if o is newer or belongs to another cluster.
-func (t *Token) raise(o Token) {
+func (t *Position) raise(o Position) {
 	if t.Cluster != o.Cluster || t.before(o) {
 		*t = o
 	}
@@ -127,11 +127,11 @@ func (t *Token) raise(o Token) {
 // Ask is a request to start or stop a subscription.
 type Ask struct {
 	Subject Subject
-	From    Token  // position to resume from; zero requests the full content
-	Whole   bool   // send the full content; From is only the minimum position the server must have reached
-	Stop    bool   // end the subscription; all other fields except Subject are ignored
-	Secret  string // the ACL token of the subscription
-	Seq     uint64 // echoed in events, to distinguish them from replies to an earlier Ask
+	From    Position // position to resume from; zero requests the full content
+	Whole   bool     // send the full content; From is only the minimum position the server must have reached
+	Stop    bool     // end the subscription; all other fields except Subject are ignored
+	Secret  string   // the ACL token of the subscription
+	Seq     uint64   // echoed in events, to distinguish them from replies to an earlier Ask
 	// Sum is a fingerprint of the service or name index that the subscriber has, or 0. Unlike
 	// From, it stays useful when the server has restarted or rights have changed.
 	Sum uint64 `cbor:"NameSum,omitempty"`
@@ -139,13 +139,13 @@ type Ask struct {
 
 // Event is a message from server to subscriber, carrying changes to a subject or a heartbeat.
 //
-// A large event is sent in parts, of which only the last has a Token. The receiver applies the
+// A large event is sent in parts, of which only the last has a Position. The receiver applies the
 // parts together once the last one arrives.
 type Event struct {
 	Subject   Subject
-	Heartbeat bool          // confirms that all changes up to Token have been sent
+	Heartbeat bool          // confirms that all changes up to Position have been sent
 	Seq       uint64        // Seq of the Ask that this event answers
-	Token     Token         // position after this event
+	Position  Position      `cbor:"Token"` // after this event
 	LeaderAge time.Duration // time since the server heard from a leader; 0 on the leader
 	Reset     bool          // the event carries the full content, replacing any earlier state
 	Changes   []changefeed.Change

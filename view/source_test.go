@@ -62,22 +62,22 @@ func (s *server) leaderLost(age time.Duration) { s.mu.Lock(); s.age = age; s.mu.
 
 // network is a view.Source with several servers and faults.
 type network struct {
-	mu       sync.Mutex
-	servers  []*server
-	next     int
-	cut      bool                   // no server is reachable
-	mute     bool                   // sessions open and send nothing
-	slow     func() time.Duration   // before each Recv
-	lag      time.Duration          // before each Send
-	edit     func(*view.Event) bool // changes a received event; false loses it
-	sessions map[*wire]struct{}     // open sessions
-	opened   int                    // number of sessions so far
-	asks     map[view.Subject]int   // number of Asks so far
-	follows  map[view.Subject]bool  // present subscriptions
+	mu            sync.Mutex
+	servers       []*server
+	next          int
+	cut           bool                   // no server is reachable
+	mute          bool                   // sessions open and send nothing
+	slow          func() time.Duration   // before each Recv
+	lag           time.Duration          // before each Send
+	edit          func(*view.Event) bool // changes a received event; false loses it
+	sessions      map[*wire]struct{}     // open sessions
+	opened        int                    // number of sessions so far
+	asks          map[view.Subject]int   // number of Asks so far
+	subscriptions map[view.Subject]bool  // present subscriptions
 }
 
 func newNetwork(servers ...*server) *network {
-	return &network{servers: servers, sessions: map[*wire]struct{}{}, asks: map[view.Subject]int{}, follows: map[view.Subject]bool{}}
+	return &network{servers: servers, sessions: map[*wire]struct{}{}, asks: map[view.Subject]int{}, subscriptions: map[view.Subject]bool{}}
 }
 
 var errCut = fault.Newf(fault.Unavailable, "no server can be reached")
@@ -131,10 +131,10 @@ func (n *network) subjects() int { n.mu.Lock(); defer n.mu.Unlock(); return len(
 
 func (n *network) sessionsEver() int { n.mu.Lock(); defer n.mu.Unlock(); return n.opened }
 
-func (n *network) followed() map[view.Subject]bool {
+func (n *network) subscribed() map[view.Subject]bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return maps.Clone(n.follows)
+	return maps.Clone(n.subscriptions)
 }
 
 type wire struct {
@@ -147,10 +147,10 @@ type wire struct {
 func (w *wire) Send(a view.Ask) error {
 	w.net.mu.Lock()
 	if a.Stop {
-		delete(w.net.follows, a.Subject)
+		delete(w.net.subscriptions, a.Subject)
 	} else {
 		w.net.asks[a.Subject]++
-		w.net.follows[a.Subject] = true
+		w.net.subscriptions[a.Subject] = true
 	}
 	mute, lag := w.net.mute, w.net.lag
 	w.net.mu.Unlock()
@@ -202,7 +202,7 @@ func (w *wire) Close() error {
 		close(w.closed)
 		w.net.mu.Lock()
 		delete(w.net.sessions, w)
-		clear(w.net.follows)
+		clear(w.net.subscriptions)
 		w.net.mu.Unlock()
 	})
 	return w.Session.Close()

@@ -47,7 +47,7 @@ func (r *Rules) FailoverOf(home catalog.Target) []catalog.Target {
 	}
 	out := make([]catalog.Target, min(len(targets), maxFailovers))
 	for i := range out {
-		out[i] = Follow(home, targets[i])
+		out[i] = Redirect(home, targets[i])
 	}
 	return out
 }
@@ -63,9 +63,9 @@ func (r *Rules) Defining(subset string, home *Rules) *Rules {
 	return cmp.Or(home, r)
 }
 
-// Follow returns where a redirect or a failover leads. What it does not name stays as it is in from, except that
+// Redirect returns where a redirect or a failover leads. What it does not name stays as it is in from, except that
 // another service begins with its own default subset.
-func Follow(from, to catalog.Target) catalog.Target {
+func Redirect(from, to catalog.Target) catalog.Target {
 	next := catalog.Target{Service: catalog.Fold(cmp.Or(to.Service, from.Service)), Subset: to.Subset, Datacenter: from.Datacenter}
 	if to.Datacenter != "" {
 		next.Datacenter = catalog.Fold(to.Datacenter)

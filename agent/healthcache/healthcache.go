@@ -28,7 +28,7 @@ type Caller struct {
 
 // Names is the part of view.Mirror that a Caller uses.
 type Names interface {
-	Follow(ctx context.Context, service string, after uint64) (*view.Service, view.State, error)
+	WaitService(ctx context.Context, service string, after uint64) (*view.Service, view.State, error)
 }
 
 // Call implements rpc.Caller.
@@ -64,7 +64,7 @@ func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.In
 		waiting, cancel = context.WithTimeout(ctx, wait+rand.N(wait/16+1))
 		defer cancel()
 	}
-	svc, st, err := r.Names.Follow(waiting, in.Service, in.MinIndex)
+	svc, st, err := r.Names.WaitService(waiting, in.Service, in.MinIndex)
 	if err != nil {
 		return err
 	}

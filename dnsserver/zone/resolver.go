@@ -30,7 +30,7 @@ func (q *query) lookup(ctx context.Context, at catalog.Target, home *view.Rules)
 		}
 		if rules = svc.Rules; rules != nil && rules.Redirect != nil && !remote {
 			from := at
-			at = view.Follow(from, *rules.Redirect)
+			at = view.Redirect(from, *rules.Redirect)
 			if remote = !q.z.sameDatacenter(at.Datacenter, from.Datacenter); remote {
 				ctx = q.remoteCtx
 			}

@@ -78,7 +78,7 @@ func (p *Proxy) lookUp(ctx context.Context, t catalog.Target, home string, homeR
 		}
 		rules := svc.Rules
 		if rules != nil && rules.Redirect != nil {
-			t = view.Follow(t, *rules.Redirect)
+			t = view.Redirect(t, *rules.Redirect)
 			if t.Service != found.Service || p.datacenter(t.Datacenter) != found.Datacenter {
 				continue
 			}

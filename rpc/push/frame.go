@@ -101,20 +101,20 @@ func appendMessage(b []byte, c *codec.Codec, v any) ([]byte, error) {
 
 // head is the per-subscriber header of an Event frame. It consists of four varints (the Ask's
 // sequence number, microseconds since the last leader contact, the index and the epoch), followed
-// by the length-prefixed cluster ID. An empty cluster ID means that there is no token.
+// by the length-prefixed cluster ID. An empty cluster ID means that there is no position.
 type head struct {
-	seq   uint64
-	age   time.Duration
-	token view.Token
+	seq      uint64
+	age      time.Duration
+	position view.Position
 }
 
 func (h head) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, h.seq)
 	b = binary.AppendUvarint(b, uint64(max(0, h.age.Microseconds())))
-	b = binary.AppendUvarint(b, h.token.Index)
-	b = binary.AppendUvarint(b, h.token.Epoch)
-	b = binary.AppendUvarint(b, uint64(len(h.token.Cluster)))
-	return append(b, h.token.Cluster...)
+	b = binary.AppendUvarint(b, h.position.Index)
+	b = binary.AppendUvarint(b, h.position.Epoch)
+	b = binary.AppendUvarint(b, uint64(len(h.position.Cluster)))
+	return append(b, h.position.Cluster...)
 }
 
 // cutHead decodes a head and returns the rest of the frame.
@@ -130,8 +130,8 @@ func cutHead(b []byte) (h head, rest []byte, err error) {
 	if n[4] > uint64(len(b)) || n[1] > uint64(maxAge.Microseconds()) {
 		return h, nil, errFrame
 	}
-	h = head{seq: n[0], age: time.Duration(n[1]) * time.Microsecond, token: view.Token{Index: n[2], Epoch: n[3]}}
-	h.token.Cluster = string(b[:n[4]])
+	h = head{seq: n[0], age: time.Duration(n[1]) * time.Microsecond, position: view.Position{Index: n[2], Epoch: n[3]}}
+	h.position.Cluster = string(b[:n[4]])
 	return h, b[n[4]:], nil
 }
 
@@ -141,7 +141,7 @@ const maxAge = 100 * 365 * 24 * time.Hour
 // appendEvent appends an Event as a frame. A heartbeat has no content.
 func appendEvent(b []byte, c *codec.Codec, e *view.Event, peerVersion int) ([]byte, error) {
 	return appendFrame(b, func(b []byte) ([]byte, error) {
-		b = head{e.Seq, min(e.LeaderAge, maxAge), e.Token}.append(b)
+		b = head{e.Seq, min(e.LeaderAge, maxAge), e.Position}.append(b)
 		if e.Heartbeat {
 			return b, nil
 		}
@@ -165,7 +165,7 @@ func readEvent(b []byte, c *codec.Codec) (view.Event, error) {
 	if err != nil {
 		return view.Event{}, err
 	}
-	e := view.Event{Seq: h.seq, LeaderAge: h.age, Token: h.token}
+	e := view.Event{Seq: h.seq, LeaderAge: h.age, Position: h.position}
 	if len(rest) == 0 {
 		e.Heartbeat = true
 		return e, nil

@@ -161,7 +161,7 @@ func TestFollow(t *testing.T) {
 				t.Fatal(err)
 			}
 			if e := next(t, s); e.Subject != web() || e.Seq != uint64(i+1) || !e.Reset ||
-				len(e.Changes) != 2 || e.Token != (view.Token{Cluster: "c1", Epoch: 1, Index: 1}) {
+				len(e.Changes) != 2 || e.Position != (view.Position{Cluster: "c1", Epoch: 1, Index: 1}) {
 				t.Fatalf("first answer: %+v", e)
 			}
 			all = append(all, s)
@@ -170,7 +170,7 @@ func TestFollow(t *testing.T) {
 		d.register(2, "web", "c")
 		for i, s := range all {
 			e := next(t, s)
-			if e.Seq != uint64(i+1) || e.Reset || len(e.Changes) != 1 || e.Changes[0].Instance.Node.Name != "c" || e.Token.Index != 2 {
+			if e.Seq != uint64(i+1) || e.Reset || len(e.Changes) != 1 || e.Changes[0].Instance.Node.Name != "c" || e.Position.Index != 2 {
 				t.Errorf("change at %d: %+v", i, e)
 			}
 		}
@@ -191,7 +191,7 @@ func TestHeartbeats(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			e, err := s.Recv()
-			if err != nil || !e.Heartbeat || e.Token.Index != 7 ||
+			if err != nil || !e.Heartbeat || e.Position.Index != 7 ||
 				time.Since(began) > after || time.Since(began) < after-100*time.Millisecond {
 				t.Fatalf("after %v: %+v, %v; want a heartbeat after %v", time.Since(began), e, err, after)
 			}
@@ -346,7 +346,7 @@ func TestLargeService(t *testing.T) {
 			for _, c := range e.Changes {
 				got = append(got, c.Instance.Node.Name)
 			}
-			if e.Token != (view.Token{}) {
+			if e.Position != (view.Position{}) {
 				break
 			}
 		}

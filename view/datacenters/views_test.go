@@ -44,7 +44,7 @@ type session struct {
 	beat   *time.Ticker
 }
 
-func token() view.Token { return view.Token{Cluster: "c", Epoch: 1, Index: 5} }
+func position() view.Position { return view.Position{Cluster: "c", Epoch: 1, Index: 5} }
 
 func (s *session) Ping() error { return nil }
 
@@ -61,7 +61,7 @@ func (s *session) Send(a view.Ask) error {
 		s.events <- view.Event{Subject: a.Subject, Seq: a.Seq, End: view.EndDenied}
 		return nil
 	}
-	e := view.Event{Subject: a.Subject, Seq: a.Seq, Token: token(), Reset: true}
+	e := view.Event{Subject: a.Subject, Seq: a.Seq, Position: position(), Reset: true}
 	if addr := s.r.services[a.Subject.Name]; addr != "" {
 		n := &catalog.Node{Name: "n", Address: addr, Datacenter: "dc2"}
 		e.Changes = []changefeed.Change{{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
@@ -77,7 +77,7 @@ func (s *session) Recv() (view.Event, error) {
 	case e := <-s.events:
 		return e, nil
 	case <-s.beat.C:
-		return view.Event{Heartbeat: true, Token: token()}, nil
+		return view.Event{Heartbeat: true, Position: position()}, nil
 	case <-s.r.end:
 		return view.Event{}, io.EOF
 	case <-s.ctx.Done():
@@ -228,7 +228,7 @@ func TestPrefetchAndToken(t *testing.T) {
 		time.Sleep(time.Minute)
 		want("the token is known now", "two pay-a", "two pay-b", "two web")
 		time.Sleep(time.Minute)
-		want("all is followed")
+		want("all are subscribed to")
 		for _, name := range []string{"web", "pay-a", "pay-b"} {
 			if v, _, err := w.Service(t.Context(), "dc2", name); err != nil || v == nil {
 				t.Errorf("%s: %v, %v", name, v, err)

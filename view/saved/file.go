@@ -31,7 +31,7 @@ type body struct {
 	Name       string              `cbor:"n"`
 	Owner      string              `cbor:"o,omitempty"` // see Config.Owner
 	Gone       bool                `cbor:"g,omitempty"`
-	Token      view.Token          `cbor:"t"`
+	Position   view.Position       `cbor:"t"`
 	Changed    uint64              `cbor:"x,omitempty"`
 	Learned    int64               `cbor:"l,omitempty"` // Unix nanoseconds
 	Changes    []view.LegacyChange `cbor:"c,omitempty"`
@@ -42,7 +42,7 @@ func (b *body) subject() view.Subject { return view.Subject{Kind: b.Kind, Name: 
 func (b *body) key() key { return key{b.Datacenter, b.subject().FromLegacy()} }
 
 func (b *body) record() *view.Record {
-	r := &view.Record{Datacenter: b.Datacenter, Token: b.Token, Changed: b.Changed, Learned: time.Unix(0, b.Learned)}
+	r := &view.Record{Datacenter: b.Datacenter, Position: b.Position, Changed: b.Changed, Learned: time.Unix(0, b.Learned)}
 	r.Subject, r.Changes = view.FromLegacy(b.subject(), b.Changes)
 	return r
 }
@@ -52,7 +52,7 @@ func bodyOf(k key, r *view.Record) *body {
 	s := k.subject.ToLegacy()
 	b := &body{Datacenter: k.datacenter, Kind: s.Kind, Name: s.Name, Gone: r == nil}
 	if r != nil {
-		b.Token, b.Changed, b.Learned = r.Token, r.Changed, r.Learned.UnixNano()
+		b.Position, b.Changed, b.Learned = r.Position, r.Changed, r.Learned.UnixNano()
 		_, b.Changes = view.ToLegacy(k.subject, r.Changes)
 	}
 	return b

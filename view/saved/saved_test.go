@@ -27,7 +27,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func recordOf(name string, index uint64, nodes ...string) view.Record {
-	r := view.Record{Datacenter: "dc1", Subject: service(name), Token: view.Token{Cluster: "c1", Epoch: 2, Index: index}, Changed: index, Learned: time.Now()}
+	r := view.Record{Datacenter: "dc1", Subject: service(name), Position: view.Position{Cluster: "c1", Epoch: 2, Index: index}, Changed: index, Learned: time.Now()}
 	for _, n := range nodes {
 		r.Changes = append(r.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: &catalog.Node{Name: n, Address: "10.0.0.1", Meta: map[string]string{"a": "b"}},
@@ -63,7 +63,7 @@ func openSaved(t *testing.T, path string, change ...func(*Saved)) (*Saved, *obse
 func names(s *Saved) string {
 	out := []string{}
 	for _, r := range s.Load("dc1") {
-		line := r.Subject.Name + "@" + fmt.Sprint(r.Token.Index)
+		line := r.Subject.Name + "@" + fmt.Sprint(r.Position.Index)
 		for _, c := range r.Changes {
 			line += " " + c.Instance.Node.Name
 		}
@@ -90,7 +90,7 @@ func TestSaved(t *testing.T) {
 		if got := names(two); got != "web@6 a b" || logs.Len() != 0 {
 			t.Errorf("read %q, %v", got, logs.All())
 		}
-		if r := two.Load("dc2"); len(r) != 1 || r[0].Token != (view.Token{Cluster: "c1", Epoch: 2, Index: 7}) {
+		if r := two.Load("dc2"); len(r) != 1 || r[0].Position != (view.Position{Cluster: "c1", Epoch: 2, Index: 7}) {
 			t.Errorf("dc2: %+v", r)
 		}
 		i := two.Load("dc1")[0].Changes[0].Instance
@@ -191,7 +191,7 @@ func TestSavedDamage(t *testing.T) {
 			found := map[string]bool{}
 			s.codec.decodeAll(damaged, func(b *body, _ int) {
 				r, w := b.record(), whole[b.Name]
-				if b.Gone || r.Token != w.Token || r.Changes[1].Instance.Node.Name != "b" || r.Datacenter != "dc1" {
+				if b.Gone || r.Position != w.Position || r.Changes[1].Instance.Node.Name != "b" || r.Datacenter != "dc1" {
 					t.Errorf("%s: damage was used: %+v", what, b)
 				}
 				found[b.Name] = true
