@@ -81,7 +81,7 @@ func (u *upgradeCluster) same(when string) {
 
 // TestRollingUpgrade upgrades three servers of a former release one by one and kills
 // the leader halfway. Meanwhile it writes objects with every field that this version
-// added.
+// added, and a client agent of each release and a second datacenter carry mesh traffic.
 func TestRollingUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("make test-upgrade builds the former release and runs this")
@@ -100,6 +100,9 @@ func TestRollingUpgrade(t *testing.T) {
 		u.start(i, false)
 	}
 	u.leader()
+	mesh := u.startMesh()
+	stopTraffic := mesh.traffic()
+	mesh.checkPushes("with servers of the former release")
 	w := u.write()
 
 	first := (u.leader() + 1) % 3
@@ -138,6 +141,7 @@ func TestRollingUpgrade(t *testing.T) {
 	u.start(behind, false)
 	u.await("three voters", 3)
 	u.same("with a leader of this version")
+	mesh.checkPushes("with a leader of this version")
 
 	for _, i := range []int{(first + 1) % 3, (first + 2) % 3} {
 		u.replace(i, true)
@@ -146,6 +150,8 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	w.some()
 	w.end()
+	mesh.checkPushes("with servers of this version")
+	stopTraffic()
 	for _, s := range u.servers {
 		harness.Await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
 	}
@@ -175,6 +181,7 @@ func TestRollingUpgrade(t *testing.T) {
 		u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)) // the leader checks once a second what all servers support
 		return false
 	})
+	mesh.finish()
 }
 
 // replace stops a server cleanly and starts it with the other binary.
