@@ -66,7 +66,7 @@ func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 	}
 	_, err = tlsx.New(tlsConfig(&c))
 	if err == nil {
-		_, err = newSources(&c, nil)
+		_, err = followedSources(&c, nil)
 	}
 	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	err = s.Place(err)

@@ -18,6 +18,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/browse"
+	"consul.internal/dnsserver/distances"
 	"consul.internal/dnsserver/rights"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/federation"
@@ -29,7 +30,6 @@ import (
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
 	"consul.internal/rpc"
-	"consul.internal/rpc/push"
 	"consul.internal/rpc/wire"
 	"consul.internal/server"
 	"consul.internal/server/leader"
@@ -84,9 +84,8 @@ type Daemon struct {
 	http      *httpapi.Server                // nil if the HTTP API is disabled
 	watches   atomic.Pointer[runningWatches] // nil until they are open
 
-	pushServer atomic.Pointer[push.Server] // nil on a client, and until the server port is served
-	present    atomic.Bool                 // the agent has loaded its checks and is not leaving
-	unheard    bool                        // no server knows of the leave; valid once left is closed
+	present atomic.Bool // the agent has loaded its checks and is not leaving
+	unheard bool        // no server knows of the leave; valid once left is closed
 
 	builtinProxy
 	shutdown
@@ -263,15 +262,11 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
 	d.srv = server.New(cfg, server.Deps{
-		Joining: d.pools.Joining, Leases: leases, Followed: d.views.bridges.status, Peers: d.pools.Peers, Ping: d.ping,
+		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Store: d.store, Feed: d.views.feed, Pools: d.pools,
-		Datacenters: d.pools, FollowedFeed: d.views.bridges.feed, Relay: d.views.relay, Log: log,
-		Remote: remoteCaller{d}, Names: names{d}, Primary: primary,
+		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary,
 	})
 	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
-		return err
-	}
-	if err := d.views.bridges.open(life, d); err != nil {
 		return err
 	}
 	if err := d.views.openRemoteOnServer(life, d); err != nil {
@@ -293,7 +288,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 			Reachable: func(ctx context.Context, m leader.Member) bool { return pool.Reachable(ctx, m.Name, m.Address) },
 			Suspects:  pool.Suspects(), Unresponsive: pool.Unresponsive,
 			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
-			KeepSessions: cfg.SessionGrace > 0, Servers: d.liveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
+			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 		}
 		r.Run(ctx)
 	})
@@ -431,12 +426,12 @@ func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 
 // dnsDeps returns the dependencies of the DNS server, and keeps their caches current until ctx is done.
 func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
-	near := newDistances(d.caller, d.pools.Coordinate, d.tokens.DNS)
-	d.wg.Go(func() { near.learn(ctx) })
+	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
+	d.wg.Go(func() { near.Run(ctx) })
 	deps := dnsserver.Deps{
-		Source: d.views.source, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
+		Source: d.views.all, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
-		Near:     near.byNode,
+		Near:     near.ByNode,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
 	}

@@ -14,6 +14,6 @@
 // federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, healthcache.Caller
 // answers what it can from the local view, and the router sends everything else to a server.
 //
-// Some components depend on each other. One that needs a component created later is given a small
-// adapter, such as remoteCaller, which reads the Daemon's field at call time.
+// Some components depend on each other. One that needs a component created later gets it by a
+// method, such as server.Server.Attach, or through a function that reads the Daemon's field at call time.
 package daemon

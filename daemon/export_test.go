@@ -18,7 +18,7 @@ import (
 // which open real sockets even if the agent runs in an in-memory network.
 
 func (d *Daemon) Caller() rpc.Caller           { return d.caller }
-func (d *Daemon) Names() zone.Source           { return d.views.source }
+func (d *Daemon) Names() zone.Source           { return d.views.all }
 func (d *Daemon) Mirror() *view.Mirror         { return d.views.names }
 func (d *Daemon) AllViews() *datacenters.Views { return d.views.all }
 func (d *Daemon) Store() *store.Store          { return d.store }

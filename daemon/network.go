@@ -16,6 +16,7 @@ import (
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
+	"consul.internal/view/datacenters"
 )
 
 // Network carries the traffic between agents. Tests can substitute their own implementation.
@@ -98,17 +99,14 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		DialNames: func(ctx context.Context, sv federation.Server) (net.Conn, error) {
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
 		},
-		ClusterSize: d.pools.Size, Followed: d.views.bridges.caller, FollowedFeed: d.views.bridges.feed,
-	}
-	if local == nil {
-		deps.Pong = d.pong
+		ClusterSize: d.pools.Size, Followed: d.views.followed.Caller, FollowedFeed: d.views.followed.Feed, Pong: d.pong,
 	}
 	s := d.settings
 	var err error
 	d.router, err = federation.New(federation.Config{
 		Datacenter: s.Node.Datacenter, NodeID: d.nodeID, NodeName: s.Node.Name,
 		HoldTimeout: s.Operations.RPCHoldTimeout, CallTimeout: s.Limits.RPCClientTimeout,
-		Heartbeat: heartbeat(local != nil),
+		Heartbeat: datacenters.Heartbeat(local != nil),
 	}, deps)
 	if err != nil {
 		return err
@@ -118,6 +116,14 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	}
 	d.onClose("router", d.router.Close)
 	return nil
+}
+
+// pong answers a server's ping.
+func (d *Daemon) pong() push.Pong {
+	if !d.present.Load() {
+		return push.Pong{}
+	}
+	return push.Pong{NodeID: d.nodeID, Token: d.tokens.Agent(), Synced: d.local.Synced()}
 }
 
 // serveCalls starts accepting RPCs and name subscriptions from other agents.
@@ -134,7 +140,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
 		Subscribe: d.srv.Subscribe, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
-		MayWrite: d.mayWriteNode, Logger: d.log.Named("rpc"),
+		MayWrite: d.srv.MayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err
@@ -142,7 +148,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	if err := names.Open(ctx, d.mux.Names()); err != nil {
 		return err
 	}
-	d.pushServer.Store(names)
+	d.router.PingThrough(names)
 	d.onClose("subscriptions of others", names.Close)
 	return nil
 }

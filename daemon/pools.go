@@ -20,7 +20,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Expand: configs.SystemHost().Expand,
 		Services:   d.ownServices,
 		ClusterID:  func() string { return d.store.ClusterID() },
-		Followed:   d.views.bridges.addNames,
+		Followed:   d.views.followed.AddNames,
 		Unsynced:   func() bool { return d.present.Load() && d.local.ReportUnsynced() },
 		ServersSet: func() { d.leaves.RetryAgent() },
 		NewServer:  func() { d.local.SyncNow() },

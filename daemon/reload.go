@@ -50,7 +50,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	if err = errors.Join(err, checkDNSCertificate(secured)); err != nil {
 		return fmt.Errorf("could not reload the tls block: %w", err)
 	}
-	sources, err := newSources(next, d.opts.Network)
+	sources, err := followedSources(next, d.opts.Network)
 	if err != nil {
 		return fmt.Errorf("could not reload the federation block: %w", err)
 	}
@@ -79,7 +79,10 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	d.tokens.Reload(agentTokens(d.settings.ACL.Enabled, next))
 	d.setDefaultPolicy(next)
 	d.local.SyncNow() // new tokens may allow registrations that were denied
-	d.views.bridges.reload(sources)
+	if d.store != nil {
+		d.views.followed.Reload(sources)
+		d.views.all.SetDatacenters(d.pools.Datacenters())
+	}
 	d.views.all.SetMaxStale(next.DNS.MaxStale)
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("the configuration was reloaded only in part; correct it and reload again: %w", err)

@@ -26,7 +26,7 @@ func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 	reauthorize := func(ctx context.Context) {
 		d.views.feed.Reauthorize(ctx)
 		d.views.all.Reauthorize(ctx)
-		d.views.bridges.reauthorize(ctx)
+		d.views.followed.Reauthorize(ctx)
 	}
 	d.wg.Go(func() { d.srv.WatchACLs(ctx, reauthorize, d.dnsRights.Apply) })
 }

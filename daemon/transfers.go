@@ -24,7 +24,7 @@ func (d *Daemon) applyBatch(b changefeed.Batch) {
 	d.addDefaultIntention(b)
 	d.views.feed.Apply(b)
 	d.transfers.Apply(b)
-	d.views.bridges.changed()
+	d.views.followed.Changed()
 	if b.Reset { // a restored snapshot may lack recent members and services
 		d.local.SyncNow()
 		d.pools.NotifyLeader()

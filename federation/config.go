@@ -51,7 +51,7 @@ type Deps struct {
 	Dial func(context.Context, Server) (net.Conn, error)
 	// DialNames opens a dedicated connection for view subscriptions. Only Session needs it.
 	DialNames func(context.Context, Server) (net.Conn, error)
-	// Pong answers the pings of servers; see push.Client. Optional.
+	// Pong answers the pings of servers; see push.Client and Router.Ping. Optional.
 	Pong func() push.Pong
 	// Contract says which operations may be retried. Optional; the default is rpc.All().
 	Contract rpc.Contract

@@ -24,6 +24,8 @@ type Router struct {
 	pool pool
 	push *push.Client
 
+	agents atomic.Pointer[push.Server] // see PingThrough
+
 	mu           sync.Mutex
 	sets         map[string]*serverSet // keyed by datacenter; always includes the local one
 	relayHistory relayHistory
@@ -64,7 +66,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	names.Pong = deps.Pong
+	if deps.Local == nil { // a server is pinged by a call
+		names.Pong = deps.Pong
+	}
 	r := &Router{
 		cfg: cfg, deps: deps, push: names,
 		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
@@ -26,4 +27,9 @@ func (s poolOps) ping(_ context.Context, in *rpc.PingRequest) (*rpc.PingReply, e
 		}
 	}
 	return out, nil
+}
+
+// MayWriteNode reports whether an agent with this token may speak for a node.
+func (s *Server) MayWriteNode(ctx context.Context, token, node string) bool {
+	return s.Authorize(ctx, rpc.Target{Token: token}, acl.Node, node, acl.Write) == nil
 }

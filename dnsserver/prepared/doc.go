@@ -2,5 +2,5 @@
 // use so that they can be answered from memory, and keeps the last known results to serve when
 // no server is reachable.
 //
-// Queries are executed by a Fetch function.
+// Queries are executed by a Fetch function, which Servers provides.
 package prepared

@@ -96,6 +96,17 @@ func (p *Pools) Peers() (peers []rpc.Caller) {
 	return peers
 }
 
+// LiveServers returns a Caller for each live server of the datacenter, this one included, by node ID.
+func (p *Pools) LiveServers() map[string]rpc.Caller {
+	out := map[string]rpc.Caller{}
+	for id, sv := range p.Servers() {
+		if sv.Status == gossip.StatusAlive {
+			out[id] = p.router.To(id)
+		}
+	}
+	return out
+}
+
 // ForgetServers removes the saved list of servers, so that an agent that has left does not return by itself.
 func (p *Pools) ForgetServers() error {
 	if list := p.list.Load(); list != nil {

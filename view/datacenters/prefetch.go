@@ -144,7 +144,7 @@ func (w *Views) prefetchPrefixes(ctx context.Context, dc string, pf *prefetcher,
 	pause := listPauseMin
 	var after uint64
 	for ; ctx.Err() == nil; sleep.For(ctx, pause) {
-		names, index, err := w.deps.Services(ctx, dc, after)
+		names, index, err := w.deps.Services(ctx, dc, w.Token(), after)
 		if err != nil {
 			after, pause = 0, min(2*pause, listPauseMax)
 			continue

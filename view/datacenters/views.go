@@ -53,7 +53,7 @@ type Deps struct {
 	Known func(ctx context.Context, datacenter string) (bool, error)
 	// Services is a blocking query for a datacenter's service names; it waits for the list to change
 	// past the given index. It is required for prefix patterns in Config.Prefetch.
-	Services func(ctx context.Context, datacenter string, after uint64) (names []string, index uint64, err error)
+	Services func(ctx context.Context, datacenter, token string, after uint64) (names []string, index uint64, err error)
 	Logger   *zap.Logger
 	// Refused is passed to the mirrors; see view.MirrorDeps.
 	Refused func(datacenter string, err error) error
@@ -250,6 +250,9 @@ func (w *Views) warn(dc string, err error) {
 			zap.String("datacenter", dc), zap.Error(err))
 	}
 }
+
+// Token returns the ACL token with which remote names are read.
+func (w *Views) Token() string { return w.cfg.Mirror(w.cfg.Datacenter).Secret }
 
 // Mirrored returns the names of the datacenters that have a mirror, sorted.
 func (w *Views) Mirrored() []string { return slices.Sorted(maps.Keys(*w.mirrors.Load())) }

@@ -177,7 +177,7 @@ func TestPrefetchAndToken(t *testing.T) {
 		}, datacenters.Deps{
 			Own: view.NewLocal("dc1", view.NewDirectory()), Source: r, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zaptest.NewLogger(t),
 			Known: func(_ context.Context, dc string) (bool, error) { return dc == "dc2", nil },
-			Services: func(ctx context.Context, _ string, after uint64) ([]string, uint64, error) {
+			Services: func(ctx context.Context, _, _ string, after uint64) ([]string, uint64, error) {
 				lists.Add(1)
 				if after > 0 {
 					<-ctx.Done() // the list never changes

@@ -1,4 +1,5 @@
-package daemon
+// Package followed runs a server's bridges to datacenters of Consul, and keeps its copies of their catalogs.
+package followed
 
 import (
 	"context"
@@ -8,21 +9,41 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
-	"consul.internal/configs"
 	"consul.internal/federation/bridge"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/store/state"
 	"consul.internal/view"
 )
 
-// bridges manages a server's bridges to Consul datacenters. A source with the same name as the local
+// Deps are the dependencies of a Set.
+type Deps struct {
+	Datacenter string // the local one
+	Store      Store
+	FilterFor  view.FilterFunc       // see view.FeedDeps
+	Serve      func(Copy) rpc.Caller // returns the Caller that answers reads from a copy
+	WAN        func() []string       // returns the datacenters of the WAN pool
+	Log        *zap.Logger
+}
+
+// Copy is this server's copy of a followed datacenter. It converts to server.Followed.
+type Copy struct {
+	Datacenter string
+	State      *state.State
+	Loaded     func() bool
+	Silence    func() time.Duration
+}
+
+// Set manages a server's bridges to Consul datacenters. A source with the same name as the local
 // datacenter is followed only by the leader, other sources by every server. Only the leader publishes.
-type bridges struct {
-	d    *Daemon
+// The zero Set follows nothing.
+type Set struct {
+	deps Deps
 	life context.Context
 	all  atomic.Pointer[map[string]*source] // by datacenter; the map is immutable
 
@@ -36,7 +57,7 @@ type bridges struct {
 type source struct {
 	cfg             bridge.Config
 	transport       *http.Transport
-	memory          *followedCatalog // nil if the source has this datacenter's name
+	memory          *memoryCatalog // nil if the source has this datacenter's name
 	bridge          atomic.Pointer[bridge.Bridge]
 	follow, publish task
 }
@@ -63,54 +84,47 @@ func (t *task) stop() {
 	}
 }
 
-// newSources creates the configured sources and loads their TLS certificates. network may be nil.
-func newSources(s *configs.Settings, network Network) (map[string]*source, error) {
-	var dial consulhttp.Dial
-	if network != nil {
-		dial = network.Dial
-	}
+// Sources are the configured datacenters, ready for one call of Open or Reload.
+type Sources struct{ byName map[string]*source }
+
+// NewSources loads the TLS certificates of the configured datacenters. The argument dial may be nil.
+func NewSources(configs []bridge.Config, dial consulhttp.Dial) (Sources, error) {
 	out := map[string]*source{}
-	for _, cfg := range s.Federation.Followed {
+	for _, cfg := range configs {
 		t, err := cfg.Transport(dial)
 		if err != nil {
-			return nil, fault.InKey("federation.datacenter."+cfg.Datacenter, "federation.datacenter.%s: %w", cfg.Datacenter, err)
+			return Sources{}, fault.InKey("federation.datacenter."+cfg.Datacenter, "federation.datacenter.%s: %w", cfg.Datacenter, err)
 		}
 		out[cfg.Datacenter] = &source{cfg: cfg, transport: t}
 	}
-	return out, nil
+	return Sources{out}, nil
 }
 
-func (b *bridges) open(life context.Context, d *Daemon) error {
-	sources, err := newSources(d.settings, d.opts.Network)
-	if err != nil {
-		return err
+// Open starts following the sources that need no leader. The caller runs Lead for each term of leadership.
+func (b *Set) Open(life context.Context, sources Sources, deps Deps) {
+	b.deps, b.life = deps, life
+	b.set(sources.byName)
+}
+
+// Reload replaces the sources of an open Set.
+func (b *Set) Reload(next Sources) {
+	for _, s := range next.byName {
+		s.cfg.Own = b.deps.Datacenter // the local datacenter cannot change on reload
 	}
-	b.d, b.life = d, life
-	b.set(sources)
-	d.store.RunLeader(b.lead)
-	d.onClose("followed datacenters", func() error {
-		b.mu.Lock()
-		b.closed = true
-		b.mu.Unlock()
-		b.set(nil)
-		return nil
-	})
+	b.set(next.byName)
+}
+
+// Close stops all bridges.
+func (b *Set) Close() error {
+	b.mu.Lock()
+	b.closed = true
+	b.mu.Unlock()
+	b.set(nil)
 	return nil
 }
 
-// reload replaces the sources after a configuration reload. It does nothing on a client agent.
-func (b *bridges) reload(next map[string]*source) {
-	if b.d != nil {
-		for _, s := range next {
-			s.cfg.Own = b.d.settings.Node.Datacenter // the local datacenter cannot change on reload
-		}
-		b.set(next)
-		b.d.views.all.SetDatacenters(b.d.pools.Datacenters())
-	}
-}
-
 // set replaces the sources. DNS keeps answering for them meanwhile.
-func (b *bridges) set(next map[string]*source) {
+func (b *Set) set(next map[string]*source) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -133,28 +147,28 @@ func (b *bridges) set(next map[string]*source) {
 			_ = old.memory.feed.Close() // never fails
 		}
 		if old.cfg.Publish && !b.closed {
-			b.d.log.Warn("a datacenter is no longer followed, but keeps the services that were published there: "+
+			b.deps.Log.Warn("a datacenter is no longer followed, but keeps the services that were published there: "+
 				"follow it with publish = false to remove them", zap.String("datacenter", dc))
 		}
 	}
 	for dc, s := range next {
 		if !s.cfg.Merged() && s.memory == nil {
-			s.memory = b.d.newFollowedCatalog(dc)
+			s.memory = newMemoryCatalog(dc, &b.deps)
 		}
 	}
 	b.all.Store(&next)
 	b.adjust()
 }
 
-// lead runs the leader's bridge tasks until ctx is done.
-func (b *bridges) lead(ctx context.Context) {
+// Lead runs the leader's bridge tasks until ctx is done.
+func (b *Set) Lead(ctx context.Context) {
 	b.setTerm(ctx)
 	<-ctx.Done()
 	var none context.Context
 	b.setTerm(none)
 }
 
-func (b *bridges) setTerm(term context.Context) {
+func (b *Set) setTerm(term context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.term = term
@@ -162,8 +176,8 @@ func (b *bridges) setTerm(term context.Context) {
 }
 
 // adjust starts and stops tasks to match the current sources and leadership. b.mu must be held.
-func (b *bridges) adjust() {
-	own, log := replicatedCatalog{b.d.store}, b.d.log.Named("federation")
+func (b *Set) adjust() {
+	own, log := replicatedCatalog{b.deps.Store}, b.deps.Log.Named("federation")
 	b.sweep.stop()
 	for _, s := range b.sources() {
 		if b.term == nil {
@@ -188,7 +202,7 @@ func (b *bridges) adjust() {
 			s.publish.start(b.term, s.bridge.Load().Publish)
 		}
 	}
-	if b.term != nil && !b.closed && b.sources()[b.d.settings.Node.Datacenter] == nil {
+	if b.term != nil && !b.closed && b.sources()[b.deps.Datacenter] == nil {
 		b.sweep.start(b.term, func(ctx context.Context) {
 			if found, err := bridge.Remove(ctx, own); err != nil && ctx.Err() == nil {
 				log.Error("could not remove the nodes of a datacenter that is no longer followed; \"consul reload\" tries again",
@@ -201,7 +215,7 @@ func (b *bridges) adjust() {
 	}
 }
 
-func (b *bridges) sources() map[string]*source {
+func (b *Set) sources() map[string]*source {
 	if all := b.all.Load(); all != nil {
 		return *all
 	}
@@ -209,32 +223,32 @@ func (b *bridges) sources() map[string]*source {
 }
 
 // catalog returns the in-memory catalog of a followed remote datacenter, or nil if there is none.
-func (b *bridges) catalog(datacenter string) *followedCatalog {
+func (b *Set) catalog(datacenter string) *memoryCatalog {
 	if s := b.sources()[datacenter]; s != nil {
 		return s.memory
 	}
 	return nil
 }
 
-// caller returns the Caller that serves a followed remote datacenter, or nil if there is none.
-func (b *bridges) caller(datacenter string) rpc.Caller {
+// Caller returns the Caller that serves a followed remote datacenter, or nil if there is none.
+func (b *Set) Caller(datacenter string) rpc.Caller {
 	if c := b.catalog(datacenter); c != nil {
 		return c.caller
 	}
 	return nil
 }
 
-// feed returns the Feed of a followed remote datacenter, or nil if there is none.
-func (b *bridges) feed(datacenter string) *view.Feed {
+// Feed returns the Feed of a followed remote datacenter, or nil if there is none.
+func (b *Set) Feed(datacenter string) *view.Feed {
 	if c := b.catalog(datacenter); c != nil {
 		return c.feed
 	}
 	return nil
 }
 
-// addNames appends the followed datacenters to names. They go last because they have no
+// AddNames appends the followed datacenters to names. They go last because they have no
 // coordinates to sort by.
-func (b *bridges) addNames(names []string) []string {
+func (b *Set) AddNames(names []string) []string {
 	for _, dc := range slices.Sorted(maps.Keys(b.sources())) {
 		if !slices.Contains(names, dc) {
 			names = append(names, dc)
@@ -243,8 +257,8 @@ func (b *bridges) addNames(names []string) []string {
 	return names
 }
 
-// changed notifies all bridges that the local catalog has changed. It does not block.
-func (b *bridges) changed() {
+// Changed notifies all bridges that the local catalog has changed. It does not block.
+func (b *Set) Changed() {
 	for _, s := range b.sources() {
 		if running := s.bridge.Load(); running != nil {
 			running.Changed()
@@ -252,8 +266,8 @@ func (b *bridges) changed() {
 	}
 }
 
-// reauthorize checks the tokens of all subscribers again.
-func (b *bridges) reauthorize(ctx context.Context) {
+// Reauthorize checks the tokens of all subscribers again.
+func (b *Set) Reauthorize(ctx context.Context) {
 	for _, s := range b.sources() {
 		if s.memory != nil {
 			s.memory.feed.Reauthorize(ctx)
@@ -261,14 +275,15 @@ func (b *bridges) reauthorize(ctx context.Context) {
 	}
 }
 
-func (b *bridges) status() (out []rpc.FollowedDatacenter) {
+// Status describes each followed datacenter for operators.
+func (b *Set) Status() (out []rpc.FollowedDatacenter) {
 	all := b.sources()
 	for _, dc := range slices.Sorted(maps.Keys(all)) {
 		status := rpc.FollowedDatacenter{Datacenter: dc, Stale: true, PublishedUnknown: true, Problems: []string{}}
 		if running := all[dc].bridge.Load(); running != nil {
 			status = running.Status()
 		}
-		if all[dc].memory != nil && slices.Contains(b.d.pools.WANDatacenters(), dc) {
+		if all[dc].memory != nil && slices.Contains(b.deps.WAN(), dc) {
 			status.Problems = append(status.Problems,
 				"the block hides a datacenter of the same name in the WAN pool: move the block to the servers of that datacenter")
 		}

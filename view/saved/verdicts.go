@@ -1,4 +1,4 @@
-package daemon
+package saved
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 	"consul.internal/steer"
 )
 
-// savedVerdicts keeps the lost datacenters in a file, so that an agent which restarts without its
+// Verdicts keeps the lost datacenters in a file, so that an agent which restarts without its
 // servers does not return to one. It implements datacenters.Verdicts.
-type savedVerdicts struct {
+type Verdicts struct {
 	path  string
 	log   *zap.Logger
 	dirty chan struct{} // signals that the file is outdated; capacity 1
@@ -26,9 +26,9 @@ type savedVerdicts struct {
 	lost map[string]time.Time // when each lost datacenter was last current
 }
 
-// readVerdicts loads the file. A damaged one costs only the verdicts.
-func readVerdicts(path string, log *zap.Logger) *savedVerdicts {
-	s := &savedVerdicts{path: path, log: log, dirty: make(chan struct{}, 1)}
+// ReadVerdicts loads the file. A damaged one costs only the verdicts.
+func ReadVerdicts(path string, log *zap.Logger) *Verdicts {
+	s := &Verdicts{path: path, log: log, dirty: make(chan struct{}, 1)}
 	data, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(data, &s.lost)
@@ -42,7 +42,8 @@ func readVerdicts(path string, log *zap.Logger) *savedVerdicts {
 	return s
 }
 
-func (s *savedVerdicts) Get(datacenter string) steer.Verdict {
+// Get returns the verdict on a datacenter.
+func (s *Verdicts) Get(datacenter string) steer.Verdict {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, lost := s.lost[datacenter]
@@ -52,21 +53,19 @@ func (s *savedVerdicts) Get(datacenter string) steer.Verdict {
 	return steer.Verdict{Lost: lost, LastCurrent: last}
 }
 
-func (s *savedVerdicts) Put(datacenter string, v steer.Verdict) {
+// Put records a verdict without waiting for the disk.
+func (s *Verdicts) Put(datacenter string, v steer.Verdict) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.lost, datacenter)
 	if v.Lost {
 		s.lost[datacenter] = v.Since()
 	}
-	select {
-	case s.dirty <- struct{}{}:
-	default:
-	}
+	signal(s.dirty)
 }
 
-// run writes the file after each change until ctx is done.
-func (s *savedVerdicts) run(ctx context.Context) {
+// Run writes the file after each change until ctx is done.
+func (s *Verdicts) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():

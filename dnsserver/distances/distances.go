@@ -1,4 +1,5 @@
-package daemon
+// Package distances estimates round-trip times to nodes, for sorting DNS answers.
+package distances
 
 import (
 	"context"
@@ -10,13 +11,17 @@ import (
 	"consul.internal/rpc"
 )
 
-// distancesInterval is how often distances are refreshed while DNS uses them. Agents do not
-// update their coordinates any faster.
-const distancesInterval = 15 * time.Second
+const (
+	// interval is how often distances are refreshed while DNS uses them. Agents do not
+	// update their coordinates any faster.
+	interval = 15 * time.Second
+	// jitter is the longest random delay that is added to the interval.
+	jitter = interval / 8
+)
 
-// distances caches the estimated round-trip time to each node in the datacenter. The cache is
+// Cache holds the estimated round-trip time to each node in the datacenter. The cache is
 // refreshed only while DNS uses it.
-type distances struct {
+type Cache struct {
 	caller rpc.Caller
 	place  func() *catalog.Coordinate // returns this agent's coordinate; nil if unknown
 	token  func() string              // returns the DNS token
@@ -25,13 +30,14 @@ type distances struct {
 	wake   chan struct{}
 }
 
-func newDistances(c rpc.Caller, place func() *catalog.Coordinate, token func() string) *distances {
-	return &distances{caller: c, place: place, token: token, wake: make(chan struct{}, 1)}
+// New returns an empty Cache, which Run fills.
+func New(c rpc.Caller, place func() *catalog.Coordinate, token func() string) *Cache {
+	return &Cache{caller: c, place: place, token: token, wake: make(chan struct{}, 1)}
 }
 
-// byNode returns a function that looks up a node's round-trip time in seconds by case-folded name.
+// ByNode returns a function that looks up a node's round-trip time in seconds by case-folded name.
 // It returns nil until the distances have been loaded.
-func (n *distances) byNode() func(node string) (float64, bool) {
+func (n *Cache) ByNode() func(node string) (float64, bool) {
 	if !n.asked.Load() && n.asked.CompareAndSwap(false, true) {
 		select {
 		case n.wake <- struct{}{}:
@@ -45,8 +51,8 @@ func (n *distances) byNode() func(node string) (float64, bool) {
 	return func(node string) (float64, bool) { d, ok := (*known)[node]; return d, ok }
 }
 
-// learn keeps the distances up to date until ctx is done.
-func (n *distances) learn(ctx context.Context) {
+// Run keeps the distances up to date until ctx is done.
+func (n *Cache) Run(ctx context.Context) {
 	for {
 		select {
 		case <-n.wake:
@@ -56,7 +62,7 @@ func (n *distances) learn(ctx context.Context) {
 		for n.asked.Swap(false) {
 			n.learnOnce(ctx)
 			select {
-			case <-time.After(distancesInterval + rand.N(distancesInterval/8)):
+			case <-time.After(interval + rand.N(jitter)):
 			case <-ctx.Done():
 				return
 			}
@@ -65,7 +71,7 @@ func (n *distances) learn(ctx context.Context) {
 }
 
 // learnOnce fetches all coordinates and recomputes the distances. On error it keeps the old values.
-func (n *distances) learnOnce(ctx context.Context) {
+func (n *Cache) learnOnce(ctx context.Context) {
 	here := n.place()
 	if here == nil {
 		return

@@ -1,4 +1,4 @@
-package daemon
+package distances
 
 import (
 	"context"
@@ -39,22 +39,22 @@ func (g *coordinateSource) Call(_ context.Context, _ string, _, out any) error {
 func TestDistances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller := &coordinateSource{}
-		n := newDistances(caller, func() *catalog.Coordinate { return at(0) }, func() string { return "dns" })
+		n := New(caller, func() *catalog.Coordinate { return at(0) }, func() string { return "dns" })
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); n.learn(ctx) }()
+		go func() { defer close(done); n.Run(ctx) }()
 		defer func() { cancel(); <-done }()
 		time.Sleep(time.Hour)
 		if caller.asked.Load() != 0 {
 			t.Error("distances are read before their first use")
 		}
-		if n.byNode() != nil {
+		if n.ByNode() != nil {
 			t.Error("there are distances before the first read")
 		}
 		synctest.Wait()
 		check := func(when string) {
 			t.Helper()
-			near := n.byNode()
+			near := n.ByNode()
 			if near == nil {
 				t.Fatalf("%s: no distances", when)
 			}

@@ -1,0 +1,108 @@
+package prepared
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// watchWait is the wait time of the blocking query that watches a prepared query's result. An
+// unused watch stops when this time elapses.
+const watchWait = 30 * time.Second
+
+// Servers executes prepared queries on the servers, and judges the results by the agent's views.
+type Servers struct {
+	Datacenter, Node string // of this agent
+	Caller           rpc.Caller
+	Token            func() string // returns the DNS token
+	Views            zone.Source
+	Mirror           *view.Mirror // the own datacenter's names on a client agent; nil on a server
+	AsksPrimary      bool         // this datacenter may have to ask the primary for a token
+}
+
+// NewCache returns a Cache with the default limits that gets its results from q.
+func (q *Servers) NewCache() *Cache {
+	cfg := DefaultConfig()
+	cfg.Source = q.source
+	if q.Mirror != nil {
+		cfg.AwaitsRestore = q.Mirror.AwaitsRestore
+	}
+	return New(cfg, q.fetch)
+}
+
+// source returns what the views know of a datacenter and one of its services, without waiting.
+func (q *Servers) source(datacenter, service string) Source {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	st, err := q.Views.State(ctx, datacenter)
+	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.Datacenter)
+	s := Source{
+		Current: err == nil && !st.Stale, Far: remote || q.Mirror != nil && q.Mirror.Far(),
+		Local: !remote && q.Mirror == nil && !q.AsksPrimary, Version: st.Session,
+	}
+	if service == "" {
+		return s
+	}
+	if svc, _, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
+		s.Version += svc.Index
+	}
+	return s
+}
+
+// fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the
+// datacenter is stale, so may the others, since an old answer is better than none.
+func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (Answer, error) {
+	if catalog.EqualFold(ask.Datacenter, q.Datacenter) {
+		ask.Datacenter = ""
+	}
+	in := &rpc.QueryExecuteRequest{
+		ReadOptions: rpc.ReadOptions{
+			Target:      rpc.Target{Datacenter: ask.Datacenter, Token: q.Token()},
+			Consistency: rpc.Stale, MinIndex: after, MaxWait: watchWait,
+		},
+		Query:  ask.Name,
+		Origin: rpc.QueryOrigin{Node: q.Node},
+		Brief:  true, NoFailover: ask.NoFailover,
+	}
+	if q.source(ask.Datacenter, "").Current {
+		in.MaxStale = steer.StaleAfter
+	}
+	if ask.Client.IsValid() {
+		in.Origin.IP = ask.Client.String()
+	}
+	out, err := rpc.Call(ctx, q.Caller, rpc.QueryExecute, in)
+	if errors.Is(err, fault.NoRoute) {
+		// Tell a datacenter that does not exist from one that cannot be reached now.
+		if _, unknown := q.Views.State(ctx, ask.Datacenter); errors.Is(unknown, fault.NotFound) {
+			err = unknown
+		}
+	}
+	if errors.Is(err, fault.Denied) {
+		// Avoid NXDOMAIN, which would hide a bad token from the operator.
+		err = fault.Newf(fault.Unavailable, "prepared query %q: %w: %s", ask.Name, ErrRefused, err)
+	}
+	if err != nil {
+		return Answer{}, err
+	}
+	// Locally computed results are not worth caching.
+	elsewhere := q.Mirror != nil || ask.Datacenter != ""
+	stale := out.Stale || out.LastContact > steer.StaleAfter
+	a := Answer{
+		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
+		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
+		NeedsFailover: out.NeedsFailover, Confirmed: time.Now().Add(-cmp.Or(out.DataAge, out.LastContact)), Unknown: out.Unknown,
+	}
+	if q.Mirror != nil {
+		a.Cluster = q.Mirror.Cluster()
+	}
+	a.TTL, a.HasTTL = out.DNS.Duration()
+	return a, nil
+}

@@ -1,0 +1,55 @@
+package followed_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"consul.internal/federation/bridge"
+	"consul.internal/federation/followed"
+	"consul.internal/rpc"
+	"go.uber.org/zap"
+)
+
+// TestReload checks that a copy outlives a change of its source's address, and that its sessions end when the
+// datacenter is no longer followed.
+func TestReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sources := func(address string, datacenters ...string) followed.Sources {
+			var all []bridge.Config
+			for _, dc := range datacenters {
+				all = append(all, bridge.Config{Source: bridge.Source{Addresses: []string{address}}, Datacenter: dc, Own: "dc1"})
+			}
+			s, err := followed.NewSources(all, func(context.Context, string) (net.Conn, error) { return nil, errors.New("no route") })
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}
+		var set followed.Set
+		set.Open(t.Context(), sources("http://192.0.2.1:8500", "dc1", "old"), followed.Deps{
+			Datacenter: "dc1", Log: zap.NewNop(), Serve: func(followed.Copy) rpc.Caller { return nil },
+			WAN: func() []string { return nil },
+		})
+		defer set.Close()
+		feed := set.Feed("old")
+		if names := set.AddNames([]string{"dc1"}); feed == nil || set.Feed("dc1") != nil || !slices.Equal(names, []string{"dc1", "old"}) {
+			t.Fatalf("datacenters %v; only the remote one must have a copy in memory", names)
+		}
+		session, err := feed.Session(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		set.Reload(sources("http://192.0.2.2:8500", "old"))
+		if _, err := session.Recv(); err != nil || set.Feed("old") != feed || len(set.Status()) != 1 {
+			t.Errorf("a new address has replaced the copy: %v, %+v", err, set.Status())
+		}
+		set.Reload(sources(""))
+		if _, err := session.Recv(); err == nil || set.Feed("old") != nil {
+			t.Error("the copy outlives its source")
+		}
+	})
+}

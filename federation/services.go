@@ -1,0 +1,20 @@
+package federation
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"consul.internal/rpc"
+)
+
+// ServiceNames lists a datacenter's services, by a blocking query that waits for an index above after.
+func (r *Router) ServiceNames(ctx context.Context, datacenter, token string, after uint64) ([]string, uint64, error) {
+	out, err := rpc.Call(ctx, r, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: rpc.ReadOptions{
+		Target: rpc.Target{Datacenter: datacenter, Token: token}, Consistency: rpc.Stale, MinIndex: after,
+	}})
+	if err != nil {
+		return nil, 0, err
+	}
+	return slices.Collect(maps.Keys(out.Services)), out.Index, nil
+}

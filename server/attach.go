@@ -1,0 +1,27 @@
+package server
+
+import (
+	"context"
+
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+	"consul.internal/view"
+)
+
+// Router reaches other agents. It is implemented by federation.Router.
+type Router interface {
+	rpc.Caller
+	Ping(node, nodeID string) (push.Heard, bool)
+}
+
+// Views has the names of remote datacenters. It is implemented by datacenters.Views.
+type Views interface {
+	Names
+	Subscribe(ctx context.Context, datacenter string, direct bool, wake func()) (view.Subscriber, error)
+}
+
+// Attach sets Remote, Ping, Names and Relay in the Deps. The router and the views need the Server, and so cannot exist
+// before it. Call Attach before any other goroutine uses the Server.
+func (s *Server) Attach(r Router, v Views) {
+	s.deps.Remote, s.deps.Ping, s.deps.Names, s.deps.Relay = r, r.Ping, v, v.Subscribe
+}

@@ -1,0 +1,69 @@
+package datacenters
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/view"
+)
+
+const (
+	// serverSubscriptions is the maximum number of remote names that a server subscribes to. It is large
+	// because a server subscribes on behalf of many agents.
+	serverSubscriptions = 1 << 16
+	// serverPending is the maximum number of remote subscriptions awaiting their first answer.
+	serverPending = 4096
+	// serverRetry is a server's maximum backoff when reconnecting to a remote datacenter. It is
+	// short because servers are few and many agents depend on them.
+	serverRetry = 250 * time.Millisecond
+)
+
+// Agent derives the limits and intervals of an agent's mirrors from its role.
+type Agent struct {
+	Server    bool
+	ACL       bool
+	Token     func() string // returns the DNS token
+	LostAfter time.Duration // see view.MirrorConfig
+	// MayShare is view.MirrorConfig.MayShare; for servers only.
+	MayShare func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
+}
+
+// Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers
+// use a shorter one, because they relay remote names and pass any staleness on to their subscribers.
+// Client agents are too numerous for that rate.
+func Heartbeat(server bool) time.Duration {
+	if server {
+		return 200 * time.Millisecond
+	}
+	return time.Second
+}
+
+// NewBudget returns the Budget that all mirrors of the agent share.
+func (a Agent) NewBudget() *view.Budget {
+	limits := view.DefaultBudgetConfig()
+	if a.Server {
+		limits.Subscriptions, limits.Names = serverSubscriptions, serverSubscriptions
+	}
+	return view.NewBudget(limits)
+}
+
+// OwnMirror returns the configuration for a client agent's mirror of its own datacenter.
+func (a Agent) OwnMirror(datacenter string) view.MirrorConfig {
+	c := view.DefaultMirrorConfig(datacenter)
+	c.Secret, c.Heartbeat = a.Token(), Heartbeat(a.Server)
+	// A large datacenter announces new names only once a second, so confirm misses with a server.
+	// Limit the rate, because programs ask for the same missing names repeatedly.
+	c.Confirm, c.ConfirmPause = 5, 10*time.Second
+	return c
+}
+
+// RemoteMirror returns the configuration for the mirror of a remote datacenter. It satisfies Config.Mirror.
+func (a Agent) RemoteMirror(datacenter string) view.MirrorConfig {
+	c := view.RemoteMirrorConfig(datacenter)
+	c.Secret, c.CheckSecret, c.Heartbeat = a.Token(), a.ACL, Heartbeat(a.Server)
+	c.LostAfter, c.Relayed = a.LostAfter, !a.Server
+	if a.Server {
+		c.Pending, c.RetryMax, c.MayShare = serverPending, serverRetry, a.MayShare
+	}
+	return c
+}
