@@ -1,0 +1,100 @@
+package guard
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/agent/tokens"
+	"consul.internal/internal/metrics"
+	"consul.internal/rpc"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+)
+
+// rulesOf is an rpc.Caller that resolves secrets to their rules. The accessor is the secret in capitals.
+type rulesOf map[string]string
+
+func (r rulesOf) Call(_ context.Context, _ string, in, out any) error {
+	secret := in.(*rpc.ACLResolveRequest).Token
+	rules, known := r[secret]
+	if !known {
+		return acl.ErrNoToken()
+	}
+	out.(*rpc.ACLResolveReply).Resolved = acl.Resolved{
+		Accessor: strings.ToUpper(secret), Policies: []*acl.Policy{{ID: secret, Rules: rules}},
+	}
+	return nil
+}
+
+// open returns the Guard of a client agent under the default policy "deny".
+func open(t *testing.T, own map[tokens.Kind]string, servers rulesOf) (*Guard, *observer.ObservedLogs) {
+	t.Helper()
+	store, err := tokens.New(own, "", false, zap.NewNop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	core, logs := observer.New(zap.WarnLevel)
+	g, err := New(Config{Node: "n1", Datacenter: "dc1", DNS: true, Resolver: acl.ResolverConfig{Datacenter: "dc1", TTL: time.Minute}}, Deps{
+		Tokens: store, Caller: servers, Duties: func() []acl.Duty { return nil },
+		DryRun: NewDryRun(zap.New(core), metrics.New(metrics.Config{})),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = g.Close() })
+	return g, logs
+}
+
+// TestRecoveryToken checks that the recovery token, which the servers do not know, controls this agent and nothing else.
+func TestRecoveryToken(t *testing.T) {
+	g, _ := open(t, map[tokens.Kind]string{tokens.Recovery: "recovery"}, nil)
+	who, err := g.Principal(t.Context(), "recovery")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !who.Allowed(acl.Agent, "n1", acl.Write) || who.Allowed(acl.Agent, "n2", acl.Read) || who.Allowed(acl.Key, "k", acl.Read) {
+		t.Error("the recovery token has the wrong rights")
+	}
+	if got := g.Accessor(t.Context(), "other"); got != "" {
+		t.Errorf("an unknown token has the accessor %q", got)
+	}
+}
+
+// TestDefaultPolicy checks that a change to "allow" applies to cached tokens, and that the dry run then logs what it grants.
+func TestDefaultPolicy(t *testing.T) {
+	g, logs := open(t, map[tokens.Kind]string{tokens.DNS: "dns"}, rulesOf{"dns": `service "web" { policy = "read" }`})
+	if g.HidesService(t.Context(), "web") || !g.HidesService(t.Context(), "db") {
+		t.Error("under deny, web is hidden or db is not")
+	}
+	g.SetDefault(true)
+	who, err := g.Principal(t.Context(), "dns")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(who.Need(acl.Service, "web", acl.Read), who.Need(acl.Service, "db", acl.Read)); err != nil {
+		t.Error(err)
+	}
+	if lines := logs.TakeAll(); len(lines) != 1 || lines[0].ContextMap()["resource"] != "db" {
+		t.Errorf("the dry run has logged %v", lines)
+	}
+}
+
+// TestReview checks that an invalid token is refused, and that a DNS token for some names lacks rights but is not refused.
+func TestReview(t *testing.T) {
+	g, _ := open(t, map[tokens.Kind]string{tokens.Agent: "deleted", tokens.DNS: "dns"},
+		rulesOf{"dns": `service "web" { policy = "read" }` + "\n" + `node_prefix "" { policy = "read" }`})
+	review, err := g.Review(t.Context())
+	if err != nil || len(review.Duties) != 2 {
+		t.Fatalf("%+v, %v", review, err)
+	}
+	if node := review.Duties[0]; !node.Refused || len(node.Lacks) != 1 {
+		t.Errorf("the agent token: %+v", node)
+	}
+	if dns := review.Duties[1]; dns.Refused || dns.Accessor != "DNS" || len(dns.Lacks) != 1 || dns.Lacks[0].Resource != acl.Service {
+		t.Errorf("the DNS token: %+v", dns)
+	}
+}

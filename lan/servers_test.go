@@ -1,0 +1,63 @@
+package lan
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// TestServerLostByGossip checks that a client agent uses a server that gossip has lost for as long as the server answers at
+// its server port, also after the agent's restart, but not after the agent has left.
+func TestServerLostByGossip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, dir := newLab(t), t.TempDir()
+		defer l.net.Close()
+		var answers atomic.Bool
+		answers.Store(true)
+		// start returns a list that keeps its contacts until stop is called.
+		start := func(p *Pool) (list *ServerList, stop func()) {
+			list = NewServerList(p, dir, ServerListDeps{
+				Logger: zap.NewNop(), Answers: func(context.Context, Server, bool) bool { return answers.Load() },
+			})
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { list.KeepContacts(ctx, func() { list.Refresh() }) })
+			return list, func() { cancel(); wg.Wait(); closeAll(t, p) }
+		}
+		expect := func(when string, list *ServerList, want int) {
+			t.Helper()
+			list.Refresh()
+			time.Sleep(joinWait + 2*contactPause)
+			if usable, _ := list.Refresh(); len(usable) != want {
+				t.Errorf("%s: %d usable servers, want %d", when, len(usable), want)
+			}
+		}
+		server, client := l.open(l.config(1, true)), l.open(l.config(2, false, "10.0.0.1"))
+		defer closeAll(t, server)
+		l.await(10*time.Second, "the join", allAlive(2, server, client))
+		list, stop := start(client)
+		expect("with gossip", list, 1)
+		l.net.Cut("10.0.0.1", "10.0.0.2")
+		l.await(time.Minute, "the failure", allAlive(1, client))
+		expect("without gossip", list, 1)
+		answers.Store(false)
+		expect("while the server is silent", list, 0)
+		stop()
+
+		answers.Store(true)
+		list, stop = start(l.open(l.config(2, false)))
+		expect("after a restart", list, 1)
+		if err := list.Forget(); err != nil {
+			t.Error(err)
+		}
+		stop()
+		list, stop = start(l.open(l.config(2, false)))
+		expect("after a leave", list, 0)
+		stop()
+	})
+}
