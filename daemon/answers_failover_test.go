@@ -106,6 +106,7 @@ func TestVerdictsOutliveServers(t *testing.T) {
 
 // TestFarFailover checks that the distances to the targets do not add up.
 func TestFarFailover(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1c1 2s1 3s1 4s1", nil, func(s *sites) {
 		for _, dc := range []string{"2", "3", "4"} {
 			s.distance(dc, "", 280*time.Millisecond)
@@ -129,6 +130,7 @@ func TestFarFailover(t *testing.T) {
 // TestSlowQueryFollows checks that a prepared query which is executed for each DNS query follows the catalog, whatever
 // the distance.
 func TestSlowQueryFollows(t *testing.T) {
+	t.Parallel()
 	for _, roundTrip := range []time.Duration{120 * time.Millisecond, 600 * time.Millisecond} {
 		withSites(t, "1s1 1c1 2s1", nil, func(s *sites) {
 			s.place("2s1", "db", "10.2.0.1")
@@ -158,6 +160,7 @@ func TestSlowQueryFollows(t *testing.T) {
 
 // TestFailoverKeepsSubset has no primary datacenter, so that only dc1 knows the subsets.
 func TestFailoverKeepsSubset(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 2s1", nil, func(s *sites) {
 		s.place("2s1", "web", "10.2.0.1", "v1")
 		s.place("2s1", "web", "10.2.0.2", "v2")

@@ -25,6 +25,7 @@ func (s *sites) sourceOf(key, datacenter string) string {
 
 // TestSubscriberLeavesStaleSource cuts a server off from its peers, but not from its subscribers.
 func TestSubscriberLeavesStaleSource(t *testing.T) {
+	t.Parallel()
 	for _, subscriber := range []string{"1c1", "2s1"} {
 		withSites(t, "1s1 1s2 1s3 1c1 2s1 2c1", nil, func(s *sites) {
 			const names = "web.service.dc1 web.query.dc1 near.query.dc1"
@@ -47,6 +48,7 @@ func TestSubscriberLeavesStaleSource(t *testing.T) {
 
 // TestServerAliveAtPeer checks that a server which only a follower reaches stays in the answers, until it dies.
 func TestServerAliveAtPeer(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1s2 1s3", nil, func(s *sites) {
 		for _, n := range s.nodes {
 			for _, other := range s.nodes {
@@ -69,6 +71,7 @@ func TestServerAliveAtPeer(t *testing.T) {
 
 // TestSubscribersStayWithoutLeader checks that agents do not circle between servers that are all stale.
 func TestSubscribersStayWithoutLeader(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1s2 1s3 1c1", nil, func(s *sites) {
 		s.place("1s1", "web", "10.1.0.1")
 		time.Sleep(time.Second)
@@ -96,6 +99,7 @@ func denying(dnsToken string, replication bool) string {
 // TestServerWithoutDNSToken checks that client agents find the one server that can pass remote names on, and keep their
 // names while it is down.
 func TestServerWithoutDNSToken(t *testing.T) {
+	t.Parallel()
 	hcl := func(key string) string {
 		if key == "1s2" || key == "1s3" {
 			return denying("", true)
@@ -121,6 +125,7 @@ func TestServerWithoutDNSToken(t *testing.T) {
 
 // TestTokenCannotBeChecked restarts a secondary's server while the primary, which alone knows the tokens, is down.
 func TestTokenCannotBeChecked(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 2s1 2c1", func(string) string { return denying(rootToken, false) }, func(s *sites) {
 		for i, service := range []string{"web", "unasked"} {
 			s.place("2s1", service, fmt.Sprint("10.2.0.", i+1))
@@ -186,6 +191,7 @@ func TestRebuiltDatacenter(t *testing.T) {
 // TestRebuiltWithResolver checks that a resolver, which a rebuilt datacenter copies from the primary, does not replace
 // the former instances, and that the first new instance does.
 func TestRebuiltWithResolver(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1c1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
 		s.place("2s1", "db", "10.2.0.1")
 		s.resolver("db", `"Failover": {"*": {"Service": "other"}}`)
@@ -207,6 +213,7 @@ func TestRebuiltWithResolver(t *testing.T) {
 
 // TestMemoryKeepsRemoteRights checks that a server's memory of a dead datacenter gives no more than that datacenter would.
 func TestMemoryKeepsRemoteRights(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 2s1", func(string) string { return denying(rootToken, true) }, func(s *sites) {
 		s.place("2s1", "db", "10.2.0.1")
 		s.prepare("1s1", "db", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
@@ -232,6 +239,7 @@ func TestMemoryKeepsRemoteRights(t *testing.T) {
 
 // TestNewServerHasNotJoined checks that an empty server does not deny datacenters before retry_join_wan has reached one.
 func TestNewServerHasNotJoined(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 2s1 2c1", nil, func(s *sites) {
 		const names = "db.service.dc1 db.service.any db.query execute/db"
 		s.place("1s1", "db", "10.1.0.1")
@@ -256,6 +264,7 @@ func TestNewServerHasNotJoined(t *testing.T) {
 
 // TestFarClient checks that an agent far from its servers answers the first query for a name, and that a near one keeps its limit.
 func TestFarClient(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1c1 1c2", nil, func(s *sites) {
 		s.down("1c1")
 		s.distance("1c1", "", 300*time.Millisecond)
@@ -278,6 +287,7 @@ func TestFarClient(t *testing.T) {
 
 // TestReturnWithoutReport restarts an agent that gossips but cannot reach a server. Only its instance without a check returns.
 func TestReturnWithoutReport(t *testing.T) {
+	t.Parallel()
 	withSites(t, "1s1 1c1", nil, func(s *sites) {
 		server, client := s.nodes["1s1"], s.nodes["1c1"]
 		for name, ttl := range map[string]time.Duration{"dead": 5 * time.Second, "live": time.Hour, "plain": 0} {

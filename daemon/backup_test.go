@@ -46,7 +46,7 @@ func TestBackup(t *testing.T) {
 
 	want := map[string][32]byte{}
 	noise := rand.NewChaCha8([32]byte{1})
-	for _, size := range []int{1, 10, *backupSize} {
+	for _, size := range []int{1, harness.Size(0, 10), *backupSize} {
 		if size == 0 {
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 var allOrders = flag.Bool("cluster.all", false, "form the cluster in all 120 start orders, with data directories too; else in every fifth, in memory")
@@ -34,6 +36,7 @@ func orders(keys []string) [][]string {
 // any start order, at once or with pauses. It has three servers, of which one sets
 // bootstrap_expect, and two clients; all join the first server.
 func TestFormsInEveryOrder(t *testing.T) {
+	t.Parallel()
 	all := orders([]string{"s1", "s2", "s3", "c1", "c2"})
 	if len(all) != 120 {
 		t.Fatalf("%d orders", len(all))
@@ -41,7 +44,7 @@ func TestFormsInEveryOrder(t *testing.T) {
 	var worst time.Duration
 	ran := 0
 	every := 5
-	if underRace {
+	if harness.Race || testing.Short() {
 		every = 20
 	}
 	for i, order := range all {

@@ -39,6 +39,7 @@ func (k *sessionCluster) awaitHealth(n *labNode, status catalog.Status, within t
 
 // TestSessionOverShortAbsence checks that a node leaves the answers and keeps its lock.
 func TestSessionOverShortAbsence(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k := newSessionCluster(t)
 		n, id := k.holder(0)
@@ -58,6 +59,7 @@ func TestSessionOverShortAbsence(t *testing.T) {
 
 // TestGraceOverLeaders checks that a new leader starts the grace again, and that the lock delay follows it.
 func TestGraceOverLeaders(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const grace, delay = 10 * time.Second, 5 * time.Second
 		k := newSessionCluster(t)

@@ -12,6 +12,7 @@ import (
 // TestKeyringAfterDeath checks that an operation on the gossip keys names only the member
 // that has just died, although waiting for it takes longer than other calls may.
 func TestKeyringAfterDeath(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		key := []string{"-encrypt=pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="}

@@ -4,13 +4,16 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestPowerCutWhileForming kills all servers at different moments of their first two
 // seconds and restarts them. They must form one cluster with all acknowledged writes.
 func TestPowerCutWhileForming(t *testing.T) {
+	t.Parallel()
 	step := 200 * time.Millisecond
-	if underRace {
+	if harness.Race || testing.Short() {
 		step = 600 * time.Millisecond
 	}
 	if *allOrders {

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 	"github.com/miekg/dns"
 )
@@ -28,14 +29,19 @@ var update = flag.Bool("update", false, "rewrite the traces in testdata")
 // elections and gossip use random numbers without a seed. (*script).run lists the
 // commands.
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("scripts: %v, %v", paths, err)
 	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
-			if underRace && slices.Contains([]string{"reap.txt", "rolling.txt", "five.txt"}, filepath.Base(path)) {
-				t.Skip("it takes minutes with the race detector; run it without")
+			t.Parallel()
+			if slices.Contains([]string{"reap.txt", "rolling.txt", "five.txt"}, filepath.Base(path)) {
+				harness.Long(t, "many minutes of fake time")
+				if harness.Race {
+					t.Skip("it takes minutes with the race detector; run it without")
+				}
 			}
 			text, err := os.ReadFile(path)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 // sessionTTL is the shortest TTL that a session can have.
@@ -127,6 +128,12 @@ var leaderLosses = []struct {
 // handOver is the index of "hand over" in leaderLosses.
 const handOver = 2
 
+// moments returns the times at which a test loses the leader in the way leaderLosses[i].
+// The short form gives each way only one of them.
+func moments(i int, all ...time.Duration) []time.Duration {
+	return harness.Size([]time.Duration{all[i%len(all)]}, all)
+}
+
 func must(k *sessionCluster, err error) {
 	k.t.Helper()
 	if err != nil {
@@ -137,9 +144,11 @@ func must(k *sessionCluster, err error) {
 // TestSessionOverLeaders checks that a session lasts for its whole time after the last
 // renewal, and then ends, however and whenever the leader is lost.
 func TestSessionOverLeaders(t *testing.T) {
-	for _, upset := range leaderLosses {
-		for _, after := range []time.Duration{0, 9500 * time.Millisecond, 19 * time.Second} {
+	t.Parallel()
+	for i, upset := range leaderLosses {
+		for _, after := range moments(i, 0, 9500*time.Millisecond, 19*time.Second) {
 			t.Run(fmt.Sprintf("%s after %v", upset.name, after), func(t *testing.T) {
+				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					k := newSessionCluster(t)
 					id := k.session(sessionTTL.String(), 0)
@@ -176,6 +185,7 @@ func TestSessionOverLeaders(t *testing.T) {
 // TestSessionRenewedOverLeaders checks that a session that is renewed in time keeps its
 // lock over many changes of the leader.
 func TestSessionRenewedOverLeaders(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k := newSessionCluster(t)
 		mine, theirs := k.session(sessionTTL.String(), 0), k.session("", 0)
@@ -197,10 +207,12 @@ func TestSessionRenewedOverLeaders(t *testing.T) {
 // TestLockDelayOverLeaders checks that the key of a destroyed session can be locked
 // again after the lock delay, and not before, however and whenever the leader is lost.
 func TestLockDelayOverLeaders(t *testing.T) {
+	t.Parallel()
 	const delay = 15 * time.Second
-	for _, upset := range leaderLosses {
-		for _, after := range []time.Duration{0, 7 * time.Second, 14500 * time.Millisecond} {
+	for i, upset := range leaderLosses {
+		for _, after := range moments(i, 0, 7*time.Second, 14500*time.Millisecond) {
 			t.Run(fmt.Sprintf("%s after %v", upset.name, after), func(t *testing.T) {
+				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					k := newSessionCluster(t)
 					mine, theirs := k.session("", delay), k.session("", delay)

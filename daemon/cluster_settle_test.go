@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 	"github.com/miekg/dns"
 )
@@ -80,9 +81,10 @@ func (k *sessionCluster) changes(at, other *labNode, name string) {
 // TestChangesAreSeenAtOnce checks that the next request through any agent sees a change
 // that an agent has acknowledged.
 func TestChangesAreSeenAtOnce(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k := newClusterWithSlowFollower(t)
-		for i := range 20 {
+		for i := range harness.Size(3, 20) {
 			for _, at := range k.running(false) {
 				for _, other := range k.running(false) {
 					if other != at {
@@ -96,8 +98,10 @@ func TestChangesAreSeenAtOnce(t *testing.T) {
 
 // TestChangesAreSeenOverLeaders checks the same while the leader is lost.
 func TestChangesAreSeenOverLeaders(t *testing.T) {
+	t.Parallel()
 	for _, upset := range leaderLosses[:handOver+1] {
 		t.Run(upset.name, func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				k := newSessionCluster(t)
 				var other *labNode
@@ -125,6 +129,7 @@ func TestChangesAreSeenOverLeaders(t *testing.T) {
 // servers are down, and that the catalog has all of them a second after the next
 // election.
 func TestChangesWithoutServers(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k := newSessionCluster(t)
 		servers := k.running(true)

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 var (
@@ -19,7 +20,8 @@ var (
 // turns critical in the catalog, even while gossip considers it failed. The failure of
 // a node must still be detected within 15 s.
 func TestLossKillsNobody(t *testing.T) {
-	if underRace {
+	t.Parallel()
+	if harness.Race {
 		t.Skip("other tests run the same code with the race detector; run this one without -race")
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -59,8 +61,8 @@ func TestLossKillsNobody(t *testing.T) {
 		}
 		c.rule.Loss = 0.1
 		c.net.SetDefault(c.rule)
-		suspected := 0
-		for began := time.Now(); time.Since(began) < 10*time.Minute; time.Sleep(100 * time.Millisecond) {
+		suspected, length := 0, harness.Size(2*time.Minute, 10*time.Minute)
+		for began := time.Now(); time.Since(began) < length; time.Sleep(100 * time.Millisecond) {
 			if names := critical(); len(names) > 0 {
 				t.Fatalf("after %v: critical: %v", time.Since(began), names)
 			}
@@ -76,7 +78,7 @@ func TestLossKillsNobody(t *testing.T) {
 		if !c.await(15*time.Second, func() bool { return len(critical()) == 1 }) {
 			t.Error("the failure of a node was not detected within 15 s")
 		}
-		t.Logf("%d nodes: gossip had a failed member in %d of 6000 samples; a real failure was in the catalog after %v",
-			*lossyNodes, suspected, time.Since(began))
+		t.Logf("%d nodes: gossip had a failed member in %d of %d samples; a real failure was in the catalog after %v",
+			*lossyNodes, suspected, length/(100*time.Millisecond), time.Since(began))
 	})
 }

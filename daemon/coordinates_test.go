@@ -14,6 +14,7 @@ import (
 // TestCoordinates checks that servers and clients have coordinates unless
 // disable_coordinates is set, and that a query with Near sorts nodes by distance.
 func TestCoordinates(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		for i, key := range []string{"s1", "s2", "c1", "c2", "c3"} {

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 )
 
@@ -33,7 +34,8 @@ func (t traffic) String() string {
 // another datacenter, however many agents use it. Many agents must cause hardly more
 // WAN traffic than one agent for each server.
 func TestAgentsShareTheWAN(t *testing.T) {
-	if underRace {
+	t.Parallel()
+	if harness.Race {
 		t.Skip("other tests run the same code with the race detector; run this one without -race")
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // TestEmptyPrimary checks that the servers of a secondary keep their copies over elections and
 // restarts, and continue when the primary starts from its archive.
 func TestEmptyPrimary(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		p := c.add(spec{key: "p", server: true, expect: 1, flags: []string{"-datacenter=dc1"}})

@@ -71,6 +71,7 @@ func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, se
 // exist. Its memory must not grow, and it must answer names that exist, whether the
 // rate limits apply to the client or not.
 func TestNameFlood(t *testing.T) {
+	harness.Long(t, "a flood in real time")
 	length := 3 * time.Second
 	if *hostileFull {
 		length = time.Minute

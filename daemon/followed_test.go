@@ -157,6 +157,7 @@ func (b *beside) awaitReplication() {
 // TestFollowedUnderFaults changes a service every three seconds, while the source and the servers
 // fail. Each answer must be right or stale, and right after the fault.
 func TestFollowedUnderFaults(t *testing.T) {
+	t.Parallel()
 	bothNames(t, func(t *testing.T, dc string) {
 		b := newBeside(t, dc, 3)
 		random, name := rand.New(rand.NewPCG(1, 2)), "web.service."+dc
@@ -217,6 +218,7 @@ func TestFollowedUnderFaults(t *testing.T) {
 }
 
 func TestFollowedServiceMoves(t *testing.T) {
+	t.Parallel()
 	bothNames(t, func(t *testing.T, dc string) {
 		b := newBeside(t, dc, 3)
 		b.old.place("c", "10.3.0.1", "db", "passing") // the node has this name on both sides
@@ -267,6 +269,7 @@ func TestFollowedServiceMoves(t *testing.T) {
 // TestFollowedUnpublish checks that the status shows no published instances only when the source
 // has none: operators then remove the block.
 func TestFollowedUnpublish(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.register("db")
@@ -294,6 +297,7 @@ func TestFollowedUnpublish(t *testing.T) {
 
 // TestFollowedMachineJoins starts an agent under the name of a followed node.
 func TestFollowedMachineJoins(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.old.place("m", "10.3.0.1", "db", "passing")
@@ -315,6 +319,7 @@ func TestFollowedMachineJoins(t *testing.T) {
 }
 
 func TestFollowedReads(t *testing.T) {
+	t.Parallel()
 	bothNames(t, func(t *testing.T, dc string) {
 		const root = "8d1c1b0e-6f0a-4c3e-9a55-000000000001"
 		b := newBeside(t, dc, 1,
@@ -367,6 +372,7 @@ func TestFollowedReads(t *testing.T) {
 }
 
 func TestFollowedBadInput(t *testing.T) {
+	t.Parallel()
 	answer := func(path, header, body string) func(http.ResponseWriter, *http.Request) bool {
 		return func(w http.ResponseWriter, r *http.Request) bool {
 			if r.URL.Path == path {

@@ -13,6 +13,7 @@ import (
 // TestFollowedHiddenWithoutHeader hides the catalog as Consul does from the anonymous token: the
 // answers are empty, and no header says why.
 func TestFollowedHiddenWithoutHeader(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.old.register(oldRequest{Node: "idle", Address: "10.3.0.1"})
@@ -48,6 +49,7 @@ func TestFollowedHiddenWithoutHeader(t *testing.T) {
 // TestFollowedFirstReadFails checks that a server does not serve a copy that an outage of the source
 // left incomplete, and that one failing service does not hold up the others for ever.
 func TestFollowedFirstReadFails(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeside(t, "old", 1)
 		b.old.place("m", "10.3.0.1", "db", "passing")

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +50,7 @@ const attackVariable = "HOSTILE_TEST_ATTACK"
 func TestMain(m *testing.M) {
 	spec := os.Getenv(attackVariable)
 	if spec == "" {
+		debug.SetGCPercent(400) // clusters in fake time make much garbage and have a small heap
 		m.Run()
 		return
 	}
@@ -277,6 +279,7 @@ func attacks() []attack {
 // one kind of load at a time. Normal requests must succeed, memory must stay below 200
 // MB, and the open files below the limit of the process.
 func TestHostile(t *testing.T) {
+	harness.Long(t, "thousands of connections in real time")
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	ca, caPEM := authority(t)
 	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))

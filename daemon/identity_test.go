@@ -67,6 +67,7 @@ func (c *cluster) rotate(n *labNode, token string) {
 // TestLeavesOutliveServers checks that one server without a quorum renews leaves, and that a
 // restarted agent without servers has them until they end.
 func TestLeavesOutliveServers(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		for _, key := range []string{"s1", "s2", "s3"} {
@@ -120,6 +121,7 @@ func TestLeavesOutliveServers(t *testing.T) {
 }
 
 func TestSecondaryAuthority(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s1 := c.add(spec{key: "s1", server: true, expect: 1})
@@ -155,6 +157,7 @@ func TestSecondaryAuthority(t *testing.T) {
 // TestAutoEncrypt makes the CA of ca_file the root of the mesh too, so that only identities
 // keep services and agents from the server port and from raft.
 func TestAutoEncrypt(t *testing.T) {
+	t.Parallel()
 	const secret = "aaaaaaaa-0000-0000-0000-00000000000a"
 	synctest.Test(t, func(t *testing.T) {
 		c, year := newCluster(t), 365*24*time.Hour

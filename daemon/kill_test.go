@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,11 +56,18 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	var acked []string
 	var highest uint64
-	const rounds = 12
+	var written atomic.Bool
+	random := rand.New(rand.NewPCG(1, 2))
+	rounds := harness.Size(6, 12)
 	for round := range rounds {
 		p := spawn(t, bin, addr, dir)
 		killed := make(chan struct{})
 		var wg sync.WaitGroup
+		stop := sync.OnceFunc(func() {
+			close(killed)
+			wg.Wait()
+		})
+		defer stop() // also if the test fails before the kill
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				name := fmt.Sprintf("s-%d-%d", round, i)
@@ -67,6 +75,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 				if err == nil {
 					acked = append(acked, name)
 					highest = max(highest, index)
+					written.Store(true)
 				}
 				select {
 				case <-killed:
@@ -76,12 +85,14 @@ func TestKilledAtAnyMoment(t *testing.T) {
 			}
 		})
 		// The first rounds kill the server while it creates its files, the later ones
-		// during writes.
-		alive := time.NewTimer(time.Duration(round)*150*time.Millisecond + rand.N(200*time.Millisecond))
+		// during writes. The last one gets that far on the slowest machine.
+		if round == rounds-1 {
+			harness.Await(t, "an acknowledged write", written.Load)
+		}
+		alive := time.NewTimer(time.Duration(round)*150*time.Millisecond + time.Duration(random.IntN(200))*time.Millisecond)
 		<-alive.C
 		p.Kill(t)
-		close(killed)
-		wg.Wait()
+		stop()
 	}
 	p := spawn(t, bin, addr, dir)
 	harness.Await(t, "the server after the last kill", func() bool {
@@ -99,9 +110,6 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		if _, ok := services[name]; !ok {
 			t.Errorf("%s was acknowledged and is lost", name)
 		}
-	}
-	if len(acked) == 0 {
-		t.Error("no write was acknowledged: nothing was tested")
 	}
 	t.Logf("%d acknowledged writes over %d kills", len(acked), rounds)
 	checkModes(t, filepath.Join(dir, "data"))

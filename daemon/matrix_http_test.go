@@ -271,8 +271,11 @@ func TestHTTPMatrix(t *testing.T) {
 func (m *matrix) ask(t *testing.T, c *http.Client, r *httpRow, bearers []*bearer) int {
 	var all []*bearer
 	single := false // a bearer without all permissions was allowed
-	for _, b := range bearers {
+	for i, b := range bearers {
 		may := b.suffices(r.takes)
+		if testing.Short() && !b.all && (single || !may) && (i+len(r.name()))%4 != 0 {
+			continue // the short form tries a quarter of the tokens, which differs between rows
+		}
 		if (r.once || r.last) && may && (b.all || single) {
 			continue // one allowed request is enough
 		}

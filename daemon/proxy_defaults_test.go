@@ -17,6 +17,7 @@ import (
 // TestProxyFollowsDefaults checks what the agent and the catalog show of a proxy while its defaults
 // change. Until the restart, only the proxy's own token may read them.
 func TestProxyFollowsDefaults(t *testing.T) {
+	t.Parallel()
 	const secret, acls = "aaaaaaaa-0000-0000-0000-00000000000a", `-hcl=acl { enabled = true default_policy = "deny" }`
 	synctest.Test(t, func(t *testing.T) {
 		c, root := newCluster(t), rpc.Target{Token: secret}

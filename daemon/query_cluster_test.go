@@ -33,6 +33,7 @@ func (n *labNode) digQuery(t *testing.T, name string) string {
 // TestQueryOnClient checks that a client agent answers a prepared query from memory
 // after its first use, receives changes, and still answers without servers.
 func TestQueryOnClient(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s1 := c.add(spec{key: "s1", server: true, expect: 1})

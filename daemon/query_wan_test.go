@@ -14,6 +14,7 @@ import (
 // datacenter returns those of another one, on servers and client agents, also while the
 // other datacenter is unreachable.
 func TestQueryFailsOver(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s1 := c.add(spec{key: "s1", server: true, expect: 1, flags: []string{"-datacenter=dc1"}})

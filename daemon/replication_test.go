@@ -9,6 +9,7 @@ import (
 // TestAutopilotBlock checks that the settings of a file take effect: the new server votes
 // early, and stays after its death.
 func TestAutopilotBlock(t *testing.T) {
+	t.Parallel()
 	const text = `server s1 bootstrap flag=-hcl=autopilot{cleanup_dead_servers=false} flag=-hcl=autopilot{server_stabilization_time="1s"}
 server s2 join=s1
 server s3 join=s1
@@ -31,6 +32,7 @@ await 1s peers s1: within 1s
 // TestReturningServerCatchesUp checks that a server gets the log that it has missed within a
 // second, however long it was down.
 func TestReturningServerCatchesUp(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := &script{c: c}

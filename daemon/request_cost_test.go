@@ -173,7 +173,7 @@ func TestCostWithinTheLimits(t *testing.T) {
 		{"POST /ui/dc1/acls/policies", `{"key":{@}}`, `"#":{}`},
 	} {
 		method, path, _ := strings.Cut(tt[0], " ")
-		for _, size := range []int{0, 500_000} {
+		for _, size := range harness.Size([]int{500_000}, []int{0, 500_000}) {
 			body := densest(tt[1], tt[2], size)
 			if strings.HasPrefix(path, "/ui/") {
 				body = formOf(body)

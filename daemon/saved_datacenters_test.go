@@ -12,6 +12,7 @@ import (
 // TestDatacenterIsKnownAfterRestart checks that a restarted server knows a datacenter that is down,
 // and calls it when it is back.
 func TestDatacenterIsKnownAfterRestart(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s1 := c.add(spec{key: "s1", server: true, expect: 1, flags: []string{"-datacenter=dc1"}})

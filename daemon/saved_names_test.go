@@ -14,6 +14,7 @@ import (
 // TestSavedNamesSurviveAReload checks that a client has the names of DNS and of the mesh after a
 // reload, the loss of its server and a restart.
 func TestSavedNamesSurviveAReload(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		s1, c1 := c.add(spec{key: "s1", server: true, expect: 1}), c.add(spec{key: "c1", join: []string{"s1"}})

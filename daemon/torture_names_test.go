@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/test/harness"
 	"consul.internal/test/judge"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
@@ -20,15 +21,19 @@ import (
 
 var (
 	namesSeed   = flag.Uint64("names.seed", 1, "first seed of TestTortureNames")
-	namesSeeds  = flag.Uint64("names.seeds", 2, "number of its seeds")
+	namesSeeds  = flag.Uint64("names.seeds", 2, "number of its seeds; the short form has one")
 	namesFaults = flag.Int("names.faults", 12, "least number of faults for each seed")
 	namesLog    = flag.String("names.log", "", "write the agents' logs into this file; for one seed")
 )
 
 // TestTortureNames judges the answers of three datacenters under random faults. "make torture-names"
-// runs its long form.
+// runs its long form. The short form has only the faults with which every seed begins.
 func TestTortureNames(t *testing.T) {
-	opts := judge.Options{Start: startUnbound, Faults: *namesFaults}
+	t.Parallel()
+	if harness.Race {
+		t.Skip("it takes minutes with the race detector; run it without")
+	}
+	opts := judge.Options{Start: startUnbound, Faults: harness.Size(0, *namesFaults)}
 	if *namesLog != "" {
 		f, err := os.Create(*namesLog)
 		if err != nil {
@@ -40,7 +45,7 @@ func TestTortureNames(t *testing.T) {
 	var mu sync.Mutex
 	var counts judge.Counts
 	t.Run("seed", func(t *testing.T) {
-		for i := range *namesSeeds {
+		for i := range harness.Size(1, *namesSeeds) {
 			opts := opts
 			opts.Seed = *namesSeed + i
 			t.Run(fmt.Sprint(opts.Seed), func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
+	"consul.internal/test/harness"
 )
 
 // lab runs several servers in one process. Raft uses transports in memory, and the gossip pool
@@ -446,7 +447,7 @@ func TestWipedServersDoNotBootstrap(t *testing.T) {
 
 // TestNewAddresses restarts all servers with new addresses.
 func TestNewAddresses(t *testing.T) {
-	if raced {
+	if harness.Race {
 		t.Skip("raft 1.8.0 reads a peer's ID, which never changes, while it writes that peer's new address: the race detector would end the run")
 	}
 	dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/test/harness"
 	"github.com/hashicorp/raft"
 )
 
@@ -37,7 +38,7 @@ func TestLeaseExcludesOtherLeaders(t *testing.T) {
 
 func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 	l := newLab(t, dir)
-	l.stay = underRace // raft 1.8.0 reads a follower's address without its lock to log a failed pipeline
+	l.stay = harness.Race // raft 1.8.0 reads a follower's address without its lock to log a failed pipeline
 	var slow atomic.Bool
 	l.wrap = func(w *raft.InmemTransport) raft.Transport {
 		return slowTransport{w, func(most time.Duration) time.Duration {

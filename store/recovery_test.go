@@ -5,12 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestRecoveryAndReturn recovers a cluster on one of three servers. The two others return, write
 // among themselves, and then meet it.
 func TestRecoveryAndReturn(t *testing.T) {
-	if raced {
+	if harness.Race {
 		t.Skip("servers change their addresses; see TestNewAddresses")
 	}
 	synctest.Test(t, func(t *testing.T) {

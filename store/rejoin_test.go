@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // leave makes a server leave like an agent, and stops it.
@@ -33,7 +35,7 @@ func (l *lab) leave(id string) {
 // TestLeftServersJoinAgain checks that servers that have left can join again with their data,
 // in any order and however few stayed.
 func TestLeftServersJoinAgain(t *testing.T) {
-	if raced {
+	if harness.Race {
 		t.Skip("servers come back at new addresses, see TestNewAddresses")
 	}
 	for _, tt := range []struct {
