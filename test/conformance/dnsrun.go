@@ -205,8 +205,7 @@ func (x *dnsFixture) agent(name string) *Agent {
 	return nil
 }
 
-// step runs one step of a phase. The cases still run if it fails. If the step needs an
-// unimplemented feature, its error is reported as a note rather than a failure.
+// step runs one step of a phase. The cases still run if it fails.
 func (x *dnsFixture) step(ctx context.Context, phase string, i int, s *DNSStep) {
 	if x.broken != "" {
 		return
@@ -216,38 +215,24 @@ func (x *dnsFixture) step(ctx context.Context, phase string, i int, s *DNSStep) 
 		x.broken = "no agent " + s.Agent
 		return
 	}
-	err := x.doStep(ctx, a, s)
-	if err == nil {
-		return
-	}
 	name := fmt.Sprintf("%s/%s/step %d %s %s", x.file.Name, phase, i+1, s.Op, s.Path)
-	owner := latest(x.fileOwner(), PathOwner(s.Path))
-	if !owed(owner) {
-		x.Report.Note("dns %s: %v (belongs to issue %s)", name, err, owner)
-		return
-	}
-	x.Report.Add(Result{Suite: "dns", Area: x.file.Area, Name: name, Owner: owner, Outcome: Failed, Detail: x.withLog(err.Error())})
-}
-
-func (x *dnsFixture) fileOwner() string {
-	if o, ok := dnsFileOwners[x.file.Name]; ok {
-		return o
-	}
-	return "A"
-}
-
-func (x *dnsFixture) doStep(ctx context.Context, a *Agent, s *DNSStep) error {
 	limit := setupTimeout
-	if s.TimeoutMS > 0 {
+	switch {
+	case x.Report.Unsupported.has("dns", name):
+		limit = 3 * time.Second // the step will not succeed by waiting
+	case s.TimeoutMS > 0:
 		limit = time.Duration(s.TimeoutMS) * time.Millisecond
 	}
+	if err := x.doStep(ctx, a, s, limit); err != nil {
+		x.Report.Add(Result{Suite: "dns", Area: x.file.Area, Name: name, Outcome: Failed, Detail: x.withLog(err.Error())})
+	}
+}
+
+func (x *dnsFixture) doStep(ctx context.Context, a *Agent, s *DNSStep, limit time.Duration) error {
 	switch s.Op {
 	case "http":
 		return x.httpStep(ctx, a, s, limit)
 	case "wait":
-		if !owed(latest(x.fileOwner(), PathOwner(s.Path))) {
-			limit = min(limit, 3*time.Second) // no point waiting long for an unimplemented feature
-		}
 		return x.waitStep(ctx, a, s, limit)
 	case "reload":
 		if err := x.writeConfig(a, s.Config); err != nil {
@@ -282,7 +267,6 @@ func (x *dnsFixture) httpStep(ctx context.Context, a *Agent, s *DNSStep, limit t
 	if err != nil {
 		return err
 	}
-	once := s.IgnoreError || !owed(PathOwner(s.Path)) // no point retrying an unimplemented endpoint
 	deadline := time.Now().Add(limit)
 	for {
 		var saved map[string]any
@@ -301,7 +285,7 @@ func (x *dnsFixture) httpStep(ctx context.Context, a *Agent, s *DNSStep, limit t
 		if s.IgnoreError {
 			return nil
 		}
-		if once || time.Now().After(deadline) || a.gone() {
+		if s.IgnoreError || time.Now().After(deadline) || a.gone() {
 			return errors.Join(err, fmt.Errorf("want status %d, got %d: %s", want, status, clip(string(raw))))
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
@@ -356,7 +340,7 @@ func (x *dnsFixture) waitDiff(s *DNSStep, status int, raw []byte) string {
 
 // runCase runs a case and reports its result.
 func (x *dnsFixture) runCase(c *DNSCase) {
-	res := Result{Suite: "dns", Area: x.file.Area, Name: x.file.Name + "/" + c.ID, Owner: DNSOwner(x.file, c)}
+	res := Result{Suite: "dns", Area: x.file.Area, Name: x.file.Name + "/" + c.ID}
 	dev := x.Deviations.Find("dns", x.file.Name, c.ID)
 	var diffs []string
 	if x.broken != "" {
@@ -381,16 +365,12 @@ func (x *dnsFixture) runCase(c *DNSCase) {
 		res.Outcome = Passed
 	default:
 		res.Detail = strings.Join(diffs, "\n      ")
-		if owed(res.Owner) {
-			res.Outcome = Failed
-			if c.Quirk && dev == nil {
-				res.Detail += fmt.Sprintf("\n      (recorded as a quirk, %s: %s; to differ, list it in testdata/deviations.json)",
-					c.Kind, c.Why)
-			}
-			res.Detail = x.withLog(res.Detail)
-		} else {
-			res.Outcome, res.Reason = NotYet, "issue "+res.Owner
+		res.Outcome = Failed
+		if c.Quirk && dev == nil {
+			res.Detail += fmt.Sprintf("\n      (recorded as a quirk, %s: %s; to differ, list it in testdata/deviations.json)",
+				c.Kind, c.Why)
 		}
+		res.Detail = x.withLog(res.Detail)
 	}
 	x.Report.Add(res)
 }

@@ -5,6 +5,6 @@
 //
 // Behaviour that the recordings do not show is tested in the package that implements
 // it. The file formats are described in testdata/dns/README.md and
-// testdata/http/README.md. owners.go and testdata/OWNERS.md assign each case to a part
-// of the project, and testdata/deviations.json lists the deliberate deviations.
+// testdata/http/README.md. testdata/unsupported.json lists the cases that need an
+// unimplemented feature, and testdata/deviations.json the deliberate deviations.
 package conformance

@@ -304,9 +304,6 @@ func TestVectorsLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range scripts {
-			if areaOwners[s.Area] == "" {
-				t.Errorf("%s: area %q has no owner", s.Name, s.Area)
-			}
 			for _, st := range s.Steps {
 				steps[kind+"/"+s.Name+"/"+st.Name] = true
 			}

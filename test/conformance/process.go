@@ -173,7 +173,7 @@ func (a *Agent) crash() string {
 func (r *Runner) reportCrashes(suite, area, file string, agents []*Agent) {
 	for _, a := range agents {
 		if text := a.crash(); text != "" {
-			r.Report.Add(Result{Suite: suite, Area: area, Name: file + "/crash", Owner: built, Outcome: Failed, Detail: text})
+			r.Report.Add(Result{Suite: suite, Area: area, Name: file + "/crash", Outcome: Failed, Detail: text})
 		}
 	}
 }

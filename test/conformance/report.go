@@ -11,10 +11,10 @@ import (
 type Outcome int
 
 const (
-	Passed   Outcome = iota
-	Failed           // required to pass, but differs from its recording
-	NotYet           // belongs to a later issue; differs or was not run
-	Deviates         // differs deliberately, as listed in testdata/deviations.json
+	Passed      Outcome = iota
+	Failed              // required to pass, but differs from its recording
+	Unsupported         // needs a feature that the product lacks, as listed in testdata/unsupported.json
+	Deviates            // differs deliberately, as listed in testdata/deviations.json
 )
 
 // Result is the outcome of a case or step, with the reasons.
@@ -22,32 +22,24 @@ type Result struct {
 	Suite   string // dns, http or cli
 	Area    string
 	Name    string // file/case or file/number/step
-	Owner   string
 	Outcome Outcome
-	Reason  string // why the outcome is NotYet or Deviates, in one line
+	Reason  string // why the outcome is Unsupported or Deviates, in one line
 	Detail  string // differences from the recording
 }
 
 // Report collects results. It is safe for concurrent use.
 type Report struct {
+	Unsupported UnsupportedCases
+
 	mu      sync.Mutex
 	results []Result
-	notes   []string
 }
 
 // Add records a result.
 func (r *Report) Add(res Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.results = append(r.results, res)
-}
-
-// Note adds a remark to the report, for example about a setup step that needs an unimplemented
-// feature.
-func (r *Report) Note(format string, args ...any) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+	r.results = append(r.results, r.Unsupported.apply(res))
 }
 
 // Failures returns the failed results, sorted by name.
@@ -64,7 +56,7 @@ func (r *Report) Failures() []Result {
 	return out
 }
 
-type tally struct{ passed, failed, notYet, deviates int }
+type tally struct{ passed, failed, unsupported, deviates int }
 
 func (t *tally) add(o Outcome) {
 	switch o {
@@ -72,14 +64,14 @@ func (t *tally) add(o Outcome) {
 		t.passed++
 	case Failed:
 		t.failed++
-	case NotYet:
-		t.notYet++
+	case Unsupported:
+		t.unsupported++
 	case Deviates:
 		t.deviates++
 	}
 }
 
-// String returns the counts by area, the reasons for cases that do not pass yet, and
+// String returns the counts by area, the reasons for unsupported cases, and
 // the deviations.
 func (r *Report) String() string {
 	r.mu.Lock()
@@ -95,17 +87,17 @@ func (r *Report) String() string {
 		areas[area].add(res.Outcome)
 		total.add(res.Outcome)
 		switch res.Outcome {
-		case NotYet:
+		case Unsupported:
 			reasons[area][res.Reason]++
 		case Deviates:
 			deviations[res.Reason]++
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%-24s %7s %7s %7s %8s\n", "area", "passed", "failed", "not-yet", "deviates")
+	fmt.Fprintf(&b, "\n%-24s %7s %7s %11s %8s\n", "area", "passed", "failed", "unsupported", "deviates")
 	for _, area := range sortedKeys(areas) {
 		t := areas[area]
-		fmt.Fprintf(&b, "%-24s %7d %7d %7d %8d", area, t.passed, t.failed, t.notYet, t.deviates)
+		fmt.Fprintf(&b, "%-24s %7d %7d %11d %8d", area, t.passed, t.failed, t.unsupported, t.deviates)
 		var why []string
 		for _, reason := range sortedKeys(reasons[area]) {
 			why = append(why, fmt.Sprintf("%d %s", reasons[area][reason], reason))
@@ -115,29 +107,12 @@ func (r *Report) String() string {
 		}
 		b.WriteByte('\n')
 	}
-	fmt.Fprintf(&b, "%-24s %7d %7d %7d %8d\n", "total", total.passed, total.failed, total.notYet, total.deviates)
+	fmt.Fprintf(&b, "%-24s %7d %7d %11d %8d\n", "total", total.passed, total.failed, total.unsupported, total.deviates)
 	if len(deviations) > 0 {
 		b.WriteString("differs on purpose:\n")
 		for _, why := range sortedKeys(deviations) {
 			fmt.Fprintf(&b, "  %3d  %s\n", deviations[why], why)
 		}
 	}
-	for _, n := range slices.Sorted(slices.Values(r.notes)) {
-		fmt.Fprintf(&b, "note: %s\n", n)
-	}
 	return b.String()
-}
-
-// Waiting lists the NotYet cases that were run, and how each differs from its recording.
-func (r *Report) Waiting() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var lines []string
-	for _, res := range r.results {
-		if res.Outcome == NotYet && res.Detail != "" {
-			lines = append(lines, fmt.Sprintf("%s %s %s\n    %s\n", res.Owner, res.Suite, res.Name, res.Detail))
-		}
-	}
-	slices.Sort(lines)
-	return strings.Join(lines, "")
 }

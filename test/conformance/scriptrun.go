@@ -193,7 +193,7 @@ func (x *scriptRun) step(ctx context.Context, i int, st *Step) {
 	} else if !judged {
 		return
 	}
-	res := Result{Suite: x.suite, Area: x.s.Area, Name: name, Owner: StepOwner(x.s, st)}
+	res := Result{Suite: x.suite, Area: x.s.Area, Name: name}
 	dev := x.Deviations.Find(x.suite, x.s.Name, st.Name)
 	diff := x.broken
 	if diff == "" {
@@ -204,10 +204,8 @@ func (x *scriptRun) step(ctx context.Context, i int, st *Step) {
 		res.Outcome, res.Reason = Deviates, dev.Why
 	case diff == "":
 		res.Outcome = Passed
-	case owed(res.Owner):
-		res.Outcome, res.Detail = Failed, withLogs(diff, x.list)
 	default:
-		res.Outcome, res.Detail, res.Reason = NotYet, diff, "issue "+res.Owner
+		res.Outcome, res.Detail = Failed, withLogs(diff, x.list)
 	}
 	x.Report.Add(res)
 }
