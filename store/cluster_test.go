@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +34,8 @@ type lab struct {
 	wrap func(*raft.InmemTransport) raft.Transport // of each server, nil: as it is
 	stay bool                                      // servers keep their addresses when they restart
 
+	rand *rand.Rand // safe for concurrent use
+
 	mu    sync.Mutex
 	moves int
 	nodes map[string]*labNode
@@ -49,14 +52,35 @@ type labNode struct {
 	deaf     bool // only raft's messages are blocked, as between different clusters
 }
 
+// labs counts the labs, so that each has another seed, and the same one in every run.
+var labs atomic.Uint64
+
 func newLab(t testing.TB, dir string) *lab {
 	l := &lab{t: t, dir: dir, nodes: map[string]*labNode{}, log: zap.NewNop()}
+	l.rand = rand.New(&lockedSource{source: rand.NewPCG(1, labs.Add(1))})
 	t.Cleanup(func() {
 		for _, id := range l.ids() {
 			l.stop(id)
 		}
 	})
 	return l
+}
+
+// lockedSource is a source of random numbers that goroutines can share.
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
+}
+
+// upTo returns a random duration below most.
+func (l *lab) upTo(most time.Duration) time.Duration {
+	return time.Duration(l.rand.Int64N(int64(most)))
 }
 
 func (l *lab) ids() []string {
@@ -230,14 +254,14 @@ func (l labPeers) reach(id string) *Store {
 
 func (l labPeers) Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
 	s := l.reach(id)
-	if s == nil || rand.Float64() < l.loss {
+	if s == nil || l.rand.Float64() < l.loss {
 		return nil, errLost
 	}
 	out, err := s.Bootstrapper().Answer(ctx, in)
 	if l.heard != nil {
 		l.heard(id, in)
 	}
-	if rand.Float64() < l.loss {
+	if l.rand.Float64() < l.loss {
 		return nil, errLost
 	}
 	return out, err
@@ -397,7 +421,7 @@ func TestFormsInAnyOrder(t *testing.T) {
 					}
 					for _, id := range order {
 						l.start(id)
-						time.Sleep(rand.N(600 * time.Millisecond))
+						time.Sleep(l.upTo(600 * time.Millisecond))
 					}
 					s := l.settled(len(ids), 15*time.Second)
 					if got := s.State().Cluster().Expect; got != len(ids) && carrier == -1 {
@@ -505,7 +529,7 @@ func TestLeaderDies(t *testing.T) {
 		var all []time.Duration
 		for range 20 {
 			old := l.settled(3, 15*time.Second)
-			time.Sleep(rand.N(2 * time.Second))
+			time.Sleep(l.upTo(2 * time.Second))
 			began := time.Now()
 			l.stop(old.cfg.NodeID)
 			for l.write(1) != nil {

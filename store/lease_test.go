@@ -45,7 +45,7 @@ func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 			if !slow.Load() {
 				return 0
 			}
-			return rand.N(most)
+			return l.upTo(most)
 		}}
 	}
 	ids := []string{"a", "b", "c"}
@@ -66,7 +66,7 @@ func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 			l.connect(id, false)
 		case 1:
 			l.stop(id)
-			time.Sleep(rand.N(100 * time.Millisecond))
+			time.Sleep(l.upTo(100 * time.Millisecond))
 			l.start(id)
 		case 2:
 			slow.Store(true)
@@ -78,7 +78,7 @@ func leaseUnderFaults(t *testing.T, dir string, r *rand.Rand) {
 			if s := l.leader(); s != nil {
 				others := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == s.cfg.NodeID })
 				l.cutBetween(s.cfg.NodeID, others[0])
-				time.Sleep(time.Second + rand.N(time.Second))
+				time.Sleep(time.Second + l.upTo(time.Second))
 				l.connect(s.cfg.NodeID, false)
 				l.stop(others[1])
 				l.start(others[1])
