@@ -51,6 +51,7 @@ func ports(ctx context.Context, agent, name string) ([]uint16, error) {
 
 // demo runs the demonstration, tries what it says, and ends it as a person does.
 func demo(t *testing.T, binary string) {
+	harness.Need(t, "dig", "curl", "perl")
 	cmd := exec.Command("./demo.sh", binary, t.TempDir())
 	cmd.Env = append(os.Environ(), "SERVERS=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -87,11 +88,22 @@ func demo(t *testing.T, binary string) {
 		if line = strings.TrimSpace(line); !regexp.MustCompile(`^(dig|/\S+/consul|curl) `).MatchString(line) {
 			continue
 		}
-		tried++
-		if out, err := exec.CommandContext(t.Context(), "bash", "-c", line).CombinedOutput(); err != nil ||
-			strings.HasPrefix(line, "dig") && !regexp.MustCompile(`127\.0\.[12]\.100|client\.node`).Match(out) {
-			t.Errorf("%s: %v\n%s", line, err, out)
+		want := `127\.0\.[12]\.100|client\.node`
+		if _, lookup, virtual := strings.Cut(line, "$("); virtual {
+			// Without the redirect, which needs root, a connection to a virtual address would
+			// leave this machine. Only the lookup is tried; docs/quickstart.md tests the rest.
+			line, _, _ = strings.Cut(lookup, ")")
+			want = `^2[45]\d\.`
 		}
+		tried++
+		// An answer can depend on the command before, whose effect takes a moment.
+		harness.Eventually(t, line, func(ctx context.Context) error {
+			out, err := exec.CommandContext(ctx, "bash", "-c", line).CombinedOutput()
+			if err != nil || strings.HasPrefix(line, "dig") && !regexp.MustCompile(want).Match(out) {
+				return fmt.Errorf("error %v, output:\n%s", err, out)
+			}
+			return nil
+		})
 	}
 	if tried < 6 {
 		t.Errorf("only %d commands were found in\n%s", tried, said.String())
