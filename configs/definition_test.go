@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"consul.internal/test/harness"
 )
 
 // samplesOf are HCL values of each type, and the Go types that accept them.
@@ -57,6 +58,7 @@ func fails(t *testing.T, src, place, text string) {
 // wrong types, and misspells it. The error must have the position and the name of the
 // key.
 func TestEveryKeyWithWrongTypes(t *testing.T) {
+	harness.Heavy(t)
 	for block, typ := range map[string]reflect.Type{"service": reflect.TypeFor[definition.Service](), "check": reflect.TypeFor[definition.Check]()} {
 		for key, want := range keysOf(typ) {
 			tried := 0

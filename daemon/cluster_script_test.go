@@ -37,10 +37,15 @@ func TestCluster(t *testing.T) {
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			t.Parallel()
-			if slices.Contains([]string{"reap.txt", "rolling.txt", "five.txt"}, filepath.Base(path)) {
+			switch filepath.Base(path) {
+			case "reap.txt", "rolling.txt", "five.txt":
 				harness.Long(t, "many minutes of fake time")
+				harness.Heavy(t)
+			case "partitions.txt", "reap_sooner.txt", "gossip_blocked.txt":
+				harness.Heavy(t)
+			case "new_addresses.txt", "replace.txt", "downtime_recovered.txt":
 				if harness.Race {
-					t.Skip("it takes minutes with the race detector; run it without")
+					t.Skip("raft 1.8.0 has a data race when a server changes its address; see TestNewAddresses in store")
 				}
 			}
 			text, err := os.ReadFile(path)

@@ -21,9 +21,7 @@ var (
 // a node must still be detected within 15 s.
 func TestLossKillsNobody(t *testing.T) {
 	t.Parallel()
-	if harness.Race {
-		t.Skip("other tests run the same code with the race detector; run this one without -race")
-	}
+	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		for i := range *lossyNodes {

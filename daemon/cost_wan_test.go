@@ -35,9 +35,7 @@ func (t traffic) String() string {
 // WAN traffic than one agent for each server.
 func TestAgentsShareTheWAN(t *testing.T) {
 	t.Parallel()
-	if harness.Race {
-		t.Skip("other tests run the same code with the race detector; run this one without -race")
-	}
+	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		var here, there []*labNode

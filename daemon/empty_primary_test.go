@@ -10,11 +10,13 @@ import (
 
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 // TestEmptyPrimary checks that the servers of a secondary keep their copies over elections and
 // restarts, and continue when the primary starts from its archive.
 func TestEmptyPrimary(t *testing.T) {
+	harness.Heavy(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

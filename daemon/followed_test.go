@@ -22,6 +22,7 @@ import (
 	"consul.internal/model/definition"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"github.com/miekg/dns"
 )
 
@@ -157,6 +158,7 @@ func (b *beside) awaitReplication() {
 // TestFollowedUnderFaults changes a service every three seconds, while the source and the servers
 // fail. Each answer must be right or stale, and right after the fault.
 func TestFollowedUnderFaults(t *testing.T) {
+	harness.Heavy(t)
 	t.Parallel()
 	bothNames(t, func(t *testing.T, dc string) {
 		b := newBeside(t, dc, 3)

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/test/aclmatrix"
+	"consul.internal/test/harness"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -237,6 +238,7 @@ const matrixParallel = 8
 // lists together, with all permissions and with none. Exactly those that the table
 // allows must succeed.
 func TestHTTPMatrix(t *testing.T) {
+	harness.Heavy(t)
 	rows, m := readHTTPMatrix(t), newMatrix(t)
 	m.checkRoutes(rows)
 	var ways []aclmatrix.Ways

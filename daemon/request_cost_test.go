@@ -99,6 +99,7 @@ func formOf(document string) string { return "action=save&index=0&value=" + url.
 
 // TestEveryRouteLimitsItsInput sends each route input that is over the limits.
 func TestEveryRouteLimitsItsInput(t *testing.T) {
+	harness.Heavy(t)
 	a := newCostAgent(t, overLimits)
 	bodies := []string{`{"Name":"a","Checks":[` + numbered("{}", 100_000) + `]}`, strings.Repeat("[", 100_000)}
 	queries := []string{
@@ -136,6 +137,7 @@ func TestEveryRouteLimitsItsInput(t *testing.T) {
 
 // TestCostWithinTheLimits sends the most expensive bodies that the limits allow.
 func TestCostWithinTheLimits(t *testing.T) {
+	harness.Heavy(t)
 	a := newCostAgent(t, withinLimits)
 	long := strings.Repeat("k", 100_000)
 	for _, tt := range [][3]string{ // request, frame, item
@@ -190,6 +192,7 @@ func TestCostWithinTheLimits(t *testing.T) {
 
 // TestCostOfTexts sends long texts to the places that parse or repeat them.
 func TestCostOfTexts(t *testing.T) {
+	harness.Heavy(t)
 	a := newCostAgent(t, withinLimits)
 	for i := range 100 {
 		a.send(costToken, "PUT", "/v1/catalog/register",
@@ -253,6 +256,7 @@ func TestCostOfTexts(t *testing.T) {
 
 // TestLargeRealRequests checks that the limits are above what users send.
 func TestLargeRealRequests(t *testing.T) {
+	harness.Heavy(t)
 	a := newCostAgent(t, withinLimits)
 	intentions := `{"Kind":"service-intentions","Name":"%s","Sources":[` + numbered(`{"Name":"service-#","Action":"allow"}`, 5000) + `]}`
 	service := `{"Service":{"Verb":"set","Node":"n","Service":{"Service":"s#","Tags":[` + numbered(`"tag-#"`, 50) + `],"Meta":{` +

@@ -30,9 +30,7 @@ var (
 // runs its long form. The short form has only the faults with which every seed begins.
 func TestTortureNames(t *testing.T) {
 	t.Parallel()
-	if harness.Race {
-		t.Skip("it takes minutes with the race detector; run it without")
-	}
+	harness.Heavy(t)
 	opts := judge.Options{Start: startUnbound, Faults: harness.Size(0, *namesFaults)}
 	if *namesLog != "" {
 		f, err := os.Create(*namesLog)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 )
 
@@ -57,6 +58,7 @@ func kill(l *lab, pools []*Pool, victim int) (first, all time.Duration) {
 // that the test detects them. memberlist's random numbers have no seed, so one false failure, seen by
 // four members, is allowed. The leader must never find a living member unresponsive.
 func TestTimers(t *testing.T) {
+	harness.Heavy(t)
 	var found, first, all []time.Duration
 	for round := range 20 {
 		synctest.Test(t, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"consul.internal/server"
 	"consul.internal/store"
 	"consul.internal/test/aclmatrix"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -115,6 +116,7 @@ func (m *matrix) token(name, rules string) string {
 // TestMatrix calls every operation with each single permission, with all that its row names
 // together, and with none. Exactly those that the table names must succeed.
 func TestMatrix(t *testing.T) {
+	harness.Heavy(t)
 	rows := readMatrix(t)
 	m := newMatrix(t)
 	calls := m.calls()

@@ -19,6 +19,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"go.uber.org/zap"
 )
@@ -28,6 +29,7 @@ var intentionSets = flag.Int("intention.sets", 500, "random sets of intentions i
 // TestIntentionsAgree writes random sets of intentions, and compares the two commands and
 // /authorize with the documented order of precedence.
 func TestIntentionsAgree(t *testing.T) {
+	harness.Heavy(t)
 	s, _ := open(t, true, time.Minute)
 	apply := func(in *rpc.ConfigApplyRequest) {
 		t.Helper()

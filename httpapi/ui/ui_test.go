@@ -31,6 +31,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -337,6 +338,7 @@ func everyPage(name string) []string {
 // TestHostileNames checks that names are escaped on all pages, and that the pages stay
 // small.
 func TestHostileNames(t *testing.T) {
+	harness.Heavy(t)
 	for _, tt := range []struct {
 		name   string
 		many   int

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
+	"consul.internal/test/harness"
 )
 
 var days = flag.Int("ca.days", 60, "length of TestYear in days of fake time, at least 60")
@@ -19,6 +20,7 @@ var days = flag.Int("ca.days", 60, "length of TestYear in days of fake time, at 
 // datacenters accepts. Servers stop in turns, the primary datacenter is cut off for a month,
 // and rotates its root twice meanwhile.
 func TestYear(t *testing.T) {
+	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		dcs := []*datacenter{w.datacenter("dc1"), w.datacenter("dc2"), w.datacenter("dc3")}

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 func sorted(c rpc.Contract) []string { return slices.Sorted(maps.Keys(c)) }
@@ -18,6 +19,7 @@ func sorted(c rpc.Contract) []string { return slices.Sorted(maps.Keys(c)) }
 // TestHostileMessages checks that decoding the most expensive known messages takes
 // limited memory, for every type of message.
 func TestHostileMessages(t *testing.T) {
+	harness.Heavy(t)
 	c, err := New()
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
+	"consul.internal/test/harness"
 )
 
 // pinged is a running Reconciler, with one server at which agents answer pings. mu guards its fields.
@@ -101,6 +102,7 @@ func (p *pinged) after(d time.Duration, want string) {
 
 // TestManyKept checks the verdicts and the cost when gossip has lost every member.
 func TestManyKept(t *testing.T) {
+	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		const members = 10_000
 		p := newPinged(t, members, true)

@@ -16,6 +16,7 @@ import (
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/test/harness"
 )
 
 // model is a naive catalog of maps without indexes.
@@ -205,6 +206,7 @@ func randomStep(r *rand.Rand) (*catalog.Registration, *catalog.Deregistration) {
 // checks the feed, that no index decreases, and that each changed result has a higher index and
 // a fired watch. From time to time the state is saved and restored.
 func TestAgainstModel(t *testing.T) {
+	harness.Heavy(t)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"consul.internal/model/catalog"
+	"consul.internal/test/harness"
 )
 
 // pair applies the same entries to two states, with a transaction for each and with one for
@@ -64,6 +65,7 @@ func shown(t *testing.T, s *State) string {
 // TestManyEntriesInOneTransaction checks that entries in one transaction produce the same state
 // as one by one.
 func TestManyEntriesInOneTransaction(t *testing.T) {
+	harness.Heavy(t)
 	for seed := range uint64(6) {
 		p, r := newPair(t), rand.New(rand.NewPCG(seed, 2))
 		for range 40 {
@@ -84,6 +86,7 @@ func TestManyEntriesInOneTransaction(t *testing.T) {
 // TestTombstonesInOneTransaction checks that the same tombstones are pruned, which depends on
 // the order of the entries.
 func TestTombstonesInOneTransaction(t *testing.T) {
+	harness.Heavy(t)
 	p := newPair(t)
 	p.do(func(tx *Txn) error { return tx.EnsureRegistration(reg("n1", "keep")) })
 	for i := range maxTombstones + 400 {
@@ -192,6 +195,7 @@ func TestFeedCatalogEarly(t *testing.T) {
 // TestRowList checks that a list of instances stays sorted and complete, and that changes do
 // not affect readers of an older list.
 func TestRowList(t *testing.T) {
+	harness.Heavy(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	var list rowList
 	want := map[string]*serviceRow{}

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/test/harness"
 )
 
 // fixture is a state with a recorded feed.
@@ -363,6 +364,7 @@ func TestIndexesAndWatches(t *testing.T) {
 // TestTombstonesAreBounded checks that thousands of deleted services leave a bounded number of
 // tombstones, and that no index decreases.
 func TestTombstonesAreBounded(t *testing.T) {
+	harness.Heavy(t)
 	f := newFixture(t)
 	f.register(reg("n1", "keep"))
 	const n = maxTombstones

@@ -16,6 +16,15 @@ func Long(t testing.TB, why string) {
 	}
 }
 
+// Heavy skips a test under the race detector, which makes it five to ten times slower. It
+// is for tests that compute much and run no concurrent code that lighter tests miss.
+func Heavy(t testing.TB) {
+	t.Helper()
+	if Race {
+		t.Skip("too slow with the race detector; runs without it")
+	}
+}
+
 // Size returns short in the short form, and long otherwise.
 func Size[T any](short, long T) T {
 	if testing.Short() {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"consul.internal/configs"
+	"consul.internal/test/harness"
 )
 
 // changes converts an agent with one more file, which is rewritten because it has a data_dir. It
@@ -31,6 +32,7 @@ func changes(t *testing.T, old files) (keys []string, report string) {
 
 // TestOlderKeys checks that no older key changes a setting that the report does not name.
 func TestOlderKeys(t *testing.T) {
+	harness.Heavy(t)
 	values := map[string]string{
 		"acl_default_policy": `"deny"`, "acl_down_policy": `"deny"`, "acl_ttl": `"7s"`, "ui_content_path": `"/pages/"`,
 		"recursor": `"192.0.2.1"`, "serf_lan_bind": `"127.0.0.2"`, "serf_wan_bind": `"127.0.0.2"`,
