@@ -41,9 +41,9 @@ func TestCluster(t *testing.T) {
 			case "reap.txt", "rolling.txt", "five.txt":
 				harness.Long(t, "many minutes of fake time")
 				harness.Heavy(t)
-			case "partitions.txt", "reap_sooner.txt", "gossip_blocked.txt":
+			case "partitions.txt", "reap_sooner.txt", "gossip_blocked.txt", "replace.txt", "downtime_recovered.txt":
 				harness.Heavy(t)
-			case "new_addresses.txt", "replace.txt", "downtime_recovered.txt":
+			case "new_addresses.txt":
 				if harness.Race {
 					t.Skip("raft 1.8.0 has a data race when a server changes its address; see TestNewAddresses in store")
 				}

@@ -37,9 +37,13 @@ func run(t *testing.T, script string, args ...string) {
 // same answers, and that it still has each command, flag, configuration key, route and
 // metric.
 func TestReleases(t *testing.T) {
+	harness.Heavy(t)
 	bin := harness.Binary(t)
+	var surfaces []string
 	for _, release := range releases(t) {
 		t.Run(release+"/data", func(t *testing.T) { run(t, "released.py", "check", bin, release) })
-		t.Run(release+"/surface", func(t *testing.T) { run(t, "surface.py", "check", bin, filepath.Join(release, "surface.json")) })
+		surfaces = append(surfaces, filepath.Join(release, "surface.json"))
 	}
+	// One run checks all releases, because it starts the binary for each key and command.
+	t.Run("surface", func(t *testing.T) { run(t, "surface.py", append([]string{"check", bin}, surfaces...)...) })
 }
