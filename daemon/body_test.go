@@ -20,6 +20,7 @@ import (
 // TestHugeBodies sends bodies of 300 MB to every path in docs/api.md, with a length,
 // without one and compressed. The agent must refuse each, and its memory must not grow.
 func TestHugeBodies(t *testing.T) {
+	harness.Long(t, "bodies of 300 MB")
 	harness.Heavy(t)
 	page, err := os.ReadFile("../docs/api.md")
 	if err != nil {

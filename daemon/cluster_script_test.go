@@ -38,10 +38,10 @@ func TestCluster(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			t.Parallel()
 			switch filepath.Base(path) {
-			case "reap.txt", "rolling.txt", "five.txt":
+			case "reap.txt", "rolling.txt", "five.txt", "partitions.txt":
 				harness.Long(t, "many minutes of fake time")
 				harness.Heavy(t)
-			case "partitions.txt", "reap_sooner.txt", "gossip_blocked.txt", "replace.txt", "downtime_recovered.txt":
+			case "reap_sooner.txt", "gossip_blocked.txt", "replace.txt", "downtime_recovered.txt":
 				harness.Heavy(t)
 			case "new_addresses.txt":
 				if harness.Race {

@@ -34,6 +34,7 @@ func (t traffic) String() string {
 // another datacenter, however many agents use it. Many agents must cause hardly more
 // WAN traffic than one agent for each server.
 func TestAgentsShareTheWAN(t *testing.T) {
+	harness.Long(t, "eighteen agents for minutes of fake time")
 	t.Parallel()
 	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {

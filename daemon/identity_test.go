@@ -67,6 +67,7 @@ func (c *cluster) rotate(n *labNode, token string) {
 // TestLeavesOutliveServers checks that one server without a quorum renews leaves, and that a
 // restarted agent without servers has them until they end.
 func TestLeavesOutliveServers(t *testing.T) {
+	harness.Long(t, "an hour of fake time")
 	harness.Heavy(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -137,6 +137,7 @@ func checkModes(t *testing.T, dir string) {
 // entries, and queries it from the moment its DNS port is open again. It must never
 // answer NXDOMAIN for a name that exists.
 func TestRestoreBeforeNXDOMAIN(t *testing.T) {
+	harness.Long(t, "ten thousand writes")
 	harness.Heavy(t)
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
 	conf := write(t, dir+"/conf.hcl", `raft_snapshot_threshold = 6000

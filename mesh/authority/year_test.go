@@ -20,6 +20,7 @@ var days = flag.Int("ca.days", 60, "length of TestYear in days of fake time, at 
 // datacenters accepts. Servers stop in turns, the primary datacenter is cut off for a month,
 // and rotates its root twice meanwhile.
 func TestYear(t *testing.T) {
+	harness.Long(t, "sixty days of fake time")
 	harness.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
