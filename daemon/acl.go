@@ -51,12 +51,7 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 		cfg.TTL, cfg.DownPolicy = min(cfg.TTL, replicatedSoon), acl.DownDeny
 	}
 	primary := server.TokenSource(func() *server.Server { return d.srv })
-	r, err := acl.NewResolver(cfg, server.AskPrimary(primary, s.Node.PrimaryDatacenter))
-	if err != nil {
-		return nil, err
-	}
-	d.onClose("tokens of the primary datacenter", r.Close)
-	return r, nil
+	return acl.NewResolver(cfg, server.AskPrimary(primary, s.Node.PrimaryDatacenter))
 }
 
 // setDefaultPolicy applies acl.default_policy on reload. It does nothing if s disables ACLs: they

@@ -245,11 +245,6 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.views.openServer(d)
-	if err := d.openTransfers(); err != nil {
-		return err
-	}
-	d.onClose("store", d.store.Close)
 	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
 	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
 	cfg := s.Operations
@@ -263,9 +258,17 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
 	d.srv = server.New(cfg, server.Deps{
 		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
-		Store: d.store, Feed: d.views.feed, Pools: d.pools,
+		Store: d.store, Pools: d.pools,
 		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary,
 	})
+	d.views.openServer(d)
+	if err := d.openTransfers(); err != nil {
+		return err
+	}
+	d.onClose("store", d.store.Close)
+	if primary != nil {
+		d.onClose("tokens of the primary datacenter", primary.Close)
+	}
 	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
 		return err
 	}
@@ -429,11 +432,14 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.Run(ctx) })
 	deps := dnsserver.Deps{
-		Source: d.views.all, Far: d.views.far, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
+		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
 		Near:     near.ByNode,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
+	}
+	if d.views.names != nil {
+		deps.Far = d.views.names.Far
 	}
 	if d.guard != nil {
 		deps.Hides = d.guard.HidesService

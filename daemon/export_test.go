@@ -39,6 +39,6 @@ func (d *Daemon) Datacenters() []string { return d.pools.CurrentDatacenters(d.ha
 func (d *Daemon) Joining() bool { return d.pools.Joining() }
 
 // Far reports what zone.Options.Far does.
-func (d *Daemon) Far() bool { return d.views.far() }
+func (d *Daemon) Far() bool { return d.views.names != nil && d.views.names.Far() }
 
 func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }

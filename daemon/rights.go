@@ -13,7 +13,7 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 	if !d.settings.ACL.Enabled {
 		return nil
 	}
-	return func(ctx context.Context, secret string) (view.Filter, error) { return d.srv.NameFilter(ctx, secret) }
+	return d.srv.NameFilter
 }
 
 // watchRights filters own by the DNS token. Until ctx is done, it applies ACL changes to this server's DNS answers,

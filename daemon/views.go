@@ -4,7 +4,6 @@ import (
 	"context"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"consul.internal/configs"
 	"consul.internal/dnsserver/prepared"
@@ -30,9 +29,6 @@ type views struct {
 	turn     sync.Mutex         // held while the DNS token changes
 	secret   string             // DNS token used by the current subscriptions; guarded by turn
 }
-
-// far reports whether this agent's servers are far away.
-func (v *views) far() bool { return v.names != nil && v.names.Far() }
 
 func (d *Daemon) mirrorRole() datacenters.Agent {
 	s := d.settings
@@ -61,8 +57,7 @@ func (v *views) openServer(d *Daemon) {
 // openRemoteOnServer creates a server's views of remote and followed datacenters, which its agents subscribe to.
 func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	s := d.settings
-	age := func() time.Duration { return max(d.store.Age(), d.savedRights.Age()) }
-	own := view.NewLocal(s.Node.Datacenter, v.dir).Aging(age, steer.StaleAfter)
+	own := view.NewLocal(s.Node.Datacenter, v.dir).Aging(d.savedRights.Aging(d.store.Age), steer.StaleAfter)
 	if s.ACL.Enabled {
 		own = own.Filtered()
 	}
@@ -76,7 +71,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	if err := v.newRemote(ctx, d, own, d.mirrorRole().NewBudget()); err != nil {
 		return err
 	}
-	d.srv.Attach(d.router, v.all)
+	d.srv.Attach(d.router, v.feed, v.all)
 	v.followed.Open(ctx, sources, followed.Deps{
 		Datacenter: s.Node.Datacenter, Store: d.store, FilterFor: d.viewFilter(), WAN: d.pools.WANDatacenters, Log: d.log,
 		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(server.Followed(c)) },

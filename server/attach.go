@@ -20,8 +20,9 @@ type Views interface {
 	Subscribe(ctx context.Context, datacenter string, direct bool, wake func()) (view.Subscriber, error)
 }
 
-// Attach sets Remote, Ping, Names and Relay in the Deps. The router and the views need the Server, and so cannot exist
-// before it. Call Attach before any other goroutine uses the Server.
-func (s *Server) Attach(r Router, v Views) {
-	s.deps.Remote, s.deps.Ping, s.deps.Names, s.deps.Relay = r, r.Ping, v, v.Subscribe
+// Attach sets Remote, Ping, Feed, Names and Relay in the Deps. The router, the feed and the views need the Server, and so
+// cannot exist before it. Call Attach before any other goroutine uses the Server.
+func (s *Server) Attach(r Router, feed *view.Feed, v Views) {
+	s.deps.Remote, s.deps.Ping = r, r.Ping
+	s.deps.Feed, s.deps.Names, s.deps.Relay = feed, v, v.Subscribe
 }

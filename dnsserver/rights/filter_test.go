@@ -66,7 +66,7 @@ func TestSavedRights(t *testing.T) {
 		if (transfersErr == nil) != (step.primary == nil) {
 			t.Errorf("start %d: zone transfers get %v", i, transfersErr)
 		}
-		if stale := f.Saved.Age() > steer.StaleAfter; stale != (step.primary != nil && step.want != "") {
+		if stale := f.Saved.Aging(func() time.Duration { return 0 })() > steer.StaleAfter; stale != (step.primary != nil && step.want != "") {
 			t.Errorf("start %d: stale is %t", i, stale)
 		}
 		if err := primary.Close(); err != nil {

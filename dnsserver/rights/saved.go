@@ -58,12 +58,18 @@ func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
 	return s
 }
 
-// Age returns how old the server's own answers are for the sake of their rights; 0 unless the saved ones are in use.
-func (s *Saved) Age() time.Duration {
-	if s == nil || !s.inUse.Load() {
-		return 0
+// Aging returns a function for the age of the server's own answers. That is the age of its state, or that of the saved
+// rights if they are in use and older. s may be nil.
+func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
+	if s == nil {
+		return state
 	}
-	return 2*steer.StaleAfter + time.Since(s.opened)
+	return func() time.Duration {
+		if !s.inUse.Load() {
+			return state()
+		}
+		return max(state(), 2*steer.StaleAfter+time.Since(s.opened))
+	}
 }
 
 // fallBack takes the outcome of resolving the DNS token. It returns the saved rights in its place if the
