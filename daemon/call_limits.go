@@ -1,12 +1,7 @@
 package daemon
 
 import (
-	"context"
-	"io/fs"
-
 	"consul.internal/configs"
-	"consul.internal/internal/audit"
-	"consul.internal/internal/metrics"
 	"consul.internal/rpc/ratelimit"
 )
 
@@ -14,7 +9,6 @@ import (
 type callLimits struct {
 	requests *ratelimit.Limiter
 	outgoing *ratelimit.Outgoing
-	audit    *audit.Log // optional; nil disables the audit log
 }
 
 // rpcParts limits connections from other agents to 1/rpcParts of the open file limit. The share is
@@ -39,35 +33,6 @@ func requestLimits(l *configs.Limits) ratelimit.Config {
 		Mode: ratelimit.Mode(r.Mode), ReadRate: r.ReadRate, WriteRate: r.WriteRate,
 		SourceReadRate: r.SourceReadRate, SourceWriteRate: r.SourceWriteRate,
 	}
-}
-
-// openAudit opens the audit log if it is enabled.
-func (d *Daemon) openAudit() error {
-	a := &d.settings.Audit
-	if !a.Enabled {
-		return nil
-	}
-	sinks := make([]audit.Sink, len(a.Sinks))
-	for i, s := range a.Sinks {
-		sinks[i] = audit.Sink{
-			Name: s.Name, Path: s.Path, Mode: fs.FileMode(s.Mode), RotateDuration: s.RotateDuration,
-			RotateBytes: s.RotateBytes, RotateMaxFiles: s.RotateMaxFiles,
-		}
-	}
-	deps := audit.Deps{
-		Log: d.log.Named("audit"), Accessor: func(context.Context, string) string { return "" },
-		Dropped: func(n uint64) { d.opts.Metrics.Counter(metrics.AuditDropped).Add(float64(n)) },
-	}
-	if d.guard != nil {
-		deps.Accessor = d.guard.Accessor
-	}
-	var err error
-	d.audit, err = audit.Open(sinks, deps)
-	if err != nil {
-		return err
-	}
-	d.onClose("audit log", d.audit.Close)
-	return nil
 }
 
 // reload applies the limits that can change while the agent runs.

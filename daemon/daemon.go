@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"consul.internal/acl"
 	"consul.internal/agent"
@@ -17,24 +16,20 @@ import (
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
-	"consul.internal/dnsserver/browse"
-	"consul.internal/dnsserver/distances"
 	"consul.internal/dnsserver/rights"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/federation"
 	"consul.internal/federation/callmetrics"
 	"consul.internal/federation/pools"
-	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi"
+	"consul.internal/internal/audit"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
-	"consul.internal/internal/version"
 	"consul.internal/rpc"
 	"consul.internal/rpc/wire"
 	"consul.internal/server"
 	"consul.internal/server/leader"
 	"consul.internal/store"
-	"consul.internal/store/transport"
 	"go.uber.org/zap"
 )
 
@@ -98,19 +93,12 @@ type access struct {
 	watcher *tokens.Watcher // warns if the agent's tokens are invalid or about to expire
 	guard   *guard.Guard    // nil without access control
 	dryRun  *guard.DryRun
+	audit   *audit.Log // nil without an audit log
 	callLimits
 
 	dnsRights   *rights.Filter // on servers with ACLs only
 	savedRights *rights.Saved  // on servers that ask the primary datacenter for the DNS token only
 }
-
-const (
-	// httpDrain is how long requests in flight may take when the HTTP server closes.
-	httpDrain = 5 * time.Second
-	// leaveGrace delays shutdown after a leave, so that the reply to the leave request can be
-	// delivered. It is longer than a round trip but too short to notice.
-	leaveGrace = 200 * time.Millisecond
-)
 
 // New returns an agent for settings that package configs has validated. Open starts it.
 func New(settings *configs.Settings, opts Options) (*Daemon, error) {
@@ -227,103 +215,6 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	return d.openWatches(life)
 }
 
-// openServer opens the store and the other server-only components.
-func (d *Daemon) openServer(ctx, life context.Context) error {
-	s, log := d.settings, d.log.Named("server")
-	layer := raftLayer{d.mux.Raft(), netip.AddrPortFrom(s.Addresses.AdvertiseLAN, uint16(s.Ports.Server))}
-	raftConfig := s.Raft
-	raftConfig.NodeID = d.nodeID
-	var err error
-	d.store, err = store.New(raftConfig, store.Deps{
-		Logger: log, Transport: transport.New(layer, log), Feed: d.applyBatch,
-		Address: func(id store.ServerID) (string, bool) { return d.pools.Address(string(id)) },
-		Pool:    d.raftCandidates, Peers: peers{d}, Forget: d.forgetServer, Metrics: d.opts.Metrics,
-		Demote: func(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
-			return rpc.Call(ctx, d.router, rpc.RaftDemote, in)
-		},
-	})
-	if err != nil {
-		return err
-	}
-	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
-	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
-	cfg := s.Operations
-	cfg.ACL.WouldDeny = d.dryRun.Report
-	cfg.ACL.TakeReset = func() uint64 { return server.TakeReset(s.Paths.DataDir, d.log) }
-	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
-	primary, err := d.primaryTokens()
-	if err != nil {
-		return err
-	}
-	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
-	d.srv = server.New(cfg, server.Deps{
-		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
-		Store: d.store, Pools: d.pools,
-		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary,
-	})
-	d.views.openServer(d)
-	if err := d.openTransfers(); err != nil {
-		return err
-	}
-	d.onClose("store", d.store.Close)
-	if primary != nil {
-		d.onClose("tokens of the primary datacenter", primary.Close)
-	}
-	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
-		return err
-	}
-	if err := d.views.openRemoteOnServer(life, d); err != nil {
-		return err
-	}
-	if err := d.newLocal(life); err != nil {
-		return err
-	}
-	d.store.RunLeader(func(ctx context.Context) {
-		opened, ok := d.pools.Opened(ctx)
-		if !ok {
-			return
-		}
-		pool := d.pools.LAN()
-		r := &leader.Reconciler{
-			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(),
-			ClusterID: d.store.ClusterID, Changed: d.pools.Changed(),
-			Members:   func() []leader.Member { return leader.MembersOf(pool.Members()) },
-			Reachable: func(ctx context.Context, m leader.Member) bool { return pool.Reachable(ctx, m.Name, m.Address) },
-			Suspects:  pool.Suspects(), Unresponsive: pool.Unresponsive,
-			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
-			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
-		}
-		r.Run(ctx)
-	})
-	d.store.RunLeader(d.store.Autopilot().Run)
-	tidier := &leader.Janitor{Store: d.store, Log: log}
-	d.store.RunLeader(leases.Run)
-	grace := &leader.Grace{Store: d.store, Period: cfg.SessionGrace, Log: log}
-	d.store.RunLeader(grace.Run)
-	d.store.RunLeader(tidier.EndLockDelays)
-	d.store.RunLeader(tidier.ReapTombstones)
-	d.store.RunLeader(d.srv.WriteCoordinates)
-	d.store.RunLeader(d.srv.BootstrapConfig)
-	d.store.RunLeader(d.srv.ReplicateConfig)
-	d.store.RunLeader(d.srv.EnableVirtual)
-	d.store.RunLeader(d.srv.BootstrapACL)
-	d.store.RunLeader(d.srv.ReapTokens)
-	d.store.RunLeader(d.srv.ReplicateACL)
-	d.store.RunLeader(d.srv.Authority().Lead)
-	d.store.RunLeader(func(context.Context) { d.local.SyncNow() })
-	// Open DNS before the store, so that names resolve while the raft log is still being replayed.
-	if err := d.openDNS(life); err != nil {
-		return err
-	}
-	if d.dns != nil {
-		d.onClose("DNS server", d.dns.Close)
-	}
-	if err := d.openStore(ctx, life); err != nil {
-		return err
-	}
-	return d.serveCalls(life)
-}
-
 // openClient opens the connections to the servers and loads the saved names.
 func (d *Daemon) openClient(life context.Context) error {
 	if err := d.newRouter(life, nil); err != nil {
@@ -396,27 +287,6 @@ func (d *Daemon) hasLeader() func() bool {
 	return d.views.names.HasLeader
 }
 
-// openStore opens the store. DNS already answers while the log is replayed: an unknown name gets
-// SERVFAIL during the replay and NXDOMAIN afterwards.
-func (d *Daemon) openStore(ctx, life context.Context) error {
-	if err := d.store.Open(ctx); err != nil {
-		return err
-	}
-	d.wg.Go(func() {
-		select {
-		case err := <-d.store.Failed():
-			d.finish(err)
-		case <-life.Done():
-		}
-	})
-	d.wg.Go(func() {
-		if err := d.store.Ready(life); err == nil {
-			d.views.dir.SetReady()
-		}
-	})
-	return nil
-}
-
 // agentConfig returns s.Agent with the node ID and, on a server, its own service entry filled in.
 func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 	cfg := s.Agent
@@ -425,104 +295,6 @@ func agentConfig(s *configs.Settings, nodeID string) agent.Config {
 		cfg.Server = leader.OwnService(&leader.ServerInfo{Port: s.Ports.Server, NonVoter: s.Server.ReadReplica})
 	}
 	return cfg
-}
-
-// dnsDeps returns the dependencies of the DNS server, and keeps their caches current until ctx is done.
-func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
-	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
-	d.wg.Go(func() { near.Run(ctx) })
-	deps := dnsserver.Deps{
-		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
-		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
-		Near:     near.ByNode,
-		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
-		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
-	}
-	if d.views.names != nil {
-		deps.Far = d.views.names.Far
-	}
-	if d.guard != nil {
-		deps.Hides = d.guard.HidesService
-	}
-	return deps
-}
-
-func (d *Daemon) openDNS(ctx context.Context) error {
-	cfg := d.settings.DNS
-	if len(cfg.Addrs) == 0 {
-		return nil
-	}
-	var err error
-	d.dns, err = dnsserver.New(cfg, d.dnsDeps(ctx))
-	if err != nil {
-		return err
-	}
-	if err := d.dns.Open(ctx); err != nil {
-		return err
-	}
-	for _, a := range d.dns.TLSAddrs() {
-		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tls"))
-	}
-	for _, a := range d.dns.Addrs() {
-		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tcp and udp"))
-	}
-	return nil
-}
-
-func (d *Daemon) snapshots() *snapshots.Client {
-	c := &snapshots.Client{Datacenter: d.settings.Node.Datacenter, NodeID: d.nodeID, Caller: d.caller, Router: d.router, Go: d.wg.Go}
-	if d.srv != nil {
-		c.Local = d.srv
-	}
-	return c
-}
-
-func (d *Daemon) httpDeps() httpapi.Deps {
-	deps := httpapi.Deps{
-		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools,
-		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
-		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit,
-		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
-	}
-	if d.guard != nil {
-		deps.Guard, deps.ReviewTokens = d.guard, d.guard.Review
-	}
-	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
-		deps.DNS = dnsserver.NewDirect(d.dns)
-	}
-	return deps
-}
-
-func (d *Daemon) openHTTP(ctx context.Context) error {
-	cfg := d.settings.HTTP
-	if !cfg.On() {
-		return nil
-	}
-	err := d.openAudit()
-	if err != nil {
-		return err
-	}
-	d.http, err = httpapi.New(cfg, d.httpDeps())
-	if err != nil {
-		return err
-	}
-	if err := d.http.Open(ctx); err != nil {
-		return err
-	}
-	d.onClose("HTTP server", func() error {
-		// Let in-flight requests finish.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpDrain)
-		defer cancel()
-		return d.http.Close(ctx)
-	})
-	for i, a := range d.http.Addrs() {
-		protocol := "http"
-		if i >= len(d.http.Addrs())-len(cfg.SecureAddrs) {
-			protocol = "https"
-		}
-		d.log.Info("Starting server", zap.Stringer("address", a), zap.String("network", a.Network()), zap.String("protocol", protocol))
-	}
-	return nil
 }
 
 // Close stops all components in reverse order of opening, so HTTP and DNS stop before the

@@ -10,6 +10,10 @@ import (
 	"go.uber.org/zap"
 )
 
+// leaveGrace delays shutdown after a leave, so that the reply to the leave request can be
+// delivered. It is longer than a round trip but too short to notice.
+const leaveGrace = 200 * time.Millisecond
+
 // leaveTimeout bounds a graceful leave. It covers a leadership transfer, two RPCs and the gossip
 // broadcast, allowing for one election at each step.
 const leaveTimeout = 15 * time.Second

@@ -1,0 +1,68 @@
+package daemon
+
+import (
+	"context"
+
+	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/browse"
+	"consul.internal/dnsserver/distances"
+	"consul.internal/dnsserver/transfer"
+	"consul.internal/internal/version"
+	"consul.internal/model/changefeed"
+	"go.uber.org/zap"
+)
+
+// dnsDeps returns the dependencies of the DNS server, and keeps their caches current until ctx is done.
+func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
+	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
+	d.wg.Go(func() { near.Run(ctx) })
+	deps := dnsserver.Deps{
+		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
+		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
+		Near:     near.ByNode,
+		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
+		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
+	}
+	if d.views.names != nil {
+		deps.Far = d.views.names.Far
+	}
+	if d.guard != nil {
+		deps.Hides = d.guard.HidesService
+	}
+	return deps
+}
+
+func (d *Daemon) openDNS(ctx context.Context) error {
+	cfg := d.settings.DNS
+	if len(cfg.Addrs) == 0 {
+		return nil
+	}
+	var err error
+	d.dns, err = dnsserver.New(cfg, d.dnsDeps(ctx))
+	if err != nil {
+		return err
+	}
+	if err := d.dns.Open(ctx); err != nil {
+		return err
+	}
+	for _, a := range d.dns.TLSAddrs() {
+		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tls"))
+	}
+	for _, a := range d.dns.Addrs() {
+		d.log.Info("Started DNS server", zap.Stringer("address", a), zap.String("network", "tcp and udp"))
+	}
+	return nil
+}
+
+// openTransfers creates the zone transfer server, which stays idle until it is configured.
+func (d *Daemon) openTransfers() (err error) {
+	d.transfers, err = transfer.New(transfer.Deps{
+		Logger:   d.log.Named("dns"),
+		Snapshot: func() []changefeed.Change { return d.store.State().AllChanges() },
+		Ready:    d.store.Ready, Index: d.views.dir.Index, Guarded: d.settings.ACL.Enabled,
+	})
+	if err == nil {
+		d.onClose("zone transfers", d.transfers.Close)
+	}
+	return err
+}

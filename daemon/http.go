@@ -1,0 +1,102 @@
+package daemon
+
+import (
+	"context"
+	"io/fs"
+	"time"
+
+	"consul.internal/dnsserver"
+	"consul.internal/federation/snapshots"
+	"consul.internal/httpapi"
+	"consul.internal/internal/audit"
+	"consul.internal/internal/metrics"
+	"go.uber.org/zap"
+)
+
+// httpDrain is how long requests in flight may take when the HTTP server closes.
+const httpDrain = 5 * time.Second
+
+func (d *Daemon) httpDeps() httpapi.Deps {
+	deps := httpapi.Deps{
+		Caller: d.caller, Local: d.local, Proxy: d.proxy, Process: process{d}, Pool: d.pools,
+		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
+		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit,
+		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
+	}
+	if d.guard != nil {
+		deps.Guard, deps.ReviewTokens = d.guard, d.guard.Review
+	}
+	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
+		deps.DNS = dnsserver.NewDirect(d.dns)
+	}
+	return deps
+}
+
+func (d *Daemon) snapshots() *snapshots.Client {
+	c := &snapshots.Client{Datacenter: d.settings.Node.Datacenter, NodeID: d.nodeID, Caller: d.caller, Router: d.router, Go: d.wg.Go}
+	if d.srv != nil {
+		c.Local = d.srv
+	}
+	return c
+}
+
+func (d *Daemon) openHTTP(ctx context.Context) error {
+	cfg := d.settings.HTTP
+	if !cfg.On() {
+		return nil
+	}
+	err := d.openAudit()
+	if err != nil {
+		return err
+	}
+	d.http, err = httpapi.New(cfg, d.httpDeps())
+	if err != nil {
+		return err
+	}
+	if err := d.http.Open(ctx); err != nil {
+		return err
+	}
+	d.onClose("HTTP server", func() error {
+		// Let in-flight requests finish.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpDrain)
+		defer cancel()
+		return d.http.Close(ctx)
+	})
+	for i, a := range d.http.Addrs() {
+		protocol := "http"
+		if i >= len(d.http.Addrs())-len(cfg.SecureAddrs) {
+			protocol = "https"
+		}
+		d.log.Info("Starting server", zap.Stringer("address", a), zap.String("network", a.Network()), zap.String("protocol", protocol))
+	}
+	return nil
+}
+
+// openAudit opens the audit log if it is enabled.
+func (d *Daemon) openAudit() error {
+	a := &d.settings.Audit
+	if !a.Enabled {
+		return nil
+	}
+	sinks := make([]audit.Sink, len(a.Sinks))
+	for i, s := range a.Sinks {
+		sinks[i] = audit.Sink{
+			Name: s.Name, Path: s.Path, Mode: fs.FileMode(s.Mode), RotateDuration: s.RotateDuration,
+			RotateBytes: s.RotateBytes, RotateMaxFiles: s.RotateMaxFiles,
+		}
+	}
+	deps := audit.Deps{
+		Log: d.log.Named("audit"), Accessor: func(context.Context, string) string { return "" },
+		Dropped: func(n uint64) { d.opts.Metrics.Counter(metrics.AuditDropped).Add(float64(n)) },
+	}
+	if d.guard != nil {
+		deps.Accessor = d.guard.Accessor
+	}
+	var err error
+	d.audit, err = audit.Open(sinks, deps)
+	if err != nil {
+		return err
+	}
+	d.onClose("audit log", d.audit.Close)
+	return nil
+}

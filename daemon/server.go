@@ -1,0 +1,190 @@
+package daemon
+
+import (
+	"context"
+	"math"
+	"net/netip"
+
+	"consul.internal/agent/tokens"
+	"consul.internal/dnsserver/rights"
+	"consul.internal/federation/callmetrics"
+	"consul.internal/internal/metrics"
+	"consul.internal/model/changefeed"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/server/leader"
+	"consul.internal/store"
+	"consul.internal/store/transport"
+	"go.uber.org/zap"
+)
+
+// openServer opens the store and the other server-only components.
+func (d *Daemon) openServer(ctx, life context.Context) error {
+	s, log := d.settings, d.log.Named("server")
+	layer := raftLayer{d.mux.Raft(), netip.AddrPortFrom(s.Addresses.AdvertiseLAN, uint16(s.Ports.Server))}
+	raftConfig := s.Raft
+	raftConfig.NodeID = d.nodeID
+	var err error
+	d.store, err = store.New(raftConfig, store.Deps{
+		Logger: log, Transport: transport.New(layer, log), Feed: d.applyBatch,
+		Address: func(id store.ServerID) (string, bool) { return d.pools.Address(string(id)) },
+		Pool:    d.raftCandidates, Peers: peers{d}, Forget: d.forgetServer, Metrics: d.opts.Metrics,
+		Demote: func(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
+			return rpc.Call(ctx, d.router, rpc.RaftDemote, in)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
+	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
+	cfg := s.Operations
+	cfg.ACL.WouldDeny = d.dryRun.Report
+	cfg.ACL.TakeReset = func() uint64 { return server.TakeReset(s.Paths.DataDir, d.log) }
+	cfg.ACL.ReplicationToken = func() string { return d.tokens.Get(tokens.Replication) }
+	primary, err := d.primaryTokens()
+	if err != nil {
+		return err
+	}
+	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
+	d.srv = server.New(cfg, server.Deps{
+		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
+		Store: d.store, Pools: d.pools,
+		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary,
+	})
+	d.views.openServer(d)
+	if err := d.openTransfers(); err != nil {
+		return err
+	}
+	d.onClose("store", d.store.Close)
+	if primary != nil {
+		d.onClose("tokens of the primary datacenter", primary.Close)
+	}
+	if err := d.newRouter(life, callmetrics.NewServer(d.srv, d.opts.Metrics, d.store.IsLeader)); err != nil {
+		return err
+	}
+	if err := d.views.openRemoteOnServer(life, d); err != nil {
+		return err
+	}
+	if err := d.newLocal(life); err != nil {
+		return err
+	}
+	d.store.RunLeader(func(ctx context.Context) {
+		opened, ok := d.pools.Opened(ctx)
+		if !ok {
+			return
+		}
+		pool := d.pools.LAN()
+		r := &leader.Reconciler{
+			Caller: d.srv.TrustedCaller(), Self: d.nodeID, Cluster: d.store.Members(),
+			ClusterID: d.store.ClusterID, Changed: d.pools.Changed(),
+			Members:   func() []leader.Member { return leader.MembersOf(pool.Members()) },
+			Reachable: func(ctx context.Context, m leader.Member) bool { return pool.Reachable(ctx, m.Name, m.Address) },
+			Suspects:  pool.Suspects(), Unresponsive: pool.Unresponsive,
+			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
+			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
+		}
+		r.Run(ctx)
+	})
+	d.store.RunLeader(d.store.Autopilot().Run)
+	tidier := &leader.Janitor{Store: d.store, Log: log}
+	d.store.RunLeader(leases.Run)
+	grace := &leader.Grace{Store: d.store, Period: cfg.SessionGrace, Log: log}
+	d.store.RunLeader(grace.Run)
+	d.store.RunLeader(tidier.EndLockDelays)
+	d.store.RunLeader(tidier.ReapTombstones)
+	d.store.RunLeader(d.srv.WriteCoordinates)
+	d.store.RunLeader(d.srv.BootstrapConfig)
+	d.store.RunLeader(d.srv.ReplicateConfig)
+	d.store.RunLeader(d.srv.EnableVirtual)
+	d.store.RunLeader(d.srv.BootstrapACL)
+	d.store.RunLeader(d.srv.ReapTokens)
+	d.store.RunLeader(d.srv.ReplicateACL)
+	d.store.RunLeader(d.srv.Authority().Lead)
+	d.store.RunLeader(func(context.Context) { d.local.SyncNow() })
+	// Open DNS before the store, so that names resolve while the raft log is still being replayed.
+	if err := d.openDNS(life); err != nil {
+		return err
+	}
+	if d.dns != nil {
+		d.onClose("DNS server", d.dns.Close)
+	}
+	if err := d.openStore(ctx, life); err != nil {
+		return err
+	}
+	return d.serveCalls(life)
+}
+
+// openStore opens the store. DNS already answers while the log is replayed: an unknown name gets
+// SERVFAIL during the replay and NXDOMAIN afterwards.
+func (d *Daemon) openStore(ctx, life context.Context) error {
+	if err := d.store.Open(ctx); err != nil {
+		return err
+	}
+	d.wg.Go(func() {
+		select {
+		case err := <-d.store.Failed():
+			d.finish(err)
+		case <-life.Done():
+		}
+	})
+	d.wg.Go(func() {
+		if err := d.store.Ready(life); err == nil {
+			d.views.dir.SetReady()
+		}
+	})
+	return nil
+}
+
+// raftCandidates returns the servers in the LAN pool as candidates for raft membership.
+func (d *Daemon) raftCandidates() []store.Candidate {
+	servers := d.pools.Servers()
+	out := make([]store.Candidate, 0, len(servers))
+	for _, sv := range servers {
+		out = append(out, store.Candidate{
+			ID: sv.ID, Name: sv.Name, Address: sv.Addr.String(), Expect: sv.Expect, Version: sv.Build,
+			Status: sv.Status.String(), ClusterID: sv.Cluster, NonVoter: sv.NonVoter,
+			Level: uint16(min(max(sv.Level, 0), math.MaxUint16)), Restore: sv.Restore,
+		})
+	}
+	return out
+}
+
+// forgetServer removes a server from the gossip pool after autopilot has removed it from
+// raft.
+func (d *Daemon) forgetServer(sv store.Candidate) {
+	if pool := d.pools.LAN(); pool != nil {
+		if err := pool.ForceLeave(sv.Name, false); err != nil {
+			d.log.Warn("could not remove a dead server from the gossip pool; use consul force-leave",
+				zap.String("server", sv.Name), zap.Error(err))
+		}
+	}
+}
+
+// applyBatch distributes a batch of catalog changes. It updates the DNS view first, because zone
+// transfers must never be ahead of DNS answers.
+func (d *Daemon) applyBatch(b changefeed.Batch) {
+	d.addDefaultIntention(b)
+	d.views.feed.Apply(b)
+	d.transfers.Apply(b)
+	d.views.followed.Changed()
+	if b.Reset { // a restored snapshot may lack recent members and services
+		d.local.SyncNow()
+		d.pools.NotifyLeader()
+	}
+}
+
+// peers lets the store call other servers by node ID.
+type peers struct{ d *Daemon }
+
+func (p peers) Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error) {
+	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftPledge, in)
+}
+
+func (p peers) Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error) {
+	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftStats, &rpc.RaftStatsRequest{})
+}
+
+func (p peers) Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
+	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftSum, in)
+}
