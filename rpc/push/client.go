@@ -152,7 +152,8 @@ func (s *Session) Peer() view.Peer { return view.Peer{} }
 func (s *Session) Recv() (view.Event, error) {
 	data, err := s.readAnsweringPings()
 	if errors.Is(err, io.EOF) {
-		return view.Event{}, fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
+		return view.Event{},
+			fault.Newf(fault.Unavailable, "the server ended this agent's stream of catalog updates; the agent connects again")
 	}
 	if err != nil {
 		return view.Event{}, fmt.Errorf("could not read catalog updates from the server: %w", fault.With(fault.Unavailable, err))

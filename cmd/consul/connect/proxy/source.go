@@ -204,7 +204,9 @@ func (s *source) Endpoints(ctx context.Context, datacenter, service string) (*vi
 	var mesh *changefeed.Mesh
 	for _, e := range resolvers.list {
 		if catalog.EqualFold(e.Name, service) {
-			mesh = &changefeed.Mesh{Service: service, Resolver: e.Names(), ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout)}
+			mesh = &changefeed.Mesh{
+				Service: service, Resolver: e.Names(), ConnectTimeout: time.Duration(e.Body.ServiceResolver.ConnectTimeout),
+			}
 		}
 	}
 	return view.NewEndpoints(service, *instances, mesh), st, nil
