@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/steer"
@@ -128,7 +128,7 @@ type Mirror struct {
 	open          bool
 	opened        bool
 	stats         MirrorStats
-	warned        time.Time // when warnLimit last logged
+	limitLog      logx.Throttle
 	confirm       confirmer
 	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
 }
@@ -512,6 +512,3 @@ func (e *MissingError) Unwrap() error { return ErrNotReady }
 func (c *MirrorConfig) errUnknown(s Subject, why string) error {
 	return &MissingError{s, c.Datacenter, why}
 }
-
-// jitter returns a random time between d/2 and d.
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }

@@ -374,8 +374,7 @@ func (m *Mirror) replaceable(now time.Time) func(*entry) bool {
 
 // warnLimit logs that the subscription budget is exhausted, at most once per MirrorConfig.Idle.
 func (m *Mirror) warnLimit() {
-	if now := time.Now(); m.warned.IsZero() || now.Sub(m.warned) >= m.cfg.Idle {
-		m.warned = now
+	if m.limitLog.Allow(m.cfg.Idle) {
 		m.deps.Logger.Warn(
 			"more DNS names are in use than this agent can subscribe to; queries for the others go to a server and are slower",
 			zap.String("datacenter", m.cfg.Datacenter), zap.Int("subscriptions", m.deps.Budget.cfg.Subscriptions))

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 )
 
 // serverSession is the state of a session with a server. Values keep referring to it after it
@@ -124,8 +125,7 @@ func (c *connector) succeeded(err error, lived time.Duration) bool {
 // RetryMax. Agents that lose their servers fail at the same moments, so from the third failure on
 // they spread evenly over herdTime: a burst of reconnects could keep the servers from recovering.
 func (c *connector) backoff(failures int) time.Duration {
-	const maxDoublings = 10
-	pause := jitter(min(firstPause<<min(failures-1, maxDoublings), c.m.cfg.RetryMax))
+	pause := sleep.Backoff(failures, firstPause, c.m.cfg.RetryMax)
 	switch failures {
 	case 1:
 		return pause

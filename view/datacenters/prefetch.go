@@ -141,15 +141,15 @@ func (w *Views) prefetchPrefixes(ctx context.Context, dc string, pf *prefetcher,
 	for _, name := range pf.names() {
 		always[name] = true
 	}
-	pause := listPauseMin
+	failures := 0
 	var after uint64
-	for ; ctx.Err() == nil; sleep.For(ctx, pause) {
+	for ; ctx.Err() == nil; sleep.For(ctx, sleep.Doubled(failures+1, listPauseMin, listPauseMax)) {
 		names, index, err := w.deps.Services(ctx, dc, w.Token(), after)
 		if err != nil {
-			after, pause = 0, min(2*pause, listPauseMax)
+			after, failures = 0, failures+1
 			continue
 		}
-		after, pause = index, listPauseMin
+		after, failures = index, 0
 		wanted := maps.Clone(always)
 		for _, name := range names {
 			name = catalog.Fold(name)
