@@ -102,7 +102,7 @@ func olderNames(s *configs.Settings) map[string]any {
 		"QueriesDefaultTime": o.DefaultQueryTime, "QueriesMaxTime": o.MaxQueryTime, "QueriesDiscoveryMaxStale": s.HTTP.DiscoveryMaxStale,
 		"RaftProtocol": 3, "RaftRPCHoldTimeout": o.RPCHoldTimeout,
 		"ServerConfigEntries": o.ConfigEntries, "ServerSessionTTLMin": o.SessionTTLMin,
-		"ServerSessionGrace": o.SessionGrace,
+		"ServerSessionGrace": o.SessionGrace, "ServerRejoinAgeMax": s.Raft.RejoinAgeMax,
 	}
 }
 

@@ -38,6 +38,7 @@ service {
 	for name, want := range map[string]any{
 		"SerfAdvertiseAddrLAN": "tcp://127.0.0.7:8301", "NodeID": "id", "ServerMode": true, "DNSNodeTTL": "0s",
 		"CheckUpdateInterval": "5m0s", "EncryptKey": "hidden", "RPCBindAddr": "tcp://127.0.0.7:8300",
+		"JoiningInterval": "30s", "ServerRejoinAgeMax": "168h0m0s",
 	} {
 		if !reflect.DeepEqual(got[name], want) {
 			t.Errorf("%s is %v, want %v", name, got[name], want)
