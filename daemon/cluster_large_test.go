@@ -48,7 +48,7 @@ func TestLargePool(t *testing.T) {
 		l := newLarge(t, n)
 		l.start()
 		printProgress("all members have started")
-		took := l.whole()
+		took := l.awaitAllAlive()
 		perMember := (memoryInUse() - before) / uint64(n)
 		t.Logf("%d members: pool complete %v after the last start; %d KiB a member, with the in-memory network", n, took, perMember/1024)
 		b := l.lead()
@@ -203,7 +203,7 @@ func (l *large) all(figure string, want int) bool {
 	return true
 }
 
-func (l *large) whole() time.Duration {
+func (l *large) awaitAllAlive() time.Duration {
 	l.t.Helper()
 	began := time.Now()
 	for !l.all("members", len(l.pools)) || !l.all("failed", 0) {

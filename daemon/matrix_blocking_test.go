@@ -40,7 +40,7 @@ func (m *matrix) blockable(c *http.Client, rows []*httpRow) (reads []*httpRow) {
 func TestBlockingMatrix(t *testing.T) {
 	rows, m, c := readHTTPMatrix(t), newMatrix(t), newHTTPClient(t)
 	reads := m.blockable(c, rows)
-	var ways []aclmatrix.Ways
+	var ways []aclmatrix.Alternatives
 	for _, r := range reads {
 		ways = append(ways, r.takes)
 	}

@@ -18,7 +18,7 @@ type dnsRow struct {
 	line  int
 	name  string
 	qtype uint16
-	takes aclmatrix.Ways
+	takes aclmatrix.Alternatives
 	text  string
 	rcode int // response code without the permissions
 }
@@ -33,7 +33,7 @@ func (m *matrix) readDNS() (rows []*dnsRow) {
 		name, qtype, _ := strings.Cut(l.Cells[0], " ")
 		r := &dnsRow{line: l.Number, name: m.fill(name), qtype: dns.StringToType[strings.TrimSpace(qtype)], text: m.fill(l.Cells[2])}
 		var known bool
-		r.takes, err = aclmatrix.ParseWays(l.Cells[1])
+		r.takes, err = aclmatrix.ParseAlternatives(l.Cells[1])
 		r.rcode, known = dns.StringToRcode[l.Cells[3]]
 		if err != nil || r.qtype == 0 || known != (len(r.takes) > 0) || r.text == "" {
 			m.t.Fatalf("line %d: %v", l.Number, err)
@@ -95,7 +95,7 @@ func TestDNSMatrix(t *testing.T) {
 	token := m.newToken(t, "of-dns", "")
 	policy := &api.ACLPolicy{ID: token.Policies[0].ID, Name: "of-dns"}
 	m.setDNSToken(t, token.SecretID)
-	var ways []aclmatrix.Ways
+	var ways []aclmatrix.Alternatives
 	for _, r := range rows {
 		ways = append(ways, r.takes)
 	}

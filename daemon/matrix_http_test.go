@@ -18,7 +18,7 @@ import (
 type httpRow struct {
 	line               int
 	method, path, body string
-	takes              aclmatrix.Ways
+	takes              aclmatrix.Alternatives
 	passes             []int // statuses with the permissions
 	text               string
 	stream, once, last bool
@@ -45,7 +45,7 @@ func readHTTPMatrix(t *testing.T) (rows []*httpRow) {
 		r := &httpRow{line: l.Number, source: l.Cells[4]}
 		r.method, request, _ = strings.Cut(request, " ")
 		r.path, r.body, _ = strings.Cut(request, " ")
-		if r.takes, err = aclmatrix.ParseWays(l.Cells[1]); err != nil {
+		if r.takes, err = aclmatrix.ParseAlternatives(l.Cells[1]); err != nil {
 			t.Fatalf("line %d: %v", r.line, err)
 		}
 		codes, text, _ := strings.Cut(passes, " ")
@@ -241,7 +241,7 @@ func TestHTTPMatrix(t *testing.T) {
 	harness.Heavy(t)
 	rows, m := readHTTPMatrix(t), newMatrix(t)
 	m.checkRoutes(rows)
-	var ways []aclmatrix.Ways
+	var ways []aclmatrix.Alternatives
 	for _, r := range rows {
 		ways = append(ways, r.takes)
 	}

@@ -45,7 +45,7 @@ type bearer struct {
 	all          bool // it has all permissions
 }
 
-func (b *bearer) suffices(w aclmatrix.Ways) bool { return b.all || b.Suffices(w) }
+func (b *bearer) suffices(w aclmatrix.Alternatives) bool { return b.all || b.Suffices(w) }
 
 // matrix is a server that denies by default, with one object of each kind as test data.
 type matrix struct {
@@ -122,7 +122,7 @@ func (m *matrix) makeAccess() {
 
 // bearers returns the management token, no token, a token without rules, and tokens for
 // each single permission and for all permissions that a row needs together.
-func (m *matrix) bearers(ways []aclmatrix.Ways) []*bearer {
+func (m *matrix) bearers(ways []aclmatrix.Alternatives) []*bearer {
 	m.t.Helper()
 	all := []*bearer{
 		{name: "management", secret: rootToken, all: true}, {name: "anonymous"},

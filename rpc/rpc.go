@@ -60,7 +60,7 @@ type Target struct {
 	Datacenter string
 	Token      string
 	// DataID makes the request fail unless the datacenter holds the data with this ID. Secondary
-	// datacenters set it when they copy from the primary; release 37203c2 ignores it.
+	// datacenters set it when they copy from the primary; release 0.2.0 ignores it.
 	DataID string `cbor:",omitempty" json:"-"`
 }
 

@@ -6,7 +6,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// CatalogSync applies a batch of catalog changes in one call. Servers running release 65ef9c3 do
+// CatalogSync applies a batch of catalog changes in one call. Servers running release 0.1.0 do
 // not support it and return fault.NotFound.
 var CatalogSync = Method[SyncRequest, SyncReply]{Name: "Catalog.Sync"}
 

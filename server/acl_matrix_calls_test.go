@@ -559,8 +559,8 @@ func aclCalls() map[string]call {
 	}
 }
 
-// converse opens a stream, sends a value and receives the reply.
-func converse(m *matrix, name string, hear any, say ...any) error {
+// callStream opens a stream, sends a value and receives the reply.
+func callStream(m *matrix, name string, hear any, say ...any) error {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute) // far more than any of them takes
 	defer cancel()
 	near, far := rpc.Pipe(ctx)
@@ -591,16 +591,16 @@ func streamCalls() map[string]call {
 	follow := func(subject view.Subject) call {
 		return func(m *matrix, s string) (bool, error) {
 			var e view.Event
-			err := converse(m, rpc.ViewSubscribe.Name, &e, &view.Ask{Subject: subject, Secret: s})
+			err := callStream(m, rpc.ViewSubscribe.Name, &e, &view.Ask{Subject: subject, Secret: s})
 			return len(e.Changes) > 0, err
 		}
 	}
 	return map[string]call{
 		"Snapshot.Save": func(m *matrix, s string) (bool, error) {
-			return false, converse(m, rpc.SnapshotSave.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)})
+			return false, callStream(m, rpc.SnapshotSave.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)})
 		},
 		"Snapshot.Restore": func(m *matrix, s string) (bool, error) {
-			return false, converse(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)},
+			return false, callStream(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: by(s)},
 				&rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: []byte("no archive"), End: true}})
 		},
 		"View.Follow service": follow(view.Subject{Kind: view.KindService, Name: "web"}),

@@ -24,7 +24,7 @@ import (
 // row is one line of testdata/acl_matrix.txt.
 type row struct {
 	door, op, kase string
-	takes          aclmatrix.Ways
+	takes          aclmatrix.Alternatives
 	otherwise      string
 	line           int
 }
@@ -39,7 +39,7 @@ func readMatrix(t *testing.T) (rows []*row) {
 	}
 	for _, l := range lines {
 		r := &row{door: l.Cells[0], op: l.Cells[1], kase: l.Cells[2], otherwise: l.Cells[4], line: l.Number}
-		if r.takes, err = aclmatrix.ParseWays(l.Cells[3]); err != nil {
+		if r.takes, err = aclmatrix.ParseAlternatives(l.Cells[3]); err != nil {
 			t.Fatalf("line %d: %v", r.line, err)
 		}
 		if !slices.Contains([]string{"refused", "hidden", "asked", "-"}, r.otherwise) || (len(r.takes) == 0) != (r.otherwise == "-") {
@@ -127,7 +127,7 @@ func TestMatrix(t *testing.T) {
 		name, secret string
 	}
 	bearers := []bearer{{name: "anonymous"}, {name: "no rules", secret: m.token("nothing", "")}}
-	var ways []aclmatrix.Ways
+	var ways []aclmatrix.Alternatives
 	for _, row := range rows {
 		ways = append(ways, row.takes)
 	}

@@ -90,7 +90,7 @@ func (p *source) Call(ctx context.Context, method string, in, out any) error {
 
 // ask returns the ID of the primary's data. It needs no token, because an empty primary knows none.
 //
-// Release 37203c2 names no ID. Once an ID is known, the cluster ID of such a primary replaces
+// Release 0.2.0 names no ID. Once an ID is known, the cluster ID of such a primary replaces
 // it: the two are equal until the data are restored into another cluster.
 func (p *source) ask(ctx context.Context) (string, error) {
 	to := rpc.Target{Datacenter: p.s.primary()}

@@ -27,7 +27,7 @@ type site struct {
 type primaryLink struct {
 	mu      sync.Mutex
 	to      site
-	earlier bool // behave like release 37203c2
+	earlier bool // behave like release 0.2.0
 	lost    context.Context
 	lose    context.CancelFunc
 }

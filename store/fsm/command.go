@@ -82,7 +82,7 @@ type InitCluster struct {
 	ID     string
 	Expect int // minimum number of voters; 0 if unknown to the leader
 	// Source replaces state.Cluster.Source. It is a field rather than a command, because release
-	// 37203c2 skips a field that it does not know: a secondary datacenter can still go back to it.
+	// 0.2.0 skips a field that it does not know: a secondary datacenter can still go back to it.
 	Source string `cbor:",omitempty" level:"4"`
 	// NoRestore says that the cluster will not get the data of a former one.
 	NoRestore bool `cbor:",omitempty" level:"4"`

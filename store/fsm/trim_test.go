@@ -62,7 +62,7 @@ func TestTrim(t *testing.T) {
 // fieldsFile lists the fields of all commands that servers of level 1 know.
 const fieldsFile = "testdata/fields.txt"
 
-// TestNewFieldsHaveLevels checks that each field that release 65ef9c3 did not have has a level,
+// TestNewFieldsHaveLevels checks that each field that release 0.1.0 did not have has a level,
 // and is not encoded while it is empty, so that servers of both versions have equal states.
 func TestNewFieldsHaveLevels(t *testing.T) {
 	c, err := newCodec(maxNesting)

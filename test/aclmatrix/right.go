@@ -21,19 +21,19 @@ func (r Right) covers(want Right) bool {
 		(r.Access == "write" || r.Access == want.Access || r.Access == "list" && want.Access == "read")
 }
 
-// Ways lists the alternative sets of rights that allow an operation. A token needs every right
-// in at least one set. An empty Ways means that the operation is open to everyone.
-type Ways [][]Right
+// Alternatives lists the alternative sets of rights that allow an operation. A token needs every right
+// in at least one set. An empty list means that the operation is open to everyone.
+type Alternatives [][]Right
 
-// ParseWays reads "RESOURCE:ACCESS NAME + ... or ...", or "none".
-func ParseWays(text string) (Ways, error) {
+// ParseAlternatives reads "RESOURCE:ACCESS NAME + ... or ...", or "none".
+func ParseAlternatives(text string) (Alternatives, error) {
 	if text == "none" {
 		return nil, nil
 	}
-	var ways Ways
-	for way := range strings.SplitSeq(text, " or ") {
+	var alternatives Alternatives
+	for set := range strings.SplitSeq(text, " or ") {
 		var all []Right
-		for one := range strings.SplitSeq(way, "+") {
+		for one := range strings.SplitSeq(set, "+") {
 			what, name, _ := strings.Cut(strings.TrimSpace(one), " ")
 			resource, access, ok := strings.Cut(what, ":")
 			if !ok || !slices.Contains([]string{"read", "list", "write"}, access) {
@@ -41,9 +41,9 @@ func ParseWays(text string) (Ways, error) {
 			}
 			all = append(all, Right{resource, access, name})
 		}
-		ways = append(ways, all)
+		alternatives = append(alternatives, all)
 	}
-	return ways, nil
+	return alternatives, nil
 }
 
 // Grant pairs a token's ACL rules with the rights they confer.
@@ -53,9 +53,9 @@ type Grant struct {
 }
 
 // Suffices reports whether g covers every right in one of w's alternatives, or w is empty.
-func (g *Grant) Suffices(w Ways) bool {
-	return len(w) == 0 || slices.ContainsFunc(w, func(way []Right) bool {
-		return !slices.ContainsFunc(way, func(want Right) bool {
+func (g *Grant) Suffices(w Alternatives) bool {
+	return len(w) == 0 || slices.ContainsFunc(w, func(set []Right) bool {
+		return !slices.ContainsFunc(set, func(want Right) bool {
 			return !slices.ContainsFunc(g.Rights, func(have Right) bool { return have.covers(want) })
 		})
 	})
@@ -116,17 +116,17 @@ func Every(names map[string][]string) (all []Right) {
 	return all
 }
 
-// Grants returns a Grant for each right in Every(names) and for each alternative in ways that
+// Grants returns a Grant for each right in Every(names) and for each alternative in alternatives that
 // requires several rights. The order result holds the map's keys, sorted.
-func Grants(names map[string][]string, ways []Ways) (order []string, grants map[string]Grant) {
+func Grants(names map[string][]string, alternatives []Alternatives) (order []string, grants map[string]Grant) {
 	grants = map[string]Grant{}
 	for _, r := range Every(names) {
 		grants[r.String()] = One(r)
 	}
-	for _, w := range ways {
-		for _, way := range w {
-			if len(way) > 1 {
-				grants[fmt.Sprint(way)] = Both(way)
+	for _, w := range alternatives {
+		for _, set := range w {
+			if len(set) > 1 {
+				grants[fmt.Sprint(set)] = Both(set)
 			}
 		}
 	}

@@ -17,7 +17,7 @@ func TestGrants(t *testing.T) {
 		"acl": acl.ACL, "keyring": acl.Keyring, "operator": acl.Operator, "mesh": acl.Mesh, "peering": acl.Peering, "agent": acl.Agent, "event": acl.Event,
 		"intention": acl.Intention, "key": acl.Key, "node": acl.Node, "query": acl.Query, "service": acl.Service, "session": acl.Session,
 	}
-	order, grants := Grants(names, []Ways{{{{"node", "read", "a"}, {"service", "write", "a"}}}})
+	order, grants := Grants(names, []Alternatives{{{{"node", "read", "a"}, {"service", "write", "a"}}}})
 	if len(order) < 50 {
 		t.Fatal(order)
 	}
@@ -32,23 +32,23 @@ func TestGrants(t *testing.T) {
 			if want.Name == "*" {
 				continue // "*" occurs in rules only; no request names it
 			}
-			if got, says := may.Allowed(resources[want.Resource], want.Name, access[want.Access]), g.Suffices(Ways{{want}}); got != says {
+			if got, says := may.Allowed(resources[want.Resource], want.Name, access[want.Access]), g.Suffices(Alternatives{{want}}); got != says {
 				t.Errorf("%s allows %v: %v, but Suffices reports %v", what, want, got, says)
 			}
 		}
 	}
 }
 
-func TestParseWays(t *testing.T) {
-	w, err := ParseWays("node:read n + service:read s or operator:write")
+func TestParseAlternatives(t *testing.T) {
+	w, err := ParseAlternatives("node:read n + service:read s or operator:write")
 	if err != nil || len(w) != 2 || w[0][1] != (Right{"service", "read", "s"}) || w[1][0] != (Right{"operator", "write", ""}) {
 		t.Fatal(w, err)
 	}
-	if w, err := ParseWays("none"); err != nil || w != nil {
+	if w, err := ParseAlternatives("none"); err != nil || w != nil {
 		t.Error(w, err)
 	}
 	for _, bad := range []string{"", "node", "node:any n"} {
-		if _, err := ParseWays(bad); err == nil {
+		if _, err := ParseAlternatives(bad); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}
