@@ -46,7 +46,8 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 		w.WriteHeader(status)
 		return
 	}
-	body, err := encode(v, edge.Has(r, "pretty"))
+	pretty := edge.Has(r, "pretty")
+	body, err := encode(v, pretty)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -54,7 +55,12 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	if len(body) >= gzipFrom && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
 		w.WriteHeader(status)
-		s.compress(w, body)
+		shared, ok := v.(*edge.Encoded)
+		if !ok || pretty {
+			s.compress(w, body)
+			return
+		}
+		_, _ = w.Write(shared.Compressed(func(to io.Writer) { s.compress(to, body) }))
 		return
 	}
 	if len(body) > lengthKnown {
@@ -80,6 +86,9 @@ func (s *Server) compress(w io.Writer, body []byte) {
 func encode(v any, pretty bool) ([]byte, error) {
 	if raw, ok := v.(edge.Raw); ok {
 		return raw, nil
+	}
+	if shared, ok := v.(*edge.Encoded); ok && !pretty {
+		return shared.MarshalJSON() // json.Marshal would scan and copy it
 	}
 	if !pretty {
 		return json.Marshal(v)

@@ -40,14 +40,22 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	if in.Connect && in.MinIndex > 0 {
 		w.Header().Del("X-Consul-Query-Backend") // Consul reports "streaming" here
 	}
-	// The instances are shared with the state store, so modify copies.
-	instances := make([]*catalog.Instance, len(out.Instances))
-	for i, inst := range out.Instances {
-		copied := s.Translator().Instance(inst)
-		copied.Checks = edge.List(copied.Checks)
-		instances[i] = copied
+	if s.config().TranslateWANAddrs {
+		return presentInstances(s.Translator(), out.Instances), nil
 	}
-	return instances, nil
+	return s.encodedInstances.Encode(out.Instances, func(list []*catalog.Instance) []*catalog.Instance {
+		return presentInstances(edge.Translator{}, list)
+	}), nil
+}
+
+// presentInstances returns instances as the API shows them. It changes copies, because the state shares the originals.
+func presentInstances(t edge.Translator, list []*catalog.Instance) []*catalog.Instance {
+	instances := make([]*catalog.Instance, len(list))
+	for i, inst := range list {
+		instances[i] = t.Instance(inst)
+		instances[i].Checks = edge.List(inst.Checks)
+	}
+	return instances
 }
 
 func checksMeta(o *rpc.ChecksReply) *rpc.ReadMeta { return &o.ReadMeta }

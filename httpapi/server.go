@@ -27,6 +27,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -82,6 +83,8 @@ type Server struct {
 	bodies     bodies
 	headers    largeHeaders
 	zips       sync.Pool // pool of *gzip.Writer
+
+	encodedInstances edge.Shared[catalog.Instance]
 }
 
 // refusalLogInterval is the minimum interval between log messages about refused connections.

@@ -11,7 +11,10 @@ import (
 )
 
 // keyAPI serves /v1/kv.
-type keyAPI struct{ *edge.Base }
+type keyAPI struct {
+	*edge.Base
+	encoded *edge.Shared[kv.Entry]
+}
 
 // serve reads, writes or deletes keys.
 func (s keyAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -58,7 +61,7 @@ func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, er
 		h.Set("Content-Security-Policy", "sandbox") // keep browsers from executing scripts in a stored value
 		return edge.Raw(out.Entries[0].Value), nil
 	}
-	return out.Entries, nil
+	return s.encoded.Encode(out.Entries, edge.List), nil
 }
 
 func (s keyAPI) names(w http.ResponseWriter, r *http.Request, in *rpc.KeyListRequest) (any, error) {

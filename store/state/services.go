@@ -72,8 +72,31 @@ func (s *State) CatalogService(ws memdb.WatchSet, name string, connect bool) (ui
 }
 
 // ServiceInstances is like CatalogService but includes each instance's service and node checks.
+// Callers share the instances of one index, so that they are joined and encoded once. They must not change them.
 func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
-	return s.instances(ws, name, keyHealth, connect, instance)
+	if connect {
+		return s.instances(ws, name, keyHealth, connect, instance)
+	}
+	db, folded := s.db.Load(), catalog.Fold(name)
+	tx, key := db.Txn(false), joinKey(keyHealth+folded)
+	if row, ok := first[*indexRow](tx, tableIndexes, primary, key); ok {
+		if instances, ok := db.joined.Get(serviceVersion{folded, row.Index}); ok {
+			ws.Add(db.replaced)
+			firstWatched[*indexRow](tx, ws, tableIndexes, primary, key)
+			return row.Index, slices.Clone(instances)
+		}
+	}
+	index, instances := s.instances(ws, name, keyHealth, false, instance)
+	if len(instances) > 0 && db == s.db.Load() {
+		db.joined.Put(serviceVersion{folded, index}, slices.Clone(instances))
+	}
+	return index, instances
+}
+
+// serviceVersion identifies the instances of a service at one index.
+type serviceVersion struct {
+	name  string
+	index uint64
 }
 
 func (s *State) instances(ws memdb.WatchSet, name, key string, connect bool,

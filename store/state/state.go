@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"consul.internal/internal/memo"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/history"
@@ -30,6 +31,7 @@ type database struct {
 	restored  uint64          // see Restored
 	counts    atomic.Pointer[catalog.Counts]
 	summary   summaryCache
+	joined    memo.Table[serviceVersion, []*catalog.Instance] // see ServiceInstances
 }
 
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed

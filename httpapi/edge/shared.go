@@ -1,0 +1,58 @@
+package edge
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"slices"
+	"sync"
+
+	"consul.internal/internal/memo"
+)
+
+// Encoded is a response that is encoded once, however many requests return it.
+type Encoded struct {
+	json       func() ([]byte, error)
+	once       sync.Once
+	compressed bytes.Buffer
+}
+
+// MarshalJSON implements json.Marshaler. The result is shared and must not be changed.
+func (e *Encoded) MarshalJSON() ([]byte, error) { return e.json() }
+
+// Compressed returns what compress writes. It calls compress only the first time.
+func (e *Encoded) Compressed(compress func(io.Writer)) []byte {
+	e.once.Do(func() { compress(&e.compressed) })
+	return e.compressed.Bytes()
+}
+
+// Shared gives the same Encoded to all requests that have read the same records. Records are immutable, so equal
+// pointers mean equal content. Each request still does its own read, with its own token.
+type Shared[T any] struct {
+	recent memo.Table[listKey[T], sharedList[T]]
+}
+
+type listKey[T any] struct {
+	first, last *T
+	length      int
+}
+
+type sharedList[T any] struct {
+	records []*T
+	encoded *Encoded
+}
+
+// Encode returns the response for a list of records, or an empty list. present turns the records into the value to
+// encode, and must depend on nothing else.
+func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
+	if len(records) == 0 {
+		return List(records)
+	}
+	key := listKey[T]{records[0], records[len(records)-1], len(records)}
+	if known, ok := s.recent.Get(key); ok && slices.Equal(known.records, records) {
+		return known.encoded
+	}
+	encoded := &Encoded{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(present(records)) })}
+	s.recent.Put(key, sharedList[T]{records, encoded})
+	return encoded
+}
