@@ -6,9 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -28,7 +26,7 @@ const (
 // BenchmarkWatchers blocks 2,000 queries on one key of a server process and changes the
 // key. It reports the memory of each blocked query, the time from the writer's answer
 // to the last query's answer, and the CPU time of each answer. The floor metrics are
-// those of a bare http.Server in this process, whose handler waits for a channel. The
+// those of test/bare, which sends the same bytes when a channel is closed. The
 // two servers take turns, because the speed of a shared machine changes within seconds.
 func BenchmarkWatchers(b *testing.B) {
 	for range b.N {
@@ -41,7 +39,9 @@ func watchers(b *testing.B) {
 	p := spawnLeader(b, harness.Binary(b), addr, b.TempDir())
 	defer p.Kill(b)
 	real := &watchedKey{addr: addr + ":8500", pid: p.Cmd.Process.Pid}
-	bare := newBareWatched(b)
+	real.do(b, http.MethodPut, "changed")
+	bare := new(watchedKey)
+	bare.addr, bare.pid = startBare(b, real.addr, "/v1/kv/watched")
 	real.dial(b)
 	bare.dial(b)
 	for round := range watcherRounds {
@@ -50,6 +50,7 @@ func watchers(b *testing.B) {
 	}
 	real.report(b, "")
 	bare.report(b, "floor-")
+	b.ReportMetric(float64(real.woken[watcherRounds/2])/float64(bare.woken[watcherRounds/2]), "last-woken/floor")
 	b.ReportMetric(float64(real.served.Microseconds())/(watcherRounds*manyWatchers), "CPU-us/answer")
 }
 
@@ -95,46 +96,11 @@ func (w *watchedKey) do(b *testing.B, method, value string) (index string) {
 	return resp.Header.Get("X-Consul-Index")
 }
 
-// newBareWatched starts a server of net/http alone, whose cost is the lower bound.
-func newBareWatched(b *testing.B) *watchedKey {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	var mu sync.Mutex
-	changed := make(chan struct{})
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		wait := changed
-		if r.Method == http.MethodPut {
-			close(changed)
-			changed = make(chan struct{})
-		}
-		mu.Unlock()
-		if r.URL.RawQuery != "" {
-			select {
-			case <-wait:
-			case <-r.Context().Done():
-			}
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, `[{"LockIndex":0,"Key":"watched","Flags":0,"Value":"Y2hhbmdlZDA=","CreateIndex":13,"ModifyIndex":17}]`)
-	})}
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = server.Serve(l) })
-	b.Cleanup(func() {
-		_ = server.Close()
-		wg.Wait()
-	})
-	return &watchedKey{addr: l.Addr().String(), pid: os.Getpid()}
-}
-
 // round blocks a query on every connection, changes the key and measures the answers.
 func (w *watchedKey) round(b *testing.B, round int) {
 	w.do(b, http.MethodPut, fmt.Sprint(round))
 	index := w.do(b, http.MethodGet, "")
 	if round == 0 {
-		debug.FreeOSMemory() // the bare server runs in this process
 		idle(b, w.pid)
 		w.memory = -rss(b, w.pid)
 	}
