@@ -155,7 +155,7 @@ func (a *Answer) behind(cached *Answer) bool {
 
 // witnessed returns the Source.Version that a is known to reflect: the given one, or none if a's server is lagging.
 func (a *Answer) witnessed(version uint64) uint64 {
-	const lagging = 100 * time.Millisecond // a follower hears of each commit within a few milliseconds
+	const lagging = 100 * time.Millisecond // a follower hears from its leader at least this often
 	if !a.Confirmed.IsZero() && time.Since(a.Confirmed) > lagging {
 		return 0
 	}

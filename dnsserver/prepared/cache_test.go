@@ -80,7 +80,7 @@ func (s *servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 		}
 		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted, Cluster: "lost"}
 		for _, n := range strings.Fields(list) {
-			a.Instances = append(a.Instances, &catalog.Instance{Node: &catalog.Node{Name: n}})
+			a.Instances = append(a.Instances, &catalog.Instance{Node: &catalog.Node{Name: n}, Service: &catalog.Service{}})
 		}
 		return a, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -18,6 +19,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 )
 
 // The file has a magic number, the CRC32C of the rest (Castagnoli, RFC 3720 appendix B.4), and
@@ -194,7 +196,17 @@ func decode(data []byte) ([]saved, error) {
 	return list, nil
 }
 
-// same reports whether two answers are the same according to their indexes.
+// same reports whether two answers have the same instances, in any order. The index alone does not show that: after
+// a failover it is still that of the query's own datacenter.
 func (a *Answer) same(o *Answer) bool {
-	return a.Index == o.Index && a.Index != 0 && a.Datacenter == o.Datacenter && len(a.Instances) == len(o.Instances)
+	if a.Index != o.Index || a.Index == 0 || a.Datacenter != o.Datacenter || len(a.Instances) != len(o.Instances) {
+		return false
+	}
+	known := make(map[[2]string]*catalog.Instance, len(o.Instances))
+	for _, i := range o.Instances {
+		known[[2]string{i.Node.Name, i.Service.ID}] = i
+	}
+	return !slices.ContainsFunc(a.Instances, func(i *catalog.Instance) bool {
+		return !reflect.DeepEqual(i, known[[2]string{i.Node.Name, i.Service.ID}])
+	})
 }

@@ -168,3 +168,29 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+// TestSavedFailover checks that a failover result is saved when its instances change, although its index does not.
+func TestSavedFailover(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "queries")
+	synctest.Test(t, func(t *testing.T) {
+		var address string
+		c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) {
+			instance := &catalog.Instance{Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{ID: "web", Address: address}}
+			return Answer{Index: 7, Result: zone.Result{Service: "web", Datacenter: "dc2", Instances: []*catalog.Instance{instance}}}, nil
+		})
+		if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for _, address = range []string{"10.2.0.1", "10.2.0.2"} {
+			if _, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q"}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			synctest.Wait()
+			if list, err := readFile(path); err != nil || len(list) != 1 || list[0].Answer.Instances[0].Service.Address != address {
+				t.Errorf("the file lacks %s: %v", address, err)
+			}
+		}
+	})
+}
