@@ -23,7 +23,9 @@ import (
 const defaultsPause = time.Second
 
 // defaults is a list of proxy-defaults and service-defaults config entries. The agent merges them
-// into the proxies and gateways it reports, but persists those services as they were registered.
+// into the proxies and gateways it reports, as Consul's clients expect, but persists those services as
+// they were registered. The built-in proxy merges the pushed entries itself, because those outlive
+// the servers.
 type defaults []*configentry.Entry
 
 // merge returns svc with the applicable defaults merged in.

@@ -125,7 +125,8 @@ func (r *rejoin) run() {
 	}
 }
 
-// askPeers returns the other live servers of the pool, ordered by name.
+// askPeers returns the other live servers of the pool, ordered by name. Age alone cannot tell a replaced
+// server from a cluster that was switched off. It uses autopilot's call, which every release answers.
 func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	ctx, cancel := context.WithTimeout(r.s.ctx, foreignTimeout)
 	defer cancel()

@@ -357,7 +357,8 @@ func (s *feedSession) resumes(sub *feedSubscription) bool {
 		sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
 }
 
-// hasSum reports whether a subscriber has sent the fingerprint of content from this epoch.
+// hasSum reports whether a subscriber has sent the fingerprint of content from this epoch. A subscription
+// resumes by it where an index is of no use: at a server that has restarted, or when rights may have changed.
 func (s *feedSession) hasSum(sub *feedSubscription) bool {
 	return sub.sum != 0 && !sub.whole && sub.from.sameLife(s.feed.life)
 }

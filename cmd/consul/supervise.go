@@ -27,7 +27,8 @@ type process struct {
 	leaveOnInterrupt, leaveOnTerminate bool
 }
 
-// restartSignal stops the agent for an immediate restart, without leaving the cluster.
+// restartSignal stops the agent for an immediate restart, without leaving the cluster. It is a signal
+// of its own, because SIGTERM must go on making a client agent leave.
 const restartSignal = syscall.SIGUSR2
 
 // errForced is returned when a second signal interrupts the shutdown.

@@ -22,7 +22,7 @@ type Config struct {
 }
 
 // Source is what the agent's views know of the origin of a result. They have heartbeats, where a blocking
-// query cannot tell a quiet server from a dead one.
+// query cannot tell a quiet server from a dead one. Polling would cost a call a second for each query and agent.
 type Source struct {
 	Current bool   // the datacenter is reachable and has a leader
 	Far     bool   // a call there takes longer than FetchTimeout allows for

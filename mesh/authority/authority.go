@@ -23,7 +23,8 @@ type Config struct {
 	AutoEncrypt         bool   // issue certificates to client agents
 	// File is the optional CA configuration from the agent's config files. If it is set, the first
 	// leader creates the CA immediately. Otherwise the CA is created on first use, so that earlier
-	// releases can still read the data of a cluster without a mesh.
+	// releases can still read the data of a cluster without a mesh, and a new cluster stays empty for
+	// its restore.
 	File *ca.Config
 }
 

@@ -12,7 +12,8 @@ import (
 
 // protocol is the ALPN name negotiated between two built-in proxies. After the handshake, the
 // inbound proxy sends a status byte saying whether it reached its application. The outbound proxy
-// sends no data before that, so it can still fail over to another instance.
+// sends no data before that, so it can still fail over to another instance. That costs a round trip,
+// and covers an application that has died before any check knows.
 const protocol = "consul-mesh/1"
 
 // Values of the status byte.

@@ -5,7 +5,8 @@ import "slices"
 // Metadata keys of entries copied from or to a Consul cluster; see package bridge.
 const (
 	// MetaFollowed marks the nodes and services of a followed cluster. Its value is
-	// FollowedCurrent or FollowedStale.
+	// FollowedCurrent or FollowedStale. As metadata, staleness reaches agents, saved names and the next
+	// leader without a message of its own. An outage costs a write for each followed node.
 	MetaFollowed    = "consul-followed"
 	FollowedCurrent = "current"
 	FollowedStale   = "stale"

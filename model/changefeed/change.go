@@ -54,5 +54,6 @@ type Batch struct {
 }
 
 // EpochAccepted is the epoch of a cluster whose operator has said that it will not get the data of a former one. A new
-// cluster has epoch 0, and each restore adds 1, so restores never reach this number from below.
+// cluster has epoch 0, and each restore adds 1, so restores never reach this number from below. As an epoch, the
+// operator's decision reaches all subscribers in the same way as a restore.
 const EpochAccepted = 1 << 32

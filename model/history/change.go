@@ -1,7 +1,8 @@
 // Package history records recent changes to a server's state for the web UI.
 //
 // The history is kept in memory and is not replicated: each server records when it applied a change.
-// It contains no KV values and no secrets.
+// Log entries have no times, and a replicated table would make every write larger.
+// The history contains no KV values and no secrets.
 package history
 
 import (

@@ -28,7 +28,9 @@ type Cluster struct {
 func (c Cluster) FirstID() string { return cmp.Or(c.Origin, c.ID) }
 
 // DataID identifies the ACLs and config entries. It follows them into snapshots and into secondary
-// datacenters, so that neither a restore nor the promotion of a secondary changes it.
+// datacenters, so that neither a restore nor the promotion of a secondary changes it. It is the ID
+// of the cluster that created the data, which needs no write in the primary and is in the snapshots of
+// every release. Release 0.2.0 skips Origin and Source, so both datacenters can go back to it.
 func (c Cluster) DataID() string { return cmp.Or(c.Source, c.FirstID()) }
 
 const tableCluster = "cluster"

@@ -15,7 +15,8 @@ import (
 // and the next read rebuilds the summary from scratch.
 const maxOutdated = 2048
 
-// summaryCache keeps the last summary, so that a read recomputes only what has changed.
+// summaryCache keeps the last summary, so that a read recomputes only what has changed. Nothing is
+// counted until a web page asks. Servers filter and page the lists, so that an agent gets only one page.
 type summaryCache struct {
 	counting sync.Mutex // serializes readers, so that they do not repeat each other's work
 	last     summary.Catalog
