@@ -165,13 +165,14 @@ func TestViews(t *testing.T) {
 func TestPrefetchAndToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &remote{services: map[string]string{"web": "10.0.0.1", "pay-a": "10.0.0.2", "pay-b": "10.0.0.3"}, end: make(chan struct{})}
-		now := "one"
+		var secret atomic.Pointer[string]
+		secret.Store(new("one"))
 		var lists atomic.Int64
 		w, err := datacenters.New(datacenters.Config{
 			Datacenter: "dc1", Eager: true, Prefetch: []string{"web", "pay-*"},
 			Mirror: func(dc string) view.MirrorConfig {
 				c := view.RemoteMirrorConfig(dc)
-				c.Secret = now
+				c.Secret = *secret.Load()
 				return c
 			},
 		}, datacenters.Deps{
@@ -216,7 +217,8 @@ func TestPrefetchAndToken(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		want("the same token")
 
-		now = "two"
+		now := "two"
+		secret.Store(&now)
 		r.barred.Store(&now)
 		w.SetSecret(now)
 		time.Sleep(5 * time.Second)
