@@ -3,7 +3,8 @@ package store
 import (
 	"path/filepath"
 	"testing"
-	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestTakeSnapshots checks that half of raft_snapshot_threshold, which is not enough for raft,
@@ -30,13 +31,5 @@ func TestTakeSnapshots(t *testing.T) {
 	for n := range 60 {
 		register(t, s, n+50)
 	}
-	tick, limit := time.NewTicker(10*time.Millisecond), time.After(30*time.Second)
-	defer tick.Stop()
-	for len(taken()) == 0 {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("no snapshot after %d entries", s.fsm.Applied())
-		}
-	}
+	harness.Await(t, "a snapshot", func() bool { return len(taken()) > 0 })
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
@@ -40,13 +40,7 @@ func keysAgent(t *testing.T) (agent *child, config, told string) {
 	}
 	t.Setenv("CONSUL_HTTP_ADDR", agent.addr)
 	t.Setenv("SHELL", "/bin/sh")
-	for deadline := time.Now().Add(patience); ; { // until there is a leader
-		if code, _, errs := execute(t, "kv", "put", "ready"); code == 0 {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatal(errs)
-		}
-	}
+	until(t, "Success!", "kv", "put", "ready") // needs a leader
 	client, err := api.NewClient(&api.Config{Address: agent.addr})
 	if err != nil {
 		t.Fatal(err)
@@ -61,15 +55,34 @@ func keysAgent(t *testing.T) (agent *child, config, told string) {
 // until repeats a command line until its output contains want.
 func until(t *testing.T, want string, args ...string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; {
-		_, out, errs := execute(t, args...)
-		if strings.Contains(out, want) {
-			return
+	harness.Eventually(t, fmt.Sprintf("%q from %q", want, args), func(context.Context) error {
+		if _, out, errs := execute(t, args...); !strings.Contains(out, want) {
+			return fmt.Errorf("the output is %q, %q", out, errs)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%q: %q, %q, want %q", args, out, errs, want)
+		return nil
+	})
+}
+
+// awaitText waits until the text that read returns contains want.
+func awaitText(t *testing.T, want string, read func() string) {
+	t.Helper()
+	harness.Eventually(t, strconv.Quote(want), func(context.Context) error {
+		if text := read(); !strings.Contains(text, want) {
+			return fmt.Errorf("the text is %q", text)
 		}
-	}
+		return nil
+	})
+}
+
+// awaitOutput waits until the process has printed want.
+func (c *child) awaitOutput(t *testing.T, want string) {
+	t.Helper()
+	harness.Eventually(t, strconv.Quote(want), func(context.Context) error {
+		if out := c.stdout.String(); !strings.Contains(out, want) {
+			return fmt.Errorf("the output is %q, %q", out, c.stderr.String())
+		}
+		return nil
+	})
 }
 
 // TestWatches checks the watch command and the agent's own watches.
@@ -104,12 +117,7 @@ func TestWatches(t *testing.T) {
 	w := startChild(t, "watch", "-http-addr="+agent.addr, "-type=key", "-key=watched", "cat; echo index=$CONSUL_INDEX")
 	said := func(of func() string, want string) {
 		t.Helper()
-		for deadline := time.Now().Add(patience); !strings.Contains(of(), want); {
-			if time.Now().After(deadline) {
-				t.Fatalf("no %q in %q", want, of())
-			}
-			agent.get("/v1/status/leader")
-		}
+		awaitText(t, want, of)
 	}
 	told := func() string {
 		text, err := os.ReadFile(file)
@@ -211,12 +219,7 @@ func TestLockCommand(t *testing.T) {
 	}
 	stopped := startChild(t, "lock", "-http-addr="+agent.addr, "other", "echo holding; sleep 600")
 	until(t, "other/.lock", "kv", "get", "-keys", "other/")
-	for deadline := time.Now().Add(patience); !strings.Contains(stopped.stdout.String(), "holding"); {
-		if time.Now().After(deadline) {
-			t.Fatal(stopped.stderr.String())
-		}
-		agent.get("/v1/status/leader")
-	}
+	stopped.awaitOutput(t, "holding")
 	stopped.signal(os.Interrupt)
 	if code := stopped.wait(); code != 0 {
 		t.Errorf("interrupted: exit %d, %q", code, stopped.stderr.String())

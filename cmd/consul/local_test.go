@@ -261,12 +261,7 @@ func TestDebugWithoutProfiles(t *testing.T) {
 
 	// An interrupt ends a long recording and saves it.
 	long := startChild(t, "debug", "-http-addr="+agent.addr, "-output="+filepath.Join(t.TempDir(), "long"))
-	for deadline := time.Now().Add(patience); !strings.Contains(long.stdout.String(), "Capture successful"); {
-		if time.Now().After(deadline) {
-			t.Fatalf("no capture: %q, %q", long.stdout.String(), long.stderr.String())
-		}
-		agent.get("/v1/status/leader")
-	}
+	long.awaitOutput(t, "Capture successful")
 	long.signal(os.Interrupt)
 	if code := long.wait(); code != 0 || !strings.Contains(long.stdout.String(), "Saved debug archive: ") {
 		t.Errorf("interrupted: exit %d, %q, %q", code, long.stdout.String(), long.stderr.String())
