@@ -69,7 +69,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		return nil, nil // the event belongs to a superseded Ask
 	}
 	if e.End != EndUnavailable {
-		m.noteReply(session, en)
+		m.noteReply(session, en, e.End != "")
 	}
 	if e.End != "" {
 		return nil, m.handleEnd(en, e)
@@ -112,10 +112,12 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 }
 
 // noteReply records that a server has answered the Ask of e, which shows that it can check the token.
-func (m *Mirror) noteReply(session *serverSession, e *entry) {
+func (m *Mirror) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
 		sample := time.Since(e.asked)
-		if e == m.index.entry { // a server that is starting holds the reply back, but no round trip is longer than the handshake
+		// A server that is starting holds the index back, and one in a secondary datacenter asks the primary before each
+		// refusal. Neither makes it far away: no round trip is longer than the handshake.
+		if e == m.index.entry || refused {
 			sample = min(sample, session.handshake)
 		}
 		m.measure(e.asked, sample)

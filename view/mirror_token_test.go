@@ -88,3 +88,30 @@ func TestRefusedToken(t *testing.T) {
 		both("the rules hide it", "[absent absent absent absent]")
 	})
 }
+
+// TestSlowRefusalIsNoDistance checks that lookups do not wait longer because a near server takes long to refuse a token.
+func TestSlowRefusalIsNoDistance(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		net := newNetwork(s)
+		m := newMirror(t, net)
+		time.Sleep(time.Second)
+		net.count(func() {
+			net.lag = 80 * time.Millisecond
+			net.edit = func(e *view.Event) bool {
+				if e.Subject == svc("web") {
+					e.End, e.Changes, e.Reset, e.Position = view.EndDenied, nil, false, view.Position{}
+				}
+				return true
+			}
+		})
+		for range 3 {
+			want(t, "denied", say(m, t, "web"), "error permission denied")
+			time.Sleep(time.Second)
+		}
+		if m.Far() {
+			t.Error("the server counts as far away")
+		}
+	})
+}
