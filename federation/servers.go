@@ -84,19 +84,24 @@ func distance(sv Server) time.Duration {
 	return sv.RTT / rttStep
 }
 
-// candidates returns the servers in order of preference, with recently unresponsive servers last.
+// candidates returns the servers in order of preference. A server that was unresponsive and has not answered since comes
+// after the others, and last if that was recently. Otherwise one error of the only reachable server would send the next
+// call to a server that is still cut off.
 func (s *serverSet) candidates() []Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list := make([]Server, 0, len(s.order))
 	now := time.Now()
-	for _, cooling := range []bool{false, true} {
-		for _, sv := range s.order {
-			if s.cooling(sv.ID, now) == cooling {
-				list = append(list, sv)
-			}
+	doubt := func(sv Server) int {
+		if _, failed := s.failed[sv.ID]; !failed {
+			return 0
 		}
+		if s.cooling(sv.ID, now) {
+			return 2
+		}
+		return 1
 	}
+	list := slices.Clone(s.order)
+	slices.SortStableFunc(list, func(a, b Server) int { return cmp.Compare(doubt(a), doubt(b)) })
 	return list
 }
 

@@ -37,3 +37,20 @@ func TestFailedServers(t *testing.T) {
 	s.set(list(true))
 	check("failed when it was first heard of", "a")
 }
+
+// TestSilentServerStaysBehind checks that an error of the only reachable server does not put a silent one first, however
+// long ago that one was tried.
+func TestSilentServerStaysBehind(t *testing.T) {
+	s := newServerSet(false)
+	s.set([]Server{{ID: "cut off"}, {ID: "reachable"}})
+	s.demote("cut off", true)
+	s.failed["cut off"] = s.failed["cut off"].Add(-2 * coolDown)
+	s.demote("reachable", false)
+	if first := s.candidates()[0].ID; first != "reachable" {
+		t.Errorf("the server %q comes first", first)
+	}
+	s.answered("cut off")
+	if first := s.candidates()[0].ID; first != "cut off" {
+		t.Errorf("after an answer of the other server, the server %q comes first", first)
+	}
+}
