@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestTransfer checks the keys for zone transfers.
@@ -38,5 +39,22 @@ func TestTransferMistakes(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v", tt.hcl, err)
 		}
+	}
+}
+
+// TestPTRTTLKey checks the default, the reading and the error of dns_config.ptr_ttl.
+func TestPTRTTLKey(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		`dns_config { node_ttl = "9s" }`: 0,
+		`dns_config { ptr_ttl = "11s" }`: 11 * time.Second,
+	} {
+		s, _ := mustLoad(t, "-data-dir=d", "-hcl", text)
+		if s.DNS.PTRTTL != want {
+			t.Errorf("%s: got %v, want %v", text, s.DNS.PTRTTL, want)
+		}
+	}
+	_, _, err := Load([]string{"-data-dir=d", "-hcl", `dns_config { ptr_ttl = "-1s" }`}, testHost())
+	if err == nil || !strings.Contains(err.Error(), "dns_config.ptr_ttl: -1s is negative") {
+		t.Errorf("got %v", err)
 	}
 }
