@@ -35,7 +35,7 @@ func (f *fakeSnapshots) Save(_ context.Context, ask rpc.ReadOptions) (*Archive, 
 	if f.err != nil {
 		return nil, f.err
 	}
-	return &Archive{rpc.ReadMeta{Index: 42, KnownLeader: true}, f}, nil
+	return &Archive{ReadMeta: rpc.ReadMeta{Index: 42, KnownLeader: true}, ReadCloser: f}, nil
 }
 
 func (f *fakeSnapshots) Read(p []byte) (int, error) { return f.archive.Read(p) }
