@@ -82,7 +82,7 @@ type Deps struct {
 func New(cfg Config, deps Deps) *Server {
 	cfg.SessionTTLMin = cmp.Or(cfg.SessionTTLMin, kv.MinTTL)
 	s := &Server{cfg: cfg, deps: deps, store: deps.Store, handlers: map[string]handler{}, streams: map[string]streamHandler{}}
-	s.source.s = s
+	s.source.s, s.source.deciding = s, make(chan struct{}, 1)
 	s.Authorizer = authz.New(authz.Config{
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy},

@@ -26,7 +26,9 @@ const sourceInterval = 2 * time.Second
 type source struct {
 	s *Server
 
-	deciding sync.Mutex // held while the expected ID is compared and replaced
+	// deciding is full while the expected ID is compared and replaced. That includes a write, so waiting for it must end
+	// with the caller's context, which a mutex cannot do.
+	deciding chan struct{}
 
 	mu       sync.Mutex
 	unstored string // the expected ID, while some servers are too old to store it
@@ -119,8 +121,11 @@ func (p *source) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.deciding.Lock()
-	defer p.deciding.Unlock()
+	done, err := p.decide(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
 	if want := p.expected(); want != "" && id != want && p.hasCopies() {
 		p.setStopped(true)
 		return errOtherData(p.s.primary())
@@ -140,13 +145,26 @@ func (p *source) accept(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v",
 			p.s.primary(), err)
 	}
-	p.deciding.Lock()
-	defer p.deciding.Unlock()
+	done, err := p.decide(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer done()
 	was := p.expected()
 	return was != "" && was != id, p.expect(ctx, id)
 }
 
-// expect makes id the expected ID, if this server is the leader. The caller holds p.deciding.
+// decide waits until no other call compares or replaces the expected ID. The caller calls done afterwards.
+func (p *source) decide(ctx context.Context) (done func(), err error) {
+	select {
+	case p.deciding <- struct{}{}:
+		return func() { <-p.deciding }, nil
+	case <-ctx.Done():
+		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+}
+
+// expect makes id the expected ID, if this server is the leader. The caller has called decide.
 func (p *source) expect(ctx context.Context, id string) error {
 	if id == "" || !p.s.store.IsLeader() {
 		return nil
