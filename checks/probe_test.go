@@ -231,7 +231,8 @@ func TestScriptTimeoutKillsTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = pipe.Close() }()
-	d := &definition.Check{Args: []string{"/bin/sh", "-c", "exec 3>" + path + "; echo alive >&3; echo before; sleep 1000 & wait"}, Timeout: 300 * time.Millisecond}
+	d := &definition.Check{Args: []string{"/bin/sh", "-c", "exec 3>" + path + "; echo alive >&3; echo before; sleep 1000 & wait"},
+		Timeout: 300 * time.Millisecond}
 	status, output := probeOnce(t, d, 4096)
 	if status != catalog.Critical || output != "Timed out (300ms) running check\n\nbefore\n" {
 		t.Errorf("%s %q", status, output)

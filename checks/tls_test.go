@@ -198,9 +198,11 @@ func TestThresholds(t *testing.T) {
 	}{
 		{"none", definition.Check{}, []catalog.Status{p, w, c, p}, []catalog.Status{p, w, c, p}},
 		{"critical after 3", definition.Check{FailuresBeforeCritical: 3}, []catalog.Status{c, c, c, c, p, c}, []catalog.Status{none, none, c, c, p, none}},
-		{"warning first", definition.Check{FailuresBeforeCritical: 3, FailuresBeforeWarning: 1}, []catalog.Status{c, c, c, p, c}, []catalog.Status{w, w, c, p, w}},
+		{"warning first", definition.Check{FailuresBeforeCritical: 3, FailuresBeforeWarning: 1},
+			[]catalog.Status{c, c, c, p, c}, []catalog.Status{w, w, c, p, w}},
 		{"passing after 2", definition.Check{SuccessBeforePassing: 2}, []catalog.Status{p, p, c, p, c, p, p}, []catalog.Status{none, p, c, none, c, none, p}},
-		{"a success starts anew", definition.Check{FailuresBeforeCritical: 2}, []catalog.Status{c, p, c, p, c, c}, []catalog.Status{none, p, none, p, none, c}},
+		{"a success resets the count", definition.Check{FailuresBeforeCritical: 2},
+			[]catalog.Status{c, p, c, p, c, c}, []catalog.Status{none, p, none, p, none, c}},
 	} {
 		var count threshold
 		for i, in := range tt.in {

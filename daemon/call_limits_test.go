@@ -80,7 +80,8 @@ func requestLimits(mode string, reads, writes float64) string {
 // agent. A reload changes the mode and the rates.
 func TestRequestLimits(t *testing.T) {
 	server, reload := launchWithFile(t, "", requestLimits("permissive", 2, 2), "-dev", "-node=s")
-	client := launch(t, harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
+	client := launch(t, harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(),
+		"-retry-join="+server.addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
 	harness.Await(t, "the servers", func() bool { return puts(client)() == nil })
 	for range 20 {
 		for _, n := range []*node{server, client} {

@@ -19,9 +19,10 @@ func largeSource(n int) (*view.Local, *view.Directory) {
 	b := changefeed.Batch{Index: 7, Reset: true}
 	for i := range n {
 		node := &catalog.Node{Name: fmt.Sprintf("node%04d", i), Address: fmt.Sprintf("10.0.%d.%d", i>>8, i&255)}
-		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: node}, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
-			Node: node, Service: &catalog.Service{ID: "web", Name: "web", Port: 8000, Weights: catalog.DefaultWeights},
-		}})
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: node},
+			changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
+				Node: node, Service: &catalog.Service{ID: "web", Name: "web", Port: 8000, Weights: catalog.DefaultWeights},
+			}})
 	}
 	d.Apply(b)
 	d.SetReady()

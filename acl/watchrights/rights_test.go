@@ -75,8 +75,9 @@ func TestCutAnswers(t *testing.T) {
 		"keys, rights for other ones": {watch.Query{Type: "keyprefix", Prefix: "x/"}, []string{`[]`}, []string{some}, "cut"},
 		"services":                    {watch.Query{Type: "services"}, []string{`{"a":[],"b":[]}`, `{"a":[]}`}, []string{all, some}, "2 cut"},
 		"service":                     {watch.Query{Type: "service", Service: "b"}, []string{`[{"Node":{"Node":"a"}}]`, `[]`}, []string{all, some}, "1 cut"},
-		"checks":                      {watch.Query{Type: "checks"}, []string{`[{"Node":"a"},{"Node":"a","ServiceName":"b"}]`, one}, []string{all, some}, "2 cut"},
-		"events":                      {watch.Query{Type: "event", Name: "deploy"}, []string{`[]`}, []string{all}, "cut"},
+		"checks": {watch.Query{Type: "checks"},
+			[]string{`[{"Node":"a"},{"Node":"a","ServiceName":"b"}]`, one}, []string{all, some}, "2 cut"},
+		"events": {watch.Query{Type: "event", Name: "deploy"}, []string{`[]`}, []string{all}, "cut"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ const (
 	testLifetime = 2 * time.Hour
 )
 
-// servers is an rpc.Caller that stands for the servers' certificate authority.
+// servers is a fake of the certificate authority, as an rpc.Caller.
 type servers struct {
 	t *testing.T
 

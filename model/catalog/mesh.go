@@ -20,7 +20,7 @@ func (s *Service) MeshService() string {
 	return ""
 }
 
-// AllServices stands for every service, in the name of an intention or a policy.
+// AllServices is the name that matches every service in an intention or a policy.
 const AllServices = "*"
 
 // Each datacenter assigns its services addresses from 240.0.0.0/8. The rest of 240.0.0.0/4, except

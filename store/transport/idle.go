@@ -17,7 +17,7 @@ const (
 	// Series is how many messages in a row a follower needs after a pause, to be sure that they are not old
 	// ones which TCP has kept. It exceeds what a pipeline and the idle connections can have in flight.
 	Series = 8
-	// SeriesGap is the pause after which a follower counts the messages anew.
+	// SeriesGap is the pause after which a follower restarts that count.
 	SeriesGap = time.Second
 )
 

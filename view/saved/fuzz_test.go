@@ -20,7 +20,10 @@ func FuzzFile(f *testing.F) {
 	var all []byte
 	for _, b := range []*body{
 		bodyOf(k, &web), bodyOf(k, nil),
-		{Datacenter: "dc1", Kind: view.KindNode, Name: "n", Changes: []view.LegacyChange{{Change: changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "N"}}}}},
+		{
+			Datacenter: "dc1", Kind: view.KindNode, Name: "n",
+			Changes: []view.LegacyChange{{Change: changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "N"}}}},
+		},
 	} {
 		one, err := c.encode(nil, b)
 		if err != nil {

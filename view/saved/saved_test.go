@@ -27,7 +27,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func recordOf(name string, index uint64, nodes ...string) view.Record {
-	r := view.Record{Datacenter: "dc1", Subject: service(name), Position: view.Position{Cluster: "c1", Epoch: 2, Index: index}, Changed: index, Learned: time.Now()}
+	r := view.Record{
+		Datacenter: "dc1", Subject: service(name), Position: view.Position{Cluster: "c1", Epoch: 2, Index: index}, Changed: index, Learned: time.Now(),
+	}
 	for _, n := range nodes {
 		r.Changes = append(r.Changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{
 			Node: &catalog.Node{Name: n, Address: "10.0.0.1", Meta: map[string]string{"a": "b"}},

@@ -15,7 +15,10 @@ func TestEvent(t *testing.T) {
 			Args: strings.Fields("event -name=deploy -node=n.* -service=web -tag=x"), Out: "Event ID: e1\n",
 			Asked: "PUT /v1/event/fire/deploy?node=n.%2A&service=web&tag=x ",
 		},
-		{Args: strings.Fields("event"), Code: 1, Errs: "Event name must be specified\n\nUsage: consul event [options] [payload]\n", ErrsPrefix: true, NotAsked: true},
+		{
+			Args: strings.Fields("event"), Code: 1,
+			Errs: "Event name must be specified\n\nUsage: consul event [options] [payload]\n", ErrsPrefix: true, NotAsked: true,
+		},
 		{
 			Args: strings.Fields("event -name=deploy -node=["), Code: 1,
 			Errs: "Failed to compile node filter regexp: error parsing regexp: missing closing ]: `[`\n", NotAsked: true,

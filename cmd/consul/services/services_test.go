@@ -45,7 +45,8 @@ services { name = "two" id = "t2" ports = [{ name = "a" port = 1 }, { name = "b"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, errs = commandtest.Run(t, Commands(), "services", "register", file); code != 0 || out != "Registered service: one\nRegistered service: two\n" {
+	if code, out, errs = commandtest.Run(t, Commands(), "services", "register", file); code != 0 ||
+		out != "Registered service: one\nRegistered service: two\n" {
 		t.Fatalf("exit %d, %q, %q", code, out, errs)
 	}
 	if check := bodies[0]["Checks"].([]any)[0].(map[string]any); check["TTL"] != "1h0m0s" {
@@ -58,7 +59,8 @@ services { name = "two" id = "t2" ports = [{ name = "a" port = 1 }, { name = "b"
 		string(ports) != `[{"Default":false,"Name":"a","Port":1},{"Default":true,"Name":"b","Port":2}]` {
 		t.Errorf("ports %s, %v", ports, err)
 	}
-	if code, out, _ = commandtest.Run(t, Commands(), "services", "deregister", file); code != 0 || out != "Deregistered service: one\nDeregistered service: t2\n" {
+	if code, out, _ = commandtest.Run(t, Commands(), "services", "deregister", file); code != 0 ||
+		out != "Deregistered service: one\nDeregistered service: t2\n" {
 		t.Errorf("exit %d, %q", code, out)
 	}
 	if code, _, errs = commandtest.Run(t, Commands(), "services", "register", "nothere.json"); code != 1 ||
