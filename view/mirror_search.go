@@ -98,7 +98,7 @@ func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
 	for {
 		e, err := s.Recv()
 		switch {
-		case err != nil, e.End != "", e.LeaderAge > c.m.cfg.StaleAfter, e.Heartbeat && e.Position == Position{}:
+		case err != nil, e.End != "", e.LeaderAge >= LeaderSilence, e.Heartbeat && e.Position == Position{}:
 			return false
 		case !e.Heartbeat:
 			return true
