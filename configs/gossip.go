@@ -152,7 +152,7 @@ type federationFile struct {
 
 type autopilotFile struct {
 	CleanupDeadServers      *bool          `hcl:"cleanup_dead_servers" doc:"remove dead servers when others take their place"`
-	LastContactThreshold    *time.Duration `hcl:"last_contact_threshold" doc:"how long a server can be out of contact with the leader and still count as healthy"`
+	LastContactThreshold    *time.Duration `hcl:"last_contact_threshold" doc:"how long a server can be out of contact with the leader and still count as healthy, beyond an idle leader's pause of 300 ms"`
 	MaxTrailingLogs         *int           `hcl:"max_trailing_logs" doc:"maximum number of log entries by which a healthy server may trail the leader"`
 	MinQuorum               *int           `hcl:"min_quorum" doc:"autopilot never shrinks the cluster below this number of servers"`
 	ServerStabilizationTime *time.Duration `hcl:"server_stabilization_time" doc:"how long a new server must be healthy before it becomes a voter"`

@@ -9,7 +9,7 @@ import (
 
 // progress tracks when a follower last had all that its leader had committed. Contact alone does not show
 // that: after a partition the heartbeats arrive long before the missing entries. The leader's other messages
-// have its commit index, and come ten times a second even if nothing is written.
+// have its commit index, and come three times a second even if nothing is written.
 //
 // After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause,
 // messages therefore count only when more have come than can have been in flight.

@@ -16,6 +16,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
+	"consul.internal/store/transport"
 )
 
 const (
@@ -204,8 +205,9 @@ type delegate struct{ s *Store }
 func (p *delegate) AutopilotConfig() *autopilot.Config {
 	c := p.s.autopilot.Config()
 	return &autopilot.Config{
-		CleanupDeadServers: c.CleanupDeadServers, LastContactThreshold: c.LastContactThreshold, MaxTrailingLogs: c.MaxTrailingLogs,
+		CleanupDeadServers: c.CleanupDeadServers, MaxTrailingLogs: c.MaxTrailingLogs,
 		MinQuorum: uint(p.minVoters()), ServerStabilizationTime: c.ServerStabilizationTime,
+		LastContactThreshold: c.LastContactThreshold + transport.IdleInterval, // the leader's own pause does not count
 	}
 }
 

@@ -45,8 +45,8 @@ func TestIdleReplication(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		sent.Store(0)
 		time.Sleep(10 * time.Second)
-		if n := sent.Load(); n < 150 || n > 250 {
-			t.Errorf("two followers got %d messages in 10 s, want about 200", n)
+		if n := sent.Load(); n < 50 || n > 80 {
+			t.Errorf("two followers got %d messages in 10 s, want about 66", n)
 		}
 		for n := range 10 {
 			time.Sleep(time.Second + 13*time.Millisecond)
@@ -61,6 +61,28 @@ func TestIdleReplication(t *testing.T) {
 			}
 			if took := time.Since(began); took > 2*commitTimeout {
 				t.Errorf("write %d reached the followers after %v", n, took)
+			}
+		}
+	})
+}
+
+// TestIdleFollowersAreHealthy checks that the pauses of an idle leader do not count against its followers, however
+// rare its heartbeats are.
+func TestIdleFollowersAreHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "")
+		l.tune = func(c *Config) { c.Multiplier = maxMultiplier }
+		for _, id := range []string{"a", "b", "c"} {
+			l.add(id, 3, false)
+			l.start(id)
+		}
+		leader := l.settled(3, 2*time.Minute)
+		time.Sleep(20 * time.Second)
+		for range 60 {
+			time.Sleep(time.Second)
+			state, err := leader.autopilot.currentState()
+			if err != nil || !state.Healthy {
+				t.Fatalf("the idle cluster is not healthy: %+v, %v", state, err)
 			}
 		}
 	})

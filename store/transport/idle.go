@@ -11,9 +11,9 @@ import (
 // follower that the last entry is committed. It has no setting to stop once the follower knows. A pipeline
 // therefore holds a repeated message back, and raft's sending goroutine with it, until the log grows.
 const (
-	// idleInterval is the longest hold. It is about the interval of raft's heartbeats, so that a follower
-	// still hears its leader on two connections, and one stalled connection causes no election.
-	idleInterval = 100 * time.Millisecond
+	// IdleInterval is the longest hold. Two of them fit into raft's timeouts, so that a stall of the heartbeats'
+	// connection causes no election. It is also the highest age of an idle follower's state.
+	IdleInterval = 300 * time.Millisecond
 	// Series is how many messages in a row a follower needs after a pause, to be sure that they are not old
 	// ones which TCP has kept. It exceeds what a pipeline and the idle connections can have in flight.
 	Series = 8
@@ -93,7 +93,7 @@ func (p *pace) hold(in *raft.AppendEntriesRequest, end *logEnd, closed <-chan st
 			select {
 			case <-moved:
 			case <-closed:
-			case <-time.After(idleInterval - time.Since(p.sent)):
+			case <-time.After(IdleInterval - time.Since(p.sent)):
 			}
 		}
 	}

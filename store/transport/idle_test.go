@@ -17,7 +17,7 @@ func TestOnlyRepeatedMessagesAreHeld(t *testing.T) {
 		in           raft.AppendEntriesRequest
 		want         time.Duration
 	}{
-		"nothing happens":         {0, never, idle, idleInterval},
+		"nothing happens":         {0, never, idle, IdleInterval},
 		"a write begins":          {0, 30 * time.Millisecond, idle, 30 * time.Millisecond},
 		"a write has begun":       {0, 0, idle, 0},
 		"an entry":                {0, 0, raft.AppendEntriesRequest{PrevLogEntry: 5, LeaderCommitIndex: 5, Entries: []*raft.Log{{Index: 6}}}, 0},
