@@ -84,11 +84,12 @@ func (c *conn) wakeBeat() {
 	c.wake()
 }
 
-// untilBeat returns the time until the next heartbeat, at most interval. Heartbeats for all agents
-// are aligned to 20 slots per interval, because waking up costs the server more than sending a
-// heartbeat.
-func untilBeat(now time.Time, interval time.Duration) time.Duration {
-	return interval - time.Duration(now.UnixNano())%(interval/20)
+// untilBeat returns the time until the next heartbeat, at most interval. The agents' heartbeats share a few slots
+// of each interval, because waking up costs the server more than sending a heartbeat.
+func untilBeat(now time.Time, interval time.Duration, agents int) time.Duration {
+	const agentsPerSlot, maxSlots = 50, 20
+	slots := min(1+agents/agentsPerSlot, maxSlots)
+	return interval - time.Duration(now.UnixNano())%(interval/time.Duration(slots))
 }
 
 // flush sends the subscriber's pending events. It uses buf as scratch space and returns it for
@@ -111,7 +112,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 			break
 		}
 		if e.Heartbeat {
-			c.timer.Reset(untilBeat(time.Now(), c.interval))
+			c.timer.Reset(untilBeat(time.Now(), c.interval, c.server.Sessions()))
 		}
 		if buf, err = appendEvent(buf, c.server.codec, &e, c.version); err != nil {
 			return buf, err

@@ -29,13 +29,13 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // datacenter is a server with a feed, and pipes to it.
 type datacenter struct {
-	feed      *view.Feed
-	server    *push.Server
-	client    *push.Client
-	conns     chan net.Conn
-	closed    chan struct{}
-	leaderAge atomic.Int64
-	slow      chan struct{} // optional; see slowSubscriber
+	feed   *view.Feed
+	server *push.Server
+	client *push.Client
+	conns  chan net.Conn
+	closed chan struct{}
+	silent atomic.Pointer[time.Time] // since when the leader is silent, or nil
+	slow   chan struct{}             // optional; see slowSubscriber
 
 	mu   sync.Mutex
 	lost []string
@@ -63,7 +63,12 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 	for _, c := range change {
 		c(&cfg)
 	}
-	age := func() time.Duration { return time.Duration(d.leaderAge.Load()) }
+	age := func() time.Duration {
+		if since := d.silent.Load(); since != nil {
+			return time.Since(*since)
+		}
+		return 0
+	}
 	d.feed = view.NewFeed(cfg, view.FeedDeps{Origin: func() (string, uint64) { return "c1", 1 }, LeaderAge: age}, dir)
 	dir.SetReady()
 	var err error
@@ -205,11 +210,11 @@ func TestHeartbeats(t *testing.T) {
 		}
 		beat(0)
 		beat(time.Second)
-		d.leaderAge.Store(int64(3 * time.Second))
-		if e := beat(100 * time.Millisecond); e.LeaderAge != 3*time.Second {
+		d.silent.Store(new(time.Now()))
+		if e := beat(view.LeaderSilence); e.LeaderAge != view.LeaderSilence {
 			t.Errorf("the leader is %v old", e.LeaderAge)
 		}
-		d.leaderAge.Store(0)
+		d.silent.Store(nil)
 		beat(100 * time.Millisecond)
 	})
 }

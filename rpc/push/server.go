@@ -144,7 +144,7 @@ func (s *Server) serve(raw net.Conn) {
 	}
 	s.conns[c] = struct{}{}
 	if s.leaderTimer == nil {
-		s.hadLeader = s.hasLeader()
+		s.hadLeader = s.deps.LeaderAge() < view.LeaderSilence
 		s.leaderTimer = time.AfterFunc(leaderInterval, s.checkLeader)
 	}
 	s.mu.Unlock()
@@ -162,12 +162,8 @@ func (s *Server) serve(raw net.Conn) {
 	}
 }
 
-const (
-	// leaderInterval is how often checkLeader runs.
-	leaderInterval = 100 * time.Millisecond
-)
-
-func (s *Server) hasLeader() bool { return s.deps.LeaderAge() < view.LeaderSilence }
+// leaderInterval is the shortest time between two runs of checkLeader.
+const leaderInterval = 100 * time.Millisecond
 
 // checkLeader sends a heartbeat to all agents when this server loses or regains its leader.
 func (s *Server) checkLeader() {
@@ -177,13 +173,14 @@ func (s *Server) checkLeader() {
 		s.leaderTimer = nil
 		return
 	}
-	if led := s.hasLeader(); led != s.hadLeader {
+	left := view.LeaderSilence - s.deps.LeaderAge()
+	if led := left > 0; led != s.hadLeader {
 		s.hadLeader = led
 		for c := range s.conns {
 			c.wakeBeat()
 		}
 	}
-	s.leaderTimer.Reset(leaderInterval)
+	s.leaderTimer.Reset(max(left, leaderInterval)) // the leader cannot have been silent for long enough before that
 }
 
 // admit opens a session unless the server is falling behind on its existing sessions.
