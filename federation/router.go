@@ -167,8 +167,8 @@ func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 
 // retry repeats a call until it succeeds, fails permanently or reaches its deadline.
 func (r *Router) retry(ctx context.Context, dc string, t *task) error {
-	bounded, cancel := context.WithDeadline(ctx, t.began.Add(t.longest))
-	defer cancel()
+	bounded := withDeadline(ctx, t.began.Add(t.longest))
+	defer bounded.cancel()
 	for {
 		err := r.attempt(bounded, dc, t)
 		if errors.Is(err, fault.RateLimited) {

@@ -76,12 +76,12 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	if !t.idempotent {
 		return t.note(c.Call(ctx, t.method, t.in, t.out))
 	}
-	bounded, cancel := context.WithTimeout(ctx, t.bound)
-	defer cancel()
 	began := time.Now()
+	bounded := withDeadline(ctx, began.Add(t.bound))
+	defer bounded.cancel()
 	err := c.Call(bounded, t.method, t.in, t.out)
 	// A server that forwards the call to a remote datacenter gives up after its share of the time.
-	if bounded.Err() != nil || t.remote && err != nil && time.Since(began) >= time.Duration(float64(t.bound)*relayShare) {
+	if err != nil && (bounded.Err() != nil || t.remote && time.Since(began) >= time.Duration(float64(t.bound)*relayShare)) {
 		t.bound *= 2 // the server may be slow or far away, not frozen
 	}
 	return t.note(err)

@@ -40,7 +40,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	edge.LimitWriting(w)
 	h := w.Header()
 	if h.Get("Content-Type") == "" {
-		h.Set("Content-Type", "application/json")
+		edge.SetHeaders(h, "Content-Type", "application/json")
 	}
 	if v == nil {
 		w.WriteHeader(status)

@@ -95,7 +95,7 @@ func (s *Server) front(next http.Handler) http.Handler {
 		cfg := s.config()
 		r = headerReceived(r)
 		h := w.Header()
-		h.Set("X-Content-Type-Options", "nosniff")
+		edge.SetHeaders(h, "X-Content-Type-Options", "nosniff")
 		for k, v := range cfg.ResponseHeaders {
 			h.Set(k, v)
 		}
@@ -171,8 +171,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Vary", "Accept-Encoding")
-		h.Set(aclPolicyHeader, s.aclPolicy())
+		edge.SetHeaders(h, "Vary", "Accept-Encoding", aclPolicyHeader, s.aclPolicy())
 		if s.config().TranslateWANAddrs {
 			h.Set("X-Consul-Translate-Addresses", "true")
 		}

@@ -288,7 +288,10 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	defer wait.stop()
 	policy := s.DefaultChanged()
 	for {
-		ws := memdb.NewWatchSet()
+		var ws memdb.WatchSet // a nil set records nothing
+		if opts.MinIndex > 0 {
+			ws = memdb.NewWatchSet()
+		}
 		otherPolicy := policy != s.DefaultChanged() // a new default policy can change the result without changing the index
 		if s.cfg.ACL.Enabled {
 			s.store.State().ACLs(ws).Stamp() // wake the query when ACLs change

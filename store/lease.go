@@ -255,11 +255,26 @@ func (l *lease) holds() bool {
 		return false
 	}
 	if end := l.current.Load(); end == nil || end.term != term || !end.valid(time.Now()) {
-		if all, _ := l.voters(); all != 1 {
+		if !l.renewAlone(term) {
 			return false
 		}
 	}
 	return n.State() == raft.Leader && n.CurrentTerm() == term && !l.s.gate.IsShut()
+}
+
+// renewAlone reports whether this server is the only voter, and then takes a lease without heartbeats.
+func (l *lease) renewAlone(term uint64) bool {
+	now := time.Now()
+	if all, _ := l.voters(); all != 1 {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.enter(term)
+	if term == l.term && !l.revoked {
+		l.current.Store(&leaseEnd{term: term, until: now.Add(l.length)})
+	}
+	return true
 }
 
 // HasLease reports whether a read of the state before this call is linearizable. If not, call

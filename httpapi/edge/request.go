@@ -131,10 +131,11 @@ func (b *Base) ReadOptions(r *http.Request) (rpc.ReadOptions, error) {
 // SetMeta sets the query metadata headers, such as X-Consul-Index, from m.
 func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 	h := w.Header()
-	h.Set("X-Consul-Index", strconv.FormatUint(max(m.Index, 1), 10))
-	h.Set("X-Consul-Knownleader", strconv.FormatBool(m.KnownLeader))
-	h.Set("X-Consul-Lastcontact", strconv.FormatInt(m.LastContact.Milliseconds(), 10))
-	h.Set("X-Consul-Effective-Consistency", m.Consistency.String())
+	SetHeaders(h,
+		"X-Consul-Index", strconv.FormatUint(max(m.Index, 1), 10),
+		"X-Consul-Knownleader", strconv.FormatBool(m.KnownLeader),
+		"X-Consul-Lastcontact", strconv.FormatInt(m.LastContact.Milliseconds(), 10),
+		"X-Consul-Effective-Consistency", m.Consistency.String())
 	if m.Filtered {
 		h.Set("X-Consul-Results-Filtered-By-Acls", "true")
 	}
@@ -145,7 +146,14 @@ func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 		h.Set("Age", strconv.FormatInt(int64(m.Age/time.Second), 10))
 		return
 	}
-	h.Set("X-Consul-Query-Backend", "blocking-query")
+	SetHeaders(h, "X-Consul-Query-Backend", "blocking-query")
+}
+
+// SetHeaders sets pairs of names and values with one allocation. The names must be in canonical form.
+func SetHeaders(h http.Header, pairs ...string) {
+	for i := 0; i+1 < len(pairs); i += 2 {
+		h[pairs[i]] = pairs[i+1 : i+2 : i+2]
+	}
 }
 
 // Decode decodes one JSON document from the body. As in Consul, data after it is ignored.
@@ -187,13 +195,9 @@ func CheckNames(node string, service *catalog.Service, checks ...*catalog.Check)
 
 // Bool parses the named boolean query parameter. A parameter present without a value is true.
 func Bool(r *http.Request, name string) (bool, error) {
-	q := r.URL.Query()
-	if !q.Has(name) {
-		return false, nil
-	}
-	v := q.Get(name)
+	v, present := parameter(r, name)
 	if v == "" {
-		return true, nil
+		return present, nil
 	}
 	set, err := strconv.ParseBool(v)
 	if err != nil {
@@ -208,7 +212,7 @@ func Body(r *http.Request) ([]byte, error) {
 	if b, ok := r.Body.(interface{ Bytes() []byte }); ok {
 		return b.Bytes(), nil // no copy, see httpapi.bufferedBody
 	}
-	if r.Body == nil {
+	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil
 	}
 	b, err := io.ReadAll(r.Body)

@@ -103,12 +103,9 @@ func (r *Registry) get(k kind, name string, labels []Label, own bool) *series {
 	if r == nil {
 		return nil
 	}
-	if r.prefix != "" {
-		name = r.prefix + "." + name
-	}
-	id := identity(k, name, labels)
+	id := appendIdentity(make([]byte, 0, 256), k, name, labels) // on the stack: a lookup allocates nothing
 	r.mu.RLock()
-	s := r.series[id]
+	s := r.series[string(id)]
 	r.mu.RUnlock()
 	if s != nil {
 		if own && !s.own.Load() { // a library created it first
@@ -118,17 +115,20 @@ func (r *Registry) get(k kind, name string, labels []Label, own bool) *series {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s = r.series[id]; s != nil {
+	if s = r.series[string(id)]; s != nil {
 		return s
 	}
 	if len(r.series) >= maxSeries && !r.prune() {
 		r.refused.Add(1)
 		return nil
 	}
+	if r.prefix != "" {
+		name = r.prefix + "." + name
+	}
 	s = &series{kind: k, name: strings.Clone(name), labels: slices.Clone(labels)}
 	s.own.Store(own)
 	s.hidden.Store(!r.filter.Load().keeps(name))
-	r.series[id] = s
+	r.series[string(id)] = s
 	return s
 }
 
@@ -148,14 +148,13 @@ func (r *Registry) prune() bool {
 	return len(r.series) < maxSeries
 }
 
-// identity returns the Registry.series key for a series. NUL bytes separate its parts.
-func identity(k kind, name string, labels []Label) string {
-	b := make([]byte, 0, len(name)+32*len(labels)+1)
+// appendIdentity appends the Registry.series key for a series. NUL bytes separate its parts.
+func appendIdentity(b []byte, k kind, name string, labels []Label) []byte {
 	b = append(append(b, byte('0'+k)), name...)
 	for _, l := range labels {
 		b = append(append(append(append(b, 0), l.Name...), 0), l.Value...)
 	}
-	return string(b)
+	return b
 }
 
 // visible returns the series that the filter selects, sorted by name and labels.

@@ -1,0 +1,64 @@
+package federation
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// deadline is a context with a deadline that starts its timer only when something waits for it. Most calls at a
+// server never wait, and two timers would cost more than their read.
+type deadline struct {
+	context.Context // the parent
+	at              time.Time
+
+	mu       sync.Mutex
+	timed    context.Context // nil until start
+	stop     context.CancelFunc
+	canceled bool
+}
+
+// withDeadline is like context.WithDeadline. The caller must call cancel.
+func withDeadline(parent context.Context, at time.Time) *deadline {
+	if earlier, ok := parent.Deadline(); ok && earlier.Before(at) {
+		at = earlier
+	}
+	return &deadline{Context: parent, at: at}
+}
+
+// start returns the context that has the timer.
+func (d *deadline) start() context.Context {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.timed == nil {
+		d.timed, d.stop = context.WithDeadline(d.Context, d.at)
+		if d.canceled {
+			d.stop()
+		}
+	}
+	return d.timed
+}
+
+func (d *deadline) cancel() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.canceled = true
+	if d.stop != nil {
+		d.stop()
+	}
+}
+
+func (d *deadline) Deadline() (time.Time, bool) { return d.at, true }
+func (d *deadline) Done() <-chan struct{}       { return d.start().Done() }
+func (d *deadline) Err() error                  { return d.start().Err() }
+
+// Value asks the started context, through which the context package finds the cause and links children.
+func (d *deadline) Value(key any) any {
+	d.mu.Lock()
+	timed := d.timed
+	d.mu.Unlock()
+	if timed == nil {
+		return d.Context.Value(key)
+	}
+	return timed.Value(key)
+}
