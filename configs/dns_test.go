@@ -54,7 +54,7 @@ func TestPTRTTLKey(t *testing.T) {
 		}
 	}
 	_, _, err := Load([]string{"-data-dir=d", "-hcl", `dns_config { ptr_ttl = "-1s" }`}, testHost())
-	if err == nil || !strings.Contains(err.Error(), "dns_config.ptr_ttl: -1s is negative") {
+	if err == nil || !strings.Contains(err.Error(), ":1:14: dns_config.ptr_ttl: -1s is negative") {
 		t.Errorf("got %v", err)
 	}
 }
