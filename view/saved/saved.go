@@ -190,8 +190,14 @@ func (s *Saved) Datacenters() []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// Put stores the last known answer for a name. It does not wait for the disk.
-func (s *Saved) Put(r view.Record) { s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false) }
+// Put stores the last known answer for a name. It does not wait for the disk. Intentions are written without the
+// delay, so that a crash does not undo a denial.
+func (s *Saved) Put(r view.Record) {
+	s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false)
+	if r.Subject.Kind == view.KindPolicy {
+		signal(s.urgent)
+	}
+}
 
 // SetOwner sets the owner of future records. If the owner changes, all existing records are
 // deleted and the file is rewritten immediately.

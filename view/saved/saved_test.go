@@ -402,3 +402,17 @@ func TestMeshSubjectsAreSavedForRelease020(t *testing.T) {
 		}
 	})
 }
+
+// TestPolicyIsSavedAtOnce checks that a crash just after a denial does not bring the former intentions back.
+func TestPolicyIsSavedAtOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "names")
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := openSaved(t, path)
+		changes := []changefeed.Change{{Op: changefeed.DocumentSet, Document: &changefeed.Document{Policy: &changefeed.Policy{}}}}
+		s.Put(view.Record{Datacenter: "dc1", Subject: view.PolicySubject("web"), Changes: changes})
+		synctest.Wait()
+		if restarted, _ := openSaved(t, path); len(restarted.Load("dc1")) != 1 {
+			t.Error("the policy is not in the file")
+		}
+	})
+}
