@@ -314,3 +314,40 @@ func TestReturnWithoutReport(t *testing.T) {
 		s.expect("connected", "1s1", "dead.service", "NXDOMAIN")
 	})
 }
+
+// TestReplacedServersLackToken checks that an agent keeps remote names, as it keeps local ones, while an empty cluster
+// that has replaced its servers does not know its token. It also checks that a deleted token ends them.
+func TestReplacedServersLackToken(t *testing.T) {
+	t.Parallel()
+	const secrets = "33333333-3333-4333-8333-333333333333 44444444-4444-4444-8444-444444444444"
+	hcl := func(key string) string {
+		if key[1] == 'c' {
+			return denying(strings.Fields(secrets)[key[2]-'1'], true)
+		}
+		return denying(rootToken, true)
+	}
+	withSites(t, "1s1 1c1 1c2 2s1", hcl, func(s *sites) {
+		server, root := s.nodes["1s1"], rpc.ACLWrite{Target: rpc.Target{Token: rootToken}}
+		for secret := range strings.FieldsSeq(secrets) {
+			token := acl.Token{AccessorID: "a" + secret[1:], SecretID: secret, Policies: []acl.Link{{Name: "global-management"}}}
+			_, err := rpc.Call(s.t.Context(), server.d.Caller(), rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: root, Set: token})
+			mustSucceed(s.t, err)
+		}
+		s.place("2s1", "web", "10.2.0.1")
+		time.Sleep(time.Minute)
+		s.expect("at first", "1c1 1c2", "web.service.dc2", "NOERROR 10.2.0.1")
+
+		deleted := &rpc.ACLDeleteRequest{ACLWrite: root, ID: "a" + strings.Fields(secrets)[1][1:]}
+		_, err := rpc.Call(s.t.Context(), server.d.Caller(), rpc.ACLTokenDelete, deleted)
+		mustSucceed(s.t, err)
+		time.Sleep(5 * time.Second)
+		s.expect("the token is deleted", "1c2", "web.service.dc2", "SERVFAIL")
+
+		s.down("1s1")
+		mustSucceed(s.t, os.RemoveAll(server.dir))
+		s.up("1s1")
+		time.Sleep(2 * time.Minute)
+		s.expect("the servers are replaced", "1s1", "web.service.dc2", "NOERROR 10.2.0.1")
+		s.expect("the servers are replaced", "1c1", "web.service.dc2", "NOERROR stale 10.2.0.1")
+	})
+}

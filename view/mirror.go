@@ -86,6 +86,8 @@ type MirrorDeps struct {
 	// Replaced is called when the servers have been replaced by a new cluster or have restored a
 	// snapshot. It must not block or call into the mirror. Optional.
 	Replaced func()
+	// Own is a client agent's mirror of its own datacenter, whose servers relay this one. Optional.
+	Own *Mirror
 	// Verdict is the verdict on the datacenter from the agent's last run. Optional.
 	Verdict steer.Verdict
 	// Judged is called when the datacenter is lost, and when it counts again. It must not block or call into
@@ -112,6 +114,8 @@ type Mirror struct {
 
 	sweepWanted chan struct{} // requests a sweep; capacity 1
 	far         atomic.Bool   // see Far
+
+	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
 
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
@@ -262,6 +266,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.opened, m.open = true, true
 	m.openVerdict()
 	excess := m.load()
+	m.noteAccepted(m.floor.Cluster)
 	m.mu.Unlock()
 	forget(excess)
 	m.wg.Go(m.conn.run)

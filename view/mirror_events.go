@@ -74,6 +74,8 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	if e.End != "" {
 		return nil, m.handleEnd(en, e)
 	}
+	own := cmp.Or(m.deps.Own, m)
+	own.noteAccepted(own.sessionCluster())
 	whole, err := en.join(e, m.deps.Budget.cfg.Bytes)
 	if err != nil {
 		m.stats.Dropped++
@@ -171,6 +173,9 @@ func (m *Mirror) handleEnd(e *entry, why Event) error {
 		if why.Refused == RefusedToken && m.inherited(e) {
 			m.keep(e) // a new cluster lacks the token, but has not revoked it
 			return err
+		}
+		if why.Refused == RefusedToken && e.value.Load() != nil && m.deps.Own != nil && m.deps.Own.awaitsToken() {
+			return err // likewise for the servers that relay the name, which becomes stale
 		}
 		e.seq = 0 // the server has ended the subscription
 		m.remove(e, err)

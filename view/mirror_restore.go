@@ -92,6 +92,31 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 	return cluster != "" && (unknown || cluster != m.history.position.Cluster && time.Now().Before(m.history.until))
 }
 
+// sessionCluster returns the cluster of the current session, or "". Like noteAccepted and awaitsToken it takes no
+// lock, so the mirrors of other datacenters may call it.
+func (m *Mirror) sessionCluster() string {
+	if session := m.conn.session.Load(); session != nil {
+		if b := session.beat.Load(); b != nil {
+			return b.position.Cluster
+		}
+	}
+	return ""
+}
+
+// noteAccepted records that a cluster has accepted the token.
+func (m *Mirror) noteAccepted(cluster string) {
+	if known := m.acceptedBy.Load(); cluster != "" && (known == nil || *known != cluster) {
+		m.acceptedBy.Store(new(cluster))
+	}
+}
+
+// awaitsToken reports whether the servers may have replaced the cluster that last accepted the token. Their refusal
+// is then no revocation.
+func (m *Mirror) awaitsToken() bool {
+	accepted := m.acceptedBy.Load()
+	return accepted != nil && *accepted != m.sessionCluster()
+}
+
 // keep serves an inherited entry's stale value to the lookups waiting on it. The caller holds m.mu.
 func (m *Mirror) keep(e *entry) {
 	if !m.history.kept {

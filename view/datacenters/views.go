@@ -284,6 +284,7 @@ func (w *Views) add(dc string) error {
 		Source: w.deps.Source, Budget: w.deps.Budget, Saved: w.deps.Saved, Logger: w.deps.Logger, Refused: w.deps.Refused,
 		Members: w.deps.Members, Removed: w.dropRemoved,
 	}
+	deps.Own, _ = w.deps.Own.(*view.Mirror) // nil on a server
 	if v := w.deps.Verdicts; v != nil {
 		deps.Verdict, deps.Judged = v.Get(dc), v.Put
 	}
