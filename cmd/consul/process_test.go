@@ -72,7 +72,8 @@ func startChildAs(t *testing.T, attr *syscall.SysProcAttr, args ...string) *chil
 	}
 	t.Cleanup(func() { _ = c.notify.Close() })
 	c.cmd = exec.Command(os.Args[0], args...)
-	c.cmd.Env = []string{asProgram + "=1", "NOTIFY_SOCKET=" + socket, "PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}
+	c.cmd.Env = []string{asProgram + "=1", "NOTIFY_SOCKET=" + socket, "PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(),
+		"GOCOVERDIR=" + t.TempDir()} // or make cover would add a warning to its output
 	c.cmd.Stdout, c.cmd.Stderr, c.cmd.SysProcAttr = &c.stdout, &c.stderr, attr
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
