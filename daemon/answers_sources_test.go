@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/definition"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
 )
 
 // sourceOf returns the key of the server from which an agent gets a datacenter's names.
@@ -349,5 +350,30 @@ func TestReplacedServersLackToken(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		s.expect("the servers are replaced", "1s1", "web.service.dc2", "NOERROR 10.2.0.1")
 		s.expect("the servers are replaced", "1c1", "web.service.dc2", "NOERROR stale 10.2.0.1")
+	})
+}
+
+// TestNextServerKnowsToken checks that no answer waits for the far primary when an agent has moved its calls to another
+// server, which has not seen its token yet.
+func TestNextServerKnowsToken(t *testing.T) {
+	t.Parallel()
+	const secret = "33333333-3333-4333-8333-333333333333"
+	hcl := func(key string) string {
+		if key == "2c1" {
+			return denying(secret, false)
+		}
+		return denying(rootToken, false)
+	}
+	withSites(t, "1s1 2s1 2s2 2s3 2c1", hcl, func(s *sites) {
+		token := acl.Token{SecretID: secret, Policies: []acl.Link{{Name: "global-management"}}}
+		insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: rootToken}}, Set: token})
+		s.place("2s1", "web", "10.2.0.1")
+		s.prepare("2s1", "near", query.Service{Service: "web", Near: "_agent"})
+		s.await(time.Minute, func() bool { got, _ := s.ask("2c1", "near.query"); return got == "NOERROR 10.2.0.1" })
+		s.distance("1", "2", 150*time.Millisecond)
+		for range harness.Size(20, 90) { // agents move every two to three minutes
+			time.Sleep(20 * time.Second)
+			s.expect("the primary is far", "2c1", "near.query", "NOERROR 10.2.0.1")
+		}
 	})
 }

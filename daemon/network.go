@@ -102,6 +102,9 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 		ClusterSize: d.pools.Size, Followed: d.views.followed.Caller, FollowedFeed: d.views.followed.Feed, Pong: d.pong,
 	}
 	s := d.settings
+	if s.ACL.Enabled {
+		deps.Token = d.tokens.DNS
+	}
 	var err error
 	d.router, err = federation.New(federation.Config{
 		Datacenter: s.Node.Datacenter, NodeID: d.nodeID, NodeName: s.Node.Name,

@@ -60,6 +60,8 @@ type Deps struct {
 	Followed func(datacenter string) rpc.Caller
 	// FollowedFeed returns the Feed of that copy, or nil. Optional.
 	FollowedFeed func(datacenter string) *view.Feed
+	// Token returns the agent's DNS token. It is nil without ACLs.
+	Token func() string
 	// ClusterSize returns the number of members in the datacenter. Optional.
 	ClusterSize func() int
 	Logger      *zap.Logger

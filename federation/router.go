@@ -417,6 +417,10 @@ func (r *Router) move() {
 		}
 		ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
 		err = c.Ping(ctx)
+		if err == nil && r.deps.Token != nil {
+			// The server may have to ask a far primary about the token, which no DNS query can wait for.
+			_, _ = rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: r.deps.Token()}})
+		}
 		cancel()
 		if r.ctx.Err() != nil {
 			return
