@@ -125,8 +125,21 @@ interop-identity: build ## have OpenSSL, go-spiffe and HAProxy judge the mesh's 
 interop-traefik: build ## have Traefik reach a native service (TRAEFIK=binary; otherwise one long build, which is cached)
 	@GO=$(GO) scripts/interop-identity.sh traefik $(BINARY)
 
-interop-vault: ## run the test of the CA provider vault against a real Vault (VAULT=binary)
-	@GO=$(GO) scripts/interop-identity.sh vault
+.PHONY: interop-nomad interop-haproxy interop-migration
+interop: interop-nomad interop-vault interop-haproxy interop-migration
+PROGRAMS = $(WITH_BINARY) GO=$(GO) scripts/interop-programs.sh
+
+interop-nomad: build ## have Nomad register, check, deploy and render, also with workload identities (root; NOMAD=binary, RUN=regexp)
+	@$(PROGRAMS) nomad '$(RUN)'
+
+interop-vault: build ## have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)
+	@$(PROGRAMS) vault '$(RUN)'
+
+interop-haproxy: build ## have HAProxy find 120 instances by DNS (root; RUN=regexp)
+	@$(PROGRAMS) haproxy '$(RUN)'
+
+interop-migration: build ## follow docs/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
+	@$(PROGRAMS) migration '$(RUN)'
 
 test-identity: ## renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
 	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
@@ -212,8 +225,8 @@ vulnerabilities: ## compare what the binary is made of with Go's database of vul
 lint: ## run gofmt, go vet and staticcheck on the main module
 	@out="$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' 2>/dev/null || find . -name '*.go'))"; \
 	if [ -n "$$out" ]; then echo "not formatted (make fix):"; echo "$$out"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+	$(GO) vet -tags interop ./...
+	$(GO) tool staticcheck -tags interop ./...
 
 lint-all: lint ## also run go vet and staticcheck on the other modules (the first run compiles for many minutes)
 	GO=$(GO) scripts/lint-modules.sh

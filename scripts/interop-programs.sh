@@ -1,0 +1,56 @@
+#!/usr/bin/env bash
+# Runs the tests of test/interop/NAME against a real program, in a network namespace that has
+# only loopback. It needs root.
+#
+#   scripts/interop-programs.sh nomad|vault|haproxy|migration [REGEXP]
+#
+# A program comes from its variable (NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
+# installed: with apt-get, or from conda-forge with micromamba into the user's cache.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export CI=true PATH=$PATH:/usr/sbin CHECKPOINT_DISABLE=1 # a test that cannot run fails; no update checks
+
+# conda VARIABLE PROGRAM PACKAGE: exports the path of a program.
+conda() {
+	local path=${!1:-} dir=${XDG_CACHE_HOME:-$HOME/.cache}/consul-interop/$3
+	[ -n "$path" ] || [ "$2" = consul ] || path=$(command -v "$2" || true) # a consul on PATH may be this product
+	if [ -z "$path" ]; then
+		path=$dir/bin/$2
+		if [ ! -x "$path" ]; then
+			command -v micromamba >/dev/null || { echo "$2 is missing: set $1 to its path, or install micromamba" >&2 && exit 1; }
+			micromamba create -q -y -p "$dir" -c conda-forge "$3" >&2
+		fi
+	fi
+	export "$1=$path"
+}
+
+# debian PACKAGE...: installs the packages that are missing, without starting their services.
+debian() {
+	local package missing=() policy=/usr/sbin/policy-rc.d
+	for package; do
+		command -v "$package" >/dev/null || dpkg -s "$package" >/dev/null 2>&1 || missing+=("$package")
+	done
+	[ ${#missing[@]} -gt 0 ] || return 0
+	if [ ! -e $policy ]; then
+		printf '#!/bin/sh\nexit 101\n' >$policy
+		chmod 755 $policy
+		trap 'rm -f '$policy EXIT
+	fi
+	apt-get update -qq
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+debian iproute2
+case $1 in
+nomad) conda NOMAD nomad nomad=1.11 ;;
+vault) conda VAULT vault vault=1.21.4 ;;
+haproxy) debian haproxy ;;
+migration)
+	conda OLD_CONSUL consul consul=1.7.3
+	debian patroni postgresql python3-consul
+	;;
+*) echo "unknown program $1: use nomad, vault, haproxy or migration" >&2 && exit 1 ;;
+esac
+${GO:-go} test -tags interop -count=1 -v -timeout 30m -run "${2:-.}" \
+	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' -" "./test/interop/$1" | grep -v '^=== '
+[ "$1" != vault ] || [ -n "${2:-}" ] || scripts/interop-identity.sh vault
