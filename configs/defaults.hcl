@@ -129,6 +129,11 @@ http_config {
   max_header_bytes = 1048576
 }
 
+snapshots {
+  interval = "1h"
+  retain   = 24
+}
+
 ui_config {
   content_path = "/ui/"
 }

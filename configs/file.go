@@ -15,6 +15,7 @@ import (
 //	ignored instead of doc, why the key changes nothing; the key is accepted with a warning
 //	always  with ignored, the value that gets no warning because it is in force: "true" or "any"
 //	reload  "yes" if a change takes effect without a restart
+//	merge   "replace" on a list that a later source replaces instead of extending it
 //	later   the unimplemented feature that the key belongs to; the key is accepted
 //	        with a warning. On a block, the tag applies to all nested keys.
 type file struct {
@@ -33,6 +34,7 @@ type file struct {
 	Bootstrap             *bool             `hcl:"bootstrap" doc:"let this server bootstrap a cluster on its own"`
 	BootstrapExpect       *int              `hcl:"bootstrap_expect" doc:"number of servers to wait for before bootstrapping the cluster"`
 	Restore               *string           `hcl:"restore" doc:"snapshot file (from consul snapshot save) to bootstrap a new cluster from; ignored if the server has data or joins an existing cluster"`
+	Snapshots             snapshotsFile     `hcl:"snapshots" doc:"servers only: automatic backups; they are on if this block or their default directory exists"`
 	ReadReplica           *bool             `hcl:"read_replica,non_voting_server" doc:"run this server as a non-voter"`
 	ServerRejoinAgeMax    *time.Duration    `hcl:"server_rejoin_age_max" doc:"downtime that gets a warning; if set, a server with other voters refuses to start"`
 	RaftProtocol          *int              `hcl:"raft_protocol" doc:"raft protocol version; only 3 is supported"`
@@ -147,7 +149,7 @@ type file struct {
 	Audit                auditFile         `hcl:"audit" doc:"audit log of HTTP requests"`
 	Reporting            map[string]any    `hcl:"reporting" later:"enterprise" doc:"license usage reporting"`
 	RaftBoltDB           map[string]any    `hcl:"raft_boltdb" later:"never" ignored:"the raft log is not stored in BoltDB"`
-	SnapshotAgent        map[string]any    `hcl:"snapshot_agent" later:"enterprise" doc:"scheduled snapshots"`
+	SnapshotAgent        map[string]any    `hcl:"snapshot_agent" later:"enterprise" ignored:"servers make backups by themselves; use the block snapshots { interval, retain, path, command }"`
 	NoKeyValidation      *bool             `hcl:"disable_kv_key_validation" always:"any" ignored:"key names are always accepted as given"`
 	Experiments          []string          `hcl:"experiments" later:"never" doc:"experimental Consul features to enable"`
 

@@ -30,6 +30,9 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 			} else if key == "" { // an inlined struct shares its parent's path
 				key = path
 			}
+			if _, set := m.set[key]; set && f.Tag.Get("merge") == "replace" {
+				dst.Field(i).SetZero()
+			}
 			m.merge(key, dst.Field(i), src.Field(i))
 		}
 	case reflect.Pointer:

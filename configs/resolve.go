@@ -51,6 +51,7 @@ func (r *resolver) settings() *Settings {
 	s.Node = r.node()
 	s.Paths = r.paths()
 	s.Raft = r.raft(s)
+	s.Snapshots = r.snapshots(s)
 	s.Ports = r.ports(s.Server.Enabled)
 	s.Addresses = r.loc.addresses(s.Ports)
 	r.loc.distinct(&s.Addresses, s.Server.Enabled, s.Ports)

@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/definition"
 	"consul.internal/server"
 	"consul.internal/store"
+	"consul.internal/store/archiver"
 )
 
 // Settings is an agent's complete configuration, validated and resolved. Each component takes
@@ -25,6 +26,7 @@ type Settings struct {
 	Node        Node
 	Server      Server
 	Raft        store.Config
+	Snapshots   archiver.Config
 	Operations  server.Config // configures a server's RPC handlers
 	Agent       agent.Config
 	Paths       Paths

@@ -46,7 +46,7 @@ func TestTolerated(t *testing.T) {
 		{`reconnect_timeout = "1h"`, "1:1: reconnect_timeout = 1h0m0s is too short: using the minimum of 8h0m0s",
 			func(s *Settings) bool { return s.Gossip.ReconnectTimeout == 8*time.Hour }},
 		{`reconnect_timeout_wan = "1h"`, "1:1: reconnect_timeout_wan = 1h0m0s", func(s *Settings) bool { return s.Gossip.ReconnectWAN == 8*time.Hour }},
-		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: it configures a Consul Enterprise feature", nil},
+		{`snapshot_agent { interval = "1h" }`, "1:1: snapshot_agent has no effect: servers make backups by themselves; use the block snapshots { interval, retain, path, command }", nil},
 		{`disable_kv_key_validation = true`, "", nil},
 		{`telemetry { disable_compat_1.9 = true }`, "", nil},
 		{`ports { grpc = 8502 }`, "1:9: ports.grpc has no effect", nil},

@@ -30,6 +30,7 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/leader"
 	"consul.internal/store"
+	"consul.internal/store/archiver"
 	"go.uber.org/zap"
 )
 
@@ -76,6 +77,7 @@ type Daemon struct {
 	// transfers serves zone transfers to DNS secondaries. It is nil on client agents, which have
 	// only part of the zone.
 	transfers *transfer.Server
+	backups   *archiver.Archiver             // nil on a client
 	http      *httpapi.Server                // nil if the HTTP API is disabled
 	watches   atomic.Pointer[runningWatches] // nil until they are open
 

@@ -23,6 +23,9 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 	}
+	if d.backups != nil {
+		deps.Backups = d.backups
+	}
 	if d.guard != nil {
 		deps.Guard, deps.ReviewTokens = d.guard, d.guard.Review
 	}

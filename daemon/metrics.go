@@ -49,6 +49,7 @@ func (d *Daemon) publish() {
 		return
 	}
 	d.srv.PublishMetrics(r)
+	d.backups.PublishMetrics(r)
 	r.OnCollect(func() {
 		s := d.mux.Stats()
 		r.Counter(metrics.RPCAcceptConn).Reach(s.Accepted)

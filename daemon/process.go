@@ -75,6 +75,9 @@ func (p process) stats() map[string]map[string]string {
 		stats["consul"]["leader"] = strconv.FormatBool(d.store.IsLeader())
 		stats["consul"]["leader_addr"] = d.store.LeaderAddr()
 		stats["raft"] = d.store.Stats()
+		if s.Snapshots.Interval > 0 {
+			stats["snapshots"] = d.backups.Stats()
+		}
 	} else {
 		stats["consul"]["known_servers"] = strconv.Itoa(len(d.pools.Servers()))
 	}

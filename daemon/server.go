@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"net/netip"
+	"sync"
 
 	"consul.internal/agent/tokens"
 	"consul.internal/dnsserver/rights"
@@ -14,6 +15,7 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/leader"
 	"consul.internal/store"
+	"consul.internal/store/archiver"
 	"consul.internal/store/transport"
 	"go.uber.org/zap"
 )
@@ -36,6 +38,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.backups = archiver.New(s.Snapshots, archiver.Deps{
+		Store: d.store, Datacenter: s.Node.Datacenter, Node: s.Node.Name, DataDir: s.Raft.DataDir, Log: d.log.Named("snapshots"),
+	})
 	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
 	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
 	cfg := s.Operations
@@ -112,6 +117,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err := d.openStore(ctx, life); err != nil {
 		return err
 	}
+	d.startBackups(life)
 	return d.serveCalls(life)
 }
 
@@ -134,6 +140,18 @@ func (d *Daemon) openStore(ctx, life context.Context) error {
 		}
 	})
 	return nil
+}
+
+// startBackups runs the automatic backups. They end before the store is closed.
+func (d *Daemon) startBackups(life context.Context) {
+	ctx, cancel := context.WithCancel(life)
+	var wg sync.WaitGroup
+	wg.Go(func() { d.backups.Run(ctx) })
+	d.onClose("backups", func() error {
+		cancel()
+		wg.Wait()
+		return nil
+	})
 }
 
 // raftCandidates returns the servers in the LAN pool as candidates for raft membership.

@@ -94,6 +94,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/query/{item}/execute", queries.execute),
 		edge.Get("/v1/query/{item}/explain", queries.explain),
 		edge.GetPut(snapshotPath, snp.serve),
+		edge.Get("/v1/agent/snapshots", snp.list),
 		edge.Get("/v1/status/leader", sts.leader),
 		edge.Get("/v1/status/peers", sts.peers),
 	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base),

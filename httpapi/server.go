@@ -53,6 +53,8 @@ type Deps struct {
 	ReviewTokens func(context.Context) (*acl.Review, error)
 	// Snapshots saves and restores the servers' state; nil disables /v1/snapshot.
 	Snapshots Snapshots
+	// Backups is nil on a client agent.
+	Backups Backups
 	// Events are the user events that this agent has received. Optional.
 	Events keys.Events
 	// DNS backs the DNS-over-HTTPS and explain endpoints; nil disables both.

@@ -9,6 +9,7 @@ func Commands() command.Set {
 		"snapshot":         snapshotCommand,
 		"snapshot decode":  snapshotDecodeCommand,
 		"snapshot inspect": snapshotInspectCommand,
+		"snapshot list":    snapshotListCommand,
 		"snapshot restore": snapshotRestoreCommand,
 		"snapshot save":    snapshotSaveCommand,
 	}

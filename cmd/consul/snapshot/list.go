@@ -1,0 +1,73 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/backup"
+)
+
+func snapshotListCommand(a *command.App) *command.Command {
+	c := a.New("consul snapshot list [options]", "Lists a server's automatic backups",
+		`Lists the archives in a server's backup directory, with the newest first. Run it on a
+server; with ACLs it needs a management token. Only root and the agent's user can
+read the files.
+
+    $ consul snapshot list
+    $ sudo -E consul snapshot restore FILE`).WithClient(false)
+	format := c.Flags.String("format", "pretty", "Output format: pretty or json.")
+	return c.DoWithClient(func(client *api.Client) int {
+		if *format != "pretty" && *format != "json" {
+			return c.UsageError("-format must be pretty or json.")
+		}
+		var list backup.List
+		if _, err := client.Raw().Query("/v1/agent/snapshots", &list, nil); err != nil {
+			if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+				err = errors.New("this agent makes no automatic backups: upgrade it to release 0.3.0 or later")
+			}
+			c.Fail("Error listing snapshots: %s", err)
+			return 1
+		}
+		if *format == "json" {
+			return c.JSON(list, "    ")
+		}
+		printList(c, &list)
+		return 0
+	})
+}
+
+// printList prints the table on standard output, and everything else on standard error.
+func printList(c *command.Command, list *backup.List) {
+	rows := [][]string{{"File", "Saved", "Index", "Size", "Status"}}
+	for _, f := range list.Archives {
+		index, status := strconv.FormatUint(f.Index, 10), "ok"
+		switch {
+		case f.Damage != "":
+			index, status = "-", "damaged: "+f.Damage
+		case f.Cluster != list.Cluster:
+			status = "other cluster"
+		}
+		rows = append(rows, []string{f.File, f.Time.UTC().Format(time.RFC3339), index, fmt.Sprintf("%d KiB", (f.Size+1023)>>10), status})
+	}
+	if len(list.Archives) > 0 {
+		c.Table(rows)
+	}
+	if slices.ContainsFunc(list.Archives, func(f backup.Archive) bool { return f.Damage == "" }) {
+		c.Fail("To restore one, run on %s: sudo -E consul snapshot restore [-only=KIND] FILE", list.Node)
+	} else {
+		c.Fail("%s has no usable archive.", list.Node)
+	}
+	if !list.Enabled {
+		c.Fail(`Warning: automatic backups are off. Turn them on with snapshots { interval = "1h" }; see docs/backup.md`)
+	}
+	if list.Problem != "" {
+		c.Fail("Warning: %s", list.Problem)
+	}
+}

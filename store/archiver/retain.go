@@ -1,0 +1,39 @@
+package archiver
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/internal/durable"
+	"consul.internal/model/backup"
+)
+
+// keptDays is the number of days of which the last archive is kept.
+const keptDays = 7
+
+// prune deletes this server's archives that are no longer needed.
+func (a *Archiver) prune(ctx context.Context) error {
+	own, err := a.scanOwn(ctx)
+	if err != nil {
+		return err
+	}
+	return a.explain(durable.Remove(expired(own, a.cfg.Retain)...))
+}
+
+// expired returns the files of list, which has the newest archive first, that are neither among the first retain nor
+// the last of one of the keptDays earlier days in UTC. Only days with an archive count, so that neither a long
+// downtime nor a jump of the clock expires them all.
+func expired(list []backup.Archive, retain int) (files []string) {
+	day := func(i int) string { return list[i].Time.UTC().Format(time.DateOnly) }
+	days := 0
+	for i, f := range list {
+		lastOfDay := i > 0 && day(i) != day(i-1)
+		if lastOfDay {
+			days++
+		}
+		if i >= retain && (!lastOfDay || days > keptDays) {
+			files = append(files, f.File)
+		}
+	}
+	return files
+}
