@@ -65,6 +65,7 @@ type checkEntry struct {
 	synced        bool
 	pending       bool           // no result yet; the check is sent once it has one
 	refused       bool           // as in serviceEntry
+	ran           bool           // the check has had a result since it was registered
 	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
 	criticalSince time.Time      // zero unless the check is critical
 	deferred      *time.Timer    // non-nil while an output update is being delayed
@@ -358,7 +359,7 @@ func (s *state) dropCheck(id string) {
 }
 
 // UpdateCheck implements checks.Sink. A status change is synchronised immediately; a change to the
-// output alone is delayed by the update interval.
+// output alone is delayed by the update interval, unless it is the first output.
 func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -370,6 +371,8 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 		output = ""
 	}
 	first, wasUnchecked := e.pending, e.unchecked
+	firstOutput := !e.ran && e.check.Output == ""
+	e.ran = true
 	e.pending, e.unchecked = false, status == catalog.Critical && s.aliasesUnchecked(id, e)
 	e.graced = e.graced || e.unchecked
 	confirms := wasUnchecked && e.unconfirmed()
@@ -381,7 +384,7 @@ func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	next.Status, next.Output = status, output
 	e.check = &next
 	s.notify()
-	if same && s.updateInterval > 0 {
+	if same && !firstOutput && s.updateInterval > 0 {
 		if e.synced && e.deferred == nil {
 			s.deferOutput(id, e, s.outputWait())
 		}

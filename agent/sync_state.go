@@ -162,7 +162,7 @@ func (s *state) done(j *job, refused bool) {
 		switch {
 		case e.check == c:
 			e.synced, e.refused = true, refused
-		case e.unconfirmed():
+		case e.unconfirmed(), c.Output == "": // a first output is not delayed
 		case !refused && !e.synced && e.deferred == nil && s.updateInterval > 0 && e.check.Status == c.Status && sameButResult(e.check, c):
 			e.synced = true // only the output is newer
 			s.deferOutput(c.CheckID, e, s.outputWait())

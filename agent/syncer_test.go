@@ -256,6 +256,8 @@ func TestOutputWaitsForTheNextInterval(t *testing.T) {
 		cfg.CheckUpdateInterval = 10 * time.Minute
 		l := open(t, s, cfg)
 		l.service(`{"Name":"web","Check":{"CheckID":"x","TTL":"100h","Status":"passing"}}`)
+		l.ttl("x", catalog.Passing, "the first output, which does not wait")
+		time.Sleep(time.Second)
 		st := l.syncer.state
 		st.mu.Lock()
 		e := st.checks["x"]

@@ -79,9 +79,10 @@ func (s *Syncer) retryDenied(ctx context.Context, jobs []*job, errs []error, p *
 		}
 		s.deps.Logger.Warn(
 			"Deregistered a critical service from the catalog, because no token may update its checks. "+
-				"Register it again with a valid token",
+				"Register it again, or send a heartbeat, with a valid token",
 			zap.String("service", last[k].dropService), zap.Error(errs[i]))
 		s.markDone(p, jobs[i], s.state.resultsOnly(jobs[i]), &errs[i])
+		s.state.withdrawn(last[k].dropService)
 	}
 }
 

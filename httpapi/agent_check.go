@@ -49,7 +49,7 @@ func (s agentAPI) checkTTL(status catalog.Status) edge.Handler {
 		if err := s.guard().needCheckWrite(r, id); err != nil {
 			return nil, err
 		}
-		return nil, remoteError(s.deps.Local.UpdateTTL(r.Context(), id, status, r.URL.Query().Get("note")))
+		return nil, remoteError(s.deps.Local.Heartbeat(r.Context(), id, status, edge.Parameter(r, "note"), edge.OwnToken(r)))
 	}
 }
 
@@ -62,5 +62,5 @@ func (s agentAPI) checkUpdate(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err := s.guard().needCheckWrite(r, id); err != nil {
 		return nil, err
 	}
-	return nil, remoteError(s.deps.Local.UpdateTTL(r.Context(), id, update.Status, update.Output))
+	return nil, remoteError(s.deps.Local.Heartbeat(r.Context(), id, update.Status, update.Output, edge.OwnToken(r)))
 }
