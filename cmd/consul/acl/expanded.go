@@ -65,7 +65,7 @@ func (e expandedPrinter) say(indent string, links []*api.ACLLink, r *api.ACLRole
 		}
 		e.c.Say("%s      Description: %s\n%s      Rules:", indent, p.Description, indent)
 		for line := range strings.Lines(strings.TrimSpace(p.Rules)) {
-			e.c.Say("%s         %s", indent, strings.TrimRight(line, "\r\n"))
+			e.c.Say("%s         %s", indent, command.Lines(strings.TrimRight(line, "\r\n")))
 		}
 	}
 	printGrants(e.c, indent, nil, nil, r)

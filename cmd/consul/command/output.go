@@ -15,34 +15,31 @@ import (
 // Say prints a line to standard output; Fail prints one to standard error. Write errors are
 // ignored, because there is no other stream to report them on.
 //
-// On a terminal, control characters in the arguments are escaped, so that names and values written
-// by other users cannot control the terminal or inject lines. Files and pipes get the arguments
-// unchanged. Pass multi-line arguments as Lines.
+// Control characters in the arguments are escaped, so that text written by other users cannot
+// control a terminal or inject lines, also behind a pipe. Pass multi-line arguments as Lines.
 func (a *App) Say(format string, args ...any)  { say(a.Out, format, args) }
 func (a *App) Fail(format string, args ...any) { say(a.Err, format, args) }
 
 func say(w io.Writer, format string, args []any) {
-	if isTerminal(w) {
+	_, _ = fmt.Fprintf(w, format+"\n", escapeAll(args)...)
+}
+
+// Data is Say for the keys and values that programs read: files and pipes get them unchanged.
+func (a *App) Data(format string, args ...any) {
+	if isTerminal(a.Out) {
 		args = escapeAll(args)
 	}
-	_, _ = fmt.Fprintf(w, format+"\n", args...)
+	_, _ = fmt.Fprintf(a.Out, format+"\n", args...)
 }
 
 // Table prints rows in aligned columns. The first row is the header. Cells are escaped as in Say.
 func (a *App) Table(rows [][]string) {
-	terminal := isTerminal(a.Out)
 	// Separate columns by two spaces, because cells may contain single spaces.
-	w := tabwriter.NewWriter(a.Out, 0, 8, 2, ' ', tabwriter.StripEscape)
+	w := tabwriter.NewWriter(a.Out, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i, cell := range row {
-			if terminal {
-				cell = escape(cell, false)
-			}
-			if strings.ContainsAny(cell, "\t\n\v\f") { // tabwriter ends a cell at these
-				cell = "\xff" + cell + "\xff" // tabwriter.Escape as a byte
-			}
-			cells[i] = cell
+			cells[i] = escape(cell, false)
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
@@ -74,7 +71,7 @@ func isTerminal(w io.Writer) bool {
 }
 
 // Lines marks an argument to Say or Fail as multi-line text, such as JSON or policy rules. Its
-// newlines and tabs are not escaped on a terminal.
+// newlines and tabs are not escaped.
 type Lines string
 
 // escaped formats an argument as fmt does and escapes the result.

@@ -66,9 +66,19 @@ func TestControlCharacters(t *testing.T) {
 	}
 	var b strings.Builder
 	print(&App{Out: &b, Err: &b})
-	const raw = evil + "\nx  |[" + evil + "]|7\n\"a\\n\"\nError: one\x1b\ntwo\nrules\x1b\n\there\n\n" +
-		"Name   ID\nn\tx\ny  " + evil + "\n{\"\u009b\"}\n"
-	if b.String() != raw {
-		t.Errorf("to a pipe:\n%q\nwant\n%q", b.String(), raw)
+	if piped := strings.Replace(want, `{"\u009b"}`, "{\"\u009b\"}", 1); b.String() != piped { // records are for programs
+		t.Errorf("to a pipe:\n%q\nwant\n%q", b.String(), piped)
+	}
+}
+
+func TestDataIsEscapedOnlyOnTerminal(t *testing.T) {
+	print := func(a *App) { a.Data("%s", "a\x1b\xff\n") }
+	if got := onTerminal(t, print); got != `a\u001b\xff\n`+"\n" {
+		t.Errorf("on a terminal: %q", got)
+	}
+	var b strings.Builder
+	print(&App{Out: &b})
+	if b.String() != "a\x1b\xff\n\n" {
+		t.Errorf("to a pipe: %q", b.String())
 	}
 }

@@ -264,7 +264,7 @@ func (x *execution) print(pairs api.KVPairs) (printed bool) {
 			ends = append(ends, news)
 		default:
 			for line := range strings.Lines(string(news.Output)) {
-				x.Say("    %s: %s", news.Node, strings.TrimSuffix(line, "\n"))
+				x.Say("    %s: %s", news.Node, command.Lines(strings.TrimSuffix(line, "\n")))
 			}
 		}
 	}

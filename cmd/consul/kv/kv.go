@@ -111,7 +111,7 @@ func (g *getter) names(client *api.Client, prefix, separator string) int {
 		return g.failed(err)
 	}
 	for _, n := range names {
-		g.Say("%s", n)
+		g.Data("%s", n)
 	}
 	return 0
 }
@@ -123,7 +123,7 @@ func (g *getter) list(client *api.Client, prefix string) int {
 	}
 	for i, p := range pairs {
 		if !g.detailed {
-			g.Say("%s:%s", p.Key, g.value(p))
+			g.Data("%s:%s", p.Key, g.value(p))
 			continue
 		}
 		if i > 0 {
@@ -145,7 +145,7 @@ func (g *getter) get(client *api.Client, key string) int {
 	case g.detailed:
 		g.details(p, command.Lines(g.value(p)))
 	default:
-		g.Say("%s", command.Lines(g.value(p)))
+		g.Data("%s", command.Lines(g.value(p)))
 	}
 	return 0
 }
@@ -174,7 +174,7 @@ func (g *getter) details(p *api.KVPair, value any) {
 		{"CreateIndex", p.CreateIndex}, {"Flags", p.Flags}, {"Key", p.Key}, {"LockIndex", p.LockIndex},
 		{"ModifyIndex", p.ModifyIndex}, {"Session", session}, {"Value", value},
 	} {
-		g.Say("%-16s %v", line.name, line.value)
+		g.Data("%-16s %v", line.name, line.value)
 	}
 }
 
