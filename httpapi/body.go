@@ -65,7 +65,7 @@ func (l bodyLimit) exceeded(size int64) error {
 		about = fmt.Sprintf("(%d bytes)", size)
 	}
 	return edge.Failed(http.StatusRequestEntityTooLarge, fmt.Sprintf(
-		"Request body%s too large, max size: %d bytes. See https://developer.hashicorp.com/docs/agent/config/config-files#%s.",
+		"Request body%s too large, max size: %d bytes. See limits.%s in docs/reference/configuration.md.",
 		about, l.bytes, l.setting))
 }
 
