@@ -16,10 +16,6 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// maxFileSize is how much of a file is read: one byte more than the parser accepts, so
-// that the parser reports the error.
-const maxFileSize = hclconf.MaxInput + 1
-
 // Load parses the agent command's arguments and loads the configuration sources they name. It
 // returns the settings and any warnings to log, or an error listing every problem found.
 // Environment variables are not consulted.
@@ -141,6 +137,10 @@ func (l *loader) path(path string) {
 		if info.IsDir() {
 			continue
 		}
+		if hclconf.IsMacMetadata(full) {
+			l.warnings = append(l.warnings, fmt.Sprintf("skipping file %s, which is metadata of macOS; delete it", full))
+			continue
+		}
 		format := l.format(full)
 		if format == "" || !info.Mode().IsRegular() {
 			l.warnings = append(l.warnings,
@@ -180,12 +180,16 @@ func (l *loader) file(path, format string) {
 		return
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFileSize))
+	text, err := hclconf.Read(path, f)
+	if _, encoding := errors.AsType[hclconf.Errors](err); encoding {
+		l.errs = append(l.errs, &parseError{name: path, err: err})
+		return
+	}
 	if err != nil {
 		l.fail("config: Read failed on %s. %w", path, err)
 		return
 	}
-	if len(bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")))) == 0 {
+	if len(bytes.TrimSpace(text)) == 0 {
 		l.warnings = append(l.warnings, path+": the file is empty")
 		return
 	}

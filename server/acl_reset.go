@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
 	"go.uber.org/zap"
 )
 
@@ -23,7 +23,7 @@ func TakeReset(dataDir string, log *zap.Logger) uint64 {
 		return 0
 	}
 	path := filepath.Join(dataDir, bootstrapReset)
-	text, err := os.ReadFile(path)
+	text, err := hclconf.ReadFile(path)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			log.Error("could not read the file that allows another ACL bootstrap, so it is ignored; "+

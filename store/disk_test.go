@@ -289,6 +289,10 @@ func TestPeersFile(t *testing.T) {
 				if _, err := l.tryStart("a"); err == nil || !strings.Contains(err.Error(), "is not in the list") {
 					t.Errorf("a list without the server itself: %v", err)
 				}
+				write(t, path, []byte("\xff\xfe[\x00\x1c\x20")) // UTF-16, with a curly quote
+				if _, err := l.tryStart("a"); err == nil || !strings.Contains(err.Error(), "peers.json:1:2: invalid character: a curly quote") {
+					t.Errorf("a list from a word processor: %v", err)
+				}
 				write(t, path, bytes.ReplaceAll([]byte(form), []byte("ADDR"), []byte(fmt.Sprintf("10.0.0.%d:8300", l.moves+1))))
 				l.start("a")
 				s := l.settled(1, 15*time.Second)

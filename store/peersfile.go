@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
 	"consul.internal/store/disklog"
 )
 
@@ -57,9 +58,12 @@ func (d *disk) recoverPeers(f raftDeps, known replayed) (replayed, error) {
 		return known, err
 	}
 	path := filepath.Join(d.dir, peersFile)
-	raw, err := os.ReadFile(path)
+	raw, err := hclconf.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return known, nil
+	}
+	if err == nil {
+		err = hclconf.CheckJSON(path, raw)
 	}
 	if err != nil {
 		return known, err

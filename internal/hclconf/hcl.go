@@ -2,12 +2,9 @@ package hclconf
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -54,47 +51,6 @@ func (o Options) Parse(name string, src []byte) (*Node, error) {
 		}
 	}
 	return node, err
-}
-
-// checkText rejects input that is too large or is not text. It strips a byte order mark, decodes
-// UTF-16 (as written by PowerShell), and converts CR-only line endings to LF, since a comment on
-// the first line would otherwise swallow the whole file.
-func checkText(name string, src []byte, errs *collector) ([]byte, bool) {
-	if len(src) > MaxInput {
-		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB", MaxInput>>20)
-		return nil, false
-	}
-	switch {
-	case bytes.HasPrefix(src, []byte("\xff\xfe")):
-		src = fromUTF16(src[2:], binary.LittleEndian)
-	case bytes.HasPrefix(src, []byte("\xfe\xff")):
-		src = fromUTF16(src[2:], binary.BigEndian)
-	}
-	src = bytes.TrimPrefix(src, []byte("\xef\xbb\xbf"))
-	if bytes.IndexByte(src, '\r') >= 0 && bytes.IndexByte(src, '\n') < 0 {
-		src = bytes.ReplaceAll(src, []byte("\r"), []byte("\n"))
-	}
-	if !utf8.Valid(src) {
-		at := 0
-		for at < len(src) {
-			r, size := utf8.DecodeRune(src[at:])
-			if r == utf8.RuneError && size <= 1 {
-				break
-			}
-			at += size
-		}
-		errs.add(newLines(name, src).span(at, at+1), "the file is not UTF-8 text from here on; save it as UTF-8")
-		return nil, false
-	}
-	return src, true
-}
-
-func fromUTF16(src []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(src)/2)
-	for i := range units {
-		units[i] = order.Uint16(src[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
 }
 
 // blot returns a copy of src in which each "{" after one of the given bytes is

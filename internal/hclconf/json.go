@@ -72,6 +72,10 @@ func (p *jsonParser) syntax(err error) {
 			at = len(p.src)
 		}
 	}
+	if what := foreignCharacter(p.src[at:]); what != "" {
+		p.errs.add(p.lines.span(at, at), "invalid character: %s", what)
+		return
+	}
 	p.errs.add(p.lines.span(at, at), "%s%s", strings.TrimPrefix(err.Error(), "json: "), jsonHint(p.src, at))
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/hclconf"
 )
 
 // kind describes protocol-specific TLS behaviour.
@@ -153,7 +154,7 @@ func isFile(path string) bool {
 }
 
 func readCertificates(file string) ([]*x509.Certificate, error) {
-	data, err := os.ReadFile(file)
+	data, err := hclconf.ReadPEM(file)
 	if err != nil {
 		return nil, fault.InKey("ca_file", "ca_file: %w", err)
 	}
@@ -183,11 +184,11 @@ func certificate(part Part) (*tls.Certificate, error) {
 	case part.CertFile == "":
 		return nil, fault.InKey("key_file", "key_file %s has no certificate; set cert_file", part.KeyFile)
 	}
-	certPEM, err := os.ReadFile(part.CertFile)
+	certPEM, err := hclconf.ReadPEM(part.CertFile)
 	if err != nil {
 		return nil, fault.InKey("cert_file", "cert_file: %w", err)
 	}
-	keyPEM, err := os.ReadFile(part.KeyFile)
+	keyPEM, err := hclconf.ReadPEM(part.KeyFile)
 	if err != nil {
 		return nil, fault.InKey("key_file", "key_file: %w", err)
 	}

@@ -2,11 +2,10 @@ package acl
 
 import (
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/hclconf"
 )
 
 // outputFormat is the -format flag, which selects how results are printed.
@@ -43,19 +42,29 @@ func failed(c *command.Command, what string, err error) int {
 func readValue(c *command.Command, v string) (string, error) {
 	switch name, file := strings.CutPrefix(v, "@"); {
 	case file:
-		text, err := os.ReadFile(name)
+		text, err := hclconf.ReadFile(name)
 		if err != nil {
 			return "", fmt.Errorf("Failed to read file: %w", err)
 		}
 		return string(text), nil
 	case v == "-":
-		text, err := io.ReadAll(c.In)
+		text, err := hclconf.Read("stdin", c.In)
 		if err != nil {
 			return "", fmt.Errorf("Failed to read stdin: %w", err)
 		}
 		return string(text), nil
 	}
-	return v, nil
+	text, err := hclconf.Text("the flag's value", []byte(v)) // a shell may have filled it from a file
+	return string(text), err
+}
+
+// readRules is readValue for the rules of a policy. It warns about an empty file.
+func readRules(c *command.Command, v string) (string, error) {
+	rules, err := readValue(c, v)
+	if err == nil && strings.TrimSpace(rules) == "" && strings.TrimSpace(v) != "" {
+		c.Fail("Warning: -rules=%s is empty, so the policy allows and denies nothing", v)
+	}
+	return rules, err
 }
 
 // idByPrefix returns the only ID in all that begins with prefix. An ID that equals prefix

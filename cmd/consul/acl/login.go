@@ -2,13 +2,13 @@ package acl
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
 )
 
 func loginCommand(a *command.App) *command.Command {
@@ -48,7 +48,7 @@ token's secret to a file.
 			}
 			in.Meta[key] = value
 		}
-		text, err := os.ReadFile(*bearer)
+		text, err := hclconf.ReadFile(*bearer)
 		if err != nil {
 			c.Fail("%v", err)
 			return 1

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/hclconf"
 )
 
 // indented returns v as indented JSON.
@@ -87,7 +89,11 @@ func (f *methodFlags) apply(c *command.Command, m *api.ACLAuthMethod) error {
 		return fmt.Errorf("Error loading configuration file: %w", err)
 	}
 	m.Config = nil
-	if err := json.Unmarshal([]byte(text), &m.Config); err != nil {
+	err = json.Unmarshal([]byte(text), &m.Config)
+	if name, file := strings.CutPrefix(*f.config, "@"); file || name == "-" {
+		err = cmp.Or(hclconf.CheckJSON(name, []byte(text)), err)
+	}
+	if err != nil {
 		return fmt.Errorf("Error parsing JSON for auth method config: %w%s", err, command.FileHint(*f.config))
 	}
 	return f.applyKubernetes(c, m)

@@ -32,7 +32,7 @@ func policyCreate(a *command.App) *command.Command {
 			return c.UsageError("Missing required '-name' flag")
 		}
 		var err error
-		if p.Rules, err = readValue(c, *rules); err != nil {
+		if p.Rules, err = readRules(c, *rules); err != nil {
 			return failed(c, "Error loading rules", err)
 		}
 		p.Datacenters = dcs
@@ -138,7 +138,7 @@ func policyUpdate(a *command.App) *command.Command {
 		}
 		p, _, err := client.ACL().PolicyRead(of, c.Query())
 		if err == nil && *rules != "" {
-			p.Rules, err = readValue(c, *rules)
+			p.Rules, err = readRules(c, *rules)
 		}
 		if err != nil {
 			return failed(c, "Error when retrieving current policy", err)

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/hashicorp/consul/api"
 
@@ -38,7 +37,7 @@ func (v *templateVariables) toAPI() *api.ACLTemplatedPolicyVariables {
 
 // readTemplates returns the templated policies in a file.
 func readTemplates(path string) (out []*api.ACLTemplatedPolicy, err error) {
-	src, err := os.ReadFile(path)
+	src, err := hclconf.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read templated policies: %w", err)
 	}

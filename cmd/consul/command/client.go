@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/internal/hclconf"
 )
 
 // clientFlags are the flags of all commands that call an agent.
@@ -69,15 +71,31 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 			*o.to = o.from
 		}
 	}
-	// A token file and a CA file in the environment would take precedence over -token
-	// and -ca-path.
-	if c.client.token != "" {
-		defer unsetEnv(api.HTTPTokenFileEnvName)()
-		cfg.TokenFile = ""
+	if c.client.token == "" && cfg.TokenFile != "" {
+		var err error
+		if cfg.Token, err = hclconf.ReadToken(cfg.TokenFile); err != nil {
+			c.Fail("Error connecting to Consul agent: Error loading token file %s : %s", cfg.TokenFile, err)
+			return nil, false
+		}
 	}
-	if c.client.caPath != "" {
+	// The library would read the token file again, and let the environment's take precedence over -token.
+	defer unsetEnv(api.HTTPTokenFileEnvName)()
+	cfg.TokenFile = ""
+	if c.client.caPath != "" { // a CA file in the environment would take precedence
 		defer unsetEnv(api.HTTPCAFile)()
 		cfg.TLSConfig.CAFile = ""
+	}
+	// The library reads no byte order mark and no UTF-16. It still reports the files that cannot be read.
+	t := &cfg.TLSConfig
+	if ca, _ := hclconf.ReadPEM(t.CAFile); len(ca) > 0 {
+		defer unsetEnv(api.HTTPCAFile)()
+		t.CAFile, t.CAPem = "", ca
+	}
+	cert, _ := hclconf.ReadPEM(t.CertFile)
+	if key, _ := hclconf.ReadPEM(t.KeyFile); len(cert) > 0 && len(key) > 0 {
+		defer unsetEnv(api.HTTPClientCert)()
+		defer unsetEnv(api.HTTPClientKey)()
+		t.CertFile, t.KeyFile, t.CertPEM, t.KeyPEM = "", "", cert, key
 	}
 	client, err := api.NewClient(cfg)
 	if err != nil {

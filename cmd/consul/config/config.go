@@ -3,8 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/hclconf"
@@ -27,13 +25,13 @@ replicate them.
 // "-".
 func load(c *command.Command, name string) ([]byte, error) {
 	if name == "-" {
-		text, err := io.ReadAll(c.In)
+		text, err := hclconf.Read(name, c.In)
 		if err != nil {
 			return nil, fmt.Errorf("Failed to read the config entry from stdin: %w", err)
 		}
 		return text, nil
 	}
-	text, err := os.ReadFile(name)
+	text, err := hclconf.ReadFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("Failed to read file: %w", err)
 	}

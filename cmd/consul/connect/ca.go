@@ -2,12 +2,13 @@ package connect
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"os"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/hclconf"
 )
 
 // Commands returns the commands of this package.
@@ -59,15 +60,15 @@ Changing the provider, key, root certificate or RootGeneration rotates the root.
 			c.Fail("The -config-file flag is required")
 			return 1
 		}
-		data, err := os.ReadFile(*file)
+		data, err := hclconf.ReadFile(*file)
 		if err != nil {
 			c.Fail("Error reading config file: %s", err)
 			return 1
 		}
 		var config api.CAConfig
-		dec := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(data, []byte("\ufeff"))))
+		dec := json.NewDecoder(bytes.NewReader(data))
 		dec.DisallowUnknownFields() // a misspelled "Config" would reset everything, and might rotate the root
-		if err := dec.Decode(&config); err != nil {
+		if err := cmp.Or(hclconf.CheckJSON(*file, data), dec.Decode(&config)); err != nil {
 			c.Fail("Error parsing config file: %s", err)
 			return 1
 		}

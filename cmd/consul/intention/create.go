@@ -1,15 +1,14 @@
 package intention
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/hclconf"
 	"consul.internal/model/intention"
 )
 
@@ -115,12 +114,15 @@ func fromFiles(paths []string) ([]*api.Intention, error) {
 	}
 	var all []*api.Intention
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
+		text, err := hclconf.ReadFile(path)
+		if err == nil {
+			err = hclconf.CheckJSON(path, text)
+		}
 		if err != nil {
 			return nil, err
 		}
 		i := new(api.Intention)
-		if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), i); err != nil {
+		if err := json.Unmarshal(text, i); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		all = append(all, i)

@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"encoding/json"
 	"errors"
 	"strings"
 
@@ -52,8 +51,8 @@ func kvExportCommand(a *command.App) *command.Command {
 func kvImportCommand(a *command.App) *command.Command {
 	c := a.New("consul kv import [options] [DATA]", "Writes keys from JSON",
 		`Writes the keys of an export. DATA is JSON, @FILE for the content of a file, or - for
-standard input. Existing keys with the same names are replaced. The import is not
-atomic: keys written before an error are kept.
+standard input. Existing keys with the same names are replaced. DATA is checked first.
+The import is not atomic: if the agent refuses a key, the earlier ones are kept.
 
     $ consul kv import @vault.json
     $ consul kv export vault/ | consul kv import -http-addr=other:8500 -`).WithClient(true)
@@ -72,8 +71,12 @@ atomic: keys written before an error are kept.
 			c.Fail("Error! %s", err)
 			return 1
 		}
-		var list []entry
-		if err := json.Unmarshal(text, &list); err != nil {
+		name, file := strings.CutPrefix(args[0], "@")
+		if !file {
+			name = "DATA"
+		}
+		list, err := parseExport(name, text, strings.TrimPrefix(*prefix, "/"), func(text string) { c.Fail("Warning: %s", text) })
+		if err != nil {
 			c.Fail("Cannot unmarshal data: %s%s", err, command.FileHint(args[0]))
 			return 1
 		}
@@ -82,12 +85,11 @@ atomic: keys written before an error are kept.
 			return 1
 		}
 		for _, e := range list {
-			key := strings.TrimPrefix(*prefix, "/") + e.Key
-			if err := put(client, c.Write(), &api.KVPair{Key: key, Flags: e.Flags, Value: e.Value}); err != nil {
-				c.Fail("Error! Failed writing data for key %s: %s", key, err)
+			if err := put(client, c.Write(), &api.KVPair{Key: e.Key, Flags: e.Flags, Value: e.Value}); err != nil {
+				c.Fail("Error! Failed writing data for key %s: %s", e.Key, err)
 				return 1
 			}
-			c.Say("Imported: %s", key)
+			c.Say("Imported: %s", e.Key)
 		}
 		return 0
 	}

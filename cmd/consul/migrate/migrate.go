@@ -17,6 +17,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/hclconf"
 )
 
 // sourceTokenEnv names the environment variable for the source's token. There is no equivalent
@@ -136,11 +137,10 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	}
 	token := os.Getenv(sourceTokenEnv)
 	if m.tokenFile != "" {
-		text, err := os.ReadFile(m.tokenFile)
-		if err != nil {
+		if token, err = hclconf.ReadToken(m.tokenFile); err != nil {
 			return false, fmt.Errorf("could not read -source-token-file: %w", err)
 		}
-		if token = strings.TrimPrefix(string(text), "\uFEFF"); len(strings.Fields(token)) != 1 {
+		if len(strings.Fields(token)) != 1 {
 			return false, fmt.Errorf("%s must hold the token's secret and nothing else, in UTF-8", m.tokenFile)
 		}
 	}

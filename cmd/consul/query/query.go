@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -206,9 +204,9 @@ func loadQuery(c *command.Command, file string) (*api.PreparedQueryDefinition, e
 	var err error
 	if file == "-" {
 		file = "stdin"
-		text, err = io.ReadAll(c.In)
+		text, err = hclconf.Read(file, c.In)
 	} else {
-		text, err = os.ReadFile(file)
+		text, err = hclconf.ReadFile(file)
 	}
 	if err != nil {
 		return nil, err

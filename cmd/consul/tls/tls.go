@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
 	"consul.internal/internal/tlsx"
 )
 
@@ -182,12 +183,12 @@ func createCert(c *command.Command, r tlsx.Request, names, ips []string, ca, key
 }
 
 func readAuthority(c *command.Command, ca, key string) (*tlsx.Authority, bool) {
-	certPEM, err := os.ReadFile(ca)
+	certPEM, err := hclconf.ReadPEM(ca)
 	if err != nil {
 		c.Fail("Error reading CA: %v", err)
 		return nil, false
 	}
-	keyPEM, err := os.ReadFile(key)
+	keyPEM, err := hclconf.ReadPEM(key)
 	if err != nil {
 		c.Fail("Error reading CA key: %v", err)
 		return nil, false

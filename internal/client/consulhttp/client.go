@@ -18,10 +18,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"consul.internal/internal/hclconf"
 )
 
 // TLS holds the client's HTTPS settings.
@@ -39,7 +40,7 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 	cfg := &tls.Config{ServerName: t.ServerName}
 	if t.CAFile != "" {
-		text, err := os.ReadFile(t.CAFile)
+		text, err := hclconf.ReadPEM(t.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("could not read the certificate authority: %w", err)
 		}
@@ -48,8 +49,10 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 		}
 	}
 	if t.CertFile != "" || t.KeyFile != "" {
-		cert, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
-		if err != nil {
+		certPEM, certErr := hclconf.ReadPEM(t.CertFile)
+		keyPEM, keyErr := hclconf.ReadPEM(t.KeyFile)
+		cert, err := tls.X509KeyPair(certPEM, keyPEM)
+		if err = cmp.Or(certErr, keyErr, err); err != nil {
 			return nil, fmt.Errorf("could not read the client certificate and its key: %w", err)
 		}
 		cfg.Certificates = []tls.Certificate{cert}

@@ -45,7 +45,7 @@ func readFiles(paths []string) (out []configFile, err error) {
 			}
 			names = nil
 			for _, e := range entries {
-				if !e.IsDir() && isConfig(e.Name()) {
+				if !e.IsDir() && isConfig(e.Name()) && !hclconf.IsMacMetadata(e.Name()) {
 					names = append(names, filepath.Join(path, e.Name()))
 				}
 			}
@@ -54,10 +54,13 @@ func readFiles(paths []string) (out []configFile, err error) {
 		}
 		for _, name := range names {
 			text, err := readFile(name)
+			if err == nil {
+				text, err = hclconf.Text(name, text)
+			}
 			if err != nil {
 				return nil, fmt.Errorf("could not read a configuration file: %w", err)
 			}
-			if len(bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")))) > 0 {
+			if len(bytes.TrimSpace(text)) > 0 {
 				out = append(out, configFile{name: filepath.Base(name), text: text, origin: name})
 			}
 		}

@@ -1,0 +1,152 @@
+package hclconf
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/hashicorp/hcl/v2"
+)
+
+// Text returns the content of a file that a person wrote as UTF-8. It strips a byte order mark, decodes
+// UTF-16 (as written by PowerShell), and converts CR-only line endings to LF, since a comment on
+// the first line would otherwise swallow the whole file. Any other encoding is refused with its position.
+func Text(name string, src []byte) ([]byte, error) {
+	errs := &collector{}
+	src, _ = decodeText(name, src, errs)
+	return src, errs.err()
+}
+
+// Read reads up to MaxInput bytes from r and returns their Text.
+func Read(name string, r io.Reader) ([]byte, error) {
+	src, err := io.ReadAll(io.LimitReader(r, MaxInput+1))
+	if err != nil {
+		return nil, err
+	}
+	errs := &collector{}
+	src, _ = checkText(name, src, errs)
+	return src, errs.err()
+}
+
+// ReadFile returns the Text of the file at path. Use it for every file that a person writes.
+func ReadFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // opened read-only
+	return Read(path, f)
+}
+
+// ReadToken returns the token in the file at path. Its errors never quote the content.
+func ReadToken(path string) (string, error) {
+	text, err := ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	token := strings.TrimSpace(string(text))
+	switch {
+	case token == "":
+		return "", fmt.Errorf("%s is empty: write the token's secret into it", path)
+	case strings.ContainsFunc(token, unicode.IsControl):
+		return "", fmt.Errorf("%s must hold the token's secret and nothing else, on one line and in UTF-8", path)
+	}
+	return token, nil
+}
+
+// ReadPEM is like ReadFile for certificates and keys. It accepts any bytes, because PEM ignores the
+// text around its blocks.
+func ReadPEM(path string) ([]byte, error) {
+	src, err := os.ReadFile(path)
+	return toUTF8(src), err
+}
+
+// IsMacMetadata reports whether path names one of the files that macOS adds to archives and foreign
+// disks, such as "._a.hcl" beside "a.hcl".
+func IsMacMetadata(path string) bool { return strings.HasPrefix(filepath.Base(path), "._") }
+
+// CheckJSON returns an error with the position if text is not one JSON value.
+func CheckJSON(name string, text []byte) error {
+	if json.Valid(text) {
+		return nil
+	}
+	p := &jsonParser{lines: newLines(name, text), src: text, errs: &collector{}, dec: json.NewDecoder(bytes.NewReader(text))}
+	p.syntax(io.ErrUnexpectedEOF)
+	return p.errs.err()
+}
+
+// checkText is decodeText for input of a limited size.
+func checkText(name string, src []byte, errs *collector) ([]byte, bool) {
+	if len(src) > MaxInput {
+		errs.add(hcl.Range{Filename: name}, "the file is larger than %d MiB", MaxInput>>20)
+		return nil, false
+	}
+	return decodeText(name, src, errs)
+}
+
+// decodeText implements Text.
+func decodeText(name string, src []byte, errs *collector) ([]byte, bool) {
+	src = toUTF8(src)
+	if utf8.Valid(src) {
+		return src, true
+	}
+	at := 0
+	for {
+		r, size := utf8.DecodeRune(src[at:])
+		if r == utf8.RuneError && size <= 1 {
+			break
+		}
+		at += size
+	}
+	errs.add(newLines(name, src).span(at, at+1), "the file is not UTF-8 text from here on; save it as UTF-8")
+	return nil, false
+}
+
+func toUTF8(src []byte) []byte {
+	switch {
+	case bytes.HasPrefix(src, []byte("\xff\xfe")):
+		src = fromUTF16(src[2:], binary.LittleEndian)
+	case bytes.HasPrefix(src, []byte("\xfe\xff")):
+		src = fromUTF16(src[2:], binary.BigEndian)
+	}
+	src = bytes.TrimPrefix(src, []byte("\xef\xbb\xbf"))
+	if bytes.IndexByte(src, '\r') >= 0 && bytes.IndexByte(src, '\n') < 0 {
+		src = bytes.ReplaceAll(src, []byte("\r"), []byte("\n"))
+	}
+	return src
+}
+
+func fromUTF16(src []byte, order binary.ByteOrder) []byte {
+	units := make([]uint16, len(src)/2)
+	for i := range units {
+		units[i] = order.Uint16(src[2*i:])
+	}
+	return []byte(string(utf16.Decode(units)))
+}
+
+// foreignCharacter describes the character at the start of src if JSON has no use for it outside of
+// strings, and returns "" otherwise. encoding/json would name only its first byte.
+func foreignCharacter(src []byte) string {
+	r, size := utf8.DecodeRune(src)
+	switch {
+	case size == 0 || 0 < r && r < utf8.RuneSelf:
+		return ""
+	case r == 0:
+		return "a NUL character (U+0000); save the file as UTF-8"
+	case unicode.Is(unicode.Quotation_Mark, r):
+		return fmt.Sprintf(`a curly quote %c (%U); write a straight one, "`, r, r)
+	case r == '\u00a0' || r == '\u202f':
+		return fmt.Sprintf("a no-break space (%U); write a plain space", r)
+	case !unicode.IsPrint(r):
+		return fmt.Sprintf("an invisible character (%U); remove it", r)
+	}
+	return fmt.Sprintf("%c (%U); remove it, or put it inside quotes", r, r)
+}
