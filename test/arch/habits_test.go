@@ -3,6 +3,7 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -24,6 +25,7 @@ var bubbles = map[string]bool{
 // bare go statement, an init function or a sleep in real time.
 func TestHabits(t *testing.T) {
 	tr := load(t)
+	foreignPage := regexp.MustCompile(`https?://[a-z.]*(hashicorp\.com|consul\.io)`)
 	for _, f := range tr.files {
 		ast.Inspect(f.file, func(n ast.Node) bool {
 			switch n := n.(type) {
@@ -34,6 +36,10 @@ func TestHabits(t *testing.T) {
 			case *ast.FuncDecl:
 				if n.Name.Name == "init" && n.Recv == nil {
 					t.Errorf("%s: an init function", tr.at(n))
+				}
+			case *ast.BasicLit:
+				if !f.test && foreignPage.MatchString(n.Value) {
+					t.Errorf("%s: a link to another product's website; name a page in docs", tr.at(n))
 				}
 			case *ast.CallExpr:
 				if sel, ok := n.Fun.(*ast.SelectorExpr); ok && f.test && isName(sel.X, "time") && sel.Sel.Name == "Sleep" && !sleepsInBubble(f) {
