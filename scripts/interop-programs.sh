@@ -52,5 +52,5 @@ migration)
 *) echo "unknown program $1: use nomad, vault, haproxy or migration" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop -count=1 -v -timeout 30m -run "${2:-.}" \
-	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' -" "./test/interop/$1" | grep -v '^=== '
+	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' -" "./test/interop/$1" | grep --line-buffered -v '^=== '
 [ "$1" != vault ] || [ -n "${2:-}" ] || scripts/interop-identity.sh vault
