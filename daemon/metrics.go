@@ -36,11 +36,15 @@ func (d *Daemon) publish() {
 	}
 	r.OnCollect(func() {
 		for part, protocol := range map[string]*tlsx.Protocol{"https": d.tls.HTTPS, "internal_rpc": d.tls.InternalRPC} {
-			g := r.Gauge(metrics.TLSExpiry, metrics.Label{Name: "listener", Value: part})
-			if end, ok := protocol.Expiry(); ok {
-				g.Set(time.Until(end).Seconds())
-			} else {
-				g.Unset()
+			for name, expiry := range map[string]func() (time.Time, bool){
+				metrics.TLSExpiry: protocol.Expiry, metrics.TLSCAExpiry: protocol.AuthorityExpiry,
+			} {
+				g := r.Gauge(name, metrics.Label{Name: "listener", Value: part})
+				if end, ok := expiry(); ok {
+					g.Set(time.Until(end).Seconds())
+				} else {
+					g.Unset()
+				}
 			}
 		}
 	})

@@ -37,6 +37,8 @@ type loaded struct {
 	roots    *x509.CertPool   // nil if no CA is configured
 	cert     *tls.Certificate // nil without a certificate
 	warnings []string
+
+	authorityEnd time.Time // zero if no CA is configured
 }
 
 func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
@@ -50,15 +52,18 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 	if l.suites, weak, err = suites(part.CipherSuites); err != nil {
 		return nil, k.wrap(err)
 	}
-	if l.roots, err = authorities(part, now); err != nil {
+	cas, err := authorities(part, now)
+	if err != nil {
 		return nil, k.wrap(err)
 	}
+	l.roots = poolOf(cas)
 	if l.cert, err = certificate(part); err != nil {
 		return nil, k.wrap(err)
 	}
 	if err := l.switches(); err != nil {
 		return nil, k.wrap(err)
 	}
+	l.authorityEnd = l.authorityExpiry(cas, now)
 	l.warn(k, cfg, weak, now)
 	return l, nil
 }
@@ -96,7 +101,7 @@ func ParseAuthorities(text string) (*x509.CertPool, error) {
 
 // authorities loads the CA certificates from ca_file and ca_path. Expired ones are tolerated as
 // long as at least one is still valid.
-func authorities(part Part, now time.Time) (*x509.CertPool, error) {
+func authorities(part Part, now time.Time) ([]*x509.Certificate, error) {
 	var files []string
 	if part.CAFile != "" {
 		files = append(files, part.CAFile)
@@ -115,7 +120,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 	if part.CAFile == "" && part.CAPath == "" {
 		return nil, nil
 	}
-	pool := x509.NewCertPool()
+	var all []*x509.Certificate
 	valid := false
 	var expired *x509.Certificate
 	var expiredFile string
@@ -129,7 +134,7 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 				"ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
 		}
 		for _, c := range certs {
-			pool.AddCert(c)
+			all = append(all, c)
 			if now.After(c.NotAfter) {
 				expired, expiredFile = c, file
 			} else {
@@ -145,7 +150,19 @@ func authorities(part Part, now time.Time) (*x509.CertPool, error) {
 	case !valid:
 		return nil, fault.InKey("ca_path", "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
 	}
-	return pool, nil
+	return all, nil
+}
+
+// poolOf returns a pool of the certificates, or nil if there are none.
+func poolOf(certs []*x509.Certificate) *x509.CertPool {
+	if len(certs) == 0 {
+		return nil
+	}
+	pool := x509.NewCertPool()
+	for _, c := range certs {
+		pool.AddCert(c)
+	}
+	return pool
 }
 
 func isFile(path string) bool {
@@ -243,16 +260,22 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 // verify checks a peer's certificate chain against the configured CAs. An empty name skips
 // hostname verification.
 func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
+	_, err := l.chains(chain, name, usage, now)
+	return err
+}
+
+// chains is like verify, and also returns the paths from the certificate to the CAs.
+func (l *loaded) chains(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) ([][]*x509.Certificate, error) {
 	if len(chain) == 0 {
-		return fault.Newf(fault.Denied,
+		return nil, fault.Newf(fault.Denied,
 			"the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")
 	}
 	if l.roots == nil {
-		return fault.Newf(fault.Denied, "there are no authorities to verify the peer's certificate with; set ca_file or ca_path")
+		return nil, fault.Newf(fault.Denied, "there are no authorities to verify the peer's certificate with; set ca_file or ca_path")
 	}
 	leaf, err := x509.ParseCertificate(chain[0])
 	if err != nil {
-		return fault.With(fault.Denied, err)
+		return nil, fault.With(fault.Denied, err)
 	}
 	between := x509.NewCertPool()
 	for _, raw := range chain[1:] {
@@ -260,10 +283,10 @@ func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now
 			between.AddCert(c)
 		}
 	}
-	_, err = leaf.Verify(x509.VerifyOptions{
+	chains, err := leaf.Verify(x509.VerifyOptions{
 		Roots: l.roots, Intermediates: between, DNSName: name, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
 	})
-	return fault.With(fault.Denied, err)
+	return chains, fault.With(fault.Denied, err)
 }
 
 func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }

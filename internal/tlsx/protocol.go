@@ -198,7 +198,7 @@ func ForService(part Part) (*tls.Config, error) {
 		return nil, err
 	}
 	cert, err := certificate(part)
-	return (&current{loaded: &loaded{roots: roots, cert: cert}}).service(), err
+	return (&current{loaded: &loaded{roots: poolOf(roots), cert: cert}}).service(), err
 }
 
 func (l *current) service() *tls.Config {
