@@ -79,6 +79,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the primary datacenter does not hold the data that were copied from it"
           description: "Restore a snapshot in the primary. If it was rebuilt on purpose, run consul federation accept here."
+      - alert: ConsulBackupOld
+        expr: consul_snapshots_age > 2 * consul_snapshots_interval
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}"
+          description: "consul doctor on this server names the cause. See docs/backup.md."
+      - alert: ConsulBackupFails
+        expr: consul_snapshots_failing == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not save or copy its latest backup"
+          description: "consul doctor on this server names the cause, and the log has the output of snapshots.command."
   - name: consul-dns
     rules:
       - alert: ConsulDNSErrors
@@ -132,6 +146,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the certificate of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
           description: "Put another one in its place and reload the agent."
+      - alert: ConsulAuthorityEnds
+        expr: consul_agent_tls_ca_expiry < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the authority of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
+          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/tls.md."
+      - alert: ConsulAuthorityEndsSoon
+        expr: consul_agent_tls_ca_expiry < 7 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the authority of tls.{{ $labels.listener }} ends in {{ $value | humanizeDuration }}"
+          description: "Add a new one to ca_file on all agents, then replace their certificates: see docs/tls.md."
       - alert: ConsulMeshCertificateNotRenewed
         expr: consul_mesh_cert_expiry{kind!="root"} < consul_mesh_cert_lifetime / 3
         labels: {severity: critical}

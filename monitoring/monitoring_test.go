@@ -38,6 +38,7 @@ func TestMonitoring(t *testing.T) {
 	// What the collectors show comes by and by.
 	awaited := []string{
 		"consul_agent_tls_cert_expiry{", "consul_raft_thread_main_saturation_count",
+		"consul_agent_tls_ca_expiry{", "consul_snapshots_failing 0", "consul_snapshots_interval 3600",
 		"consul_memberlist_gossip_count{", "consul_kvs_apply_count", "consul_state_kv_entries{",
 		"consul_autopilot_healthy 1", "consul_serf_events{", "consul_dns_responses{", `consul_gossip_keys{network="lan"} 1`,
 		"consul_host_cpu_total{", "consul_runtime_sched_wait_p99_ns ", "consul_runtime_gc_pause_ns_sum",

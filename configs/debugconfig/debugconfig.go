@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
+	"os"
 	"reflect"
 	"regexp"
 	"time"
@@ -69,6 +70,7 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 		"Services": s.Definitions.Services, "Checks": s.Definitions.Checks, "TranslateWANAddrs": s.Node.TranslateWANAddrs,
 	}
 	maps.Copy(known, olderNames(s))
+	known["WorkingDir"], _ = os.Getwd() // for relative paths; empty if it was deleted
 	known["TLS"] = map[string]any{
 		"AutoTLS": s.AutoEncrypt.TLS || s.AutoEncrypt.AllowTLS, "NodeName": s.Node.Name, "ServerMode": s.Server.Enabled,
 	}

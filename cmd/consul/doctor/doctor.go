@@ -52,14 +52,15 @@ func Commands() command.Set {
 func doctorCommand(a *command.App, m machine) *command.Command {
 	c := a.New("consul doctor [options]", "Finds problems of this machine's agent",
 		`Checks the configuration, the machine and, if it is running, the agent: leader, tokens,
-ports, addresses, clock, limits, addresses to join, data directory, certificates,
-DNS forwarding, other datacenters, and round-trip times between servers. Each line
-starts with ok, advice or fault, with the remedy below. Nothing is changed.
+ports, addresses, clock, limits, addresses to join, data directory, backups,
+certificates, DNS forwarding, other datacenters, and round-trip times between servers.
+Each line starts with ok, advice or fault, with the remedy below. Nothing is changed.
 
     $ consul doctor -config-dir=/etc/consul.d
 
 Without -config-dir and -config-file it checks /etc/consul.d with the data in
-/var/lib/consul, the package's paths. Run it as the agent's user or as root.
+/var/lib/consul, the package's paths. If those files do not exist, or the running agent
+reads no files, it checks that agent's settings. Run it as the agent's user or as root.
 Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	in := &configs.Input{CheckOnly: true}
 	file := func(path string) error { in.Files = append(in.Files, path); return nil }
@@ -74,7 +75,8 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 		case *format != "pretty" && *format != "json":
 			return c.UsageError("-format must be pretty or json.")
 		}
-		if len(in.Files) == 0 {
+		unnamed := len(in.Files) == 0
+		if unnamed {
 			in.Files = []string{packageConfig}
 			if *data == "" {
 				*data = packageData
@@ -85,7 +87,7 @@ Exit code 0: no fault; 1: at least one.`).WithClient(false)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
 		defer cancel()
-		found, ok := runChecks(ctx, c, m, in)
+		found, ok := runChecks(ctx, c, m, in, unnamed)
 		if !ok {
 			return 1
 		}
@@ -104,6 +106,7 @@ type checker struct {
 	wan     []*api.AgentMember // only if this agent is a server
 	found   []Finding
 
+	fromAgent bool // the settings are the running agent's, without its secrets
 	answers   bool // an agent responded, even if only to deny access
 	noServer  bool // the agent cannot reach any server
 	hasLeader bool
@@ -121,32 +124,49 @@ func (p *checker) fault(check, cure, format string, args ...any) {
 	p.found = append(p.found, Finding{check, Fault, fmt.Sprintf(format, args...), cure})
 }
 
-// runChecks runs all checks. It prints an error and returns false if it cannot create the
-// API client.
-func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input) ([]Finding, bool) {
+// runChecks runs all checks. unnamed says that the user has not named the files of in. It prints an
+// error and returns false if it cannot create the API client.
+func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, bool) {
 	p := &checker{machine: m}
-	s, warnings, err := configs.Resolve(in, m.host)
-	if err != nil {
-		for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
-			if line = strings.TrimPrefix(strings.TrimSpace(line), "* "); line == "" || strings.HasSuffix(line, "errors occurred:") {
-				continue
-			}
-			p.fault("configuration", "correct the file, the agent does not start with it; then run: consul validate", "%s", line)
+	if unnamed {
+		var ok bool
+		if p.client, ok = c.Open(); !ok {
+			return nil, false
 		}
+	}
+	if !unnamed || p.takeRunning(ctx) {
+		p.readFiles(in)
+	}
+	if p.Settings == nil {
 		return p.found, true
 	}
-	p.Settings = s
-	p.configuration(warnings)
-	if !p.connect(c) {
+	if !p.fromAgent && !p.connect(c) {
 		return nil, false
 	}
 	for _, look := range []func(context.Context){
-		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.certificates, p.localResolver,
+		p.agent, p.leader, p.membership, p.addresses, p.ports, p.clock, p.limits, p.joining, p.data, p.backups,
+		p.certificates, p.localResolver,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
 	} {
 		look(ctx)
 	}
 	return p.found, true
+}
+
+// readFiles sets p.Settings, unless the configuration has errors.
+func (p *checker) readFiles(in *configs.Input) {
+	s, warnings, err := configs.Resolve(in, p.host)
+	if err == nil {
+		p.Settings = s
+		p.configuration(warnings)
+		return
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
+		if line = strings.TrimPrefix(strings.TrimSpace(line), "* "); line == "" || strings.HasSuffix(line, "errors occurred:") {
+			continue
+		}
+		p.fault("configuration", "correct the file, the agent does not start with it; then run: consul validate", "%s", line)
+	}
 }
 
 // checkedHere is the suffix of address warnings that may not apply on a different machine.
@@ -187,22 +207,9 @@ func (p *checker) connect(c *command.Command) bool {
 // agent reads the running agent's configuration and members. A stopped agent is not a fault,
 // because doctor can be used before the first start.
 func (p *checker) agent(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
-	defer cancel()
-	q := new(api.QueryOptions).WithContext(ctx)
-	var self map[string]map[string]any
-	if _, err := p.client.Raw().Query("/v1/agent/self", &self, q); err != nil {
-		if strings.Contains(err.Error(), "connection refused") || strings.Contains(err.Error(), "no such file") {
-			p.ok("agent", "no agent runs here; the checks that need one are skipped")
-		} else if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusForbidden {
-			p.answers = true
-			p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); "+
-				"an agent without servers accepts only acl.tokens.agent_recovery",
-				"the agent refuses to describe itself, so some checks are skipped: %v", err)
-		} else {
-			p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)",
-				"the agent does not answer: %v", err)
-		}
+	self, err := p.describe(ctx)
+	if err != nil {
+		p.unanswered(err)
 		return
 	}
 	name, _ := self["Config"]["NodeName"].(string)
@@ -223,12 +230,34 @@ func (p *checker) agent(ctx context.Context) {
 	}
 	p.self = self
 	p.ok("agent", "%s in %s runs", name, p.Node.Datacenter)
-	var err error
 	if p.members, err = p.client.Agent().Members(false); err == nil && p.Server.Enabled {
 		p.wan, err = p.client.Agent().Members(true)
 	}
 	if err != nil {
 		p.fault("agent", "read its log (journalctl -u consul)", "could not read the agent's members: %v", err)
+	}
+}
+
+// describe returns the agent's answer to /v1/agent/self.
+func (p *checker) describe(ctx context.Context) (self map[string]map[string]any, err error) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	_, err = p.client.Raw().Query("/v1/agent/self", &self, new(api.QueryOptions).WithContext(ctx))
+	return self, err
+}
+
+// unanswered reports an error of describe.
+func (p *checker) unanswered(err error) {
+	switch status, _ := errors.AsType[api.StatusError](err); {
+	case absent(err):
+		p.ok("agent", "no agent runs here; the checks that need one are skipped")
+	case status.Code == http.StatusForbidden:
+		p.answers = true
+		p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); "+
+			"an agent without servers accepts only acl.tokens.agent_recovery",
+			"the agent refuses to describe itself, so some checks are skipped: %v", err)
+	default:
+		p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)", "the agent does not answer: %v", err)
 	}
 }
 

@@ -71,7 +71,7 @@ func newWard(t *testing.T) *ward {
 		root:   root, now: func() time.Time { return time.Now().Add(slept) },
 		sleep: func(d time.Duration) { slept += d },
 	}
-	if err := os.Mkdir(w.dir, 0o700); err != nil {
+	if err := errors.Join(os.Mkdir(w.dir, 0o700), os.Mkdir(w.dir+"-snapshots", 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	w.write(filepath.Join(root, "etc/resolv.conf"), "nameserver 192.0.2.53\n")
@@ -152,6 +152,9 @@ func (w *ward) certificate(dc string, end time.Time) string {
 		dir+"/ca.pem", dir+"/cert.pem", dir+"/key.pem")
 }
 
+// goodBackups is the entry in the Stats of a server whose backups work.
+const goodBackups = `"snapshots":{"interval":"1h0m0s","path":"/b","saved":"true","age":"5m0s"}`
+
 // running starts a healthy agent with one other server in dc1 and one in dc2.
 func (w *ward) running() {
 	member := func(name, addr, dc string, port, status int) string {
@@ -163,7 +166,7 @@ func (w *ward) running() {
 	w.agent = map[string]string{
 		"/v1/status/leader":      `"10.0.0.5:8300"`,
 		"/v1/internal/acl/agent": `{"Node":"n1","Duties":[{"What":"DNS","Kind":"dns","Accessor":"a"}]}`,
-		"/v1/agent/self":         `{"Config":{"NodeName":"n1","Datacenter":"dc1"}}`,
+		"/v1/agent/self":         `{"Config":{"NodeName":"n1","Datacenter":"dc1"},"Stats":{` + goodBackups + `}}`,
 		"/v1/agent/members": "[" + strings.Join([]string{member("n1", "10.0.0.5", "dc1", 8301, 1), member("n2", "127.0.0.1", "dc1", 8301, 1),
 			member("far.dc2", "192.0.2.1", "dc2", 8302, 1)}, ",") + "]",
 		"/v1/coordinate/nodes":       "[" + at("n1", 0) + "," + at("n2", 3) + "]",

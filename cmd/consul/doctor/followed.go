@@ -22,6 +22,9 @@ const tokenNotice = 7 * 24 * time.Hour
 // and then by asking the leader for its status.
 func (p *checker) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
+		if p.fromAgent { // it hides the token, so only the leader's status is checked
+			break
+		}
 		transport, err := cfg.Transport(nil)
 		if err != nil {
 			p.fault("federation", "correct ca_file, cert_file and key_file in its block", "%s: %v", cfg.Datacenter, err)

@@ -171,6 +171,11 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 	if len(list) == 0 {
 		return
 	}
+	if p.hidesCredentials(list) {
+		p.advise("joining", "give doctor the same "+key+" with -config-file", "%s is not checked: the agent hides the provider's secrets", key)
+		return
+	}
+	single := key == "retry_join" && p.Raft.Bootstrap
 	seen := map[netip.Addr]bool{}
 	others, unknown := 0, 0
 	var targets []netip.AddrPort
@@ -196,7 +201,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 					"%s: %s does not resolve: %v", key, hostOf(one), err)
 			}
 			for _, a := range addrs {
-				if a = a.Unmap(); !seen[a] && a != self {
+				if a = a.Unmap(); !seen[a] && a != self && !(single && a.IsLoopback()) {
 					others++
 				}
 				seen[a] = true
@@ -211,7 +216,10 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 	case others == 1:
 		p.advise("joining", "add a second server to "+key,
 			"%s has only one other address: while that machine is down, this agent cannot join", key)
-	case unknown == 0 && !p.onePerPort(list):
+	case unknown > 0, p.onePerPort(list):
+	case single:
+		p.ok("joining", "%s has only this agent's own address, which is enough for a single server", key)
+	default:
 		p.fault("joining", "name the other servers in "+key, "%s has only this agent's own address", key)
 	}
 }

@@ -263,6 +263,10 @@ func (p *checker) certificates(context.Context) {
 		name     string
 		protocol *tlsx.Protocol
 	}{{"tls.internal_rpc", settings.InternalRPC}, {"tls.https", settings.HTTPS}} {
+		if end, ok := d.protocol.AuthorityExpiry(); ok && end.Sub(p.now()) < expiryNotice {
+			p.advise("certificates", "consul tls ca create; add it to ca_file on all agents, then replace their certificates (docs/tls.md)",
+				"the authority of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
+		}
 		end, ok := d.protocol.Expiry()
 		if !ok || bad {
 			continue

@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"context"
+	"os"
+	"time"
+)
+
+// backups checks a server's automatic backups. A running agent knows better than the files whether they are on.
+func (p *checker) backups(context.Context) {
+	if !p.Server.Enabled || p.Dev && p.Snapshots.Interval == 0 {
+		return
+	}
+	stats, _ := p.self["Stats"]["snapshots"].(map[string]any)
+	text := func(key string) string {
+		s, _ := stats[key].(string)
+		return s
+	}
+	path, interval := p.Snapshots.Path, p.Snapshots.Interval
+	if p.self != nil {
+		path = text("path")
+		interval, _ = time.ParseDuration(text("interval")) // 0 if they are off
+	}
+	age, _ := time.ParseDuration(text("age"))
+	saved := text("saved") == "true"
+	const look = "read the agent's log (journalctl -u consul); consul snapshot list shows the archives"
+	switch {
+	case interval == 0:
+		p.advise("backups", `set snapshots { interval = "1h" } and restart the agent; see docs/backup.md`,
+			"off: this server saves no archives by itself")
+		return
+	case age > 2*interval && saved:
+		p.advise("backups", look, "the newest archive in %s is %s old, but one is due every %s", path, age, interval)
+	case age > 2*interval:
+		p.advise("backups", look, "no archive has been saved in %s for %s", path, age)
+	case saved:
+		p.ok("backups", "the newest archive in %s is %s old", path, age)
+	case text("problem") == "":
+		p.ok("backups", "an archive will be saved in %s every %s", path, interval)
+	}
+	if problem := text("problem"); problem != "" {
+		p.advise("backups", look, "%s", problem)
+	}
+	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o022 != 0 {
+		p.advise("backups", "chmod 700 "+path, "other users can replace the archives in %s (mode %04o)", path, info.Mode().Perm())
+	}
+}
