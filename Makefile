@@ -267,7 +267,7 @@ uninstall: ## remove what install put in place; data and configuration stay
 	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
 	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
 	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null
-	@echo "kept: $(DESTDIR)$(SYSCONFDIR)/consul.d and $(DESTDIR)/var/lib/consul"
+	@echo "kept: $(DESTDIR)$(SYSCONFDIR)/consul.d, $(DESTDIR)/var/lib/consul and $(DESTDIR)/var/lib/consul-snapshots"
 
 clean: ## remove build/
 	rm -rf $(BUILD)

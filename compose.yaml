@@ -12,19 +12,19 @@ services:
     build: .
     image: consul:local
     command: ["agent", "-server", "-bootstrap-expect=3", "-node=server-1", "-bind={{ GetPrivateIP }}", "-client=0.0.0.0", "-data-dir=/consul/data", "-retry-join=server-1", "-retry-join=server-2", "-retry-join=server-3"]
-    volumes: ["server-1:/consul/data"]
+    volumes: ["server-1:/consul/data", "backups:/consul/data-snapshots"]
     restart: unless-stopped
   server-2:
     build: .
     image: consul:local
     command: ["agent", "-server", "-bootstrap-expect=3", "-node=server-2", "-bind={{ GetPrivateIP }}", "-client=0.0.0.0", "-data-dir=/consul/data", "-retry-join=server-1", "-retry-join=server-2", "-retry-join=server-3"]
-    volumes: ["server-2:/consul/data"]
+    volumes: ["server-2:/consul/data", "backups:/consul/data-snapshots"]
     restart: unless-stopped
   server-3:
     build: .
     image: consul:local
     command: ["agent", "-server", "-bootstrap-expect=3", "-node=server-3", "-bind={{ GetPrivateIP }}", "-client=0.0.0.0", "-data-dir=/consul/data", "-retry-join=server-1", "-retry-join=server-2", "-retry-join=server-3"]
-    volumes: ["server-3:/consul/data"]
+    volumes: ["server-3:/consul/data", "backups:/consul/data-snapshots"]
     restart: unless-stopped
   client-1:
     image: consul:local
@@ -39,4 +39,4 @@ services:
     command: ["agent", "-node=client-2", "-bind={{ GetPrivateIP }}", "-client=0.0.0.0", "-data-dir=/consul/data", "-retry-join=server-1", "-retry-join=server-2", "-retry-join=server-3", "-hcl=service { name = \"web\" port = 8082 tags = [\"client-2\"] }"]
     volumes: ["client-2:/consul/data"]
     restart: unless-stopped
-volumes: {server-1: {}, server-2: {}, server-3: {}, client-1: {}, client-2: {}}
+volumes: {server-1: {}, server-2: {}, server-3: {}, client-1: {}, client-2: {}, backups: {}}

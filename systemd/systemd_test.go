@@ -195,7 +195,8 @@ func TestTemplateIsTheSameUnit(t *testing.T) {
 	if a, b := strings.Join(plain, "\n"), strings.Join(template, "\n"); a != b {
 		t.Errorf("the template differs in more than its names:\n%s\n\n%s", a, b)
 	}
-	for _, want := range []string{"Type=notify", "User=consul", "AmbientCapabilities=CAP_NET_BIND_SERVICE", "KillSignal=SIGTERM", "RestartKillSignal=SIGUSR2"} {
+	for _, want := range []string{"Type=notify", "User=consul", "AmbientCapabilities=CAP_NET_BIND_SERVICE", "KillSignal=SIGTERM", "RestartKillSignal=SIGUSR2",
+		"StateDirectory=consul consul-snapshots", "StateDirectoryMode=0700"} {
 		if !strings.Contains(strings.Join(plain, "\n")+"\n", want+"\n") {
 			t.Errorf("consul.service lacks %s", want)
 		}

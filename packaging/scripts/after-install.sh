@@ -19,7 +19,9 @@ if ! getent passwd consul >/dev/null; then
 fi
 # Only what is missing is made: owners, groups and modes that an operator has changed
 # stay. What belongs to root:root is new, and the agent must be able to read it.
-[ -d /var/lib/consul ] || install -d -m 0700 -o consul -g consul /var/lib/consul
+for dir in /var/lib/consul /var/lib/consul-snapshots; do
+	[ -d "$dir" ] || install -d -m 0700 -o consul -g consul "$dir"
+done
 for file in /etc/consul.d /etc/consul.d/*.hcl /etc/consul.d/*.json; do
 	if [ -e "$file" ] && [ "$(stat -L -c %U:%G "$file")" = root:root ]; then
 		chgrp consul "$file"

@@ -8,7 +8,7 @@ remove | purge | 0)
 		systemctl daemon-reload
 	fi
 	if [ "$1" != remove ] && [ -d /var/lib/consul ]; then
-		echo "consul is removed; its data are still in /var/lib/consul (user consul)"
+		echo "consul is removed; its data are still in /var/lib/consul, and backups in /var/lib/consul-snapshots (user consul)"
 	fi
 	;;
 esac

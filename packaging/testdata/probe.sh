@@ -132,4 +132,5 @@ step removed
 dpkg --purge consul
 [ -s /var/lib/consul/node-id ]
 [ -s /var/lib/consul/raft/mark ]
+ls /var/lib/consul-snapshots/*.snap
 step purged

@@ -49,10 +49,11 @@ type Deps struct {
 
 // Archiver saves, verifies, copies and deletes one server's archives.
 type Archiver struct {
-	cfg     Config
-	deps    Deps
-	free    func(dir string) (int64, error)
-	started time.Time
+	cfg       Config
+	deps      Deps
+	free      func(dir string) (int64, error)
+	started   time.Time
+	copyLimit time.Duration // how long the command may run
 
 	scanning chan struct{}      // a lock for verdicts whose wait can be cancelled
 	verdicts map[string]verdict // by file name
@@ -65,7 +66,10 @@ type Archiver struct {
 
 // New returns an Archiver. Run starts the backups.
 func New(cfg Config, deps Deps) *Archiver {
-	return &Archiver{cfg: cfg, deps: deps, free: freeSpace, started: time.Now(), scanning: make(chan struct{}, 1)}
+	return &Archiver{
+		cfg: cfg, deps: deps, free: freeSpace, started: time.Now(), scanning: make(chan struct{}, 1),
+		copyLimit: min(max(cfg.Interval, minCopyTime), maxCopyTime),
+	}
 }
 
 // errBehind is the reason why a server does not save an empty or outdated state, which would displace better archives.

@@ -28,8 +28,7 @@ func (a *Archiver) copy(ctx context.Context, file string) error {
 	if len(a.cfg.Args) == 0 {
 		return nil
 	}
-	limit := min(max(a.cfg.Interval, minCopyTime), maxCopyTime)
-	bounded, cancel := context.WithTimeout(ctx, limit)
+	bounded, cancel := context.WithTimeout(ctx, a.copyLimit)
 	defer cancel()
 	var out tail
 	cmd := watch.Command(bounded, withFile(a.cfg.Args, file))
@@ -41,7 +40,7 @@ func (a *Archiver) copy(ctx context.Context, file string) error {
 	case ctx.Err() != nil:
 		err = errors.New("it was killed because the agent stops")
 	case bounded.Err() != nil:
-		err = fmt.Errorf("it was killed after %s", limit)
+		err = fmt.Errorf("it was killed after %s", a.copyLimit)
 	}
 	a.deps.Log.Error("snapshots.command did not copy an archive; try it by hand as the agent's user",
 		zap.String("file", file), zap.Error(err), zap.String("output", strings.TrimSpace(string(out))))

@@ -14,7 +14,7 @@ import (
 
 // TestClusterStates checks all findings but OK, in their order, for states of a running agent.
 func TestClusterStates(t *testing.T) {
-	const alone = `{"Config":{"NodeName":"n1","Datacenter":"dc1"},"Stats":{"serf_lan":{"members":"1","failed":"0","left":"0"}}}`
+	const alone = `{"Config":{"NodeName":"n1","Datacenter":"dc1"},"Stats":{` + goodBackups + `,"serf_lan":{"members":"1","failed":"0","left":"0"}}}`
 	server := func(name, cluster string, status int) string {
 		return fmt.Sprintf(`{"Name":%q,"Addr":"127.0.0.1","Status":%d,"Tags":{"role":"consul","cluster":%q}}`, name, status, cluster)
 	}
@@ -77,12 +77,14 @@ func TestClusterStates(t *testing.T) {
 		"plain gossip accepted": {func(w *ward) { w.config += "encrypt_verify_incoming = false" },
 			`fault gossip: encrypt_verify_incoming is false.* -> .*cluster.md\n`},
 		"plain gossip sent until a reload": {func(w *ward) {
-			w.agent["/v1/agent/self"] = `{"Config":{"NodeName":"n1","Datacenter":"dc1"},"DebugConfig":{"GossipVerifyOutgoing":false}}`
+			w.agent["/v1/agent/self"] = `{"Stats":{` + goodBackups + `},
+				"Config":{"NodeName":"n1","Datacenter":"dc1"},"DebugConfig":{"GossipVerifyOutgoing":false}}`
 		}, `fault gossip: encrypt_verify_outgoing is false.*consul reload.*\n`},
 		"started with -node": {func(w *ward) {
 			w.config += `node_name = "host"`
 			w.write(w.dir+"/node-id", "id-1")
-			w.agent["/v1/agent/self"] = `{"Config":{"NodeName":"n1","Datacenter":"dc1","NodeID":"id-1"}}`
+			w.agent["/v1/agent/self"] = `{"Stats":{` + goodBackups + `},
+				"Config":{"NodeName":"n1","Datacenter":"dc1","NodeID":"id-1"}}`
 		}, `advice agent: the agent runs as n1 .*node_name.*\n`},
 		"another agent has the ports": {func(w *ward) { w.config += `node_name = "host"` },
 			`fault agent: .*\nadvice ports: .*the consul agent that answers.*\n`},

@@ -29,6 +29,14 @@ client_addr = "127.0.0.1"
 # retry_join = ["10.0.0.6", "10.0.0.7"]    # other agents of the datacenter
 # encrypt    = ""                          # gossip key, made by "consul keygen"
 
+# A server saves backups by itself. These are the defaults; see docs/backup.md.
+# snapshots {
+#   interval = "1h"                        # "0s" turns them off
+#   retain   = 24                          # and one for each of the last seven days
+#   path     = "/var/lib/consul-snapshots"
+#   command  = []                          # copies each archive, such as ["rsync", "{}", "backup-host:consul/"]
+# }
+
 # ports {
 #   dns  = 8600                            # 53 is possible with the systemd unit
 #   dns_tls = 853                          # DNS over TLS, with the certificate of tls.https

@@ -3,7 +3,7 @@ furnish() {
 	local home=$W/machines/$1
 	mkdir -p "$home"/{lib,run,cache/bind}
 	[ -d "$home/etc" ] || cp -a /etc "$home/etc"
-	install -d -m 0700 "$home/lib/consul"
+	install -d -m 0700 "$home/lib/consul" "$home/lib/consul-snapshots"
 	mkdir -p "$home/etc/consul.d"
 	# Clients leave when they are stopped, and would answer on for five seconds;
 	# a new server would have no vote for ten.
