@@ -90,7 +90,12 @@ func (a *Archiver) Run(ctx context.Context) {
 			failures, pause = 0, min(a.untilDue(), a.cfg.Interval)
 		case errors.Is(err, errBehind):
 			a.setSaveErr(err)
-			pause = firstRetry
+			pause = 0
+			for sleep.For(ctx, firstRetry) {
+				if a.current() {
+					break
+				}
+			}
 		default:
 			failures++
 			pause = sleep.Doubled(failures, firstRetry, min(lastRetry, a.cfg.Interval))
@@ -113,7 +118,7 @@ func (a *Archiver) backUpIfDue(ctx context.Context) error {
 		a.setSaveErr(nil)
 		return nil
 	}
-	if s := a.deps.Store; !s.CaughtUp() || s.AwaitsRestore() || s.Age() > maxLag {
+	if !a.current() {
 		return errBehind
 	}
 	saved, err := a.save(ctx)
@@ -132,6 +137,12 @@ func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	defer a.mu.Unlock()
 	a.laterErr = err
 	return nil
+}
+
+// current reports whether this server has the cluster's present state.
+func (a *Archiver) current() bool {
+	s := a.deps.Store
+	return s.ClusterID() != "" && s.CaughtUp() && !s.AwaitsRestore() && s.Age() <= maxLag
 }
 
 // noteArchive records the time of an intact archive. It replaces a time in the future, which a wrong clock has left.

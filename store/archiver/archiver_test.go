@@ -224,14 +224,19 @@ func TestOnlyCurrentStateIsSaved(t *testing.T) {
 			s := newServer(t, t.TempDir(), "n1", "aaaaaaaa")
 			reason := []*atomic.Bool{&s.behind, &s.awaiting, &s.starting}[i]
 			reason.Store(true)
-			s.runFor(time.Minute)
+			var wg sync.WaitGroup
+			wg.Go(func() { s.runFor(2 * time.Minute) })
+			time.Sleep(time.Minute)
 			s.wantFiles()
 			s.wantProblem("no backup is saved while")
 			if got := s.Status().Age; got != time.Minute {
 				t.Errorf("without an archive the age is %s", got)
 			}
 			reason.Store(false)
-			s.runFor(0)
+			wg.Wait()
+			if s.Status().Newest.IsZero() {
+				t.Error("no archive was saved when the state became current")
+			}
 			s.wantProblem("")
 		}
 	})
@@ -247,6 +252,10 @@ func TestFailedSave(t *testing.T) {
 			must(s.t, os.WriteFile(filepath.Join(s.deps.DataDir, "log"), make([]byte, 1<<20), 0o600))
 			s.size = 2 << 20
 			s.free = func(string) (int64, error) { return 514 << 20, nil }
+		},
+		"raft may need 2 MiB for the snapshot": func(s *server) { // the archives have a disk of their own
+			must(s.t, os.WriteFile(filepath.Join(s.deps.DataDir, "log"), make([]byte, 2<<20), 0o600))
+			s.free = func(dir string) (int64, error) { return map[string]int64{s.cfg.Path: 1 << 40}[dir], nil }
 		},
 		"is full: free space": func(s *server) {
 			s.spoil = func(b []byte) ([]byte, error) { return b[:10], syscall.ENOSPC }

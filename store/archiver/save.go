@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,8 +52,9 @@ func (a *Archiver) write(ctx context.Context, path string) error {
 	if err := durable.Remove(path); err != nil {
 		return err
 	}
-	reserve := baseReserve + sizeOf(a.deps.DataDir)
-	if err := a.checkRoom(reserve, 0); err != nil { // before Save, which writes a snapshot into the data directory
+	used := sizeOf(a.deps.DataDir)
+	reserve := baseReserve + used
+	if err := cmp.Or(a.checkRoom(reserve, 0), a.checkRaftRoom(used)); err != nil {
 		return err
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, durable.FileMode)
@@ -98,6 +100,17 @@ func (a *Archiver) checkRoom(reserve, n int64) error {
 	}
 	return fmt.Errorf("the disk of %s has %d MiB of free space, and backups leave %d MiB to raft: "+
 		"free space, or set snapshots.path to another disk", a.deps.DataDir, free>>20, reserve>>20)
+}
+
+// checkRaftRoom returns an error unless the data directory has room to double. Store.Save makes raft write a snapshot
+// there, whichever disk gets the archive.
+func (a *Archiver) checkRaftRoom(used int64) error {
+	free, err := a.free(a.deps.DataDir)
+	if err != nil || free >= used { // an error means that there is no data directory
+		return nil
+	}
+	return fmt.Errorf("the disk of %s has %d MiB of free space, and raft may need %d MiB for the snapshot: free space there",
+		a.deps.DataDir, free>>20, used>>20)
 }
 
 func freeSpace(dir string) (int64, error) {
