@@ -35,7 +35,9 @@ type seed struct {
 // readSeed reads and verifies an archive. It writes nothing.
 func readSeed(path string) (_ *seed, err error) {
 	defer func() {
-		if err != nil {
+		if errors.Is(err, snapfile.ErrConsul) {
+			err = fmt.Errorf("restore: the archive %s cannot be used: %w", path, err)
+		} else if err != nil {
 			err = fmt.Errorf("restore: the archive %s cannot be used: %w. Name an intact one that user %d may read", path, err, os.Getuid())
 		}
 	}()

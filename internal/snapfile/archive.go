@@ -89,8 +89,15 @@ func add(t *tar.Writer, name string, size int64, content io.Reader) error {
 	return err
 }
 
-// Verify reads a whole archive and checks every file in it.
-func Verify(r io.Reader) (Meta, error) { return unpack(r, io.Discard, MaxState) }
+// Verify reads a whole archive and checks every file in it. It accepts Consul's archives too, so
+// that "consul snapshot save" works against the old cluster of a migration.
+func Verify(r io.Reader) (Meta, error) {
+	meta, err := unpack(r, io.Discard, MaxState)
+	if errors.Is(err, ErrConsul) {
+		err = nil
+	}
+	return meta, err
+}
 
 // Snapshot is a verified archive. Reading from it yields the uncompressed state.
 type Snapshot struct {
@@ -165,6 +172,9 @@ func unpack(r io.Reader, w io.Writer, limit int64) (Meta, error) {
 	if _, err := in.ReadByte(); !errors.Is(err, io.EOF) {
 		return Meta{}, damaged("failed reading snapshot: %w", or(err, errTail))
 	}
+	if u.consul {
+		return u.meta, ErrConsul
+	}
 	return u.meta, nil
 }
 
@@ -179,10 +189,11 @@ func or(err, otherwise error) error {
 
 // unpacker reads the files of one archive.
 type unpacker struct {
-	meta  Meta
-	state io.Writer
-	limit int64
-	sums  map[string]string
+	meta   Meta
+	state  io.Writer
+	limit  int64
+	sums   map[string]string
+	consul bool // meta.json is Consul's
 }
 
 func (u *unpacker) file(name string, size int64, r io.Reader) error {
@@ -219,6 +230,7 @@ func (u *unpacker) file(name string, size int64, r io.Reader) error {
 	if err := json.Unmarshal(raw, &u.meta); err != nil {
 		return damaged("failed to decode snapshot metadata: %w", err)
 	}
+	u.consul = ofConsul(raw)
 	if u.meta.Version != Version || u.meta.Size < 0 {
 		return damaged("the snapshot has version %d; this program reads version %d only", u.meta.Version, Version)
 	}
@@ -227,8 +239,8 @@ func (u *unpacker) file(name string, size int64, r io.Reader) error {
 
 // check compares text, the content of SHA256SUMS, with the computed checksums.
 func (u *unpacker) check(text string) error {
-	want := u.sums[metaName] + "  " + metaName + "\n" + u.sums[stateName] + "  " + stateName + "\n"
-	if text != want {
+	meta, state := u.sums[metaName]+"  "+metaName+"\n", u.sums[stateName]+"  "+stateName+"\n"
+	if text != meta+state && !(u.consul && text == state+meta) { // Consul writes the lines in either order
 		return damaged("failed checking integrity of snapshot: the checksums are wrong")
 	}
 	return nil

@@ -10,6 +10,9 @@ import (
 // typeHeader is the kind under which Decode reports the snapshot's Meta.
 const typeHeader = "SnapshotHeader"
 
+// maxNesting is more than the servers allow in a record.
+const maxNesting = 128
+
 // Decode verifies f as Inspect does and passes its contents to visit as values suitable for
 // encoding/json: first the Meta, then each record with its type name.
 func Decode(f *os.File, visit func(kind string, data any) error) error {
@@ -18,20 +21,29 @@ func Decode(f *os.File, visit func(kind string, data any) error) error {
 		return err
 	}
 	defer func() { _ = done() }() // only closes a temporary file
-	opts := cbor.DecOptions{DefaultMapType: reflect.TypeFor[map[string]any]()}
-	mode, err := opts.DecMode()
-	if err != nil {
-		return err
-	}
 	if err := visit(typeHeader, meta); err != nil {
 		return err
 	}
 	_, err = Records(state, func(r Record) error {
 		var data any
-		if err := mode.Unmarshal(r.Raw, &data); err != nil {
-			return damaged("a record of type %s in the snapshot cannot be decoded: %w", recordType(r.Table), err)
+		if err := r.Decode(&data); err != nil {
+			return err
 		}
 		return visit(recordType(r.Table), data)
 	})
 	return err
+}
+
+// Decode decodes the record's row into v, with the options of the servers that wrote it.
+func (r Record) Decode(v any) error {
+	mode, err := cbor.DecOptions{
+		UTF8: cbor.UTF8DecodeInvalid, DefaultMapType: reflect.TypeFor[map[string]any](), MaxNestedLevels: maxNesting,
+	}.DecMode()
+	if err == nil {
+		err = mode.Unmarshal(r.Raw, v)
+	}
+	if err != nil {
+		return damaged("a record of type %s in the snapshot cannot be decoded: %w", recordType(r.Table), err)
+	}
+	return nil
 }

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/fxamacker/cbor/v2"
 )
 
 // Tally counts one kind of record.
@@ -70,6 +68,9 @@ func read(f *os.File) (meta Meta, state io.Reader, done func() error, err error)
 		if err != nil {
 			return meta, nil, nil, fmt.Errorf("could not read %s, which must be in the directory of %s: %w", metaName, stateName, err)
 		}
+		if ofConsul(raw) {
+			return meta, nil, nil, ErrConsul
+		}
 		return meta, f, func() error { return nil }, nil
 	}
 	snap, err := Open(f, "")
@@ -96,8 +97,8 @@ func Inspect(f *os.File, keys *Keys) (*Inspection, error) {
 			return nil
 		}
 		var entry struct{ Key string }
-		if err := cbor.Unmarshal(r.Raw, &entry); err != nil {
-			return damaged("a key in the snapshot cannot be decoded: %w", err)
+		if err := r.Decode(&entry); err != nil {
+			return err
 		}
 		if strings.HasPrefix(entry.Key, keys.Prefix) {
 			groups.add(group(entry.Key, keys.Depth), len(r.Raw))

@@ -43,7 +43,11 @@ const (
 // have passed their checksum.
 func Records(state io.Reader, visit func(Record) error) (head Header, err error) {
 	c := NewChunkReader(state)
-	dec := cbor.NewDecoder(c)
+	mode, err := cbor.DecOptions{MaxNestedLevels: maxNesting}.DecMode()
+	if err != nil {
+		return head, err
+	}
+	dec := mode.NewDecoder(c)
 	if err := dec.Decode(&head); err != nil {
 		return head, fault.Newf(fault.Invalid, "could not decode the header of the snapshot's state: %w", short(err))
 	}

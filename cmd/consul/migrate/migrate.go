@@ -18,6 +18,7 @@ import (
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/snapfile"
 )
 
 // sourceTokenEnv names the environment variable for the source's token. There is no equivalent
@@ -130,6 +131,9 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 			}
 		}
 		m.kinds = slices.DeleteFunc(m.kinds, func(k clustercopy.Kind) bool { return !slices.Contains(only, k.Name) })
+	}
+	if err := snapfile.Recognize(source); err != nil {
+		return false, err
 	}
 	url, err := consulhttp.ParseAddress(source)
 	if err != nil {
