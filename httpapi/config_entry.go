@@ -37,7 +37,7 @@ func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err != nil {
 		return nil, edge.BadRequest("Request decoding failed: " + err.Error())
 	}
-	in := &rpc.ConfigApplyRequest{Target: edge.Target(r), Put: e}
+	in := &rpc.ConfigApplyRequest{Target: edge.Target(r), Put: e, Restore: edge.Restores(r)}
 	if in.CAS, err = cas(r); err != nil {
 		return nil, err
 	}

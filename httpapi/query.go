@@ -73,7 +73,7 @@ func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) 
 	in := &rpc.QueryApplyRequest{Target: edge.Target(r), Op: rpc.QueryDelete, Query: new(query.Query)}
 	var body queryBody
 	if r.Method == http.MethodPut {
-		in.Op = rpc.QueryUpdate
+		in.Op, in.Restore = rpc.QueryUpdate, edge.Restores(r)
 		if err := body.decode(r, in.Query); err != nil {
 			return nil, err
 		}

@@ -36,6 +36,8 @@ type ACLWrite struct {
 	Target
 	// Forwarded is set when a secondary datacenter forwards the request to its primary.
 	Forwarded bool
+	// Restore lets a policy, role or binding rule be created under the ID that the request gives.
+	Restore bool `cbor:",omitempty"`
 }
 
 // ACLBootstrapRequest creates the first token.

@@ -20,6 +20,8 @@ type ConfigApplyRequest struct {
 	CAS *uint64
 	// Forwarded is set when a secondary datacenter forwards the request to its primary.
 	Forwarded bool
+	// Restore keeps the IDs of intentions. It needs acl:write.
+	Restore bool `cbor:",omitempty"`
 }
 
 // ConfigApplyReply reports whether the write was applied. Done is false if the CAS check failed.

@@ -34,6 +34,8 @@ type QueryApplyRequest struct {
 	Target
 	Op    QueryOp
 	Query *query.Query
+	// Restore lets QueryUpdate create the query under its ID. It needs acl:write.
+	Restore bool `cbor:",omitempty"`
 }
 
 // QueryApplyReply carries the ID of the affected query.

@@ -150,3 +150,6 @@ var uuidForm = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-
 
 // isUUID reports whether an ID or secret has the form of a UUID.
 func isUUID(id string) bool { return uuidForm.MatchString(id) }
+
+// restorable reports whether a request may create an entry under id, as the restore of a backup does.
+func restorable(id string, restore bool) bool { return restore && isUUID(id) }

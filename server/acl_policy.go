@@ -27,7 +27,7 @@ func (s aclOps) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rp
 		return nil, err
 	}
 	p := in.Set
-	if err := s.preparePolicy(&p); err != nil {
+	if err := s.preparePolicy(&p, in.Restore); err != nil {
 		return nil, err
 	}
 	p.Seal()
@@ -38,7 +38,7 @@ func (s aclOps) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rp
 }
 
 // preparePolicy validates p and assigns an ID if the policy is new.
-func (s aclOps) preparePolicy(p *acl.Policy) error {
+func (s aclOps) preparePolicy(p *acl.Policy, restore bool) error {
 	now := s.store.State().ACLs(nil)
 	old := now.FindPolicy(p.ID)
 	switch {
@@ -47,7 +47,7 @@ func (s aclOps) preparePolicy(p *acl.Policy) error {
 	case !policyName.MatchString(p.Name):
 		return fault.Newf(fault.Invalid,
 			"Invalid Policy: invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed")
-	case p.ID != "" && old == nil:
+	case p.ID != "" && old == nil && (!restorable(p.ID, restore) || acl.IsBuiltin(p.ID)):
 		return fault.Newf(fault.Invalid, "cannot find policy %s to update: \"consul acl policy list\" shows the IDs", p.ID)
 	case strings.HasPrefix(p.Name, "builtin/") && (old == nil || old.Name != p.Name):
 		return fault.Newf(fault.Invalid,
@@ -62,8 +62,10 @@ func (s aclOps) preparePolicy(p *acl.Policy) error {
 	if _, err := acl.Parse(p.Rules); err != nil {
 		return fault.Newf(fault.Invalid, "Failed to parse ACL rules: %w", err)
 	}
-	if p.ID != "" {
+	if old != nil {
 		p.ID = old.ID
+	}
+	if p.ID != "" {
 		return nil
 	}
 	var err error
@@ -121,7 +123,7 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 		return nil, err
 	}
 	r := in.Set
-	if err := s.prepareRole(&r); err != nil {
+	if err := s.prepareRole(&r, in.Restore); err != nil {
 		return nil, err
 	}
 	r.Seal()
@@ -140,7 +142,7 @@ func (s aclOps) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.AC
 }
 
 // prepareRole validates r and assigns an ID if the role is new.
-func (s aclOps) prepareRole(r *acl.Role) error {
+func (s aclOps) prepareRole(r *acl.Role, restore bool) error {
 	now := s.store.State().ACLs(nil)
 	old := now.FindRole(r.ID)
 	switch {
@@ -148,7 +150,7 @@ func (s aclOps) prepareRole(r *acl.Role) error {
 		return fault.Newf(fault.Invalid, "Invalid Role: no Name is set")
 	case !roleName.MatchString(r.Name):
 		return fault.Newf(fault.Invalid, "Invalid Role: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
-	case r.ID != "" && old == nil:
+	case r.ID != "" && old == nil && !restorable(r.ID, restore):
 		return fault.Newf(fault.Invalid, "cannot find role %s to update: \"consul acl role list\" shows the IDs", r.ID)
 	}
 	if other := now.RoleNamed(r.Name); other != nil && !strings.EqualFold(other.ID, r.ID) {
@@ -157,8 +159,10 @@ func (s aclOps) prepareRole(r *acl.Role) error {
 	if err := resolveLinks(&r.Policies, new([]acl.Link), r.ServiceIdentities, r.NodeIdentities, r.TemplatedPolicies, now); err != nil {
 		return err
 	}
-	if r.ID != "" {
+	if old != nil {
 		r.ID = old.ID
+	}
+	if r.ID != "" {
 		return nil
 	}
 	var err error

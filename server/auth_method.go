@@ -122,7 +122,7 @@ func (o *loginOps) setBinding(ctx context.Context, in *rpc.ACLBindingSetRequest)
 		return nil, err
 	}
 	b := in.Set
-	if err := o.prepareBinding(&b); err != nil {
+	if err := o.prepareBinding(&b, in.Restore); err != nil {
 		return nil, err
 	}
 	if err := o.applyLogin(ctx, &fsm.ChangeLogin{Binding: &b}); err != nil {
@@ -132,10 +132,9 @@ func (o *loginOps) setBinding(ctx context.Context, in *rpc.ACLBindingSetRequest)
 }
 
 // prepareBinding validates b and assigns an ID if the rule is new.
-func (o *loginOps) prepareBinding(b *acl.BindingRule) error {
+func (o *loginOps) prepareBinding(b *acl.BindingRule, restore bool) error {
 	now := o.acls()
-	if b.ID != "" {
-		old := now.Binding(b.ID)
+	if old := now.Binding(b.ID); b.ID != "" && (old != nil || !restorable(b.ID, restore)) {
 		switch {
 		case old == nil:
 			return fault.Newf(fault.NotFound, "cannot find binding rule %s to update: \"consul acl binding-rule list\" shows the IDs", b.ID)

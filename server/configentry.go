@@ -58,8 +58,13 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 		return nil, err
 	}
 	change := &fsm.ChangeConfig{Put: in.Put, CAS: in.CAS}
+	if in.Restore {
+		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil {
+			return nil, err
+		}
+	}
 	if in.Put != nil {
-		if body := in.Put.Body.ServiceIntentions; body != nil {
+		if body := in.Put.Body.ServiceIntentions; body != nil && !in.Restore {
 			body.DropIDs() // a user-supplied ID could collide with another destination's intention
 		}
 		if err := in.Put.Prepare(); err != nil {

@@ -69,7 +69,7 @@ func (s queryOps) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.Qu
 		return nil, err
 	}
 	if err := s.write(ctx, func(ctx context.Context) (uint64, error) {
-		return store.PutQuery(ctx, s.store, q, in.Op == rpc.QueryUpdate)
+		return store.PutQuery(ctx, s.store, q, in.Op == rpc.QueryUpdate && !restorable(q.ID, in.Restore))
 	}); err != nil {
 		return nil, err
 	}
@@ -103,6 +103,11 @@ func (s queryOps) authorizeChange(ctx context.Context, in *rpc.QueryApplyRequest
 	v, err := s.ChangeAuthorizer(ctx, in.Target)
 	if err != nil {
 		return err
+	}
+	if in.Restore { // a chosen ID could hide a query whose name is a UUID
+		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil {
+			return err
+		}
 	}
 	var old *query.Query
 	if in.Op != rpc.QueryCreate {

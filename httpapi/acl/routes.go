@@ -60,7 +60,9 @@ func (a handlers) requireACLs(next edge.Handler) edge.Handler {
 }
 
 // write returns the fields common to all ACL write requests.
-func write(r *http.Request) rpc.ACLWrite { return rpc.ACLWrite{Target: edge.Target(r)} }
+func write(r *http.Request) rpc.ACLWrite {
+	return rpc.ACLWrite{Target: edge.Target(r), Restore: edge.Restores(r)}
+}
 
 // failed converts an RPC error to an HTTP error, mapping fault.NotFound to status 404.
 func failed(err error) error {

@@ -206,6 +206,12 @@ func Bool(r *http.Request, name string) (bool, error) {
 	return set, nil
 }
 
+// Restores reports whether the request has ?restore, with which a write keeps the IDs of a backup.
+func Restores(r *http.Request) bool {
+	set, _ := Bool(r, "restore") // an invalid value makes an ordinary write
+	return set
+}
+
 // Body returns the body of a request, or nil if it is empty. The server has already
 // limited its size.
 func Body(r *http.Request) ([]byte, error) {

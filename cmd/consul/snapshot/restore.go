@@ -16,10 +16,11 @@ import (
 	"consul.internal/internal/snapfile"
 )
 
-// restorer is one run of "snapshot restore". Scripts expect a single line on standard output, so
-// everything else goes to standard error.
+// restorer is one run of "snapshot restore". Scripts expect a single line on standard output from a
+// restore of everything, so the rest goes to standard error.
 type restorer struct {
 	*command.Command
+	part
 	agent                 *api.Client
 	backup                string
 	yes, dryRun, noBackup bool
@@ -32,19 +33,32 @@ are lost. The command first compares the snapshot with the current state, asks f
 confirmation if run on a terminal, and backs up the state to the working directory.
 
 If that backup fails, the restore is aborted when run on a terminal or with -backup.
-Otherwise the command prints a warning and continues.`).WithClient(true)
+Otherwise the command prints a warning and continues.
+
+With -only it brings back some kinds of entries, and leaves all else as it is:
+
+    $ consul snapshot restore -only=keys -prefix=app/ backup.snap
+
+It shows the changes first. Entries keep their IDs, and locked keys are skipped.
+Exit code 2 then means that some entries are blocked.`).WithClient(true)
 	r := &restorer{Command: c}
 	c.Flags.BoolVar(&r.yes, "yes", false, "Do not ask for confirmation.")
 	c.Flags.BoolVar(&r.dryRun, "dry-run", false, "Verify the snapshot, compare it with the current state, and change nothing.")
 	c.Flags.StringVar(&r.backup, "backup", "", "File to back up the current state to; must not exist. Default: before-restore-TIME.backup.")
 	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not back up the current state.")
+	r.addPartFlags()
 	c.Exclusive("backup", "no-backup")
 	c.Do = func(args []string) int {
 		file, ok := c.FileArgument(args)
 		if !ok {
 			return 1
 		}
-		if r.agent, ok = c.Open(); !ok {
+		kinds, err := r.kinds()
+		if err != nil {
+			return c.UsageError(err.Error())
+		}
+		cfg := api.DefaultConfig()
+		if r.agent, ok = c.OpenWith(cfg); !ok {
 			return 1
 		}
 		f, err := os.Open(file)
@@ -53,14 +67,21 @@ Otherwise the command prints a warning and continues.`).WithClient(true)
 			return 1
 		}
 		defer func() { _ = f.Close() }() // opened read-only
-		if err := r.restore(f, c.Interactive()); err != nil {
-			if !errors.Is(err, errDeclined) {
-				c.Fail("Error restoring snapshot: %s", err)
-				c.AdviseNoLeader(err)
-			}
-			return 1
+		if len(kinds) > 0 {
+			err = r.restorePart(f, kinds, cfg, c.Interactive())
+		} else {
+			err = r.restore(f, c.Interactive())
 		}
-		return 0
+		switch {
+		case err == nil:
+			return 0
+		case errors.Is(err, errIncomplete):
+			return 2
+		case !errors.Is(err, errDeclined):
+			c.Fail("Error restoring snapshot: %s", err)
+			c.AdviseNoLeader(err)
+		}
+		return 1
 	}
 	return c
 }
@@ -95,16 +116,8 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 	if interactive && !r.yes && !r.Confirm("Replace all data of the datacenter by those of the archive?") {
 		return errDeclined
 	}
-	if !r.noBackup {
-		if err = presentErr; err == nil {
-			err = r.savePresent() // save only now, since the state may have changed during the prompt
-		}
-		if err != nil && (interactive || r.backup != "") {
-			return fmt.Errorf("could not save the present state: %w. Nothing was changed; see -backup and -no-backup", err)
-		}
-		if err != nil {
-			r.Fail("Warning: the present state is not saved, so this restore cannot be undone: %s", err)
-		}
+	if err := r.backUp(presentErr, interactive); err != nil {
+		return err
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
@@ -114,6 +127,24 @@ func (r *restorer) restore(f io.ReadSeeker, interactive bool) error {
 	}
 	r.Say("Restored snapshot")
 	r.Fail("The state is now that of the archive's index %d", archive.Index)
+	return nil
+}
+
+// backUp saves the present state, unless reading it has failed with err. Call it after the prompt,
+// during which the state may change.
+func (r *restorer) backUp(err error, interactive bool) error {
+	if r.noBackup {
+		return nil
+	}
+	if err == nil {
+		err = r.savePresent()
+	}
+	if err != nil && (interactive || r.backup != "") {
+		return fmt.Errorf("could not save the present state: %w. Nothing was changed; see -backup and -no-backup", err)
+	}
+	if err != nil {
+		r.Fail("Warning: the present state is not saved, so this restore cannot be undone: %s", err)
+	}
 	return nil
 }
 
@@ -141,7 +172,7 @@ func (r *restorer) savePresent() error {
 	if err := errors.Join(saveSnapshot(content, file), content.Close()); err != nil {
 		return err
 	}
-	r.Fail("Saved the present state (index %d). To go back: consul snapshot restore %s", meta.LastIndex, file)
+	r.Fail("Saved the present state (index %d). To go back: consul snapshot restore %s%s", meta.LastIndex, r.partFlags(), file)
 	return nil
 }
 

@@ -1,0 +1,157 @@
+package clustercopy
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/snapfile"
+	"consul.internal/model/configentry"
+	"consul.internal/model/kv"
+	"consul.internal/model/query"
+)
+
+// Archive holds the entries of a snapshot that a Restore can bring back.
+type Archive struct {
+	Index     uint64
+	ClusterID string
+
+	origin  string              // the cluster that created the data, if they were restored into another one
+	entries map[string][]*entry // by the name of their kind
+	held    map[*entry]string   // why an entry is neither written, replaced nor deleted
+}
+
+// ReadArchive verifies and reads a snapshot. It keeps the keys for which wanted is true.
+func ReadArchive(r io.Reader, wanted func(key string) bool) (*Archive, error) {
+	a := &Archive{entries: map[string][]*entry{}, held: map[*entry]string{}}
+	meta, err := snapfile.Stream(r, func(state io.Reader) error {
+		head, err := snapfile.Records(state, func(rec snapfile.Record) error { return a.add(rec, wanted) })
+		a.ClusterID = head.ClusterID
+		return err
+	})
+	a.Index = meta.Index
+	a.tidyLinks()
+	return a, err
+}
+
+// SameCluster reports whether both archives have the data of one cluster, even if it was rebuilt from a backup in between.
+func (a *Archive) SameCluster(b *Archive) bool {
+	return a.ClusterID == b.ClusterID || cmp.Or(a.origin, a.ClusterID) == cmp.Or(b.origin, b.ClusterID)
+}
+
+func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
+	switch rec.Table {
+	case "cluster":
+		var c struct{ Origin string }
+		err := rec.Decode(&c)
+		a.origin = c.Origin
+		return err
+	case "keys":
+		var k kv.Entry
+		if err := rec.Decode(&k); err != nil || !wanted(k.Key) {
+			return err
+		}
+		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags, index: k.ModifyIndex}
+		a.entries["keys"] = append(a.entries["keys"], e)
+		if k.Session != "" {
+			a.held[e] = "a session holds its lock"
+		}
+	case "acl-policies":
+		return addRow(a, "policies", rec, func(p *acl.Policy, e *entry) {
+			if !acl.IsBuiltin(p.ID) {
+				e.id, e.name = p.ID, p.Name
+			}
+		})
+	case "acl-roles":
+		return addRow(a, "roles", rec, func(r *acl.Role, e *entry) { e.id, e.name = r.ID, r.Name })
+	case "acl-auth-methods":
+		return addRow(a, "auth-methods", rec, func(m *acl.AuthMethod, e *entry) { e.id, e.name = m.Name, m.Name })
+	case "acl-binding-rules":
+		return addRow(a, "binding-rules", rec, func(b *acl.BindingRule, e *entry) {
+			e.id, e.name = b.ID, strings.TrimSpace(b.AuthMethod+" "+cmp.Or(b.Description, b.ID))
+		})
+	case "acl-tokens":
+		return addRow(a, "tokens", rec, a.describeToken)
+	case "config-entries":
+		return addRow(a, "config-entries", rec, describeConfigEntry)
+	case "queries":
+		return addRow(a, "queries", rec, func(q *query.Query, e *entry) {
+			e.id, e.name = q.ID, cmp.Or(q.Name, "(without a name, for "+q.Service.Service+")")
+			if q.Session != "" {
+				a.held[e] = "it belongs to a session: its program creates it again"
+			}
+		})
+	}
+	return nil
+}
+
+// addRow adds a record of type T in the form of the HTTP API. describe sets the entry's ID and name;
+// an entry without an ID is ignored.
+func addRow[T any](a *Archive, kind string, rec snapfile.Record, describe func(*T, *entry)) error {
+	row, e := new(T), new(entry)
+	if err := rec.Decode(row); err != nil {
+		return err
+	}
+	text, err := json.Marshal(row)
+	if err != nil {
+		return err
+	}
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	if err := dec.Decode(&e.body); err != nil {
+		return err
+	}
+	e.body.strip()
+	if describe(row, e); e.id != "" {
+		e.key = strings.ToLower(e.id)
+		a.entries[kind] = append(a.entries[kind], e)
+	}
+	return nil
+}
+
+func (a *Archive) describeToken(t *acl.Token, e *entry) {
+	e.id, e.name = t.AccessorID, strings.TrimSpace(t.AccessorID+" "+t.Description)
+	e.body.strip("CreateTime")
+	switch {
+	case t.AuthMethod != "":
+		a.held[e] = "it comes from a login: its program logs in again"
+	case t.Expired(time.Now()):
+		a.held[e] = "it has expired"
+	}
+}
+
+func describeConfigEntry(c *configentry.Entry, e *entry) {
+	if c.Kind == configentry.KindBoundAPIGateway { // derived from other entries
+		return
+	}
+	e.id, e.name = c.Kind+"/"+url.PathEscape(c.Name), c.Kind+"/"+c.Name
+	for _, source := range e.body.strip("Status").children("Sources") {
+		source.strip("Precedence")
+	}
+}
+
+// tidyLinks reduces the links of tokens and roles to their IDs, and drops those to deleted entries.
+// The servers keep such links and outdated names in their records, but refuse them in a write.
+func (a *Archive) tidyLinks() {
+	exists := map[string]bool{acl.ManagementID: true, acl.ReadOnlyID: true}
+	for _, e := range slices.Concat(a.entries["policies"], a.entries["roles"]) {
+		exists[e.id] = true
+	}
+	for _, e := range slices.Concat(a.entries["roles"], a.entries["tokens"]) {
+		for _, field := range []string{"Policies", "Roles"} {
+			var links []any
+			for _, link := range e.body.children(field) {
+				if id := link.text("ID"); exists[id] {
+					links = append(links, map[string]any{"ID": id})
+				}
+			}
+			e.body[field] = links
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package clustercopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"consul.internal/acl"
+	"consul.internal/internal/client/consulhttp"
+)
+
+// Restore plans the return of some kinds to the state of an archive. Unlike a migration it matches
+// entries by their IDs, and keeps those.
+type Restore struct {
+	Saved, Present *Archive // Present is a snapshot that To has just taken
+	To             *Cluster
+	Prune          bool // the plans will be applied with pruning
+	Force          bool // bring back deleted tokens
+}
+
+// RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
+func RestoreKinds() []Kind {
+	return []Kind{
+		byID("policies", "/v1/acl/policy"), byID("roles", "/v1/acl/role"), createdApart("auth-methods", "/v1/acl/auth-method"),
+		byID("binding-rules", "/v1/acl/binding-rule"), createdApart("tokens", "/v1/acl/token"),
+		{
+			Name: "config-entries", ordered: true, remove: configEntries().remove,
+			put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
+				return to.write(ctx, http.MethodPut, "/v1/config?restore", e.body)
+			},
+		},
+		byID("queries", "/v1/query"),
+		{Name: "keys", put: restoreKey, putMany: restoreKeys, remove: pruneKey},
+	}
+}
+
+// byID returns a Kind whose entries are written under their ID, whether or not they exist. It is
+// ordered, so that a write is repeated after the deletion of an entry that had its name.
+func byID(name, path string) Kind {
+	return Kind{Name: name, ordered: true,
+		put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
+			return to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
+		},
+		remove: func(ctx context.Context, to *Cluster, e *entry) error {
+			err := to.write(ctx, http.MethodDelete, path+"/"+url.PathEscape(e.id), nil)
+			if consulhttp.Status(err).Code == http.StatusNotFound { // a binding rule goes with its auth method
+				return nil
+			}
+			return err
+		},
+	}
+}
+
+// createdApart is like byID for a kind whose ordinary creation takes the ID.
+func createdApart(name, path string) Kind {
+	k := byID(name, path)
+	update := k.put
+	k.ordered = false
+	k.put = func(ctx context.Context, to *Cluster, e, old *entry) error {
+		if old == nil {
+			return to.create(ctx, http.MethodPut, path, e.body)
+		}
+		return update(ctx, to, e, old)
+	}
+	return k
+}
+
+var errKeyChanged = errors.New("it was written or locked after the comparison")
+
+// keyError explains the failure of a transaction.
+func keyError(err error) error {
+	if consulhttp.Status(err).Code == http.StatusConflict {
+		return fmt.Errorf("%w, or the token may not write it", errKeyChanged)
+	}
+	return err
+}
+
+func restoreKeys(ctx context.Context, to *Cluster, batch []*Change) error {
+	if slices.ContainsFunc(batch, func(c *Change) bool { return !utf8.ValidString(c.from.key) }) {
+		return errors.ErrUnsupported // Apply then writes the keys one by one
+	}
+	return putKeys(ctx, to, batch)
+}
+
+func restoreKey(ctx context.Context, to *Cluster, e, old *entry) error {
+	if utf8.ValidString(e.key) {
+		return keyError(putKey(ctx, to, e, old))
+	}
+	return keyByPath(ctx, to, http.MethodPut, e, casIndex(old))
+}
+
+func pruneKey(ctx context.Context, to *Cluster, e *entry) error {
+	if utf8.ValidString(e.key) {
+		return keyError(removeKey(ctx, to, e))
+	}
+	return keyByPath(ctx, to, http.MethodDelete, &entry{key: e.key}, e.index)
+}
+
+// keyByPath changes a key whose name is not UTF-8, which the JSON of a transaction cannot carry.
+func keyByPath(ctx context.Context, to *Cluster, method string, e *entry, index uint64) error {
+	var done bool
+	_, err := to.Do(ctx, method, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, index), e.value, &done)
+	if err == nil && !done {
+		return errKeyChanged
+	}
+	return err
+}
+
+// Compare returns the plan for k, which is one of RestoreKinds.
+func (r *Restore) Compare(ctx context.Context, k Kind) (*Plan, error) {
+	saved := new(Cluster)
+	k.list = func(_ context.Context, c *Cluster) (*listing, error) {
+		if c == saved {
+			return &listing{entries: r.Saved.entries[k.Name]}, nil
+		}
+		return &listing{entries: r.Present.entries[k.Name]}, nil
+	}
+	p, err := Compare(ctx, k, saved, r.To)
+	if err != nil {
+		return nil, err
+	}
+	needed := r.neededByToken()
+	for _, c := range p.Changes {
+		switch {
+		case c.Action == Extra && !r.Prune:
+		case r.Present.held[c.to] != "":
+			c.Action, c.Detail = Skip, r.Present.held[c.to]
+		case r.Saved.held[c.from] != "":
+			c.Action, c.Detail = Skip, "in the archive "+r.Saved.held[c.from]
+		case c.to != nil && needed[c.to.id]:
+			c.Action, c.Detail = Skip, "this command's token needs it: use another management token"
+		case k.Name == "tokens" && c.Action == Extra && c.to.id == acl.AnonymousID:
+			c.Action, c.Detail = Skip, "the anonymous token cannot be deleted"
+		case k.Name == "tokens" && c.Action == Create && !r.Force:
+			c.Action, c.Detail = Skip, "it was deleted, perhaps to revoke it; -force brings it back"
+		case k.Name == "auth-methods" && c.Action == Extra:
+			c.Detail = "its binding rules and the tokens of its logins go with it"
+		}
+	}
+	if !r.Prune {
+		blockTakenNames(p)
+	}
+	return p, nil
+}
+
+// neededByToken returns the IDs of the command's token and of the roles and policies from which it has its rights.
+func (r *Restore) neededByToken() map[string]bool {
+	needed := map[string]bool{}
+	follow := func(e *entry) {
+		for _, link := range slices.Concat(e.body.children("Policies"), e.body.children("Roles")) {
+			needed[link.text("ID")] = true
+		}
+	}
+	for _, e := range r.Present.entries["tokens"] {
+		if e.body.text("SecretID") != r.To.Client.Token {
+			continue
+		}
+		if follow(e); needed[acl.ManagementID] { // that policy never changes
+			return map[string]bool{e.id: true}
+		}
+		needed[e.id] = true
+	}
+	for _, e := range r.Present.entries["roles"] {
+		if needed[e.id] {
+			follow(e)
+		}
+	}
+	return needed
+}
+
+// blockTakenNames blocks the policies, roles and queries whose name now belongs to a newer one.
+func blockTakenNames(p *Plan) {
+	if !slices.Contains([]string{"policies", "roles", "queries"}, p.Kind.Name) {
+		return
+	}
+	taken := map[string]bool{}
+	for _, c := range p.Changes {
+		if c.Action == Extra && c.to.body.text("Name") != "" {
+			taken[strings.ToLower(c.to.body.text("Name"))] = true
+		}
+	}
+	for _, c := range p.Changes {
+		if (c.Action == Create || c.Action == Update) && taken[strings.ToLower(c.from.body.text("Name"))] {
+			c.Action, c.Detail = Blocked, "a newer entry has its name: rename that one, or delete it with -prune"
+		}
+	}
+}
