@@ -376,7 +376,7 @@ func TestSnapshotOfConsul(t *testing.T) {
 	s := startSite(t, "")
 	for _, line := range []string{"snapshot inspect ", "snapshot decode ", "snapshot restore ", "snapshot restore -only=keys ", "migrate ",
 		"agent -server -bootstrap -bind=" + harness.Loopback(t) + " -data-dir=new -restore="} {
-		s.run(1, line+file, want, "    consul migrate 127.0.0.1:18500\n")
+		s.run(1, line+file, want, "consul migrate 127.0.0.1:18500")
 	}
 	if err := s.try(root, "PUT", "/v1/snapshot", string(content), nil); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("PUT /v1/snapshot: %v", err)
