@@ -44,7 +44,7 @@ var (
 		"daemon":       {"cmd/consul"},
 		"test/rig":     {"test/cluster"},
 		"test/memnet":  {"test/judge"},
-		"test/harness": {"test/rig"},
+		"test/harness": {"test/rig", "test/interop/lab"},
 	}
 )
 
@@ -67,14 +67,15 @@ func broken(pkg, imported string) *rule {
 
 // libraries lists the packages that may import a library.
 var libraries = map[string][]string{
-	"github.com/miekg/dns":             {"dnsserver", "test/conformance", "test/judge"},
-	"github.com/hashicorp/hcl/v2":      {"internal/hclconf"},
-	"github.com/hashicorp/raft":        {"store"},
-	"github.com/hashicorp/raft-wal":    {"store"},
-	"github.com/hashicorp/go-memdb":    {"store", "server", "test/judge"},
-	"github.com/hashicorp/go-bexpr":    {"internal/filter"},
-	"github.com/hashicorp/cli":         {"cmd/consul"},
-	"github.com/hashicorp/consul/api":  {"cmd/consul", "daemon", "httpapi", "test/conformance", "internal/client", "acl/watchrights", "agent"},
+	"github.com/miekg/dns":          {"dnsserver", "test/conformance", "test/judge"},
+	"github.com/hashicorp/hcl/v2":   {"internal/hclconf"},
+	"github.com/hashicorp/raft":     {"store"},
+	"github.com/hashicorp/raft-wal": {"store"},
+	"github.com/hashicorp/go-memdb": {"store", "server", "test/judge"},
+	"github.com/hashicorp/go-bexpr": {"internal/filter"},
+	"github.com/hashicorp/cli":      {"cmd/consul"},
+	"github.com/hashicorp/consul/api": {"cmd/consul", "daemon", "httpapi", "test/conformance", "test/interop",
+		"internal/client", "acl/watchrights", "agent"},
 	"github.com/hashicorp/go-sockaddr": {"configs"},
 	"github.com/hashicorp/go-metrics":  {"internal/metrics", "gossip", "cmd/consul"},
 	"github.com/hashicorp/serf":        {"gossip"},
