@@ -2,7 +2,14 @@ package configentry
 
 import "consul.internal/model/catalog"
 
-// Names returns the settings of a service-resolver entry that affect DNS, or nil if there are
+// MetaAffectsDNS is the Meta key whose value "false" limits a service-resolver to the mesh, as every
+// resolver of Consul is. "consul migrate" sets it in its copies.
+const MetaAffectsDNS = "affects-dns"
+
+// AffectsDNS reports whether a service-resolver entry applies to the service's name in DNS.
+func (e *Entry) AffectsDNS() bool { return e.Meta[MetaAffectsDNS] != "false" }
+
+// Names returns the settings of a service-resolver entry that select instances, or nil if there are
 // none. Targets in peered clusters are unsupported and omitted.
 func (e *Entry) Names() *catalog.Resolver {
 	r := e.Body.ServiceResolver

@@ -124,9 +124,9 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 }
 
 // resolverChange builds the feed change for a service's resolver entry e, which is nil after a
-// deletion.
+// deletion. The mesh gets the entry by another change; see virtualRow.changes.
 func resolverChange(e *configentry.Entry, service string) changefeed.Change {
-	if e != nil {
+	if e != nil && e.AffectsDNS() {
 		if r := e.Names(); r != nil {
 			return changefeed.Change{Op: changefeed.ResolverSet, Resolver: r}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -119,5 +120,32 @@ func TestConfigEntriesFit(t *testing.T) {
 	}
 	if _, e := f.ConfigEntries().Get(nil, configentry.KindServiceDefaults, "admin"); e == nil {
 		t.Error("it is gone all the same")
+	}
+}
+
+// TestResolverForTheMeshOnly sets and removes the mark that keeps a resolver out of DNS.
+func TestResolverForTheMeshOnly(t *testing.T) {
+	f := newFixture(t)
+	if _, err := f.do(func(tx *Txn) error { tx.EnableVirtual(); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		mark string
+		dns  bool
+	}{{"", true}, {"false", false}, {"true", true}} {
+		e := configEntry(t, `{"Kind":"service-resolver","Name":"www","Redirect":{"Service":"web"},"Meta":{"affects-dns":"`+c.mark+`"}}`)
+		if _, err := f.putConfig(e, nil, false); err != nil {
+			t.Fatal(err)
+		}
+		for name, changes := range map[string][]changefeed.Change{"pushed": f.batches[len(f.batches)-1].Changes, "whole": f.AllChanges()} {
+			var dns, mesh bool
+			for _, change := range changes {
+				dns = dns || change.Op == changefeed.ResolverSet
+				mesh = mesh || change.Op == changefeed.MeshSet && change.Mesh.Resolver != nil
+			}
+			if dns != c.dns || !mesh {
+				t.Errorf("mark %q, %s: the resolver applies to DNS: %v, to the mesh: %v", c.mark, name, dns, mesh)
+			}
+		}
 	}
 }
