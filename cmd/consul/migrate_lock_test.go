@@ -55,11 +55,14 @@ func TestMigrateSkipsSessionKeys(t *testing.T) {
 			s.put("/v1/kv/"+key+"?acquire="+session.ID, "holder")
 		}
 	}
+	t.Setenv("CONSUL_SOURCE_TOKEN", from.token)
+	from.put("/v1/kv/copied", "earlier")
+	if code, out, errs := execute(t, "migrate", "-http-addr="+to.addr, "-token="+to.token, "-only=keys", from.addr); code != 0 {
+		t.Fatalf("exit %d: %s%s", code, out, errs)
+	}
 	hold(from, "delete", "new", "copied", "moved")
 	hold(from, "release", "released")
 	hold(to, "delete", "moved")
-	to.put("/v1/kv/copied", "earlier")
-	t.Setenv("CONSUL_SOURCE_TOKEN", from.token)
 	for _, run := range []struct{ flag, said, keys string }{
 		{"-dry-run", `remove: keys "copied"`, "copied moved "},
 		{"-dry-run=false", `removed: keys "copied"`, "moved released "},

@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/test/harness"
 )
@@ -76,7 +77,7 @@ type keyOp struct {
 
 func (s *side) keys() (all []keyOp) {
 	s.call(http.MethodGet, "/v1/kv/?recurse", nil, &all)
-	return all
+	return slices.DeleteFunc(all, func(k keyOp) bool { return strings.HasPrefix(k.Key, clustercopy.RecordPrefix) })
 }
 
 func migratedSecret(i int) string { return fmt.Sprintf("5ec4e700-0000-4000-8000-%012d", i) }
@@ -197,7 +198,9 @@ func TestMigrate(t *testing.T) {
 	from.put("/v1/catalog/deregister", `{"Node":"rds","CheckID":"ping"}`)
 	from.put("/v1/acl/token/00000000-0000-0000-0000-000000000002", `{"Policies":[{"Name":"app"}]}`)
 	migrate(fmt.Sprintf(
-		`binding-rules 2 0 0 0 0 tokens %d 0 1 0 0 config-entries 16 0 0 0 0 queries 4 0 0 0 0 catalog 2 0 1 0 0 keys %d 0 1 0 1 only here: keys "app/10"`, *migrateKeys/100+2, *migrateKeys))
+		`binding-rules 2 0 0 0 0 tokens %d 0 1 0 0 config-entries 16 0 0 0 0 queries 4 0 0 0 0 catalog 2 0 1 0 0 keys %d 0 1 0 1 `+
+			`update: tokens "00000000-0000-0000-0000-000000000002": Description, Policies update: catalog "rds": Checks `+
+			`update: keys "app/0": Value, Flags only here: keys "app/10"`, *migrateKeys/100+2, *migrateKeys))
 	migrate("no difference", "-prune", "-only=keys,tokens")
 	if !reflect.DeepEqual(from.keys(), to.keys()) {
 		t.Error("the keys differ after -prune")

@@ -1,9 +1,12 @@
 package migrate
 
 import (
+	"context"
+
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/migrate/takeover"
 	"consul.internal/configs"
+	"consul.internal/internal/client/consulhttp"
 )
 
 func agentCommand(a *command.App) *command.Command {
@@ -17,6 +20,7 @@ tokens, services and checks, including those registered through the API.
 The old files stay unchanged, and no agent is stopped or started. To undo, stop the
 new agent and start the old one. Settings that the old agent gets as flags, such as
 -node or -bind, must go in a file passed to -with.
+With ACLs, the tokens of services and checks are first checked at -new-http-addr.
 Exit code 0: done; 1: an error, nothing was written; 2: done, but some registrations
 could not be converted.`)
 	o := takeover.Options{Host: configs.SystemHost()}
@@ -33,6 +37,17 @@ could not be converted.`)
 	c.Flags.StringVar(&o.NewDataDir, "new-data-dir", "/var/lib/consul@new",
 		"The new agent's data directory; must be empty or not exist yet.")
 	c.Flags.BoolVar(&o.DryRun, "dry-run", false, "Report the differences without writing anything.")
+	c.Flags.BoolVar(&o.Force, "force", false, "Convert even if the new cluster does not know a token, or was not asked.")
+	var address string
+	var tls consulhttp.TLS
+	c.Flags.StringVar(&address, "new-http-addr", "", "HTTP address of an agent of the new cluster, for checking the tokens.")
+	c.Flags.StringVar(&tls.CAFile, "new-ca-file", "", "CA file for verifying that agent's certificate.")
+	c.Flags.StringVar(&tls.CertFile, "new-client-cert", "", "Client certificate file, if that agent requires one.")
+	c.Flags.StringVar(&tls.KeyFile, "new-client-key", "", "Private key file for -new-client-cert.")
+	c.Flags.StringVar(&tls.ServerName, "new-tls-server-name", "", "Name expected in that agent's certificate.")
+	for _, name := range []string{"new-ca-file", "new-client-cert", "new-client-key", "new-tls-server-name"} {
+		c.Requires(name, "new-http-addr")
+	}
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {
 			return 1
@@ -40,7 +55,7 @@ could not be converted.`)
 		if len(o.Config) == 0 {
 			o.Config = []string{"/etc/consul.d"}
 		}
-		r, err := takeover.Run(o)
+		r, err := convert(o, address, tls)
 		if err != nil {
 			c.Fail("Error converting the agent: %s", err)
 			return 1
@@ -67,4 +82,21 @@ could not be converted.`)
 		return 0
 	}
 	return c
+}
+
+// convert runs the conversion, with the agent of the new cluster at address unless that is empty.
+func convert(o takeover.Options, address string, tls consulhttp.TLS) (*takeover.Report, error) {
+	if address != "" {
+		url, err := consulhttp.ParseAddress(address)
+		if err != nil {
+			return nil, err
+		}
+		transport, err := tls.Transport(nil)
+		if err != nil {
+			return nil, err
+		}
+		defer transport.CloseIdleConnections()
+		o.Cluster = &consulhttp.Client{URL: url, Transport: transport}
+	}
+	return takeover.Run(context.Background(), o)
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,10 +30,12 @@ const sourceTokenEnv = "CONSUL_SOURCE_TOKEN"
 type migration struct {
 	*command.Command
 	tokenFile, datacenter, only string
+	prefix                      string
 	tls                         consulhttp.TLS
 	timeout                     time.Duration
 	dryRun, prune, verbose      bool
 
+	copier   clustercopy.Migration
 	kinds    []clustercopy.Kind
 	from, to *clustercopy.Cluster
 	stderr   sync.Mutex // serializes output from concurrent request callbacks
@@ -43,20 +46,25 @@ func migrateCommand(a *command.App) *command.Command {
 	c := a.New("consul migrate [options] SOURCE", "Copies the data of a running Consul to this cluster",
 		`Copies ACLs with their secrets, config entries, prepared queries, external catalog
 entries and keys from the agent at SOURCE to the cluster at -http-addr, and compares
-both sides at the end. Entries of the same name are replaced. The source is unchanged.
-Repeat the command after an interruption, or to copy what has changed.
+both sides at the end. The source is unchanged. Repeat the command after an
+interruption, or to copy what has changed. What has changed in this cluster since the
+last copy is a conflict: it is named and left alone.
 
     $ consul migrate -source-token-file=old.token https://10.0.0.9:8501
 
 With ACLs, each side needs a management token of its own.
-Exit code 0: no difference remains; 1: an error; 2: some entries could not be copied,
-or changed during the copy.`).WithClient(false)
+Exit code 0: no difference remains; 1: an error; 2: some entries are conflicts, could
+not be copied, or changed during the copy.`).WithClient(false)
 	m := &migration{Command: c}
 	c.Flags.BoolVar(&m.dryRun, "dry-run", false, "Show the plan, and write nothing.")
-	c.Flags.StringVar(&m.only, "only", "", "Kinds to copy, separated by commas: "+strings.Join(kindNames(), ", ")+". Default: all.")
+	c.Flags.StringVar(&m.only, "only", "", "Kinds to copy, separated by commas: "+strings.Join(kindNames(), ", ")+
+		". Default: all, but no catalog while the source is followed.")
+	c.Flags.StringVar(&m.prefix, "prefix", "", "Copy and prune only the keys that begin with this. Without -only, no other kind is copied.")
+	c.Flags.BoolVar(&m.copier.Force, "force", false, "Resolve conflicts in favour of the source: replace, delete or create those entries.")
+	c.Flags.BoolVar(&m.copier.Logins, "login-tokens", false, "Copy the tokens of logins too, as ordinary tokens.")
 	c.Flags.BoolVar(&m.prune, "prune", false,
-		"Delete the entries that the source does not have, including those created in the destination. Needs -only.")
-	c.Flags.BoolVar(&m.verbose, "verbose", false, "List every entry that differs, instead of ten per kind and action.")
+		"Delete the copies of entries that the source no longer has. Needs -only or -prefix.")
+	c.Flags.BoolVar(&m.verbose, "verbose", false, "List every entry that is created or exists only here, instead of ten per kind.")
 	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Timeout for each request. All keys are read in a single request.")
 	c.Flags.StringVar(&m.tokenFile, "source-token-file", "",
 		"File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
@@ -65,7 +73,7 @@ or changed during the copy.`).WithClient(false)
 	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "Client certificate file, if the source requires one.")
 	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "Private key file for -source-client-cert.")
 	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name expected in the source's certificate.")
-	c.Requires("prune", "only")
+	c.Requires("prune", "only", "prefix")
 	c.Do = func(args []string) int {
 		if len(args) != 1 {
 			return c.UsageError("The address of one agent of the source must be specified, after all options.")
@@ -107,7 +115,7 @@ func kindNames() (names []string) {
 
 func (m *migration) cluster(name string, client consulhttp.Client) *clustercopy.Cluster {
 	client.MaxAnswer = clustercopy.MaxAnswer
-	return &clustercopy.Cluster{Client: &client, Name: name, Timeout: m.timeout, Waiting: func(err error) {
+	return &clustercopy.Cluster{Client: &client, Name: name, Timeout: m.timeout, KeyPrefix: m.prefix, Waiting: func(err error) {
 		m.stderr.Lock()
 		defer m.stderr.Unlock()
 		if time.Since(m.waited) > 10*time.Second {
@@ -123,12 +131,18 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 		return false, errors.New("-timeout must be positive, such as 5m")
 	}
 	m.kinds = clustercopy.Kinds()
+	if m.only == "" && m.prefix != "" {
+		m.only = "keys"
+	}
 	if m.only != "" {
 		only := strings.Split(strings.ReplaceAll(m.only, " ", ""), ",")
 		for _, name := range only {
 			if !slices.Contains(kindNames(), name) {
 				return false, fmt.Errorf("-only: there is no kind %q; the kinds are %s", name, strings.Join(kindNames(), ", "))
 			}
+		}
+		if m.prefix != "" && !slices.Contains(only, "keys") {
+			return false, errors.New("-prefix applies to keys only: add keys to -only")
 		}
 		m.kinds = slices.DeleteFunc(m.kinds, func(k clustercopy.Kind) bool { return !slices.Contains(only, k.Name) })
 	}
@@ -156,7 +170,8 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	m.from = m.cluster("source", consulhttp.Client{
 		URL: url, Token: strings.TrimSpace(token), Datacenter: m.datacenter, Transport: transport,
 	})
-	if err := clustercopy.Check(ctx, m.from, m.to); err != nil {
+	m.copier.From, m.copier.To, m.copier.Prune, m.copier.Catalog = m.from, m.to, m.prune, m.only != ""
+	if err := m.copier.Prepare(ctx); err != nil {
 		return false, err
 	}
 	return m.run(ctx)
@@ -169,7 +184,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	}
 	m.printPlan(plans)
 	if m.dryRun {
-		blocked := m.printChanges(plans, failures, clustercopy.Blocked)
+		blocked := m.printChanges(plans, failures, clustercopy.Blocked, clustercopy.Conflict)
 		m.Say("Dry run: nothing was written.")
 		return blocked == 0, nil
 	}
@@ -177,6 +192,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 	if m.prune {
 		work = append(work, clustercopy.Extra)
 	}
+	m.printIntent(plans)
 	written, refused := false, map[[2]string]error{}
 	for _, p := range plans {
 		if total := p.Count(work...); total > 0 {
@@ -184,7 +200,7 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 			bar := &bar{w: m.Err, mu: &m.stderr, name: p.Kind.Name, total: total}
 			err := p.Apply(ctx, m.to, m.prune, bar.set)
 			bar.end()
-			if err != nil {
+			if err = cmp.Or(err, m.copier.Record(ctx, p)); err != nil {
 				return false, fmt.Errorf("%w; repeat the command to copy the rest", err)
 			}
 		}
@@ -201,13 +217,16 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 		}
 	}
 	for _, p := range plans {
+		if err := m.copier.Record(ctx, p); err != nil {
+			return false, err
+		}
 		for _, c := range p.Changes {
 			if err := refused[[2]string{p.Kind.Name, c.Name}]; err != nil && c.Action != clustercopy.Skip {
 				c.Action, c.Detail = clustercopy.Blocked, err.Error()
 			}
 		}
 	}
-	differences := m.printChanges(plans, failures, append(work, clustercopy.Blocked)...)
+	differences := m.printChanges(plans, failures, append(work, clustercopy.Blocked, clustercopy.Conflict)...)
 	m.printResult(plans, differences)
 	return differences == 0, nil
 }
@@ -216,15 +235,21 @@ func (m *migration) run(ctx context.Context) (same bool, err error) {
 // read completely.
 func (m *migration) compare(ctx context.Context) (plans []*clustercopy.Plan, failures []string, err error) {
 	for _, k := range m.kinds {
-		p, err := clustercopy.Compare(ctx, k, m.from, m.to)
+		p, err := m.copier.Compare(ctx, k)
 		switch {
 		case clustercopy.Fatal(err):
 			return nil, nil, fmt.Errorf("could not read the %s: %w", k.Name, err)
 		case err != nil:
 			failures = append(failures, fmt.Sprintf("%s: %v", k.Name, err))
 			continue
+		case p.Partial && m.prune:
+			failures = append(failures, k.Name+": nothing is pruned, because the source's token may not read all of them: "+
+				"use a management token without other policies")
 		case p.Partial:
 			failures = append(failures, k.Name+": the source's token may not read all of them: use a management token")
+		}
+		for _, text := range p.Failures {
+			failures = append(failures, k.Name+": "+text)
 		}
 		plans = append(plans, p)
 	}

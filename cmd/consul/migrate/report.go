@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +14,8 @@ import (
 	"consul.internal/cmd/consul/migrate/clustercopy"
 )
 
-// shown is the maximum number of entries listed per kind and action without -verbose.
+// shown is the number of new or extra entries that are listed per kind without -verbose. What is
+// replaced, deleted, left out or changed in its meaning is always listed.
 const shown = 10
 
 func row(name string, numbers ...int) []string {
@@ -34,7 +34,7 @@ func (m *migration) printPlan(plans []*clustercopy.Plan) {
 	for _, p := range plans {
 		rows = append(rows,
 			row(p.Kind.Name, p.Total, p.Count(clustercopy.Create), p.Count(clustercopy.Update),
-				p.Count(clustercopy.Skip, clustercopy.Blocked), p.Count(clustercopy.Extra)))
+				p.Count(clustercopy.Skip, clustercopy.Blocked, clustercopy.Conflict), p.Count(clustercopy.Extra)))
 	}
 	m.Table(rows)
 }
@@ -46,14 +46,21 @@ func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, c
 	for _, p := range plans {
 		total += p.Count(counted...)
 		for _, action := range []clustercopy.Action{clustercopy.Create, clustercopy.Update,
-			clustercopy.Remove, clustercopy.Extra, clustercopy.Skip, clustercopy.Blocked} {
-			changes := slices.DeleteFunc(slices.Clone(p.Changes), func(c *clustercopy.Change) bool { return c.Action != action })
-			for i, c := range changes {
-				if i == shown && !m.verbose {
-					m.Say("%s: %s: %d more; -verbose names them", m.word(action), p.Kind.Name, len(changes)-shown)
-					break
+			clustercopy.Remove, clustercopy.Extra, clustercopy.Skip, clustercopy.Blocked, clustercopy.Conflict} {
+			plain := 0
+			for _, c := range p.Changes {
+				if c.Action != action {
+					continue
 				}
-				m.Say("%s", strings.TrimSuffix(fmt.Sprintf("%s: %s %q: %s", m.word(action), p.Kind.Name, c.Name, c.Detail), ": "))
+				if m.harmless(c) && !m.verbose {
+					if plain++; plain > shown {
+						continue
+					}
+				}
+				m.printChange(m.word(action), p, c)
+			}
+			if plain > shown {
+				m.Say("%s: %s: %d more; -verbose names them", m.word(action), p.Kind.Name, plain-shown)
 			}
 		}
 	}
@@ -61,6 +68,30 @@ func (m *migration) printChanges(plans []*clustercopy.Plan, failures []string, c
 		m.Say("%s: %s", clustercopy.Blocked, text)
 	}
 	return total
+}
+
+// harmless reports whether c replaces nothing, deletes nothing and keeps the entry's meaning.
+func (m *migration) harmless(c *clustercopy.Change) bool {
+	return c.Action == clustercopy.Create && c.Detail == "" || c.Action == clustercopy.Extra && !m.prune
+}
+
+func (m *migration) printChange(word string, p *clustercopy.Plan, c *clustercopy.Change) {
+	m.Say("%s", strings.TrimSuffix(fmt.Sprintf("%s: %s %q: %s", word, p.Kind.Name, c.Name, c.Detail), ": "))
+}
+
+// printIntent names the writes that are not harmless, before the first one is made.
+func (m *migration) printIntent(plans []*clustercopy.Plan) {
+	for _, p := range plans {
+		for _, c := range p.Changes {
+			switch {
+			case m.harmless(c):
+			case c.Action == clustercopy.Extra:
+				m.printChange("delete", p, c)
+			case c.Action == clustercopy.Create, c.Action == clustercopy.Update, c.Action == clustercopy.Remove:
+				m.printChange(string(c.Action), p, c)
+			}
+		}
+	}
 }
 
 // printRemoved names the copies that Apply has removed. It names them all, since nobody has asked for it with -prune.
@@ -87,8 +118,17 @@ func (m *migration) word(action clustercopy.Action) string {
 }
 
 func (m *migration) printResult(plans []*clustercopy.Plan, differences int) {
+	conflicts := 0
+	for _, p := range plans {
+		conflicts += p.Count(clustercopy.Conflict)
+	}
+	if differences > conflicts {
+		m.Say("Differences: %d. Remove the causes of those that are blocked, and repeat the command.", differences-conflicts)
+	}
+	if conflicts > 0 {
+		m.Say("Conflicts: %d. They were left as they are here. To take the source's, add -force, with -only or -prefix.", conflicts)
+	}
 	if differences > 0 {
-		m.Say("Differences: %d. Remove the causes of those that are blocked, and repeat the command.", differences)
 		return
 	}
 	total, extra := 0, 0
@@ -97,7 +137,7 @@ func (m *migration) printResult(plans []*clustercopy.Plan, differences int) {
 	}
 	m.Say("Compared %d entries of the source: no difference.", total)
 	if extra > 0 {
-		m.Say("Entries that exist only here were kept (%d); -prune deletes them.", extra)
+		m.Say("Entries that exist only here were kept (%d); -prune deletes those that are unchanged copies.", extra)
 	}
 }
 

@@ -87,7 +87,7 @@ func describeToken(c *Cluster, e *entry) {
 	case secret == "" || secret == hiddenSecret:
 		e.key, e.err = "\x00"+e.id, cmp.Or(e.err, errHidden)
 	case e.body.text("AuthMethod") != "":
-		e.skip = "it comes from a login: its program logs in again"
+		e.skip, e.login = "it comes from a login: its program logs in again", true
 	case e.body.text("Rules") != "" || e.body["Legacy"] == true:
 		e.err = errors.New("the ACL token is a legacy token with rules of its own: give it a policy in the source")
 	case secret == c.Client.Token:
@@ -96,10 +96,12 @@ func describeToken(c *Cluster, e *entry) {
 	if end, err := time.Parse(time.RFC3339Nano, e.body.text("ExpirationTime")); err == nil && !end.IsZero() {
 		e.body["ExpirationTime"] = end.UTC().Format(time.RFC3339) // the destination stores whole seconds
 		if time.Until(end) < shortest {
-			e.skip = "it is about to expire"
+			e.skip, e.login = "it is about to expire", false
 		}
 	} else {
 		delete(e.body, "ExpirationTime")
 	}
+	grants := []string{"Policies", "Roles", "ServiceIdentities", "NodeIdentities", "TemplatedPolicies"}
+	e.initial = e.id == acl.AnonymousID && !slices.ContainsFunc(grants, func(f string) bool { return len(e.body.children(f)) > 0 })
 	linkByName(e.body.strip("AccessorID", "CreateTime", "ExpirationTTL", "Legacy", "Rules"))
 }

@@ -33,8 +33,10 @@ type Cluster struct {
 	Name    string        // "source" or "destination"
 	Timeout time.Duration // per request
 	Waiting func(error)   // called before a request's first retry; optional
+	// KeyPrefix limits the kind "keys" to those that begin with it.
+	KeyPrefix string
 
-	limited bool // ACLs may filter responses silently; set by Check
+	limited bool // ACLs may filter responses silently; set by Migration.Prepare
 }
 
 // unusable wraps an error that means no further request can succeed. See Fatal.
@@ -149,13 +151,6 @@ func Check(ctx context.Context, from, to *Cluster) error {
 	if ids[0] != "" && ids[0] == ids[1] {
 		return errors.New("source and destination are the same cluster: set -http-addr to an agent of the new one")
 	}
-	// Probe the token's permissions, because Consul does not flag ACL-filtered results in older
-	// versions or for the anonymous token.
-	meta, err := from.Do(ctx, http.MethodGet, "/v1/acl/policies", nil, nil)
-	if Fatal(err) {
-		return err
-	}
-	from.limited = consulhttp.Status(err).Code == http.StatusForbidden && !meta.DefaultAllow
 	return nil
 }
 

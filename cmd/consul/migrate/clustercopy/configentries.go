@@ -46,27 +46,31 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 		default:
 			return nil, err
 		}
-		for _, o := range all {
-			if o == nil {
-				continue
-			}
-			name := cmp.Or(o.text("Name"), kind) // the mesh entry has no name
-			o["Kind"] = kind
-			for _, source := range o.children("Sources") {
-				if len(source.child("LegacyMeta")) > 0 {
-					what := fmt.Sprintf("metadata of the intention %s => %s", source.text("Name"), name)
-					l.entries = append(l.entries, &entry{
-						key: what, name: what,
-						skip: "a config entry has no metadata for single sources; the intention is copied without it",
-					})
-				}
-				source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
-			}
-			l.entries = append(l.entries, &entry{
-				key: kind + "/" + strings.ToLower(name), name: kind + "/" + name,
-				id: kind + "/" + url.PathEscape(name), body: o.strip("Status"),
-			})
-		}
+		l.addConfigEntries(kind, all)
 	}
 	return l, nil
+}
+
+func (l *listing) addConfigEntries(kind string, all []object) {
+	for _, o := range all {
+		if o == nil {
+			continue
+		}
+		name := cmp.Or(o.text("Name"), kind) // the mesh entry has no name
+		o["Kind"] = kind
+		for _, source := range o.children("Sources") {
+			if len(source.child("LegacyMeta")) > 0 {
+				what := fmt.Sprintf("metadata of the intention %s => %s", source.text("Name"), name)
+				l.entries = append(l.entries, &entry{
+					key: what, name: what,
+					skip: "a config entry has no metadata for single sources; the intention is copied without it",
+				})
+			}
+			source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
+		}
+		l.entries = append(l.entries, &entry{
+			key: kind + "/" + strings.ToLower(name), name: kind + "/" + name,
+			id: kind + "/" + url.PathEscape(name), body: o.strip("Status"),
+		})
+	}
 }

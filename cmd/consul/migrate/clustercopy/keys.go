@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -60,10 +61,17 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		ModifyIndex  uint64
 	}
 	l := new(listing)
-	if err := l.get(ctx, c, "/v1/kv/?recurse", &all); err != nil {
+	below := keyPath(c.KeyPrefix)
+	if path.Clean("/"+c.KeyPrefix) != "/"+strings.TrimSuffix(c.KeyPrefix, "/") { // a URL does not preserve "a//b"
+		below = keyPath("")
+	}
+	if err := l.get(ctx, c, below+"?recurse", &all); err != nil {
 		return nil, err
 	}
 	for _, k := range all {
+		if !strings.HasPrefix(k.Key, c.KeyPrefix) || strings.HasPrefix(k.Key, RecordPrefix) {
+			continue
+		}
 		e := &entry{key: k.Key, name: k.Key, value: k.Value, flags: k.Flags, index: k.ModifyIndex, session: k.Session}
 		if k.Session != "" {
 			e.locked = "a session holds its lock"
@@ -104,7 +112,7 @@ func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
 	if len(e.value) < large {
 		return putKeys(ctx, to, []*Change{{from: e, to: old}})
 	}
-	return to.write(ctx, http.MethodPut, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value)
+	return to.checkAndSet(ctx, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value)
 }
 
 // casIndex returns the index that replaces old, or creates the key if old is nil.

@@ -48,6 +48,10 @@ type entry struct {
 	index   uint64 // a KV entry's ModifyIndex
 	session string // the session that holds a KV entry
 
+	note    string // how a copy's meaning differs
+	login   bool   // a token that is skipped only because it comes from a login
+	initial bool   // every new cluster has the entry in this form
+
 	skip   string // why the entry is not meant to be copied
 	noCopy bool   // with skip: a copy in the destination is removed
 	err    error  // why it could not be read
@@ -61,6 +65,8 @@ type listing struct {
 	off     bool            // ACLs are disabled in the cluster
 	absent  bool            // an older version lacks the endpoint, or a proxy hides it
 	agents  map[string]bool // case-folded names of nodes that run an agent
+
+	failures []string // what could not be read, for another cause than ACLs
 }
 
 // get reads the list at path into out. An unsupported or disabled feature counts as an empty list.
@@ -87,12 +93,13 @@ type Action string
 
 // The actions that a Change can have.
 const (
-	Create  Action = "create"
-	Update  Action = "update"
-	Extra   Action = "only here" // only in the destination; deleted when pruning
-	Remove  Action = "remove"    // a copy of an entry that must have none; always deleted
-	Skip    Action = "skip"      // deliberately not copied, such as a login token
-	Blocked Action = "blocked"   // should be copied, but cannot be
+	Create   Action = "create"
+	Update   Action = "update"
+	Extra    Action = "only here" // only in the destination; deleted when pruning
+	Remove   Action = "remove"    // a copy of an entry that must have none; always deleted
+	Skip     Action = "skip"      // deliberately not copied, such as a login token
+	Blocked  Action = "blocked"   // should be copied, but cannot be
+	Conflict Action = "conflict"  // changed in the destination since the last copy; left alone
 )
 
 // Change describes an entry that differs between the clusters. Its exported fields contain no secrets.
@@ -103,6 +110,17 @@ type Change struct {
 	Err    error  // set by Apply
 
 	from, to *entry
+	applied  bool
+}
+
+// writes reports whether Apply performs c.
+func (c *Change) writes(prune bool) bool {
+	return c.Action == Create || c.Action == Update || c.Action == Remove || c.Action == Extra && prune
+}
+
+// sentences joins the texts that are not empty.
+func sentences(texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(s string) bool { return s == "" }), "; ")
 }
 
 // Plan lists the changes needed to migrate one Kind.
@@ -111,6 +129,10 @@ type Plan struct {
 	Total   int // number of entries in the source
 	Changes []*Change
 	Partial bool // the source's token does not see all entries
+	// Failures says what else could not be read or done.
+	Failures []string
+
+	equal []*Change // the entries that both sides have alike
 }
 
 // Count returns the number of changes with one of the actions.
@@ -143,7 +165,7 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	case dest.partial:
 		return nil, errors.New("the destination hides entries from its token: use a management token of that cluster")
 	}
-	p := &Plan{Kind: k, Total: len(source.entries), Partial: source.partial || from.limited}
+	p := &Plan{Kind: k, Total: len(source.entries), Partial: source.partial || from.limited, Failures: source.failures}
 	rest := make(map[string]*entry, len(dest.entries))
 	for _, e := range dest.entries {
 		rest[e.key] = e
@@ -154,14 +176,17 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 		}
 		if action, detail := decide(e, rest[e.key]); action != "" {
 			p.Changes = append(p.Changes, &Change{Action: action, Name: e.name, Detail: detail, from: e, to: rest[e.key]})
+		} else {
+			p.equal = append(p.equal, &Change{from: e, to: rest[e.key]})
 		}
 		if old := rest[e.key]; e.noCopy && old != nil && old.locked == "" && old.err == nil {
 			p.Changes = append(p.Changes, &Change{Action: Remove, Name: e.name, Detail: "a copy would outlive the key's session", to: old})
 		}
 		delete(rest, e.key)
 	}
+	complete := !p.Partial && !source.absent && len(source.failures) == 0
 	for _, e := range slices.Backward(dest.entries) {
-		if rest[e.key] != nil && !p.Partial && !source.absent && e.skip == "" && e.locked == "" && e.err == nil {
+		if rest[e.key] != nil && complete && e.skip == "" && e.locked == "" && e.err == nil {
 			p.Changes = append(p.Changes, &Change{Action: Extra, Name: e.name, to: e})
 		}
 	}
@@ -177,7 +202,7 @@ func decide(e, old *entry) (Action, string) {
 	case e.err != nil:
 		return Blocked, e.err.Error()
 	case old == nil:
-		return Create, ""
+		return Create, e.note
 	case old.err != nil:
 		return Blocked, old.err.Error()
 	}
@@ -197,16 +222,14 @@ func decide(e, old *entry) (Action, string) {
 	if why := cmp.Or(old.locked, old.skip); why != "" {
 		return Blocked, "in the destination " + why
 	}
-	return Update, strings.Join(fields, ", ")
+	return Update, sentences(strings.Join(fields, ", "), e.note)
 }
 
 // Apply creates, updates and removes entries in the destination and, if prune is true, deletes extra ones.
 // Per-entry failures are recorded in Change.Err. progress is called, never concurrently, with the
 // number of changes completed so far.
 func (p *Plan) Apply(ctx context.Context, to *Cluster, prune bool, progress func(done int)) error {
-	todo := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool {
-		return c.Action != Create && c.Action != Update && c.Action != Remove && (c.Action != Extra || !prune)
-	})
+	todo := slices.DeleteFunc(slices.Clone(p.Changes), func(c *Change) bool { return !c.writes(prune) })
 	limit := workers
 	if p.Kind.ordered {
 		limit = 1
@@ -256,6 +279,9 @@ func (p *Plan) batches(todo []*Change) (out [][]*Change) {
 func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (done int, err error) {
 	if len(batch) > 1 && p.Kind.putMany != nil {
 		if err := p.Kind.putMany(ctx, to, batch); err == nil {
+			for _, c := range batch {
+				c.applied = true
+			}
 			return len(batch), nil
 		} else if Fatal(err) {
 			return 0, err
@@ -271,6 +297,7 @@ func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (do
 			return done, c.Err
 		}
 		if c.Err == nil {
+			c.applied = true
 			done++
 		}
 	}

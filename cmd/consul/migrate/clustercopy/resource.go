@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"sync/atomic"
 )
 
 // resource describes a Kind with a REST-style API: one path for the list and one per entry.
@@ -51,6 +53,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 			l.entries = append(l.entries, &entry{id: o.text(r.idField), body: o})
 		}
 	}
+	var hidden atomic.Bool
 	err := each(ctx, workers, l.entries, func(ctx context.Context, e *entry) error {
 		if r.brief != nil && r.brief(e.body) {
 			var whole object
@@ -60,13 +63,17 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 			maps.Copy(e.body, whole)
 		}
 		e.body.strip("ID")
+		unread := e.err != nil
 		r.describe(c, e)
+		if e.key != "" && (unread || errors.Is(e.err, errHidden)) { // its key may be wrong, so pruning is unsafe
+			hidden.Store(true)
+		}
 		return nil
 	})
+	l.partial = l.partial || hidden.Load()
 	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.key == "" })
 	seen := map[string]int{}
 	for _, e := range l.entries {
-		l.partial = l.partial || e.err != nil // an unreadable entry's key may be wrong, so pruning is unsafe
 		seen[e.key]++
 		if r.numbered && seen[e.key] > 1 {
 			e.name += fmt.Sprintf(" #%d", seen[e.key])

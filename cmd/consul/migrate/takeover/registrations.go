@@ -83,6 +83,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 				c.differs("service %q is a %s: the meshes of the two clusters do not connect", svc.ID, svc.Kind)
 			}
 			services[svc.ID] = true
+			c.usesToken(old.Token, "service", svc.ID)
 			c.APIServices++
 			return nil
 		}),
@@ -106,6 +107,7 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 				}
 				return fmt.Errorf("check %q: %w", d.ID, err)
 			}
+			c.usesToken(d.Token, "check", d.ID)
 			c.APIChecks++
 			return nil
 		}),

@@ -4,6 +4,7 @@ package takeover
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"consul.internal/agent"
 	"consul.internal/configs"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/durable"
 )
 
@@ -24,6 +26,9 @@ type Options struct {
 	DataDir string   // the old agent's data directory; defaults to its data_dir
 	With    []string // files for the new cluster, which take precedence
 	Join    []string // retry_join addresses for the new cluster
+
+	Cluster *consulhttp.Client // an agent of the new cluster, which is asked for the tokens; may be nil
+	Force   bool               // convert even if tokens are unknown there, or not checked
 
 	NewConfigDir, NewDataDir string
 	DryRun                   bool
@@ -50,6 +55,7 @@ type conversion struct {
 	oldJoin []string // the old agent's retry_join
 	persist bool     // the old agent has enable_token_persistence
 	owner   *syscall.Stat_t
+	tokens  map[string][]string // the registrations that use each secret
 
 	old       configs.Merged // the old agent's settings
 	announced []string       // keys that the conversion changes on purpose
@@ -62,8 +68,8 @@ func (c *conversion) differs(format string, args ...any) {
 }
 
 // Run converts the agent described by o. On error, it leaves no files of its own in the new directories.
-func Run(o Options) (*Report, error) {
-	c := &conversion{Options: o}
+func Run(ctx context.Context, o Options) (*Report, error) {
+	c := &conversion{Options: o, tokens: map[string][]string{}}
 	for _, step := range []func() error{c.readConfig, c.checkDirectories, c.readNodeID, c.readKeyring, c.addNewConfig} {
 		if err := step(); err != nil {
 			return nil, err
@@ -75,6 +81,9 @@ func Run(o Options) (*Report, error) {
 	}
 	preload := agent.NewPreload(settings.Agent)
 	if err := c.readRegistrations(preload, settings); err != nil {
+		return nil, err
+	}
+	if err := c.checkTokens(ctx, settings); err != nil {
 		return nil, err
 	}
 	if c.DryRun {

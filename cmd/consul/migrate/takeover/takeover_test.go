@@ -21,7 +21,7 @@ const (
 type files map[string]string
 
 // convert returns the error or the report of a conversion, followed by the new files.
-func convert(t *testing.T, old files) string {
+func convert(t *testing.T, old files, change ...func(*Options)) string {
 	t.Chdir(t.TempDir())
 	for path, text := range (files{"etc/a.hcl": `bind_addr = "127.0.0.1", node_name = "n"`, "data/node-id": someID, "with.hcl": `retry_join = ["127.0.0.1"]`}) {
 		if _, given := old[path]; !given {
@@ -42,9 +42,13 @@ func convert(t *testing.T, old files) string {
 			t.Fatal(err)
 		}
 	}
-	out := fmt.Sprint(Run(Options{
+	o := Options{
 		Config: []string{"etc"}, DataDir: "data", With: []string{"with.hcl"}, NewConfigDir: "new/etc", NewDataDir: "new/consul@new", Host: configs.SystemHost(),
-	}))
+	}
+	for _, f := range change {
+		f(&o)
+	}
+	out := fmt.Sprint(Run(t.Context(), o))
 	_ = filepath.WalkDir("new", func(path string, _ os.DirEntry, _ error) error {
 		text, _ := os.ReadFile(path) // empty for directories
 		out += fmt.Sprintf("\n%s: %s", path, text)

@@ -1,0 +1,61 @@
+package clustercopy
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"consul.internal/model/configentry"
+)
+
+// addLegacyIntentions reads the intentions of a Consul before 1.9, which has no config entries for them.
+// It adds one service-intentions entry for each destination, with the sources in the order in which
+// they are stored here: exact names first.
+func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
+	if slices.ContainsFunc(l.entries, func(e *entry) bool { return e.body.text("Kind") == configentry.KindServiceIntentions }) {
+		return nil
+	}
+	var all []object
+	if err := l.get(ctx, c, "/v1/connect/intentions", &all); Fatal(err) {
+		return err
+	} else if err != nil {
+		l.failures = append(l.failures, "could not read the intentions: "+err.Error())
+		return nil
+	}
+	rank := func(o object) int {
+		if o.text("SourceName") == "*" {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(all, func(a, b object) int {
+		return cmp.Or(cmp.Compare(a.text("DestinationName"), b.text("DestinationName")),
+			cmp.Compare(rank(a), rank(b)), cmp.Compare(a.text("SourceName"), b.text("SourceName")))
+	})
+	var entries []object
+	for _, i := range all {
+		source, destination := i.text("SourceName"), i.text("DestinationName")
+		if cmp.Or(i.text("SourceNS"), "default") != "default" || cmp.Or(i.text("DestinationNS"), "default") != "default" {
+			l.failures = append(l.failures, "the intention "+quoted(i, "Source")+" => "+quoted(i, "Destination")+
+				" names a namespace: write it here by hand")
+			continue
+		}
+		if len(entries) == 0 || entries[len(entries)-1].text("Name") != destination {
+			entries = append(entries, object{"Name": destination})
+		}
+		entry := entries[len(entries)-1]
+		sources, _ := entry["Sources"].([]any)
+		entry["Sources"] = append(sources, map[string]any{
+			"Name": source, "Action": i.text("Action"), "Type": cmp.Or(i.text("SourceType"), "consul"),
+			"Description": i.text("Description"), "LegacyMeta": i["Meta"],
+		})
+	}
+	l.addConfigEntries(configentry.KindServiceIntentions, entries)
+	return nil
+}
+
+// quoted returns the namespace and name of one side of an intention.
+func quoted(i object, side string) string {
+	return strconv.Quote(i.text(side+"NS") + "/" + i.text(side+"Name"))
+}
