@@ -69,6 +69,7 @@ dns_config {
   max_udp_size                    = 1232
   response_rate_limit             = 10000
   unknown_name_limit              = 1000
+  cookies                         = "public"
   enable_additional_node_meta_txt = true
   query_log {
     rotate_bytes     = 100000000

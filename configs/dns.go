@@ -25,6 +25,7 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	if len(d.Recursion.Allow) == 0 {
 		d.Recursion.Allow = recurse.PrivateRanges()
 	}
+	d.Guard.CapPrivate = len(d.Guard.Exempt) > 0
 	if len(d.Guard.Exempt) == 0 {
 		d.Guard.Exempt = dnsserver.Loopback()
 	}

@@ -58,3 +58,13 @@ func TestPTRTTLKey(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestPrivateClients checks that max_udp_size applies to private addresses only if limit_exempt is set.
+func TestPrivateClients(t *testing.T) {
+	for hcl, want := range map[string]bool{``: false, `dns_config { limit_exempt = ["127.0.0.1"] }`: true} {
+		s, _ := mustLoad(t, "-data-dir=x", "-client=127.0.0.1", "-hcl", hcl)
+		if g := s.DNS.Guard; g.CapPrivate != want || g.Cookies != "public" {
+			t.Errorf("%q: %+v", hcl, g)
+		}
+	}
+}

@@ -49,6 +49,7 @@ func TestRecursorMistakes(t *testing.T) {
 		{`dns_config { recursor_timeout = "0s" }`, "dns_config.recursor_timeout cannot be 0s"},
 		{`dns_config { limit_exempt = ["lan"] }`, `dns_config.limit_exempt: "lan" is not a network`},
 		{`dns_config { max_udp_size = 511 }`, "dns_config.max_udp_size: 511 is less than the 512 bytes that every client accepts"},
+		{`dns_config { cookies = "on" }`, `dns_config.cookies cannot be "on": use public, all or none`},
 		{`dns_config { response_rate_limit = -1 }`, "dns_config.response_rate_limit: -1 is negative"},
 		{`dns_config { unknown_name_limit = -1 }`, "dns_config.unknown_name_limit: -1 is negative"},
 		{`dns_config { dnstap { socket = "tap.sock" } }`, `dns_config.dnstap.socket: "tap.sock" is not an absolute path`},

@@ -165,13 +165,16 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	guard := &c.live.cfg.Guard
 	trusted := guard.trusts(from.addr)
 	guarded, proven := !from.tcp && !trusted, false
+	if q.CookieLen > 0 && !c.s.guards.givesCookie(guard, q.CookieLen, from.addr) {
+		q.CookieLen = 0
+	}
 	if q.CookieLen > 0 {
 		cookies := c.s.guards.cookies
 		proven = cookies.Valid(q.Cookie[:q.CookieLen], from.addr, c.now)
 		cookies.Answer(&r.Cookie, q.Cookie[:q.CookieLen], proven, from.addr, c.now)
 		guarded = guarded && !proven
 	}
-	capped := guarded && guard.MaxUDP > 0 && q.Size > guard.MaxUDP
+	capped := guarded && c.s.guards.caps(guard, q.Size, from.addr)
 	room := zone.RoomTCP(q.Type)
 	if !from.tcp {
 		size := q.Size
@@ -201,6 +204,9 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		}
 		if !ok {
 			return 0
+		}
+		if cut && capped {
+			c.s.noteCut(guard, from.addr, c.now)
 		}
 		c.tally.add(q, a.Rcode(), cut)
 		return c.limitRate(n, msg, q, a.Rcode(), guarded, from)

@@ -22,6 +22,9 @@ import (
 // far is an address that the guard does not exempt.
 var far = netip.MustParseAddr("192.0.2.1")
 
+// private is an address that only some limits apply to.
+var private = netip.MustParseAddr("10.9.0.1")
+
 // turned orders instances differently than the catalog, and always in the same way.
 func turned(n int, swap func(i, j int)) {
 	for i := range n / 2 {
@@ -186,6 +189,8 @@ func shapeConfig(r *rand.Rand, addr string) Config {
 	cfg.EnableTruncate = r.IntN(2) == 0
 	cfg.OnlyPassing = r.IntN(2) == 0
 	cfg.NodeMetaTXT = r.IntN(3) > 0
+	cfg.Guard.Cookies = []string{cookiesPublic, cookiesAll, cookiesNone}[r.IntN(3)]
+	cfg.Guard.CapPrivate = r.IntN(2) == 0
 	return cfg
 }
 
@@ -257,7 +262,7 @@ func TestPathsAgree(t *testing.T) {
 			}
 			if req := shapeQuestion(r); req != nil {
 				asked++
-				if samePaths(t, s, req, client{addr: []netip.Addr{local, far}[r.IntN(2)], tcp: r.IntN(4) == 0}) {
+				if samePaths(t, s, req, client{addr: []netip.Addr{local, far, private}[r.IntN(3)], tcp: r.IntN(4) == 0}) {
 					answered++
 				}
 			}
@@ -319,7 +324,7 @@ func TestFastAllocates(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.respond(req, make([]byte, udpBuffer), client{addr: local})
-			n := max(fastAllocs(t, s, req, local), fastAllocs(t, s, req, far))
+			n := max(fastAllocs(t, s, req, local), fastAllocs(t, s, req, far), fastAllocs(t, s, req, private))
 			if n != 0 {
 				t.Errorf("%s: %v allocations for %d queries", q.name, n, batch)
 			}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
@@ -137,8 +138,10 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 // records always sets the TC flag, because a partial answer would be wrong.
 func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from client) {
 	room := zone.RoomTCP(r.Question[0].Qtype)
+	guard, capped := &s.live.Load().cfg.Guard, false
 	if !from.tcp {
-		size, _ := s.guards.sizeFor(&s.live.Load().cfg.Guard, opt, from)
+		var size int
+		size, capped = s.guards.sizeFor(guard, opt, from)
 		room = zone.RoomUDP(max(size, zone.PlainSize), 0)
 	}
 	room.Answers, room.Plain = zone.RoomTCP(dns.TypeA).Answers, false // the upstream chose the number of answers
@@ -153,6 +156,9 @@ func (s *Server) fitForwarded(r *dns.Msg, a *recurse.Answer, opt *dns.OPT, from 
 	r.Compress = compress || cut || r.Len() > room.Size
 	if cut {
 		s.count.truncated.Add(1)
+	}
+	if cut && capped {
+		s.noteCut(guard, from.addr, time.Now())
 	}
 	r.Truncated = cut || empty || a.Msg.Truncated
 	if own != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/limit"
+	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
 )
@@ -18,11 +19,22 @@ import (
 // used to flood others. Clients that have proven their address, by a DNS cookie or over TCP,
 // are exempt.
 type Guard struct {
-	MaxUDP  int            `hcl:"max_udp_size" doc:"maximum size in bytes of a UDP answer to a client without a DNS cookie; 0 means no limit"`
+	MaxUDP  int            `hcl:"max_udp_size" doc:"maximum size in bytes of a UDP answer to a client without a DNS cookie; private addresses are exempt unless limit_exempt is set; 0 means no limit"`
 	Rate    int            `hcl:"response_rate_limit" doc:"maximum number of answers per second for one name to one network, over UDP and without a DNS cookie; 0 means no limit"`
 	Unknown int            `hcl:"unknown_name_limit" doc:"maximum number of distinct nonexistent names that one network may query per second; the excess is refused; 0 means no limit"`
 	Exempt  []netip.Prefix `hcl:"limit_exempt" doc:"networks exempt from max_udp_size, response_rate_limit and unknown_name_limit; default is loopback"`
+	Cookies string         `hcl:"cookies" doc:"which clients get DNS cookies: public (those with public addresses), all or none"`
+
+	// CapPrivate applies MaxUDP to private addresses too. It is set if the operator has listed the exempt networks.
+	CapPrivate bool
 }
+
+// Values of Guard.Cookies.
+const (
+	cookiesPublic = "public"
+	cookiesAll    = "all"
+	cookiesNone   = "none"
+)
 
 // DefaultGuard returns the default limits.
 func DefaultGuard() Guard {
@@ -33,6 +45,7 @@ func DefaultGuard() Guard {
 		// many machines legitimately queries a few hundred distinct names.
 		Unknown: 1000,
 		Exempt:  Loopback(),
+		Cookies: cookiesPublic,
 	}
 }
 
@@ -51,6 +64,9 @@ func (g *Guard) validate(bad func(key, format string, args ...any)) {
 	}
 	if g.Unknown < 0 {
 		bad("dns_config.unknown_name_limit", "dns_config.unknown_name_limit: %d is negative; use 0 or more", g.Unknown)
+	}
+	if g.Cookies != cookiesPublic && g.Cookies != cookiesAll && g.Cookies != cookiesNone {
+		bad("dns_config.cookies", "dns_config.cookies cannot be %q: use %s, %s or %s", g.Cookies, cookiesPublic, cookiesAll, cookiesNone)
 	}
 }
 
@@ -72,6 +88,7 @@ type guards struct {
 	cookies *limit.Cookies
 	rates   *limit.Rates
 	unknown *limit.UnknownNames
+	private []netip.Prefix
 }
 
 // newGuards returns guards with a random cookie secret. A client that presents a cookie made
@@ -79,8 +96,33 @@ type guards struct {
 func newGuards() guards {
 	var secret [16]byte
 	_, _ = rand.Read(secret[:]) // never fails
-	return guards{limit.NewCookies(secret), limit.NewRates(), limit.NewUnknownNames()}
+	return guards{limit.NewCookies(secret), limit.NewRates(), limit.NewUnknownNames(), recurse.PrivateRanges()}
 }
+
+// public reports whether an address is outside the private networks.
+func (g *guards) public(a netip.Addr) bool {
+	a = a.Unmap().WithZone("")
+	return !slices.ContainsFunc(g.private, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// caps reports whether Guard.MaxUDP lowers the size that a client without a proven address has advertised.
+func (g *guards) caps(cfg *Guard, size int, from netip.Addr) bool {
+	return cfg.MaxUDP > 0 && size > cfg.MaxUDP && (cfg.CapPrivate || g.public(from))
+}
+
+// givesCookie reports whether a query with a cookie of n bytes gets one in its reply.
+//
+// Once c-ares has seen a server cookie, it drops replies without one. A forwarder such as dnsmasq passes cookies on,
+// so the first cookie would break the names of all its other servers. For the same reason, a client that already
+// has a server cookie, whoever made it, gets one.
+func (g *guards) givesCookie(cfg *Guard, n int, from netip.Addr) bool {
+	if cfg.Cookies == cookiesPublic {
+		return n > limit.ClientLen || g.public(from)
+	}
+	return cfg.Cookies == cookiesAll
+}
+
+func isCookie(o dns.EDNS0) bool { return o.Option() == dns.EDNS0COOKIE }
 
 // verdict counts a reply against the rate limit and decides whether to send, truncate or drop
 // it. The query name must be case-folded and in wire format.
@@ -163,8 +205,8 @@ func (g *guards) sizeFor(cfg *Guard, opt *dns.OPT, from client) (size int, cappe
 		return 0, false
 	}
 	size = max(int(opt.UDPSize()), zone.PlainSize)
-	if most := cfg.MaxUDP; most > 0 && size > most && g.apply(cfg, opt, from) {
-		return most, true
+	if g.caps(cfg, size, from.addr) && g.apply(cfg, opt, from) {
+		return cfg.MaxUDP, true
 	}
 	return size, false
 }
@@ -176,7 +218,7 @@ func (g *guards) setCookie(r *dns.Msg, opt *dns.OPT, from client) {
 	if len(came) == 0 || own == nil {
 		return
 	}
-	i := slices.IndexFunc(own.Option, func(o dns.EDNS0) bool { return o.Option() == dns.EDNS0COOKIE })
+	i := slices.IndexFunc(own.Option, isCookie)
 	if i < 0 {
 		return
 	}

@@ -3,10 +3,14 @@ package dnsserver
 import (
 	"bytes"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/miekg/dns"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"consul.internal/dnsserver/limit"
 )
@@ -130,5 +134,110 @@ func TestResponseRate(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// bothPaths has a name that the fast path answers from its second query on, and one that it never answers.
+var bothPaths = []string{"web.service.consul.", "web.service.consul.", "web.service.all.consul."}
+
+// largeServer returns a server with 120 instances of web, and its warnings.
+func largeServer(t *testing.T, change func(*Guard)) (*Server, *observer.ObservedLogs) {
+	cfg := DefaultConfig()
+	change(&cfg.Guard)
+	core, logs := observer.New(zap.WarnLevel)
+	s, err := New(cfg, Deps{Source: webSource(120), Logger: zap.New(core), Datacenters: func() []string { return []string{"dc1"} }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, logs
+}
+
+// TestPrivateSize checks that by default only clients with public addresses get less than the size that they accept.
+func TestPrivateSize(t *testing.T) {
+	for _, capPrivate := range []bool{false, true} {
+		s, _ := largeServer(t, func(g *Guard) { g.CapPrivate = capPrivate })
+		for addr, public := range map[string]bool{
+			"10.1.2.3": false, "172.17.0.2": false, "192.168.1.1": false, "100.64.0.1": false, "fd00::1": false,
+			"fe80::1%eth0": false, "::ffff:10.0.0.1": false, "172.32.0.1": true, "192.0.2.1": true, "2001:db8::1": true,
+		} {
+			for _, name := range bothPaths {
+				r := asked(t, s, client{addr: netip.MustParseAddr(addr)}, name, "")
+				if cut := public || capPrivate; r.Truncated != cut || (len(r.Answer) < 120) != cut {
+					t.Errorf("%s from %s, CapPrivate %v: %d records, TC %v", name, addr, capPrivate, len(r.Answer), r.Truncated)
+				}
+			}
+		}
+	}
+}
+
+// TestCutLogged checks that a client whose answers are often truncated is named once in a period, and no other.
+func TestCutLogged(t *testing.T) {
+	for _, name := range bothPaths[1:] {
+		synctest.Test(t, func(t *testing.T) {
+			s, logs := largeServer(t, func(*Guard) {})
+			for range 2 {
+				for i := range 5 * cutsToLog {
+					asked(t, s, client{addr: far}, name, "")
+					asked(t, s, client{addr: private}, name, "")
+					asked(t, s, client{addr: netip.AddrFrom4([4]byte{198, 51, 100, byte(i)})}, name, "")
+					asked(t, s, client{addr: far.Next()}, "node-aa.node.consul.", "")
+				}
+				lines := logs.TakeAll()
+				if len(lines) != 1 || lines[0].ContextMap()["client"] != far.String() || !strings.Contains(lines[0].Message, "max_udp_size") {
+					t.Errorf("%s: %v", name, lines)
+				}
+				time.Sleep(cutPeriod)
+			}
+			for i := range 256 * cutsToLog {
+				asked(t, s, client{addr: netip.AddrFrom4([4]byte{198, 51, 100, byte(i)})}, name, "")
+			}
+			if logs.Len() != cutClients {
+				t.Errorf("%s: %d lines for many clients", name, logs.Len())
+			}
+		})
+	}
+}
+
+// TestCutAllocates checks that counting truncated answers allocates nothing on the fast path.
+func TestCutAllocates(t *testing.T) {
+	s, _ := largeServer(t, func(*Guard) {})
+	req, err := withEDNS(question("web.service.consul.", dns.TypeA), 4096, false).Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range cutsToLog {
+		s.respond(req, make([]byte, udpBuffer), client{addr: far})
+	}
+	if n := fastAllocs(t, s, req, far); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// TestWhoGetsCookies checks each value of dns_config.cookies.
+func TestWhoGetsCookies(t *testing.T) {
+	const half, whole = "0102030405060708", "01020304050607080100000000000000aabbccddeeff0011"
+	for _, tt := range []struct {
+		key    string
+		from   netip.Addr
+		cookie string
+		want   bool
+	}{
+		{cookiesPublic, local, half, false},
+		{cookiesPublic, private, half, false},
+		{cookiesPublic, private, whole, true},
+		{cookiesPublic, far, half, true},
+		{cookiesAll, local, half, true},
+		{cookiesAll, private, half, true},
+		{cookiesNone, far, half, false},
+		{cookiesNone, far, whole, false},
+	} {
+		s, _ := largeServer(t, func(g *Guard) { g.Cookies = tt.key })
+		for _, name := range append([]string{"none.service.consul.", "example.com."}, bothPaths...) {
+			for _, tcp := range []bool{false, true} {
+				if got := cookieIn(asked(t, s, client{addr: tt.from, tcp: tcp}, name, tt.cookie)); (got != "") != tt.want {
+					t.Errorf("%+v, %s, TCP %v: cookie %q", tt, name, tcp, got)
+				}
+			}
+		}
 	}
 }

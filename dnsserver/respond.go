@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net/netip"
 	"runtime/debug"
+	"slices"
+	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
@@ -75,8 +77,12 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 		return s.bare(req, out, dns.RcodeFormatError)
 	}
 	opt, ok := optOf(&m)
-	if _, whole := cookieOf(opt); !ok || !whole {
+	cookie, whole := cookieOf(opt)
+	if !ok || !whole {
 		return s.bare(req, out, dns.RcodeFormatError)
+	}
+	if len(cookie) > 0 && !s.guards.givesCookie(&s.live.Load().cfg.Guard, len(cookie), from.addr) {
+		opt.Option = slices.DeleteFunc(opt.Option, isCookie)
 	}
 	start := s.timers.start()
 	signer, r := s.verifySecondary(&m, req, from)
@@ -232,6 +238,9 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	cut, empty := zone.Fit(r, room)
 	if cut {
 		s.count.truncated.Add(1)
+	}
+	if cut && capped {
+		s.noteCut(&live.cfg.Guard, from.addr, time.Now())
 	}
 	// Without the TC flag an empty reply would mean that there are no records.
 	r.Truncated = cut && (live.cfg.EnableTruncate || capped) || empty

@@ -186,7 +186,7 @@ func TestPanic(t *testing.T) {
 }
 
 func TestEDNS(t *testing.T) {
-	s := newServer(t, webSource(40), nil)
+	s := newServer(t, webSource(40), func(c *Config) { c.Guard.Cookies = cookiesAll })
 	m := question("web.service.consul.", dns.TypeSRV)
 	m.SetEdns0(1232, true)
 	m.IsEdns0().Option = []dns.EDNS0{

@@ -70,6 +70,7 @@ type Server struct {
 	count    counters
 	timers   timers
 	guards   guards
+	cuts     cutCounts
 	fast     *fast // nil if the source does not report changes
 	panicLog logx.Throttle
 
