@@ -68,3 +68,12 @@ func TestPrivateClients(t *testing.T) {
 		}
 	}
 }
+
+func TestRecursorMaxTTLKey(t *testing.T) {
+	for hcl, want := range map[string]time.Duration{``: 24 * time.Hour, `dns_config { recursor_max_ttl = "0s" }`: 0} {
+		s, _ := mustLoad(t, "-data-dir=x", "-client=127.0.0.1", "-hcl", hcl)
+		if got := s.DNS.Recursion.MaxTTL; got != want {
+			t.Errorf("%q: got %v, want %v", hcl, got, want)
+		}
+	}
+}

@@ -47,6 +47,7 @@ func TestRecursorMistakes(t *testing.T) {
 		{`recursors = ["10.0.0.5:8600"] addresses { dns = "0.0.0.0" }`, "is this agent's own DNS address (0.0.0.0:8600)"},
 		{`dns_config { recursor_strategy = "fastest" }`, `dns_config.recursor_strategy cannot be "fastest": use sequential or random`},
 		{`dns_config { recursor_timeout = "0s" }`, "dns_config.recursor_timeout cannot be 0s"},
+		{`dns_config { recursor_max_ttl = "-1s" }`, "dns_config.recursor_max_ttl: -1s is negative"},
 		{`dns_config { limit_exempt = ["lan"] }`, `dns_config.limit_exempt: "lan" is not a network`},
 		{`dns_config { max_udp_size = 511 }`, "dns_config.max_udp_size: 511 is less than the 512 bytes that every client accepts"},
 		{`dns_config { cookies = "on" }`, `dns_config.cookies cannot be "on": use public, all or none`},

@@ -96,7 +96,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	case parsed.Kind == zone.Outside && !s.recursor.Serves(from):
 		out.By = "nobody: the name is outside the zone, and this client may not use recursors"
 		return out, nil
-	case !r.Authoritative && s.recursor.Serves(from) && outside(parsed, r.Rcode), parsed.Kind == zone.Outside:
+	case !r.Authoritative && s.recursor.Serves(from) && parsed.Arpa, parsed.Kind == zone.Outside:
 		out.By = "recursors"
 		return out, nil
 	}

@@ -2,6 +2,7 @@ package dnsserver
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
+	"consul.internal/view"
 )
 
 // client describes who sent a query and how.
@@ -63,9 +65,12 @@ func localAddr(a netip.Addr) bool {
 }
 
 // outside reports whether recursors may answer a name: it is outside the zone, or below arpa
-// and not in the catalog.
-func outside(name zone.Name, rcode int) bool {
-	return name.Kind == zone.Outside || name.Arpa && (rcode == dns.RcodeNameError || name.Kind == zone.Empty)
+// and not known to be in the catalog. Most addresses are not, and must resolve without the servers.
+func outside(name zone.Name, a *zone.Reply) bool {
+	if missing, ok := errors.AsType[*view.MissingError](a.Err); ok && missing.Listed {
+		return false
+	}
+	return name.Kind == zone.Outside || name.Arpa && (a.Rcode == dns.RcodeNameError || a.Err != nil || name.Kind == zone.Empty)
 }
 
 // queryTo returns the query that is sent to recursors.

@@ -369,11 +369,12 @@ func TestOutside(t *testing.T) {
 		"x.consul.home.arpa.": false, "X.CONSUL.HOME.ARPA.": false, "home.arpa.": true, "arpa.": true, "1.0.0.10.in-addr.arpa.": true,
 		"a.b.c.node.consul.home.arpa.": false, "example.com.": true, "notarpa.": true,
 	} {
-		if got := outside(z.Parse(name), dns.RcodeNameError); got != want {
+		if got := outside(z.Parse(name), &zone.Reply{Rcode: dns.RcodeNameError}); got != want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	if name := "1.0.0.10.in-addr.arpa."; outside(z.Parse(name), dns.RcodeSuccess) || outside(z.Parse(name), dns.RcodeServerFailure) {
+	listed := &zone.Reply{Rcode: dns.RcodeServerFailure, Err: &view.MissingError{Listed: true}}
+	if name := z.Parse("1.0.0.10.in-addr.arpa."); outside(name, &zone.Reply{}) || outside(name, listed) {
 		t.Error("a reverse name that is known was forwarded")
 	}
 }

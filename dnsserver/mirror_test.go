@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"sync"
 	"testing"
@@ -355,4 +356,73 @@ func fastAllocs(t *testing.T, s *Server, req []byte, from netip.Addr) float64 {
 		}
 		c.tally.flush(s, c.now, len(msgs))
 	})
+}
+
+// TestReverseWithoutServers checks that recursors answer reverse names while the servers are gone, except for
+// addresses that the agent knows to be in the catalog.
+func TestReverseWithoutServers(t *testing.T) {
+	for _, connected := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPlace(rand.New(rand.NewPCG(1, 1)))
+			p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: []changefeed.Change{
+				{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "asked", Address: "10.7.0.1"}},
+				{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "other", Address: "10.7.0.2"}},
+			}})
+			p.reach(connected)
+			cfg := DefaultConfig()
+			cfg.Recursion.Upstreams = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.53:53")}
+			var recursor sync.WaitGroup
+			defer recursor.Wait()
+			s, err := New(cfg, Deps{Source: clientView(t, places{"dc1": p}), Logger: zap.NewNop(),
+				Dial: func(context.Context, string, string) (net.Conn, error) {
+					mine, theirs := net.Pipe()
+					recursor.Go(func() { answerPTR(theirs, "host.example.com.") })
+					return mine, nil
+				}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			check := func(addr, want string) {
+				t.Helper()
+				name, _ := dns.ReverseAddr(addr)
+				began := time.Now()
+				r := ask(t, s, question(name, dns.TypePTR), false)
+				got := dns.RcodeToString[r.Rcode]
+				if len(r.Answer) == 1 {
+					got = r.Answer[0].(*dns.PTR).Ptr
+				}
+				if took := time.Since(began); got != want || took > cfg.Limits.QueryTimeout {
+					t.Errorf("%s, connected before %v: %s after %v, want %s", addr, connected, got, took, want)
+				}
+			}
+			if connected {
+				time.Sleep(time.Second)
+				check("10.7.0.1", "asked.node.dc1.consul.")
+				p.reach(false)
+				time.Sleep(time.Minute)
+				check("10.7.0.1", "asked.node.dc1.consul.")
+				check("10.7.0.2", "SERVFAIL")
+			}
+			check("192.0.2.207", "host.example.com.")
+			check("2001:db8:7::7", "host.example.com.")
+		})
+	}
+}
+
+// answerPTR answers one query on c, as a recursor does over UDP.
+func answerPTR(c net.Conn, target string) {
+	defer c.Close()
+	buf := make([]byte, udpBuffer)
+	n, err := c.Read(buf)
+	var q dns.Msg
+	if err != nil || q.Unpack(buf[:n]) != nil {
+		return
+	}
+	r := new(dns.Msg).SetReply(&q)
+	r.Answer = []dns.RR{&dns.PTR{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypePTR, Class: dns.ClassINET}, Ptr: target}}
+	if wire, err := r.Pack(); err == nil {
+		_, _ = c.Write(wire) // a lost reply fails the test
+		_, _ = c.Read(buf)   // until the agent closes
+	}
 }

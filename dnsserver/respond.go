@@ -189,7 +189,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 	ctx, cancel := context.WithTimeout(s.ctx, live.cfg.Limits.RemoteTimeout)
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
 	cancel()
-	if recursion && m.RecursionDesired && outside(name, a.Rcode) {
+	if recursion && m.RecursionDesired && outside(name, &a) {
 		s.forward(r, m, opt, live, from)
 		return r
 	}

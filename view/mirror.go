@@ -506,6 +506,7 @@ type MissingError struct {
 	Subject    Subject
 	Datacenter string
 	Why        string
+	Listed     bool // the last known name index has the name
 }
 
 func (e *MissingError) Error() string {
@@ -514,6 +515,7 @@ func (e *MissingError) Error() string {
 
 func (e *MissingError) Unwrap() error { return ErrNotReady }
 
-func (c *MirrorConfig) errUnknown(s Subject, why string) error {
-	return &MissingError{s, c.Datacenter, why}
+// errUnknown returns a MissingError. The caller holds m.mu.
+func (m *Mirror) errUnknown(s Subject, why string) error {
+	return &MissingError{s, m.cfg.Datacenter, why, m.index.hashes != nil && m.index.hashes.has(s.hash())}
 }

@@ -153,11 +153,11 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 	e := m.entries[s]
 	if e == nil {
 		if !m.open {
-			return nil, m.cfg.errUnknown(s, "the agent is starting or shutting down")
+			return nil, m.errUnknown(s, "the agent is starting or shutting down")
 		}
 		if len(m.pending) >= m.cfg.Pending && !m.dropPending() {
 			m.stats.Refused++
-			return nil, m.cfg.errUnknown(s, "too many other names wait for an answer")
+			return nil, m.errUnknown(s, "too many other names wait for an answer")
 		}
 		e = m.add(s)
 	}
@@ -214,11 +214,11 @@ func (m *Mirror) errLate(s Subject) error {
 	case m.unserved != nil:
 		return m.unserved
 	case m.judge.Lost:
-		return m.cfg.errUnknown(s, "that datacenter is lost")
+		return m.errUnknown(s, "that datacenter is lost")
 	case m.conn.session.Load() == nil:
-		return m.cfg.errUnknown(s, "no server can be reached that serves it")
+		return m.errUnknown(s, "no server can be reached that serves it")
 	}
-	return m.cfg.errUnknown(s, "no server has answered in time")
+	return m.errUnknown(s, "no server has answered in time")
 }
 
 // settle removes an entry or ends its subscription, if no lookup needs it any more.

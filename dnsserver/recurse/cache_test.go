@@ -40,8 +40,8 @@ func TestLifetime(t *testing.T) {
 	} {
 		q := new(dns.Msg)
 		q.SetQuestion("x.example.com.", tt.qtype)
-		limits := DefaultConfig().Limits
-		if got := lifetime(replyTo(q, tt.rcode, tt.records...), &limits); got != tt.want {
+		cfg := DefaultConfig()
+		if got := lifetime(replyTo(q, tt.rcode, tt.records...), &cfg); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}
@@ -256,4 +256,43 @@ func TestOnWait(t *testing.T) {
 			t.Errorf("OnWait was called %d times before the answer and %d times in total, want 1 and 1", before, told.Load())
 		}
 	})
+}
+
+// TestMaxTTL checks that recursor_max_ttl limits the cache and the TTL that clients get, for positive and negative answers.
+func TestMaxTTL(t *testing.T) {
+	for rcode, record := range map[int]string{
+		dns.RcodeSuccess: anA, dns.RcodeNameError: "example.com. 600 IN SOA ns.example.com. h.example.com. 1 2 3 4 600",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &network{servers: map[string]server{one: says(rcode, record)}}
+			r := newRecursor(t, w, nil, one)
+			ask := func(sent int, ttl uint32) {
+				t.Helper()
+				m := r.Ask(t.Context(), query("x.example.com.", dns.TypeA)).Msg
+				if got := slices.Concat(m.Answer, m.Ns)[0].Header().Ttl; got != ttl || len(w.log()) != sent {
+					t.Errorf("%s: TTL %d after %d queries, want %d after %d", record, got, len(w.log()), ttl, sent)
+				}
+			}
+			limit := func(longest time.Duration) {
+				cfg := r.settings.Load().cfg
+				cfg.MaxTTL = longest
+				if err := r.Reload(cfg); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.Ask(t.Context(), query("x.example.com.", dns.TypeA))
+			limit(5 * time.Second)
+			ask(2, 5)
+			time.Sleep(4 * time.Second)
+			ask(2, 1)
+			time.Sleep(time.Second)
+			ask(3, 5)
+			limit(0)
+			ask(4, 0)
+			ask(5, 0)
+			if n := r.Stats().Entries; n != 0 {
+				t.Errorf("the cache is off and has %d answers", n)
+			}
+		})
+	}
 }

@@ -17,6 +17,7 @@ type Config struct {
 	Limits    Limits
 
 	Timeout  time.Duration  `hcl:"recursor_timeout" doc:"how long to wait for each recursor"`
+	MaxTTL   time.Duration  `hcl:"recursor_max_ttl" doc:"longest TTL of a recursor's answer, in the cache and for clients; 0 turns the cache off"`
 	Strategy string         `hcl:"recursor_strategy" doc:"order in which recursors are tried: sequential or random"`
 	Allow    []netip.Prefix `hcl:"recursion_allow" doc:"networks whose clients may use the recursors; default is private and loopback networks"`
 }
@@ -29,7 +30,6 @@ type Limits struct {
 	Total        time.Duration // overall timeout for a lookup across all upstreams
 	CacheEntries int           // maximum number of cached answers
 	CacheBytes   int           // maximum size of the cache
-	MaxTTL       time.Duration // maximum lifetime of a positive answer
 	MaxNegative  time.Duration // maximum lifetime of a negative answer
 	MaxStale     time.Duration // how long expired answers are kept
 	StaleAfter   time.Duration // how long a query waits for a refresh before an expired answer is served
@@ -49,7 +49,8 @@ const DefaultTimeout = 2 * time.Second
 func DefaultConfig() Config {
 	return Config{
 		Timeout: DefaultTimeout, Strategy: Sequential,
-		Allow: PrivateRanges(),
+		Allow:  PrivateRanges(),
+		MaxTTL: 24 * time.Hour, // RFC 8767, section 4, requires a limit
 		Limits: Limits{
 			Waiting:      512,              // each has a goroutine and two small buffers
 			InFlight:     256,              // each has a socket; a process may open at least 1,024 files
@@ -57,7 +58,6 @@ func DefaultConfig() Config {
 			Total:        10 * time.Second, // stub resolvers have given up twice by then (resolv.conf: 5 s)
 			CacheEntries: 20_000,           // names that a large site uses in a day
 			CacheBytes:   16 << 20,         // enough for CacheEntries answers of 800 bytes
-			MaxTTL:       24 * time.Hour,   // RFC 8767, section 4, requires a limit
 			MaxNegative:  3 * time.Hour,    // RFC 2308, section 5
 			MaxStale:     24 * time.Hour,   // RFC 8767, section 5: one to three days
 			StaleAfter:   500 * time.Millisecond,
@@ -94,6 +94,9 @@ func (c *Config) Validate() error {
 	if c.Timeout < time.Millisecond {
 		bad("dns_config.recursor_timeout", "dns_config.recursor_timeout cannot be %s. Must be 1ms or more", c.Timeout)
 	}
+	if c.MaxTTL < 0 {
+		bad("dns_config.recursor_max_ttl", "dns_config.recursor_max_ttl: %v is negative; use 0 or more", c.MaxTTL)
+	}
 	if c.Strategy != Sequential && c.Strategy != Random {
 		bad("dns_config.recursor_strategy", "dns_config.recursor_strategy cannot be %q: use %s or %s", c.Strategy, Sequential, Random)
 	}
@@ -104,7 +107,7 @@ func (c *Config) Validate() error {
 	}
 	l := &c.Limits
 	if l.Waiting <= 0 || l.InFlight <= 0 || l.PerUpstream <= 0 || l.Total <= 0 || l.CacheEntries < 0 || l.CacheBytes < 0 ||
-		l.MaxTTL <= 0 || l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
+		l.MaxNegative <= 0 || l.MaxStale < 0 || l.StaleAfter <= 0 || l.RecheckAfter < 0 {
 		bad("", "recurse: each value of Config.Limits must be above zero, except those of the cache, which must not be negative")
 	}
 	return errors.Join(errs...)

@@ -187,7 +187,7 @@ func ttlOf(h *dns.RR_Header) uint32 {
 }
 
 // lifetime returns how long an answer may be cached; 0 means not at all.
-func lifetime(m *dns.Msg, l *Limits) time.Duration {
+func lifetime(m *dns.Msg, cfg *Config) time.Duration {
 	if m.Truncated || !final(m) || len(m.Question) != 1 {
 		return 0
 	}
@@ -198,7 +198,7 @@ func lifetime(m *dns.Msg, l *Limits) time.Duration {
 	least := uint32(maxWireTTL)
 	if positive {
 		each(m, func(rr dns.RR) { least = min(least, ttlOf(rr.Header())) })
-		return min(time.Duration(least)*time.Second, l.MaxTTL)
+		return min(time.Duration(least)*time.Second, cfg.MaxTTL)
 	}
 	// Negative answers are cached as long as the SOA record says, and not at all without one
 	// (RFC 2308, section 5).
@@ -215,8 +215,11 @@ func lifetime(m *dns.Msg, l *Limits) time.Duration {
 	for _, rr := range m.Answer {
 		least = min(least, ttlOf(rr.Header()))
 	}
-	return min(time.Duration(least)*time.Second, l.MaxNegative)
+	return min(time.Duration(least)*time.Second, cfg.Limits.MaxNegative, cfg.MaxTTL)
 }
+
+// wireTTL converts a duration to a TTL.
+func wireTTL(d time.Duration) uint32 { return uint32(min(d/time.Second, maxWireTTL)) }
 
 // each calls f for each record except OPT.
 func each(m *dns.Msg, f func(dns.RR)) {

@@ -58,7 +58,7 @@ type Recursor struct {
 type settings struct {
 	cfg       Config
 	upstreams []*upstream
-	epoch     uint64 // cache epoch; advances when the upstreams change
+	epoch     uint64 // cache epoch; advances when Reload clears the cache
 }
 
 // lookup is an in-flight upstream query, shared by identical client queries. Its result is
@@ -149,7 +149,7 @@ func compile(cfg Config, old *settings) *settings {
 }
 
 // Reload replaces the configuration, except for Limits. Queries in progress keep the old
-// configuration. Changing the upstreams clears the cache, since the new ones may answer
+// configuration. Changing MaxTTL or the upstreams clears the cache, since new ones may answer
 // differently. On error, the configuration is left unchanged.
 func (r *Recursor) Reload(cfg Config) error {
 	if err := cfg.Validate(); err != nil {
@@ -158,8 +158,9 @@ func (r *Recursor) Reload(cfg Config) error {
 	r.reloading.Lock()
 	defer r.reloading.Unlock()
 	old := r.settings.Load()
+	cfg.Limits = r.limits
 	next := compile(cfg, old)
-	if !slices.Equal(old.cfg.Upstreams, cfg.Upstreams) {
+	if !slices.Equal(old.cfg.Upstreams, cfg.Upstreams) || old.cfg.MaxTTL != cfg.MaxTTL {
 		next.epoch = r.cache.clear()
 	}
 	r.settings.Store(next)
@@ -315,7 +316,7 @@ func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
 	case res.caseMismatch:
 	default:
 		now := time.Now()
-		if ttl := lifetime(m, &r.limits); ttl > 0 {
+		if ttl := lifetime(m, &set.cfg); ttl > 0 {
 			r.cache.put(set.epoch, &entry{key: key, answer: res.reply, at: now, expires: now.Add(ttl)})
 		} else if final(m) && !m.Truncated {
 			r.cache.forget(set.epoch, key)
@@ -409,7 +410,7 @@ func (r *Recursor) fromCache(h *entry, q *Query, stale bool) Answer {
 		return r.answer(&h.answer, q, uint32(time.Since(h.at)/time.Second), nil)
 	}
 	r.count.stale.Add(1)
-	ttl := staleTTL
+	ttl := min(staleTTL, wireTTL(r.settings.Load().cfg.MaxTTL))
 	a := r.answer(&h.answer, q, 0, &ttl)
 	if a.Msg != nil {
 		a.Stale, a.Info = true, dns.ExtendedErrorCodeStaleAnswer
@@ -430,6 +431,8 @@ func (r *Recursor) answer(rep *reply, q *Query, age uint32, ttl *uint32) Answer 
 	if len(m.Question) == 0 {
 		m.Question = []dns.Question{q.Question}
 	}
+	longest := wireTTL(r.settings.Load().cfg.MaxTTL)
+	each(m, func(rr dns.RR) { rr.Header().Ttl = min(ttlOf(rr.Header()), longest) })
 	restoreCase(m, q.Question.Name, age, ttl)
 	return a
 }
