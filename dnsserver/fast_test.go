@@ -2,6 +2,7 @@ package dnsserver
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"consul.internal/dnsserver/zone"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -388,5 +390,64 @@ func TestFastRenews(t *testing.T) {
 				t.Errorf("the answer is not of now:\n%v", &r)
 			}
 		})
+	}
+}
+
+// TestTargetIsQuery checks that no prepared answer outlives the result of a prepared query that its target names.
+func TestTargetIsQuery(t *testing.T) {
+	node := &catalog.Node{Name: "n", Address: "geo.query.consul"}
+	dir := view.NewDirectory()
+	dir.Apply(changefeed.Batch{Index: 1, Reset: true, Changes: []changefeed.Change{{Op: changefeed.NodeSet, Node: node},
+		{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: node, Service: &catalog.Service{ID: "web", Name: "web"}}}}})
+	dir.SetReady()
+	var addr string
+	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(),
+		Execute: func(context.Context, zone.PreparedQuery) (zone.Result, error) {
+			found := &catalog.Instance{Node: &catalog.Node{Name: "m", Address: addr}, Service: &catalog.Service{Name: "db"}}
+			return zone.Result{Service: "db", Datacenter: "dc1", Instances: []*catalog.Instance{found}}, nil
+		}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, addr = range []string{"10.0.0.1", "10.0.0.2"} {
+		for _, m := range []*dns.Msg{question("web.service.consul.", dns.TypeA), question("web.service.consul.", dns.TypeSRV),
+			question("_web._tcp.consul.", dns.TypePTR), question("n.node.consul.", dns.TypeA)} {
+			if r := ask(t, s, m, false); !strings.Contains(r.String(), addr) {
+				t.Errorf("want %s: %v", addr, r)
+			}
+		}
+	}
+}
+
+// TestPathsAgreeOnOddShapes is TestPathsAgree for shapes that are too rare for the random catalogs.
+func TestPathsAgreeOnOddShapes(t *testing.T) {
+	b := changefeed.Batch{Index: 1, Reset: true}
+	for i, in := range []struct{ node, service, addr, tag string }{
+		{"Web 7", "web", "", "_5061._tls"}, {"web7-", "web", "", "_5061._tls"}, {"büro1", "web", "", "x"},
+		{"n1", "half", "2001:db8::1", "x"}, {"n2", "half", "web.service.consul", "x"}, {"n3", "mesh", "web.connect.consul", "x"},
+	} {
+		node := &catalog.Node{Name: in.node, Address: fmt.Sprintf("10.0.0.%d", i+1)}
+		svc := &catalog.Service{ID: in.service, Name: in.service, Address: in.addr, Port: 5061, Tags: []string{in.tag}}
+		svc.Connect.Native = true
+		b.Changes = append(b.Changes, changefeed.Change{Op: changefeed.NodeSet, Node: node},
+			changefeed.Change{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: node, Service: svc}})
+	}
+	dir := view.NewDirectory()
+	dir.Apply(b)
+	dir.SetReady()
+	s, err := New(DefaultConfig(), Deps{Source: view.NewLocal("dc1", dir), Logger: zap.NewNop(), Shuffle: turned})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"web.service", "_5061._tls.web.service", "half.service", "mesh.service", "query.node", "node.service"} {
+		for _, qtype := range shapeTypes {
+			req, err := question(name+".consul.", qtype).Pack()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if fast := samePaths(t, s, req, client{addr: local}); !fast && qtype == dns.TypeSRV && strings.Contains(name, "web") {
+				t.Errorf("%s SRV is not on the fast path", name)
+			}
+		}
 	}
 }

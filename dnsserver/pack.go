@@ -45,7 +45,6 @@ func (s *Server) newPacked(cfg *Config, opt zone.Options) *packed {
 		Domains:  []string{fold(cfg.Domain)},
 		Services: []string{"service", "service." + dc, "service." + dc + ".dc"},
 		Nodes:    []string{"node", "node." + dc, "node." + dc + ".dc"},
-		Keywords: []string{"service", "node", "addr", "query", "connect", "virtual", "ingress", "dc", "ns"},
 		TTL:      cfg.SOA.MinTTL, Refresh: cfg.SOA.Refresh, Retry: cfg.SOA.Retry, Expire: cfg.SOA.Expire, Minimum: cfg.SOA.MinTTL,
 	}
 	if cfg.AltDomain != "" {
@@ -251,9 +250,10 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		return nil, none, false // nonexistent names are unbounded and would fill the table
 	}
 	a := z.AnswerTo(p.ctx, name, p.q.Type, netip.Addr{})
-	if a.Err != nil || a.Stale || a.Scoped || !a.Authoritative {
+	if a.Err != nil || a.Stale || !a.Authoritative {
 		return nil, none, false
 	}
+	rec.unpackable = rec.unpackable || a.Scoped // a target is the name of a prepared query
 	if rec.unpackable && rec.found && len(a.Answer) > 0 {
 		mark := rec.validity
 		mark.Expires = time.Now().Add(packRetry).Unix()
@@ -263,7 +263,7 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		return nil, none, false
 	}
 	switch {
-	case rec.lookups > 0 && !rec.found && !name.Keywords && a.Rcode == dns.RcodeSuccess:
+	case rec.lookups > 0 && !rec.found && a.Rcode == dns.RcodeSuccess:
 		return nil, none, false // empty non-terminals are unbounded and would fill the table
 	case rec.lookups == 0:
 		if name.Kind != zone.Empty || z.Remote(name) {

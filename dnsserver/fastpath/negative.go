@@ -15,8 +15,6 @@ type Zone struct {
 	// Services and Nodes list the label sequences that may appear between a service or node name
 	// and the domain, such as "service" or "service.dc1".
 	Services, Nodes []string
-	// Keywords lists reserved labels, which are never treated as a service or node name.
-	Keywords []string
 	// TTL is the SOA record's TTL; the rest are its timer fields. All are in seconds.
 	TTL, Refresh, Retry, Expire, Minimum uint32
 }
@@ -24,7 +22,6 @@ type Zone struct {
 // Negative writes replies for services and nodes that do not exist. It is immutable.
 type Negative struct {
 	suffixes []suffix
-	keywords [][]byte
 	soa      [20]byte // serial, refresh, retry, expire and minimum
 	ttl      uint32
 }
@@ -44,9 +41,6 @@ var (
 // NewNegative precomputes the name suffixes and SOA record for negative replies in z.
 func NewNegative(z Zone) (*Negative, error) {
 	n := &Negative{ttl: z.TTL}
-	for _, w := range z.Keywords {
-		n.keywords = append(n.keywords, []byte(w))
-	}
 	for i, v := range []uint32{0, z.Refresh, z.Retry, z.Expire, z.Minimum} {
 		binary.BigEndian.PutUint32(n.soa[4*i:], v)
 	}
@@ -94,7 +88,7 @@ func (n *Negative) Split(q *Query) (label []byte, node, ok bool) {
 	first := 1 + int(name[0])
 	label = name[1:first]
 	if i := n.find(name[first:]); i >= 0 {
-		if label[0] == '_' || n.isKeyword(label) {
+		if label[0] == '_' {
 			return nil, false, false
 		}
 		return label, n.suffixes[i].node, true
@@ -109,8 +103,6 @@ func (n *Negative) Split(q *Query) (label []byte, node, ok bool) {
 	}
 	tag, label := label, name[first+1:second]
 	switch {
-	case n.isKeyword(tag) || n.isKeyword(label):
-		return nil, false, false
 	case tag[0] == '_' && label[0] == '_': // RFC 2782: _name._tag
 		return tag[1:], false, len(tag) > 1
 	case tag[0] == '_' || label[0] == '_':
@@ -126,15 +118,6 @@ func (n *Negative) find(rest []byte) int {
 		}
 	}
 	return -1
-}
-
-func (n *Negative) isKeyword(label []byte) bool {
-	for _, w := range n.keywords {
-		if bytes.Equal(w, label) {
-			return true
-		}
-	}
-	return false
 }
 
 // Write overwrites a query that Split has accepted with an NXDOMAIN reply.

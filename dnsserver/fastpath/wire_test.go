@@ -73,7 +73,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(packed(f, "web.service.consul.", nil))
 	f.Add(packed(f, "Web.service.consul.", func(m *dns.Msg) { m.SetEdns0(1232, true) }))
 	negative, err := fastpath.NewNegative(fastpath.Zone{
-		Domains: []string{"consul."}, Services: []string{"service", "service.dc1"}, Nodes: []string{"node"}, Keywords: []string{"service"},
+		Domains: []string{"consul."}, Services: []string{"service", "service.dc1"}, Nodes: []string{"node"},
 	})
 	if err != nil {
 		f.Fatal(err)

@@ -48,6 +48,7 @@ func newBuilder(opt zone.Options, visible *rights) *builder {
 	// Include all instances in a fixed order, because secondaries have their own ways to choose
 	// among records.
 	opt.ARecordLimit, opt.AllInstances, opt.AltDomain = 0, true, ""
+	opt.StrictAliases = true
 	opt.Datacenters, opt.Services, opt.Execute = nil, nil, nil
 	seen := view.NewLocal(opt.Datacenter, m.dir).Filtered()
 	seen.SetFilter(visible.filter, nil)
@@ -174,7 +175,7 @@ func (m *builder) service(name string) *recordSet {
 			owner = tag + "." + owner
 		}
 		p := m.zone.Parse(owner)
-		if p.Kind != zone.Service || p.Label != name || p.Tag != tag || p.Port != 0 || p.Datacenter != "" || tag != "" && !plainName(tag) {
+		if p.Kind != zone.Service || p.Label != name || p.WholeTag() != tag || p.Datacenter != "" || tag != "" && !plainName(tag) {
 			continue
 		}
 		if m.add(b, owner, dns.TypeA) {

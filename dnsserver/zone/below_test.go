@@ -50,3 +50,28 @@ func TestNamesBelow(t *testing.T) {
 		}
 	}
 }
+
+// TestKeywordsAsNames checks that a missing node or service is NXDOMAIN also if its name is a keyword. NODATA would
+// end the search list of musl.
+func TestKeywordsAsNames(t *testing.T) {
+	for _, word := range []string{"service", "node", "addr", "query", "connect", "virtual", "ingress"} {
+		for _, tt := range []struct {
+			node, name string
+			want       int
+		}{
+			{"n1", word + ".node.consul.", dns.RcodeNameError},
+			{"n1", word + ".node.dc1.consul.", dns.RcodeNameError},
+			{"n1", word + ".service.consul.", dns.RcodeNameError},
+			{"n1", word + ".query.consul.", dns.RcodeNameError},
+			{"n1", word + ".connect.consul.", dns.RcodeNameError},
+			{"n1", word + ".web.service.consul.", dns.RcodeNameError},
+			{"host." + word, word + ".node.consul.", dns.RcodeSuccess},
+			{"n1", word + ".consul.", dns.RcodeSuccess},
+		} {
+			z := newZone(options(), inst(tt.node, "10.0.0.1", "web", "", 80))
+			if r := z.Answer(t.Context(), z.Parse(tt.name), dns.TypeA); r.Rcode != tt.want {
+				t.Errorf("%s with the node %s: %s", tt.name, tt.node, lines(r))
+			}
+		}
+	}
+}

@@ -115,6 +115,7 @@ func (q *query) instances() Reply {
 			sub := *q
 			sub.name.Owner = target
 			one := sub.srv([]*catalog.Instance{i}, ttl)
+			q.stale, q.scoped = sub.stale, sub.scoped
 			r.Extra = append(r.Extra, one.Answer...)
 			for _, rr := range one.Extra {
 				if text := rr.Header().Rrtype == dns.TypeTXT; !text && seen.add(rr.String()) {

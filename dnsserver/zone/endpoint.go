@@ -76,7 +76,7 @@ func wanHost(addr string, wan bool) string {
 // nodeEndpoint returns a node's address in the given family, preferring its tagged addresses.
 func nodeEndpoint(n *catalog.Node, fam family, wan bool) endpoint {
 	if len(n.TaggedAddresses) > 0 {
-		if a, ok := tagged(func(t string) string { return n.TaggedAddresses[t] }, fam, wan); ok {
+		if a, ok := tagged(n.TaggedAddress, fam, wan); ok {
 			return endpoint{addr: a}
 		}
 		if host := wanHost(n.TaggedAddresses[catalog.TaggedWAN], wan); host != "" {
@@ -92,7 +92,7 @@ func nodeEndpoint(n *catalog.Node, fam family, wan bool) endpoint {
 func instanceEndpoint(i *catalog.Instance, fam family, wan bool, qname string) endpoint {
 	s := i.Service
 	if len(s.TaggedAddresses) > 0 {
-		if a, ok := tagged(func(t string) string { return s.TaggedAddresses[t].Address }, fam, wan); ok {
+		if a, ok := tagged(s.TaggedAddress, fam, wan); ok {
 			return endpoint{addr: a, own: true}
 		}
 		if host := wanHost(s.TaggedAddresses[catalog.TaggedWAN].Address, wan); host != "" {

@@ -63,6 +63,7 @@ func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) strin
 			return fmt.Sprintf("check %q is %s", c.CheckID, c.Status)
 		}
 	}
+	name = name.among(svc.Instances)
 	q := &query{z: z, name: name}
 	switch {
 	case name.Tag != "" && !i.HasTag(name.Tag):

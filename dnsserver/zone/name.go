@@ -45,7 +45,6 @@ type Name struct {
 	Instance   string // DNS-SD name of the instance; folded
 	Port       uint16 // port given in an SVCB or HTTPS query name; 0 means any
 	Scheme     string // protocol given with Port; case-folded, without the underscore
-	Keywords   bool   // Label and Tag consist only of keywords
 	Arpa       bool   // under .arpa and outside the configured domains
 	Mesh       string // for kind Mesh: "connect", "virtual" or "ingress"
 }
@@ -165,7 +164,6 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 		return
 	}
 	kind, what, where := keyword(labels[at]), labels[:at], labels[at+1:]
-	n.Keywords = !slices.ContainsFunc(what, func(l string) bool { return keyword(l) == Nothing })
 	if kind == Addr && len(what) > 0 {
 		// The labels after .addr are ignored, as in Consul: the address does not depend on the
 		// datacenter.
@@ -180,6 +178,9 @@ func (z *Zone) parseLabels(n *Name, labels []string) {
 	}
 	dc, ok := parseDatacenter(where)
 	if !ok {
+		if kind == Addr || labels[at] == labelConnect && len(where) == 2 && where[1] == labelPeer {
+			n.Kind = Empty // the names below it ignore these labels
+		}
 		return
 	}
 	n.Datacenter = dc

@@ -14,7 +14,7 @@ func TestParse(t *testing.T) {
 		name string
 		want zone.Name
 	}{
-		{"consul.", zone.Name{Kind: zone.Apex, Keywords: false}},
+		{"consul.", zone.Name{Kind: zone.Apex}},
 		{"alt.example.", zone.Name{Kind: zone.Apex, Domain: "alt.example.", Zone: "alt.example."}},
 		{"NS.Consul.", zone.Name{Kind: zone.Nameserver, Domain: "Consul."}},
 		{"web.service.consul.", zone.Name{Kind: zone.Service, Label: "web"}},
@@ -44,16 +44,16 @@ func TestParse(t *testing.T) {
 		{"_tcp.service.consul.", zone.Name{Kind: zone.Empty}},
 		{"_tcp.consul.", zone.Name{Kind: zone.Empty}},
 		{"a.b.node.consul.", zone.Name{Kind: zone.Node, Label: "a.b"}},
-		{"node.node.consul.", zone.Name{Kind: zone.Node, Label: "node", Keywords: true}},
+		{"node.node.consul.", zone.Name{Kind: zone.Node, Label: "node"}},
 		{`spa\032ce.node.consul.`, zone.Name{Kind: zone.Node, Label: "spa ce"}},
 		{`a\.b.node.consul.`, zone.Name{Kind: zone.Node, Label: "a.b"}},
-		{"service.consul.", zone.Name{Kind: zone.Empty, Keywords: true}},
-		{"service.dc2.consul.", zone.Name{Kind: zone.Empty, Datacenter: "dc2", Keywords: true}},
-		{"addr.consul.", zone.Name{Kind: zone.Empty, Keywords: true}},
+		{"service.consul.", zone.Name{Kind: zone.Empty}},
+		{"service.dc2.consul.", zone.Name{Kind: zone.Empty, Datacenter: "dc2"}},
+		{"addr.consul.", zone.Name{Kind: zone.Empty}},
 		{"dc.consul.", zone.Name{Kind: zone.Empty}},
 		{"dc1.consul.", zone.Name{Kind: zone.Empty, Datacenter: "dc1"}},
 		{"dc1.dc.consul.", zone.Name{Kind: zone.Empty, Datacenter: "dc1"}},
-		{"service.node.query.consul.", zone.Name{Kind: zone.Query, Label: "service.node", Keywords: true}},
+		{"service.node.query.consul.", zone.Name{Kind: zone.Query, Label: "service.node"}},
 		{"a.b.query.consul.", zone.Name{Kind: zone.Query, Label: "a.b"}},
 		{"web.virtual.consul.", zone.Name{Kind: zone.Mesh, Label: "web", Mesh: "virtual"}},
 		{"0A170001.ADDR.Consul.", zone.Name{Kind: zone.Addr, Addr: addr("10.23.0.1"), Domain: "Consul.", Owner: "0a170001.addr.Consul."}},
@@ -92,9 +92,6 @@ func TestParse(t *testing.T) {
 			want.Owner = tt.name
 		}
 		got := z.Parse(tt.name)
-		if got.Kind == zone.Nothing {
-			got.Keywords = false // the table does not have it
-		}
 		if got != want {
 			t.Errorf("%s:\n got %+v\nwant %+v", tt.name, got, want)
 		}

@@ -40,7 +40,9 @@ func (q *query) node() Reply {
 	case e.addr.IsValid():
 		r.Answer = []dns.RR{addrRR(q.name.Owner, e.addr, ttl)}
 	case e.host != "" && !nodeEndpoint(n.Node, anyFamily, wan).addr.IsValid():
-		r = q.alias(e.host, ttl)
+		if r = q.alias(e.host, ttl); r.Err != nil {
+			return r
+		}
 	}
 	switch {
 	case q.qtype == dns.TypeANY:

@@ -21,8 +21,9 @@ type SOA struct {
 // Options configures a Zone. The caller is responsible for validating the values.
 type Options struct {
 	Settings
-	AllInstances bool // ignore dns-answer-limit in service metadata
-	Unbounded    bool // do not cap address and SRV records at what fits in one message
+	AllInstances  bool // ignore dns-answer-limit in service metadata
+	StrictAliases bool // a name is an alias for all types or for none, as a zone file requires
+	Unbounded     bool // do not cap address and SRV records at what fits in one message
 	// LocalTimeout bounds lookups in the local datacenter; 0 means no limit.
 	LocalTimeout time.Duration
 	// Far reports whether the own servers are too far away for LocalTimeout, which then does not apply. Optional.

@@ -41,6 +41,7 @@ type Execute func(context.Context, PreparedQuery) (Result, error)
 // prepared answers queries for the name of a prepared query. The definition of the prepared
 // query selects the instances; OnlyPassing does not apply.
 func (q *query) prepared() Reply {
+	q.scoped = true
 	if q.z.opt.Execute == nil {
 		return q.missing()
 	}
@@ -75,6 +76,7 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 	if !q.z.opt.AllInstances {
 		q.limit = limitOf(insts)
 	}
+	q.name = q.name.among(insts)
 	if q.name.Port != 0 && !isSVCB(q.qtype) {
 		return q.nodata()
 	}
@@ -87,8 +89,15 @@ func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {
 		}
 	}
 	// A CNAME record answers queries of all types (RFC 1034, section 3.6.2).
-	if host := q.aliasOf(insts); host != "" {
+	if host := q.aliasOf(insts, anyFamily); host != "" {
 		return q.alias(host, ttl)
+	}
+	// Beside instances that have only IPv6, a host name is all that an IPv4 client can reach. The TTL is
+	// 0, because a cached alias would hide the name's other records.
+	if q.qtype == dns.TypeA && !q.z.opt.StrictAliases {
+		if host := q.aliasOf(insts, ipv4); host != "" {
+			return q.alias(host, 0)
+		}
 	}
 	if isSVCB(q.qtype) {
 		return q.svcbRecords(insts, ttl)

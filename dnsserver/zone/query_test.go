@@ -96,7 +96,7 @@ func TestQueryAnswer(t *testing.T) {
 		{"nope.query.consul. SRV", "NXDOMAIN\n" + soa},
 		{"secret.query.consul. A", "NXDOMAIN\n" + soa},
 		{"down.query.consul. A", "SERVFAIL"},
-		{"service.node.query.consul. A", "NOERROR\n" + soa},
+		{"service.node.query.consul. A", "NXDOMAIN\n" + soa},
 		{"query.consul. A", "NOERROR\n" + soa},
 	} {
 		name, qtype, _ := cutQuestion(tt.question)

@@ -31,7 +31,7 @@ func (q *query) service() Reply {
 	for i, t := range c.Used {
 		part := *q
 		replies[i] = part.answerFrom(t)
-		q.stale = q.stale || part.stale
+		q.stale, q.scoped = q.stale || part.stale, q.scoped || part.scoped
 	}
 	return q.merge(replies)
 }
@@ -40,7 +40,8 @@ func (q *query) service() Reply {
 // NXDOMAIN if longer names exist below it, as with a dotted tag (02.db, given v1.02.db), an SVCB
 // scheme (_https.web) or an RFC 2782 protocol (_amqp.service).
 func (q *query) noInstances() Reply {
-	if q.name.Tag == "" {
+	whole := q.name.WholeTag()
+	if whole == "" {
 		if protocol(q.name.Label) && strings.HasPrefix(catalog.Fold(q.name.Owner), q.name.Label+".") {
 			return q.nodata()
 		}
@@ -57,7 +58,7 @@ func (q *query) noInstances() Reply {
 		if protocol(scheme) && q.name.Port == 0 && (rest == "" || i.HasTag(rest)) {
 			return q.nodata()
 		}
-		if slices.ContainsFunc(i.Service.Tags, func(t string) bool { return strings.HasSuffix(catalog.Fold(t), "."+q.name.Tag) }) {
+		if slices.ContainsFunc(i.Service.Tags, func(t string) bool { return strings.HasSuffix(catalog.Fold(t), "."+whole) }) {
 			return q.nodata()
 		}
 	}
@@ -104,9 +105,13 @@ func (z *Zone) healthy(svc *view.Service, tag string) []*catalog.Instance {
 
 // healthyOf returns svc's healthy instances that match the query's tag and port, in answer order.
 func (q *query) healthyOf(svc *view.Service) []*catalog.Instance {
-	insts := q.z.healthy(svc, q.name.Tag)
-	if q.name.Port != 0 {
-		insts = slices.DeleteFunc(insts, func(i *catalog.Instance) bool { return q.port(i) != int(q.name.Port) })
+	if svc == nil {
+		return nil
+	}
+	name := q.name.among(svc.Instances)
+	insts := q.z.healthy(svc, name.Tag)
+	if name.Port != 0 {
+		insts = slices.DeleteFunc(insts, func(i *catalog.Instance) bool { return q.port(i) != int(name.Port) })
 	}
 	q.nearestFirst(insts)
 	return insts
@@ -169,87 +174,6 @@ func (q *query) addresses(insts []*catalog.Instance, fam family, ttl uint32) []d
 	return out
 }
 
-// aliasOf returns the host name to use as the service's CNAME target. It returns "" if any
-// instance has an IP address, because a CNAME cannot coexist with other records.
-func (q *query) aliasOf(insts []*catalog.Instance) string {
-	host := ""
-	for _, i := range insts {
-		e := q.endpoint(i, anyFamily)
-		if e.addr.IsValid() {
-			return ""
-		}
-		if host == "" {
-			host = e.host
-		}
-	}
-	return host
-}
-
-// alias answers with a CNAME pointing to host, plus host's records if it is in the zone.
-func (q *query) alias(host string, ttl uint32) Reply {
-	r := Reply{Answer: []dns.RR{&dns.CNAME{Hdr: header(q.name.Owner, dns.TypeCNAME, ttl), Target: host}}}
-	more, end := q.resolveTarget(host, q.qtype, q.chain-1, ttl)
-	for _, rr := range more {
-		// A loop in the catalog leads back to the first record.
-		if rr.Header().Rrtype == dns.TypeCNAME && slices.ContainsFunc(r.Answer, func(o dns.RR) bool { return dns.IsDuplicate(o, rr) }) {
-			continue
-		}
-		r.Answer = append(r.Answer, rr)
-	}
-	if end == endNoData && q.qtype != dns.TypeCNAME {
-		soa, err := q.soa(q.name.Zone)
-		if err != nil {
-			return Reply{Rcode: dns.RcodeServerFailure, Err: err}
-		}
-		r.Ns = []dns.RR{soa}
-	}
-	return r
-}
-
-// chainEnd says how a chain of aliases ends.
-type chainEnd uint8
-
-const (
-	endOpen   chainEnd = iota // the client must resolve the final name itself
-	endFound                  // the final name has records of the requested type
-	endNoData                 // the final name is in the zone but has no records of the requested type
-)
-
-// resolveTarget resolves target if it is in the zone. The returned records inherit ttl from the
-// referring record.
-func (q *query) resolveTarget(target string, qtype uint16, chain int, ttl uint32) ([]dns.RR, chainEnd) {
-	if chain <= 0 || qtype == dns.TypeCNAME {
-		return nil, endOpen
-	}
-	name := q.z.Parse(target)
-	switch name.Kind {
-	case Service, Node, Addr, Nameserver:
-	default:
-		return nil, endOpen
-	}
-	sub := &query{z: q.z, ctx: q.ctx, remoteCtx: q.remoteCtx, name: name, qtype: qtype, chain: chain}
-	r := sub.answer()
-	if r.Rcode != dns.RcodeSuccess {
-		return nil, endOpen
-	}
-	q.stale = q.stale || sub.stale
-	end := endFound
-	if len(r.Ns) > 0 { // for these kinds of name, an authority section implies a negative answer
-		end = endNoData
-	}
-	var out []dns.RR
-	for _, rr := range r.Answer {
-		h := rr.Header()
-		switch {
-		case h.Rrtype == dns.TypeCNAME, h.Rrtype == qtype,
-			qtype == dns.TypeANY && (h.Rrtype == dns.TypeA || h.Rrtype == dns.TypeAAAA):
-			h.Ttl = ttl
-			out = append(out, rr)
-		}
-	}
-	return out, end
-}
-
 // srv answers with an SRV record for each instance (RFC 2782), the addresses of their targets
 // and the metadata of their nodes.
 func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
@@ -282,9 +206,9 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 		if owner := catalog.Fold(target); targets.add(owner) {
 			if e.addr.IsValid() {
 				r.Extra = append(r.Extra, addrRR(target, e.addr, ttl))
-			} else if len(r.Extra) < mostExtra {
-				more, _ := q.resolveTarget(target, dns.TypeANY, maxChain, ttl)
-				r.Extra = appendOwners(r.Extra, more, owner, targets)
+			} else if len(r.Extra) < mostExtra && !q.nested {
+				more := q.resolveTarget(q.ctx, target, dns.TypeANY, maxChain, ttl) // optional records get no more time
+				r.Extra = appendOwners(r.Extra, more.Answer, owner, targets)
 			}
 		}
 		if q.z.opt.NodeMetaTXT && len(i.Node.Meta) > 0 && len(r.Extra) < mostExtra {
@@ -328,15 +252,15 @@ func appendOwners(extra, more []dns.RR, target string, names *dedup[string]) []d
 	return extra
 }
 
-// target returns the target of an SRV record. It is the node's name if the instance has the
-// node's address, a name that encodes the address, or the service's host name. It is "" if the
-// instance has no address.
+// target returns the target of an SRV record. It is the node's name if that is a host name and the
+// instance has the node's address, a name that encodes the address, or the service's host name. It
+// is "" if the instance has no address.
 func (q *query) target(i *catalog.Instance, e endpoint) string {
 	if !e.addr.IsValid() {
 		return e.host
 	}
 	if !e.own {
-		if a, ok := parseIP(i.Node.Address); ok && a == e.addr {
+		if a, ok := parseIP(i.Node.Address); ok && a == e.addr && hostName(i.Node.Name) {
 			if name := nodeName(i.Node.Name, q.z.datacenterOf(q.name), q.name.Domain); name != "" {
 				return name
 			}
@@ -344,6 +268,9 @@ func (q *query) target(i *catalog.Instance, e endpoint) string {
 	}
 	return addrName(e.addr, q.z.datacenterOf(q.name), q.name.Domain)
 }
+
+// hostName reports whether resolvers accept s in the target of a record. They allow underscores.
+func hostName(s string) bool { return catalog.ValidDNSName(strings.ReplaceAll(s, "_", "x")) }
 
 func clamp16(n int) uint16 { return uint16(min(max(n, 0), 1<<16-1)) }
 

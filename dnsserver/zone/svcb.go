@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,6 +38,26 @@ func (n *Name) parsePort(labels []string) []string {
 	}
 	n.Port, n.Scheme = uint16(port), labels[1][1:]
 	return labels[2:]
+}
+
+// WholeTag returns the labels before the service's name as one tag, including a port and a scheme.
+func (n Name) WholeTag() string {
+	if n.Port == 0 {
+		return n.Tag
+	}
+	return strings.TrimSuffix("_"+strconv.Itoa(int(n.Port))+"._"+n.Scheme+"."+n.Tag, ".")
+}
+
+// among returns the meaning of a name for the instances of a service: _port._scheme is a tag if one of them has it.
+func (n Name) among(insts []*catalog.Instance) Name {
+	if n.Port == 0 {
+		return n
+	}
+	tag := n.WholeTag()
+	if slices.ContainsFunc(insts, func(i *catalog.Instance) bool { return i.HasTag(tag) }) {
+		n.Tag, n.Port, n.Scheme = tag, 0, ""
+	}
+	return n
 }
 
 // svcbRecords answers with an SVCB or HTTPS record for each instance that has svcb-* metadata,

@@ -103,7 +103,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 		q.ctx = near
 	}
 	r := q.answer()
-	r.Scoped = name.Kind == Query
+	r.Scoped = q.scoped
 	r.Authoritative = true // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
 	return r
@@ -126,6 +126,8 @@ type query struct {
 	qtype     uint16
 	client    netip.Addr // zero if unknown
 	chain     int        // how many names may still be followed, including this one
+	nested    bool       // the name is the target of a record, so that additional records are not needed
+	scoped    bool       // a prepared query was executed
 	stale     bool       // the answer has outdated data
 	choice    steer.Choice
 	limit     int // maximum number of answers from service metadata; 0 means no limit
@@ -173,14 +175,8 @@ func (q *query) answer() Reply {
 	return q.missing()
 }
 
-// missing returns NXDOMAIN, or NODATA if the name consists only of keywords, since such names
-// always exist.
-func (q *query) missing() Reply {
-	if q.name.Keywords {
-		return q.nodata()
-	}
-	return q.negative(dns.RcodeNameError)
-}
+// missing replies that neither the name nor any below it exists.
+func (q *query) missing() Reply { return q.negative(dns.RcodeNameError) }
 
 // nodata replies that the name exists but has no records of the queried type (RFC 2308,
 // section 2.2).

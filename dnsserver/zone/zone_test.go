@@ -129,7 +129,7 @@ func TestAnswer(t *testing.T) {
 		{"alias.service.consul. TXT",
 			"NOERROR\nalias.service.consul. 5 IN CNAME web.service.consul.\nweb.service.consul. 5 IN TXT \"path=/\"\nweb.service.consul. 5 IN TXT \"plain\""},
 		{"ext.service.consul. MX", "NOERROR\next.service.consul. 5 IN CNAME www.example.com."},
-		{"half.service.consul. A", "NOERROR\n" + soa},
+		{"half.service.consul. A", "NOERROR\nhalf.service.consul. 0 IN CNAME www.example.com."},
 		{"half.service.consul. AAAA", "NOERROR\nhalf.service.consul. 5 IN AAAA 2001:db8::9"},
 		{"nowhere.service.consul. A", "NOERROR\n" + soa},
 		{"nowhere.service.consul. SRV", "NOERROR\n" + soa},
@@ -149,7 +149,7 @@ func TestAnswer(t *testing.T) {
 		{"service.dc9.consul. A", "NXDOMAIN\n" + soa},
 		{"dc1.consul. A", "NOERROR\n" + soa},
 		{"dc9.consul. A", "NXDOMAIN\n" + soa},
-		{"node.service.consul. A", "NOERROR\n" + soa},
+		{"node.service.consul. A", "NXDOMAIN\n" + soa},
 		{"q.query.consul. A", "NXDOMAIN\n" + soa},
 		{"web.virtual.consul. A", "NOERROR\n" + soa},
 		{"web.connect.consul. A", "NXDOMAIN\n" + soa},
@@ -293,6 +293,70 @@ func TestTranslateWAN(t *testing.T) {
 			t.Errorf("%s: %s", tt.name, got)
 		}
 	}
+}
+
+// TestExplicitWAN checks that the tag wan wins over a wan_ipv4 or wan_ipv6 that only repeats the LAN address.
+func TestExplicitWAN(t *testing.T) {
+	opt := options()
+	opt.TranslateWANAddrs = true
+	for _, tt := range []struct{ lan, tag, tagged, wan, want string }{
+		{"10.0.0.5", "wan_ipv4", "10.0.0.5", "198.51.100.5", "c6336405.addr.dc2.consul."},
+		{"fd00::5", "wan_ipv6", "fd00::5", "198.51.100.5", "c6336405.addr.dc2.consul."},
+		{"10.0.0.5", "wan_ipv4", "10.0.0.5", "wan.example.com", "wan.example.com."},
+		{"10.0.0.5", "wan_ipv4", "198.51.100.6", "198.51.100.5", "c6336406.addr.dc2.consul."},
+	} {
+		own, onNode := inst("n", "10.0.0.1", "web", tt.lan, 80), inst("n", tt.lan, "web", "", 80)
+		own.Service.TaggedAddresses = map[string]catalog.ServiceAddress{
+			tt.tag: {Address: tt.tagged, Port: 80}, "wan": {Address: tt.wan, Port: 8080},
+		}
+		onNode.Node.TaggedAddresses = map[string]string{tt.tag: tt.tagged, "wan": tt.wan}
+		for port, i := range map[uint16]*catalog.Instance{8080: own, 80: onNode} {
+			z := zone.New(opt, &source{service: &view.Service{Instances: []*catalog.Instance{i}}}, keepOrder)
+			r := z.Answer(t.Context(), z.Parse("web.service.dc2.consul."), dns.TypeSRV)
+			if srv := r.Answer[0].(*dns.SRV); srv.Target != tt.want || srv.Port != port {
+				t.Errorf("%+v: %v", tt, srv)
+			}
+		}
+	}
+}
+
+// TestTargetsAreHostNames checks that a node whose name resolvers refuse is reached by its address.
+func TestTargetsAreHostNames(t *testing.T) {
+	for node, valid := range map[string]bool{
+		"Web 7": false, "web7-": false, "-web7": false, "büro1": false, "a-.b": false, "a*": false,
+		"Web-7": true, "_web_7": true, "web.rack7": true, "7": true,
+	} {
+		want := "0a000001.addr.dc1.consul."
+		if valid {
+			want = node + ".node.dc1.consul."
+		}
+		i := inst(node, "10.0.0.1", "web", "", 80)
+		i.Service.Meta = map[string]string{"svcb-alpn": "h2"}
+		z := newZone(options(), i)
+		for _, qtype := range []uint16{dns.TypeSRV, dns.TypeHTTPS} {
+			got := lines(z.Answer(t.Context(), z.Parse("web.service.consul."), qtype))
+			if strings.Count(got, " "+want) != 2 || !strings.HasSuffix(got, " A 10.0.0.1") {
+				t.Errorf("%s: %s", node, got)
+			}
+		}
+	}
+}
+
+// TestTagLikePort checks that a tag of the form _port._scheme wins over the reading of RFC 9460.
+func TestTagLikePort(t *testing.T) {
+	tagged := func(i *catalog.Instance) { i.Service.Tags = []string{"_5061._TLS", "_1._a.b", "x._2._a"} }
+	z := newZone(options(),
+		with(inst("n1", "10.0.0.1", "sip", "", 15061), tagged), inst("n2", "10.0.0.2", "sip", "", 5061),
+		with(inst("n1", "10.0.0.1", "ill", "", 15061, catalog.Critical), tagged), inst("n2", "10.0.0.2", "ill", "", 5061),
+		inst("n2", "10.0.0.2", "untagged", "", 5061))
+	checkAnswers(t, z, []struct{ question, want string }{
+		{"_5061._tls.sip.service.consul. SRV",
+			"NOERROR\n_5061._tls.sip.service.consul. 5 IN SRV 1 7 15061 n1.node.dc1.consul.\n+ n1.node.dc1.consul. 5 IN A 10.0.0.1"},
+		{"_1._a.b.sip.service.consul. A", "NOERROR\n_1._a.b.sip.service.consul. 5 IN A 10.0.0.1"},
+		{"_2._a.sip.service.consul. A", "NOERROR\n" + soa},
+		{"_5061._tls.ill.service.consul. SRV", "NXDOMAIN\n" + soa},
+		{"_5061._tls.untagged.service.consul. SRV", "NOERROR\n" + soa},
+	})
 }
 
 // TestBounds checks that the additional records of a large registration stay within

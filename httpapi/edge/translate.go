@@ -40,7 +40,7 @@ func (t Translator) Node(n *catalog.Node) *catalog.Node {
 		return n
 	}
 	copied := *n
-	copied.Address = wanAddress(func(tag string) string { return n.TaggedAddresses[tag] }, n.Address)
+	copied.Address = wanAddress(n.TaggedAddress, n.Address)
 	return &copied
 }
 
@@ -62,7 +62,7 @@ func (t Translator) Service(s *catalog.Service, of *catalog.Node) *catalog.Servi
 		return s
 	}
 	copied := *s
-	copied.Address = wanAddress(func(tag string) string { return s.TaggedAddresses[tag].Address }, s.Address)
+	copied.Address = wanAddress(s.TaggedAddress, s.Address)
 	if p := s.TaggedAddresses[catalog.TaggedWAN].Port; p != 0 {
 		copied.Port = p
 	}
