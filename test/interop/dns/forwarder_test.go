@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -86,6 +87,12 @@ zone "consul" { type forward; forward only; forwarders { %[3]s port 53; }; };
 			poll(t, "what does not exist", ask("nothing.service.consul", "A"), "NXDOMAIN")
 			poll(t, "no such record", ask("service.consul", "A"), "NOERROR")
 			poll(t, "a node", ask("n1.node.dc1.consul", "A"), a.addr)
+			if tt.program == "dnsmasq" { // c-ares would then drop every reply without a cookie
+				out := output(t, "dig", "@"+own, "-p", port, "+cookie", name+".service.consul")
+				if !strings.Contains(out, "10.1.1.2") || strings.Contains(out, "COOKIE:") {
+					t.Errorf("want an answer without a cookie:\n%s", out)
+				}
+			}
 			a.fail(name)
 			poll(t, "a service whose check is critical", ask(name+".service.consul", "A"), "NXDOMAIN")
 			a.put("/v1/agent/check/pass/"+name, "")
