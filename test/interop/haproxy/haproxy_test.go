@@ -1,0 +1,275 @@
+//go:build interop
+
+package haproxy
+
+import (
+	"context"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"consul.internal/test/harness"
+)
+
+const (
+	instances = 120
+	// host is the address of the agent, and the one that HAProxy asks from. Instances are in 10.99.1.0/24.
+	host = "10.99.0.1"
+
+	management = "6f0f7a3e-52c1-4d0b-9a55-0c1d3b7e8a01"
+	dnsToken   = "6f0f7a3e-52c1-4d0b-9a55-0c1d3b7e8a02"
+)
+
+// config has the lines of docs/works-with.md, after those that the test needs. The argument is the socket's path.
+const config = `
+global
+  stats socket %[1]s
+defaults
+  mode http
+  timeout connect 5s
+  timeout client 30s
+  timeout server 30s
+frontend web
+  bind ` + host + `:80
+  default_backend web
+
+resolvers consul
+  nameserver agent ` + host + `:8600
+  accepted_payload_size 8192
+
+backend web
+  balance roundrobin
+  server-template web 120 _web._tcp.service.consul resolvers consul resolve-prefer ipv4 init-addr none check
+`
+
+// TestServerTemplate checks that all instances come up, stay up and get requests, and that HAProxy follows a check.
+func TestServerTemplate(t *testing.T) {
+	network(t)
+	for name, acls := range map[string]bool{"without ACLs": false, "with ACLs": true} {
+		t.Run(name, func(t *testing.T) {
+			agent := startAgent(t, acls, "")
+			p := startProxy(t)
+			p.await(t, addresses())
+			p.awaitAnswers(t, 15)
+			if log := p.log(t); strings.Contains(log, "DOWN") {
+				t.Fatalf("a server went down while all instances were healthy:\n%s", log)
+			}
+			p.reaches(t, addresses())
+
+			put(t, agent, "/v1/agent/check/fail/web-0", "")
+			p.await(t, addresses()[1:])
+			p.reaches(t, addresses()[1:])
+			put(t, agent, "/v1/agent/check/pass/web-0", "")
+			p.await(t, addresses())
+			p.reaches(t, addresses())
+			if log := p.log(t); strings.Count(log, "DOWN") != 1 {
+				t.Errorf("want one server to have gone down:\n%s", log)
+			}
+		})
+	}
+}
+
+// TestLimited checks that the agent's log names a HAProxy that max_udp_size applies to.
+func TestLimited(t *testing.T) {
+	network(t)
+	agent := startAgent(t, false, `dns_config { limit_exempt = ["127.0.0.1"] }`)
+	startProxy(t)
+	line := regexp.MustCompile(`max_udp_size.*` + regexp.QuoteMeta(host))
+	harness.Await(t, "a warning that names the client", func() bool { return line.MatchString(read(t, agent.LogFile())) })
+}
+
+// addresses returns the addresses of the instances, sorted as text.
+func addresses() (all []string) {
+	for i := range instances {
+		all = append(all, fmt.Sprintf("10.99.1.%d:8080", 100+i))
+	}
+	return all
+}
+
+// network makes 10.99.0.0/16 local, and serves every instance. An instance answers with its address.
+func network(t *testing.T) {
+	harness.Need(t, "haproxy", "ip")
+	links, err := net.Interfaces()
+	if err != nil || slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp }) {
+		harness.Unavailable(t, "the test adds addresses, so it needs its own network namespace: run make interop-haproxy")
+	}
+	if out, err := exec.Command("ip", "address", "replace", host+"/16", "dev", "lo").CombinedOutput(); err != nil {
+		t.Fatalf("ip address: %v: %s", err, out)
+	}
+	l, err := net.Listen("tcp4", ":8080")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Context().Value(http.LocalAddrContextKey))
+	})}}
+	s.Start()
+	t.Cleanup(s.Close)
+}
+
+// startAgent starts a server with the instances. With ACLs, DNS has a token that may read only what it needs.
+func startAgent(t *testing.T, acls bool, hcl string) *harness.Agent {
+	if acls {
+		hcl += fmt.Sprintf(`acl {
+  enabled        = true
+  default_policy = "deny"
+  tokens { initial_management = %[1]q  agent = %[1]q  dns = %[2]q }
+}`, management, dnsToken)
+	}
+	a := &harness.Agent{Addr: host}
+	a.Start(t, "-server", "-bootstrap-expect=1", "-node=n1", "-data-dir=data", "-hcl="+hcl)
+	a.AwaitLeader(t)
+	if acls {
+		put(t, a, "/v1/acl/policy",
+			`{"Name": "dns", "Rules": "service \"web\" { policy = \"read\" } node_prefix \"\" { policy = \"read\" }"}`)
+		put(t, a, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "dns"}]}`, dnsToken))
+	}
+	for i, addr := range addresses() {
+		ip, port, _ := strings.Cut(addr, ":")
+		put(t, a, "/v1/agent/service/register", fmt.Sprintf(`{"Name": "web", "ID": "web-%[1]d", "Address": %[2]q, "Port": %[3]s,
+			"Check": {"CheckID": "web-%[1]d", "TTL": "1h", "Status": "passing"}}`, i, ip, port))
+	}
+	return a
+}
+
+// put repeats a request until it succeeds: a new leader creates the management token a moment after its election.
+func put(t *testing.T, a *harness.Agent, path, body string) {
+	t.Helper()
+	harness.Eventually(t, path, func(ctx context.Context) error {
+		_, err := a.Call(ctx, http.MethodPut, path+"?token="+management, body)
+		return err
+	})
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// proxy is a running HAProxy.
+type proxy struct{ socket, logFile string }
+
+func startProxy(t *testing.T) *proxy {
+	dir := t.TempDir()
+	p := &proxy{filepath.Join(dir, "sock"), filepath.Join(dir, "log")}
+	file := filepath.Join(dir, "haproxy.cfg")
+	if err := os.WriteFile(file, fmt.Appendf(nil, config, p.socket), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	log, err := os.Create(p.logFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Wait() // always reports the signal
+		if text := p.log(t); t.Failed() {
+			t.Logf("log of HAProxy:\n%s", text[max(0, len(text)-4096):])
+		}
+	})
+	return p
+}
+
+func (p *proxy) log(t *testing.T) string { return read(t, p.logFile) }
+
+// command returns the output of a command on HAProxy's socket.
+func (p *proxy) command(ctx context.Context, line string) (string, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "unix", p.socket)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	_, sent := fmt.Fprintln(c, line)
+	out, err := io.ReadAll(c)
+	return string(out), errors.Join(sent, err)
+}
+
+// await waits until exactly the servers with these addresses are up.
+func (p *proxy) await(t *testing.T, want []string) {
+	t.Helper()
+	harness.Eventually(t, fmt.Sprint(len(want), " servers"), func(ctx context.Context) error {
+		out, err := p.command(ctx, "show stat")
+		if err != nil {
+			return err
+		}
+		rows, err := csv.NewReader(strings.NewReader(out)).ReadAll()
+		if err != nil || len(rows) == 0 {
+			return fmt.Errorf("show stat printed %q: %v", out, err)
+		}
+		status, addr := slices.Index(rows[0], "status"), slices.Index(rows[0], "addr")
+		var up []string
+		for _, row := range rows[1:] {
+			if row[status] == "UP" && row[addr] != "" {
+				up = append(up, row[addr])
+			}
+		}
+		if slices.Sort(up); !slices.Equal(up, want) {
+			return fmt.Errorf("%d are up: %v", len(up), up)
+		}
+		return nil
+	})
+}
+
+// awaitAnswers waits until HAProxy has accepted n more DNS answers.
+func (p *proxy) awaitAnswers(t *testing.T, n int) {
+	t.Helper()
+	counter, first := regexp.MustCompile(`\svalid:\s+(\d+)`), -1
+	harness.Eventually(t, "more DNS answers", func(ctx context.Context) error {
+		out, err := p.command(ctx, "show resolvers")
+		found := counter.FindStringSubmatch(out)
+		if found == nil {
+			return fmt.Errorf("show resolvers printed %q: %v", out, err)
+		}
+		valid, _ := strconv.Atoi(found[1]) // digits
+		if first < 0 {
+			first = valid
+		}
+		if valid < first+n {
+			return fmt.Errorf("%d of %d", valid-first, n)
+		}
+		return nil
+	})
+}
+
+// reaches checks that requests through HAProxy reach all of these instances, and no other.
+func (p *proxy) reaches(t *testing.T, want []string) {
+	t.Helper()
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	var got []string
+	for range 3 * instances {
+		res, err := client.Get("http://" + host)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(res.Body)
+		if err := errors.Join(err, res.Body.Close()); err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, string(body))
+	}
+	slices.Sort(got)
+	if got = slices.Compact(got); !slices.Equal(got, want) {
+		t.Fatalf("requests reached %d instances, want %d: %q", len(got), len(want), got)
+	}
+}
