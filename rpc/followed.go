@@ -31,4 +31,6 @@ type FollowedDatacenter struct {
 	Published                  int  // number of instances published to that datacenter
 	PublishedUnknown           bool // the current leader has not yet read back the published instances
 	Problems                   []string
+	// Notes are facts that an operator must know, and that are no faults.
+	Notes []string `json:",omitempty"`
 }

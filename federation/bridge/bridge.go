@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -89,6 +90,10 @@ func (b *Bridge) Silence() time.Duration { return b.follower.silence() }
 func (b *Bridge) Status() rpc.FollowedDatacenter {
 	s := b.follower.status()
 	s.Datacenter, s.Publish, s.Problems = b.cfg.Datacenter, b.cfg.Publish, b.problems.list()
+	if b.cfg.Publish && b.cfg.Token != "" { // a token means that the source has ACLs
+		s.Notes = []string{fmt.Sprintf("a node such as web-1 is published as %s, which ACL rules for node \"web-1\" do not match there; "+
+			"tokens with such rules need one for the new name to see its services", b.cfg.publishedName("web-1"))}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.Published, s.PublishedUnknown = b.published, !b.counted

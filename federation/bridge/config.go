@@ -26,6 +26,9 @@ type Config struct {
 // Merged reports whether the source's entries become part of this datacenter.
 func (c *Config) Merged() bool { return c.Datacenter == c.Own }
 
+// publishedName returns the name that a local node has in the source.
+func (c *Config) publishedName(node string) string { return withSuffix(node, "-new-"+c.Own) }
+
 // share returns this source's share of a per-address limit, at least 1.
 func (c *Config) share(limit int) int { return max(1, limit/max(1, c.Sharing)) }
 

@@ -92,7 +92,10 @@ func crosses(s *catalog.Service) bool { return s.Kind == "" && !s.Followed() }
 // copyNode returns a copy of n for the other cluster's catalog. It omits the node ID: a machine keeps
 // its ID when it changes clusters, and a catalog treats a known ID with a new name as a rename.
 func copyNode(n *catalog.Node, name, datacenter string) *catalog.Node {
-	return &catalog.Node{Name: name, Address: n.Address, Datacenter: datacenter, TaggedAddresses: n.TaggedAddresses, Meta: userMeta(n.Meta)}
+	return &catalog.Node{
+		Name: name, Address: n.Address, Datacenter: datacenter, TaggedAddresses: n.TaggedAddresses, Meta: userMeta(n.Meta),
+		Locality: n.Locality,
+	}
 }
 
 func copyService(s *catalog.Service) *catalog.Service {
@@ -101,6 +104,7 @@ func copyService(s *catalog.Service) *catalog.Service {
 	return &catalog.Service{
 		ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Address, TaggedAddresses: tagged, Meta: userMeta(s.Meta),
 		Port: cmp.Or(s.Port, s.Ports.Default()), SocketPath: s.SocketPath, Weights: cmp.Or(s.Weights, catalog.DefaultWeights),
+		EnableTagOverride: s.EnableTagOverride, Locality: s.Locality,
 	}
 }
 

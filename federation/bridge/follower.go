@@ -51,6 +51,7 @@ type follower struct {
 	alive     deadline      // expires staleAfter after the last successful ping
 	names     watch
 	machines  watch
+	activity  activity
 	nodes     []*catalog.Node
 	services  map[string]*service // by folded name
 	answers   uint64
@@ -123,6 +124,7 @@ func (f *follower) run(ctx context.Context) {
 	f.mu.Unlock()
 	f.wg.Go(func() { f.keep(ctx, &f.names) })
 	f.wg.Go(func() { f.keep(ctx, &f.machines) })
+	f.wg.Go(func() { f.watchChecks(ctx) })
 	f.ping(ctx)
 	f.wg.Wait()
 }

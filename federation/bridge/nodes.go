@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -102,7 +103,7 @@ func (n *node) additions(have *node) []catalog.Registration {
 			o.Notes != c.Notes || o.Output != c.Output || o.ServiceID != c.ServiceID
 	}
 	var out []catalog.Registration
-	if have.Address != n.Address || !maps.Equal(have.Meta, n.Meta) ||
+	if have.Address != n.Address || !maps.Equal(have.Meta, n.Meta) || locality(have.Node) != locality(n.Node) ||
 		!maps.Equal(have.TaggedAddresses, n.TaggedAddresses) || slices.ContainsFunc(checks[""], differs) {
 		out = append(out, catalog.Registration{Node: n.Node, Checks: checks[""]})
 	}
@@ -113,6 +114,8 @@ func (n *node) additions(have *node) []catalog.Registration {
 	}
 	return out
 }
+
+func locality(n *catalog.Node) catalog.Locality { return *cmp.Or(n.Locality, &catalog.Locality{}) }
 
 // surplus returns the services and checks of n that are absent from want. It omits the checks of
 // surplus services, because removing a service also removes its checks.

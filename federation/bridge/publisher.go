@@ -93,7 +93,24 @@ func (p *publisher) count() {
 func (p *publisher) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	if method == http.MethodGet {
+		path += "?" + fromLeader
+	}
 	return p.in.agent.Do(ctx, method, path, in, out)
+}
+
+// attempt calls request, which must be safe to repeat, and reports whether the source refuses its object.
+// Consul answers 500 both for an invalid entry and for a lost connection or leader. That status
+// therefore counts as a refusal only if it comes again after the source's leader has answered.
+func (p *publisher) attempt(ctx context.Context, request func() error) (refused bool, err error) {
+	err = request()
+	if refuses(err) && consulhttp.Status(err).Code == http.StatusInternalServerError {
+		if _, down := p.Do(ctx, http.MethodGet, "/v1/catalog/service/"+catalog.ServiceConsul, nil, nil); down != nil {
+			return false, err
+		}
+		err = request()
+	}
+	return refuses(err), err
 }
 
 // audit reloads the published entries from the source if an audit is due.
@@ -118,8 +135,12 @@ func (p *publisher) audit(ctx context.Context, s *session) error {
 			continue
 		}
 		g.Go(func() error {
-			found, _, err := ReadNode(ctx, p, n.Name)
-			if refuses(err) { // treat the node as empty, so that it is republished
+			var found *catalog.Inventory
+			refused, err := p.attempt(ctx, func() (err error) {
+				found, _, err = ReadNode(ctx, p, n.Name)
+				return err
+			})
+			if refused { // treat the node as empty, so that it is republished
 				found, err = &catalog.Inventory{Node: &n}, nil
 			}
 			if found != nil {
@@ -151,13 +172,16 @@ func (p *publisher) wanted(source snapshot) nodes {
 		if n.imported() || n.Meta[catalog.MetaPublished] != "" {
 			continue
 		}
-		name := withSuffix(n.Name, "-new-"+p.cfg.Own)
+		name := p.cfg.publishedName(n.Name)
 		out := newNode(copyNode(n.Node, name, ""))
+		out.Locality = nil // Consul before 1.17 refuses the field
 		out.Meta[catalog.MetaPublished] = p.cfg.Own
 		delete(out.Meta, "external-node") // consul-esm would add checks
 		for _, s := range n.services {
 			if crosses(s) && !catalog.EqualFold(s.Name, catalog.ServiceConsul) {
-				out.put(copyService(s))
+				published := copyService(s)
+				published.Locality = nil
+				out.put(published)
 			}
 		}
 		for _, c := range n.checks {
@@ -272,7 +296,11 @@ func (p *publisher) send(ctx context.Context, object, path string, body any) (do
 	if wait {
 		return false, nil
 	}
-	if _, err = p.Do(ctx, http.MethodPut, path, body, nil); err != nil && !refuses(err) {
+	refused, err := p.attempt(ctx, func() error {
+		_, err := p.Do(ctx, http.MethodPut, path, body, nil)
+		return err
+	})
+	if err != nil && !refused {
 		return false, err
 	}
 	p.problems.set(object, err)
@@ -312,6 +340,9 @@ func registration(datacenter string, r catalog.Registration) map[string]any {
 		}
 		if len(s.TaggedAddresses) > 0 {
 			service["TaggedAddresses"] = s.TaggedAddresses
+		}
+		if s.EnableTagOverride {
+			service["EnableTagOverride"] = true
 		}
 		if s.SocketPath != "" {
 			service["SocketPath"] = s.SocketPath

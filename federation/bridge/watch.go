@@ -20,6 +20,9 @@ const (
 	recentChange = 10 * time.Minute
 	// throttleLife is how long the number of blocking queries stays reduced after a status 429.
 	throttleLife = 5 * time.Minute
+	// fromLeader is the query parameter that overrides the source's discovery_max_stale. Without it a
+	// server that lags may answer, and its lower index would look like a restore.
+	fromLeader = "leader"
 )
 
 // watch keeps the result of one path up to date. follower.mu guards the fields below decode.
@@ -47,7 +50,9 @@ type reader struct {
 	index    uint64 // last X-Consul-Index seen in this session; 0 forces a non-blocking read
 	sum      [sha256.Size]byte
 	filtered bool
-	warning  error // non-fatal problem found in the last response
+	warning  error     // non-fatal problem found in the last response
+	asked    time.Time // when the last request began
+	skipped  int       // polls skipped since then
 }
 
 // keep keeps w up to date until ctx is done, retrying failed requests with backoff.
@@ -84,7 +89,7 @@ func (r *reader) next(ctx context.Context) error {
 		if r.beginBlocking() {
 			defer r.endBlocking()
 			began, before := time.Now(), r.sum
-			err := r.request(ctx, fmt.Sprintf("%s?index=%d&wait=%s", r.path, r.index, blockingWait), blockingWait+requestTimeout)
+			err := r.request(ctx, fmt.Sprintf("&index=%d&wait=%s", r.index, blockingWait), blockingWait+requestTimeout)
 			pause := minPause
 			if err == nil && r.sum == before {
 				pause = pingInterval // the source does not block, or wakes for other changes
@@ -97,6 +102,9 @@ func (r *reader) next(ctx context.Context) error {
 		interval := r.pollInterval()
 		if !sleep.For(ctx, interval-rand.N(interval/8)) {
 			return ctx.Err()
+		}
+		if r.skipPoll() {
+			return nil
 		}
 	}
 	r.mu.Lock()
@@ -111,14 +119,16 @@ func (r *reader) next(ctx context.Context) error {
 		}
 	}
 	sleep.For(ctx, r.pause())
-	return r.request(ctx, r.path, requestTimeout)
+	return r.request(ctx, "", requestTimeout)
 }
 
-func (r *reader) request(ctx context.Context, path string, limit time.Duration) error {
+// request reads r.path with the given further query parameters, and stores the response.
+func (r *reader) request(ctx context.Context, params string, limit time.Duration) error {
+	r.asked, r.skipped = time.Now(), 0
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var body json.RawMessage
-	meta, err := r.in.agent.Do(bounded, http.MethodGet, path, nil, &body)
+	meta, err := r.in.agent.Do(bounded, http.MethodGet, r.path+"?"+fromLeader+params, nil, &body)
 	if err != nil {
 		return err
 	}
@@ -152,6 +162,9 @@ func (r *reader) request(ctx context.Context, path string, limit time.Duration) 
 	r.answers++
 	r.tried, r.read = true, r.answers
 	r.problems.set(r.object, warning)
+	if r.list && (store != nil || meta.Index != r.index) {
+		r.activity.last = time.Now()
+	}
 	r.advance(max(meta.Index, 1))
 	return nil
 }
@@ -210,7 +223,7 @@ func (f *follower) blockingLimit() int {
 	if time.Since(f.pausedUntil) < throttleLife {
 		return f.reduced
 	}
-	return f.cfg.share(maxBlocking) - 2 // reserve one each for the node and service lists
+	return f.cfg.share(maxBlocking) - 3 // reserve one each for the lists of nodes, services and checks
 }
 
 // beginBlocking tries to reserve a blocking query slot and reports whether it succeeded. If slots are

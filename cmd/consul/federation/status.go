@@ -20,7 +20,7 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			Datacenter, Address                   string
 			Stale, PublishedUnknown               bool
 			Nodes, Services, Instances, Published int
-			Problems                              []string
+			Problems, Notes                       []string
 		}
 		if _, err := client.Raw().Query("/v1/operator/federation", &all, c.Query()); err != nil {
 			c.Fail("Error reading the followed datacenters: %s", err)
@@ -47,6 +47,9 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 		}
 		c.Table(rows)
 		for _, f := range all {
+			for _, note := range f.Notes {
+				c.Say("%s: note: %s", f.Datacenter, note)
+			}
 			for _, problem := range f.Problems {
 				c.Say("%s: %s", f.Datacenter, problem)
 				code = 2
