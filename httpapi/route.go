@@ -12,6 +12,7 @@ import (
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
+	"consul.internal/internal/warning"
 	"go.uber.org/zap"
 )
 
@@ -210,6 +211,9 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		}
 		r = s.withOrigin(r)
 		v, err := rt.Handle(w, r)
+		for _, text := range warning.From(h) {
+			s.log.Warn("a request has written something that has no effect", zap.String("warning", string(text)))
+		}
 		if err != nil {
 			s.fail(w, r, err)
 			return

@@ -102,6 +102,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, bool) {
 		c.Fail("Error connecting to Consul agent: %s", err)
 		return nil, false
 	}
+	cfg.HttpClient.Transport = &warningPrinter{RoundTripper: cfg.HttpClient.Transport, app: c.App}
 	c.idle = append(c.idle, cfg.Transport)
 	return client, true
 }
