@@ -127,15 +127,19 @@ func TestUnderAndAny(t *testing.T) {
 
 func TestBadRules(t *testing.T) {
 	for text, part := range map[string]string{
-		`key {`:                               "rules:1",
-		`acl = "list"`:                        "Invalid acl policy",
-		`key "a" { policy = "rw" }`:           "Invalid key policy",
-		`node_prefix "a" { policy = "list" }`: "Invalid node_prefix policy",
-		`key "a" { }`:                         "Invalid key policy",
-		`kee "a" { policy = "read" }`:         "invalid config key kee",
-		`key "a" { polcy = "read" }`:          `"policy"`,
+		`key {`:                                            "rules:1",
+		`acl = "list"`:                                     "Invalid acl policy",
+		`key "a" { policy = "rw" }`:                        "Invalid key policy",
+		`node_prefix "a" { policy = "list" }`:              "Invalid node_prefix policy",
+		`key "a" { }`:                                      "Invalid key policy",
+		`kee "a" { } key "a" { policy = "rw" }`:            "Invalid key policy",
+		`key "a" { polcy = "read" }`:                       `"policy"`,
 		`service "a" { policy = "read" intentions = "x" }`: "intentions",
-		`node "a" { policy = "read" intentions = "read" }`: "only service rules",
+		`node "a" { intentions = "read" }`:                 "Invalid node policy",
+		`key "a" { policy = "deny" Policy = "write" }`:     "set twice",
+		`acl = ["read", "write"]`:                          "expected type",
+		`key = "read"`:                                     "expected type",
+		`acl { policy = "write" }`:                         "expected type",
 		strings.Repeat("#", 600<<10):                       "the maximum is",
 	} {
 		if _, err := acl.Parse(text); err == nil || !strings.Contains(err.Error(), part) {
@@ -147,6 +151,7 @@ func TestBadRules(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(`key_prefix "" { policy = "read" } operator = "write"`)
 	f.Add(`{"service": {"a": {"policy": "write", "intentions": "deny"}}}`)
+	f.Add(`{"Key": [{"a": {"policy": "Write", "x": 1,}}], "namespace": {},}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := acl.Parse(text)
 		if err != nil {

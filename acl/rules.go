@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 )
 
@@ -70,6 +71,11 @@ func (r Resource) fold(name string) string {
 type Rules struct {
 	global [resources]Access // for resources without names
 	names  [resources]names  // for resources with names
+
+	// Lenient is set by Parse if the text departs from the documented form. Release 0.2.0 cannot parse such a text.
+	Lenient bool
+	// Warnings are set by Parse for the parts of the text that have no effect.
+	Warnings warning.List
 }
 
 // names holds the exact-match and prefix rules for one resource.
@@ -169,12 +175,18 @@ func Parse(text string) (*Rules, error) {
 	if len(text) > maxRules {
 		return nil, fmt.Errorf("the ACL rules have %d bytes; the maximum is %d: divide them into several policies", len(text), maxRules)
 	}
-	tree, err := hclconf.Parse("rules", []byte(text))
-	if err != nil {
-		return nil, err
+	if tree, err := hclconf.Parse("rules", []byte(text)); err == nil {
+		if r, err := decodeRules(tree, hclconf.Options{}); err == nil {
+			return r, nil
+		}
 	}
+	return parseLenient(text)
+}
+
+// decodeRules reads rules in the documented form.
+func decodeRules(tree *hclconf.Node, opts hclconf.Options) (*Rules, error) {
 	var d document
-	if _, err := hclconf.Decode(tree, &d, hclconf.Options{}); err != nil {
+	if _, err := hclconf.Decode(tree, &d, opts); err != nil {
 		return nil, err
 	}
 	r := &Rules{}
@@ -220,7 +232,7 @@ func (r *Rules) add(res Resource, prefix bool, name string, rule rule) error {
 	}
 	r.names[res].set(prefix, name, a)
 	if res != Service {
-		if rule.Intentions != "" {
+		if rule.Intentions != "" { // parseLenient then drops the key
 			return fmt.Errorf("Invalid %s policy: the rule for %q sets intentions, which only service rules can do", kind, name)
 		}
 		return nil

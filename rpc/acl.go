@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/warning"
 )
 
 // Operations on tokens, policies and roles.
@@ -171,7 +172,8 @@ type ACLPolicySetRequest struct {
 // ACLPolicyReply carries the policy that was read or written.
 type ACLPolicyReply struct {
 	ReadMeta
-	Policy *acl.Policy
+	Policy   *acl.Policy
+	Warnings warning.List `cbor:",omitempty"` // about a policy that was written
 }
 
 // ACLPoliciesReply lists policies, sorted by ID.

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
 	"github.com/hashicorp/go-memdb"
@@ -30,14 +31,37 @@ func (s aclOps) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rp
 	if err := s.preparePolicy(&p, in.Restore); err != nil {
 		return nil, err
 	}
+	warnings, err := s.admitRules(&p)
+	if err != nil {
+		return nil, err
+	}
 	p.Seal()
 	if err := s.applyACLs(ctx, &fsm.ChangeACL{Policies: []*acl.Policy{&p}}); err != nil {
 		return nil, err
 	}
-	return &rpc.ACLPolicyReply{Policy: s.store.State().ACLs(nil).FindPolicy(p.ID)}, nil
+	return &rpc.ACLPolicyReply{Policy: s.store.State().ACLs(nil).FindPolicy(p.ID), Warnings: warnings}, nil
 }
 
-// preparePolicy validates p and assigns an ID if the policy is new.
+// admitRules returns an error unless all servers can parse the rules of p, and warnings for the parts without effect.
+func (s aclOps) admitRules(p *acl.Policy) (warnings warning.List, err error) {
+	rules, err := acl.Parse(p.Rules)
+	if err != nil {
+		return nil, fault.Newf(fault.Invalid, "Failed to parse ACL rules: %w", err)
+	}
+	if rules.Lenient {
+		err = s.store.RequireLevel(fsm.LenientRulesLevel)
+	}
+	if fault.Of(err) == fault.Conflict {
+		return nil, fault.Newf(fault.Conflict, "a server may run a release before 0.3.0, which cannot parse the rules of policy %q: "+
+			"upgrade all servers first, or write the rules in lower case, without unknown keys, repeated names and trailing commas", p.Name)
+	}
+	for _, w := range rules.Warnings {
+		warnings.Addf("policy %q: %s", p.Name, w)
+	}
+	return warnings, err
+}
+
+// preparePolicy validates p, except for its rules, and assigns an ID if the policy is new.
 func (s aclOps) preparePolicy(p *acl.Policy, restore bool) error {
 	now := s.store.State().ACLs(nil)
 	old := now.FindPolicy(p.ID)
@@ -58,9 +82,6 @@ func (s aclOps) preparePolicy(p *acl.Policy, restore bool) error {
 	}
 	if other := now.PolicyNamed(p.Name); other != nil && !strings.EqualFold(other.ID, p.ID) {
 		return fault.Newf(fault.Conflict, "Invalid Policy: A Policy with Name %q already exists", p.Name)
-	}
-	if _, err := acl.Parse(p.Rules); err != nil {
-		return fault.Newf(fault.Invalid, "Failed to parse ACL rules: %w", err)
 	}
 	if old != nil {
 		p.ID = old.ID

@@ -39,9 +39,11 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 	case token == nil, token.Expired(time.Now()), in.FromRemote && token.Local:
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	}
-	return &rpc.ACLResolveReply{Resolved: acl.Resolved{
-		Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: token.Grants(now).Policies,
-	}}, nil
+	policies := token.Grants(now).Policies
+	for i, p := range policies {
+		policies[i] = p.Portable() // the caller may run release 0.2.0
+	}
+	return &rpc.ACLResolveReply{Resolved: acl.Resolved{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies}}, nil
 }
 
 // lacks returns the permissions that the request's token does not have. It is a read, so that

@@ -85,17 +85,17 @@ func toLegacy(t *acl.Token, policies []*acl.Policy) *legacyToken {
 	return o
 }
 
-func (a legacyHandlers) create(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (a legacyHandlers) create(w http.ResponseWriter, r *http.Request) (any, error) {
 	in := new(legacyToken)
 	if err := decode(r, "ACL", in); err != nil {
 		return nil, err
 	}
-	return a.createToken(r, in)
+	return a.createToken(w, r, in)
 }
 
 // createToken creates a legacy token. It creates the policy first, because the token would
 // otherwise have no permissions.
-func (a legacyHandlers) createToken(r *http.Request, in *legacyToken) (any, error) {
+func (a legacyHandlers) createToken(w http.ResponseWriter, r *http.Request, in *legacyToken) (any, error) {
 	accessor, err := uuid.GenerateUUID()
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (a legacyHandlers) createToken(r *http.Request, in *legacyToken) (any, erro
 	case legacyManagement:
 		t.Policies = []acl.Link{{ID: acl.ManagementID}}
 	case "", legacyClient:
-		if own, err = a.setRules(r, accessor, "", in.Rules); err != nil {
+		if own, err = a.setRules(w, r, accessor, "", in.Rules); err != nil {
 			return nil, err
 		}
 		t.Policies = []acl.Link{{ID: own.ID}}
@@ -136,7 +136,7 @@ const cheapRules = 4 << 10
 
 // setRules stores rules in a token's dedicated policy. It updates the policy with the given id,
 // or creates one if id is empty.
-func (a legacyHandlers) setRules(r *http.Request, accessor, id, rules string) (*acl.Policy, error) {
+func (a legacyHandlers) setRules(w http.ResponseWriter, r *http.Request, accessor, id, rules string) (*acl.Policy, error) {
 	if err := shape.Rules(rules); err != nil {
 		return nil, err
 	}
@@ -155,10 +155,13 @@ func (a legacyHandlers) setRules(r *http.Request, accessor, id, rules string) (*
 	if err != nil {
 		return nil, failed(err)
 	}
+	if given, err := acl.Parse(rules); err == nil { // the translation leaves out what has no effect
+		given.Warnings.AddTo(w.Header())
+	}
 	return out.Policy, nil
 }
 
-func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (a legacyHandlers) update(w http.ResponseWriter, r *http.Request) (any, error) {
 	in := new(legacyToken)
 	if err := decode(r, "ACL", in); err != nil {
 		return nil, err
@@ -171,7 +174,7 @@ func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, err
 	case err != nil:
 		return nil, failed(err)
 	case was == nil:
-		return a.createToken(r, in)
+		return a.createToken(w, r, in)
 	}
 	t := *was.Token
 	own := slices.IndexFunc(t.Policies, func(l acl.Link) bool { return l.Name == legacyPolicyPrefix+t.AccessorID })
@@ -184,7 +187,7 @@ func (a legacyHandlers) update(_ http.ResponseWriter, r *http.Request) (any, err
 		if own >= 0 {
 			id = t.Policies[own].ID
 		}
-		p, err := a.setRules(r, t.AccessorID, id, in.Rules)
+		p, err := a.setRules(w, r, t.AccessorID, id, in.Rules)
 		if err != nil {
 			return nil, err
 		}
@@ -218,7 +221,7 @@ func (a legacyHandlers) find(r *http.Request) (*rpc.ACLTokenReply, error) {
 	return out, nil
 }
 
-func (a legacyHandlers) clone(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (a legacyHandlers) clone(w http.ResponseWriter, r *http.Request) (any, error) {
 	was, err := a.find(r)
 	switch {
 	case err != nil:
@@ -228,7 +231,7 @@ func (a legacyHandlers) clone(_ http.ResponseWriter, r *http.Request) (any, erro
 	}
 	o := toLegacy(was.Token, was.Expanded.Policies)
 	o.ID = ""
-	return a.createToken(r, o)
+	return a.createToken(w, r, o)
 }
 
 func (a legacyHandlers) destroy(_ http.ResponseWriter, r *http.Request) (any, error) {

@@ -34,7 +34,7 @@ func (a handlers) policies(w http.ResponseWriter, r *http.Request) (any, error) 
 	return list, nil
 }
 
-func (a handlers) setPolicy(r *http.Request, p *acl.Policy) (any, error) {
+func (a handlers) setPolicy(w http.ResponseWriter, r *http.Request, p *acl.Policy) (any, error) {
 	if err := shape.Rules(p.Rules); err != nil {
 		return nil, err
 	}
@@ -42,10 +42,11 @@ func (a handlers) setPolicy(r *http.Request, p *acl.Policy) (any, error) {
 	if err != nil {
 		return nil, failed(err)
 	}
+	out.Warnings.AddTo(w.Header())
 	return out.Policy, nil
 }
 
-func (a handlers) createPolicy(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (a handlers) createPolicy(w http.ResponseWriter, r *http.Request) (any, error) {
 	in := new(acl.Policy)
 	if err := decode(r, "Policy", in); err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func (a handlers) createPolicy(_ http.ResponseWriter, r *http.Request) (any, err
 	if in.ID != "" {
 		return nil, edge.BadRequest("Cannot specify the ID when creating a new policy")
 	}
-	return a.setPolicy(r, in)
+	return a.setPolicy(w, r, in)
 }
 
 func (a handlers) showPolicy(w http.ResponseWriter, r *http.Request, id, name string) (any, error) {
@@ -94,7 +95,7 @@ func (a handlers) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, edge.BadRequest("Policy ID in URL and payload do not match")
 	}
 	in.ID = id
-	return a.setPolicy(r, in)
+	return a.setPolicy(w, r, in)
 }
 
 // needACLRead returns an error unless the request's token has acl:read.

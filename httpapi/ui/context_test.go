@@ -70,7 +70,7 @@ func TestFormsKeepInput(t *testing.T) {
 		{&world{failing: rpc.KeyApply.Name}, "kv/", "1", "", http.StatusInternalServerError, "Your text"},
 		{&world{}, "kv/", "1", strings.Repeat("x", 1000), http.StatusBadRequest, "kv_max_value_size"},
 		{&world{}, "acls/policies/p", "5", "", http.StatusConflict, "Save mine"},
-		{&world{}, "acls/policies", "0", "\nkeys \"a\" {}", http.StatusBadRequest, `data-line="2"`},
+		{&world{}, "acls/policies", "0", "\nkey \"a\" { polcy = \"read\" }", http.StatusBadRequest, `data-line="2"`},
 		{&world{}, "config", "0", "Kind = \"service-defaults\"\nName = \"a\"\nProtocoll = \"http\"", http.StatusBadRequest, `data-line="3"`},
 		{&world{}, "queries", "0", "Name = \"a\"\nServise {}", http.StatusBadRequest, `data-line="2"`},
 		{&world{}, "queries/deleted", "3", "", http.StatusNotFound, "Your text"},
@@ -83,6 +83,20 @@ func TestFormsKeepInput(t *testing.T) {
 			!strings.Contains(page, tt.want) || !strings.Contains(page, "# &lt;mine&gt;") {
 			t.Errorf("%s, want %d %s: %d %s", tt.path, tt.code, tt.want, r.Code, page)
 		}
+	}
+}
+
+func TestSavedWithWarning(t *testing.T) {
+	w := &world{edit: func(reply any) error {
+		if out, ok := reply.(*rpc.ACLPolicyReply); ok {
+			out.Warnings.Addf("no effect")
+		}
+		return nil
+	}}
+	form := url.Values{"action": {"save"}, "index": {"0"}, "value": {`keys "a" {}`}}
+	r := post(serve(t, w, true, Config{}), "/ui/dc1/acls/policies", form)
+	if to := r.Header().Get("Location"); !strings.HasSuffix(to, "said=warned") {
+		t.Errorf("status %d, redirect to %q", r.Code, to)
 	}
 }
 

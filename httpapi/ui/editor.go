@@ -11,6 +11,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/warning"
 	"consul.internal/rpc"
 )
 
@@ -127,6 +128,8 @@ func submit(c *call) (any, error) {
 	case err == nil && d.Secret != "":
 		d.Back = link
 		return c.showDraft(d, http.StatusOK)
+	case err == nil && len(warning.From(c.w.Header())) > 0:
+		return c.redirect(withNotice(link, "warned"))
 	case err == nil:
 		return c.redirect(withNotice(link, said))
 	case deleting && errors.Is(err, errConflict):

@@ -58,6 +58,7 @@ func policyDraft(c *call) (*draft, error) {
 		if err != nil {
 			return "", err
 		}
+		out.Warnings.AddTo(c.w.Header())
 		return c.link(c.dc, "acls", "policies", out.Policy.ID), nil
 	}
 	return d, nil
@@ -170,6 +171,7 @@ func setToken(c *call, in *rpc.ACLTokenSetRequest, rules string) (*rpc.ACLTokenR
 	if err != nil {
 		return nil, fmt.Errorf("could not create the policy %q, which is named after the description: %w", name, err)
 	}
+	made.Warnings.AddTo(c.w.Header())
 	in.Set.Policies = append(in.Set.Policies, acl.Link{ID: made.Policy.ID})
 	out, err := rpc.Call(ctx, c.Caller, rpc.ACLTokenSet, in)
 	if err != nil {

@@ -74,6 +74,7 @@ func crumbs(key string) []crumb {
 func notice(c *call) string {
 	return map[string]string{
 		"saved": "Saved.", "deleted": "Deleted.",
+		"warned":   "Saved, but a part of it has no effect. The agent's log names that part.",
 		"conflict": "Nothing was changed: somebody else has changed this in the meantime. This is the new version.",
 		"exists":   "Not created: a folder with this name already exists.",
 		"released": "The lock was released.", "ended": "The session was ended.",

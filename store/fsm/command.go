@@ -47,6 +47,9 @@ const Level = 4
 // OutageLevel is the command level that introduced the ID of the replicated data and the grace of sessions.
 const OutageLevel = 4
 
+// LenientRulesLevel is the first level at which servers parse all ACL rules that Consul accepts. It adds no commands.
+const LenientRulesLevel = 4
+
 // MeshLevel is the command level that introduced the service mesh's commands and tables.
 const MeshLevel = 3
 

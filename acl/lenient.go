@@ -1,0 +1,159 @@
+package acl
+
+import (
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"consul.internal/internal/hclconf"
+	"consul.internal/internal/warning"
+)
+
+// jsonComma matches a JSON string, or a comma before a closing bracket.
+var jsonComma = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|,\s*[}\]]`)
+
+// lenient reads what Consul accepts beyond the documented form of rules: keys and access levels in any
+// case, several rules for one name, trailing commas in JSON, and unknown keys, which have no effect.
+// Namespace and partition blocks are such keys, also the default ones: Consul's community edition ignores them.
+type lenient struct {
+	opts     hclconf.Options
+	parts    []*Rules
+	warnings warning.List
+}
+
+func parseLenient(text string) (*Rules, error) {
+	if strings.HasPrefix(strings.TrimLeft(text, "\ufeff \t\r\n"), "{") {
+		text = jsonComma.ReplaceAllStringFunc(text, func(match string) string {
+			if match[0] == ',' {
+				return " " + match[1:]
+			}
+			return match
+		})
+	}
+	tree, err := hclconf.Parse("rules", []byte(text))
+	if err != nil {
+		return nil, err
+	}
+	var known []string
+	for _, f := range hclconf.Fields(reflect.TypeFor[document]()) {
+		known = append(known, f.Tag.Get("hcl"))
+	}
+	l := &lenient{opts: hclconf.Options{}.Many()}
+	for _, f := range tree.Fields {
+		if f.Key = strings.ToLower(f.Key); !slices.Contains(known, f.Key) {
+			l.ignore(f, known)
+		} else if err := l.resource(f); err != nil {
+			return nil, err
+		}
+	}
+	r := Merge(l.parts...)
+	r.Lenient, r.Warnings = true, l.warnings
+	return r, nil
+}
+
+// resource reads each rule of a top-level field as a document of its own.
+func (l *lenient) resource(f hclconf.Field) error {
+	for _, block := range items(f.Value) {
+		if block.Kind != hclconf.Object { // such as operator = "read"
+			f.Value.Text = strings.ToLower(f.Value.Text)
+			return l.decode(objectWith(f, f.Value))
+		}
+		for _, name := range block.Fields {
+			for _, body := range items(name.Value) {
+				l.tidy(f.Key, body)
+				if err := l.decode(objectWith(f, objectWith(name, body))); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (l *lenient) decode(tree *hclconf.Node) error {
+	r, err := decodeRules(tree, l.opts)
+	if err == nil {
+		l.parts = append(l.parts, r)
+	}
+	return err
+}
+
+// tidy converts a rule's keys and access levels to lower case, and removes its unknown keys. A rule
+// without a policy keeps them, so that its error can name a misspelled one.
+func (l *lenient) tidy(kind string, body *hclconf.Node) {
+	known := []string{"policy", "sentinel"}
+	if strings.TrimSuffix(kind, "_prefix") == Service.String() {
+		known = append(known, "intentions")
+	}
+	for i := range body.Fields {
+		f := &body.Fields[i]
+		f.Key, f.Value.Text = strings.ToLower(f.Key), strings.ToLower(f.Value.Text)
+	}
+	if body.Get("policy") == nil {
+		return
+	}
+	body.Fields = slices.DeleteFunc(body.Fields, func(f hclconf.Field) bool {
+		unknown := !slices.Contains(known, f.Key)
+		if unknown {
+			l.ignore(f, known)
+		}
+		return unknown
+	})
+}
+
+func (l *lenient) ignore(f hclconf.Field, known []string) {
+	advice := "remove it"
+	if kind := strings.TrimSuffix(f.Key, "_prefix"); kind == "namespace" || kind == "partition" {
+		advice = "there are no " + kind + "s, so move the rules that should apply out of the block"
+	} else if near := hclconf.Nearest(f.Key, known); near != "" {
+		advice = `the nearest valid key is "` + near + `"`
+	}
+	l.warnings.Addf("%s: %.64q has no effect, and neither grants nor denies anything; %s", hclconf.Place(f.KeyRange), f.Key, advice)
+}
+
+// items returns the elements of a list, such as repeated blocks, or else n alone.
+func items(n *hclconf.Node) []*hclconf.Node {
+	if n.Kind == hclconf.List {
+		return n.Items
+	}
+	return []*hclconf.Node{n}
+}
+
+// objectWith returns an object whose only field is f, with the given value.
+func objectWith(f hclconf.Field, value *hclconf.Node) *hclconf.Node {
+	f.Value = value
+	return &hclconf.Node{Kind: hclconf.Object, Fields: []hclconf.Field{f}, Range: f.KeyRange}
+}
+
+// Portable returns p, or a copy with equivalent rules if release 0.2.0 cannot parse those of p.
+func (p *Policy) Portable() *Policy {
+	r, err := Parse(p.Rules)
+	if err != nil || !r.Lenient {
+		return p
+	}
+	doc := map[string]any{}
+	blocks := func(key string, res Resource, rules, intentions map[string]Access) {
+		all := map[string]map[string]string{}
+		for name, a := range rules {
+			all[name] = map[string]string{"policy": a.String()}
+			if res == Service {
+				all[name]["intentions"] = intentions[name].String()
+			}
+		}
+		doc[key] = all
+	}
+	for res := range resources {
+		if !res.named() {
+			doc[res.String()] = r.global[res].String()
+		} else if res != Intention {
+			blocks(res.String(), res, r.names[res].exact, r.names[Intention].exact)
+			blocks(res.String()+"_prefix", res, r.names[res].prefix, r.names[Intention].prefix)
+		}
+	}
+	text, _ := json.Marshal(doc) // cannot fail: doc has only maps and strings
+	out := *p
+	out.Rules = string(text)
+	return &out
+}
