@@ -40,7 +40,8 @@ With ACLs the token needs operator:read and node:read; for -services also agent:
 and service:read.`).WithClient(false)
 	timeout := c.Flags.Duration("timeout", 2*time.Minute, "How long to wait for the cluster to become healthy; 0 waits forever.")
 	servers := c.Flags.Uint("servers", 0, "Minimum number of voters. Default: the servers' bootstrap_expect.")
-	services := c.Flags.Bool("services", false, "Also wait until all of this agent's services are in the catalog with no critical checks.")
+	services := c.Flags.Bool("services", false, "Also wait until all of this agent's services are in the catalog with no critical checks. "+
+		"Services in maintenance may be critical.")
 	return c.DoWithClient(func(client *api.Client) int {
 		if *timeout < 0 {
 			c.Fail("-timeout is %s: it must not be negative", *timeout)
@@ -208,7 +209,14 @@ func (o observer) missingServices(q *api.QueryOptions) ([]string, error) {
 			missing = append(missing, fmt.Sprintf("service %s is not in the catalog", id))
 		}
 	}
+	maintained := func(id string) bool {
+		return slices.ContainsFunc(checks, func(c *api.HealthCheck) bool { return c.CheckID == api.ServiceMaintPrefix+id })
+	}
 	for _, check := range checks {
+		id := check.ServiceID
+		if s := local[id]; maintained(id) || s != nil && s.Proxy != nil && maintained(s.Proxy.DestinationServiceID) {
+			continue // an operator has taken the service, and with it its sidecar, out of the answers
+		}
 		if check.Status == api.HealthCritical {
 			missing = append(missing, fmt.Sprintf("check %s is critical", check.CheckID))
 		}

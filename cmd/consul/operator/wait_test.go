@@ -59,12 +59,16 @@ func TestObserve(t *testing.T) {
 		{members, `"Status":3`, `"Status":1`, "server n3 is not in the leader's raft cluster"},
 		{"/v1/catalog/node/n1", "web", "api", "service web is not in the catalog"},
 		{"/v1/health/node/n1", "warning", "critical", "check c is critical"},
+		{"/v1/health/node/n1", "[", `[{"CheckID":"_service_maintenance:web","ServiceID":"web","Status":"critical"},
+			{"CheckID":"own","ServiceID":"web","Status":"critical"},{"CheckID":"alias","ServiceID":"car","Status":"critical"},
+			{"CheckID":"other","ServiceID":"db","Status":"critical"},`, "check other is critical"},
+		{"/v1/health/node/n1", "[", `[{"CheckID":"_node_maintenance","Status":"critical"},`, "check _node_maintenance is critical"},
 	} {
 		answers := map[string]string{
 			state: states, "/v1/status/leader": `"10.0.0.1:8300"`,
 			members:          `[{"Name":"n1","Status":1,"Tags":{"role":"consul","id":"i1","expect":"2"}},{"Name":"n3","Status":3,"Tags":{"role":"consul","id":"i3"}}]`,
-			"/v1/agent/self": `{"Config":{"NodeName":"n1"}}`, "/v1/agent/services": `{"web":{}}`,
-			"/v1/catalog/node/n1": `{"Services":{"web":{}}}`, "/v1/health/node/n1": `[{"CheckID":"c","Status":"warning"}]`,
+			"/v1/agent/self": `{"Config":{"NodeName":"n1"}}`, "/v1/agent/services": `{"web":{},"car":{"Proxy":{"DestinationServiceID":"web"}}}`,
+			"/v1/catalog/node/n1": `{"Services":{"web":{},"car":{}}}`, "/v1/health/node/n1": `[{"CheckID":"c","Status":"warning"}]`,
 		}
 		answers[tt.path] = strings.Replace(answers[tt.path], tt.old, tt.new, 1)
 		commandtest.Answering(t, answers)
