@@ -78,7 +78,7 @@ func (c *Config) planRegistered(def *definition.Service) (*servicePlan, error) {
 		return nil, fault.Newf(fault.Invalid,
 			"Connect.Unit and Connect.User cannot be registered over HTTP: define the service in the agent's configuration files")
 	}
-	if err := cmp.Or(def.Validate(), def.ValidateNames(), def.ValidateMesh()); err != nil {
+	if err := cmp.Or(def.Validate(), def.ValidateNames(), def.ValidateMesh(), def.ValidateGateway()); err != nil {
 		return nil, err
 	}
 	p := planService(def)

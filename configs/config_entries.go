@@ -25,6 +25,9 @@ func (r *resolver) configEntries(used bool) []*configentry.Entry {
 			r.errorf(key, "%s[%d]: %v", key, i, err)
 			continue
 		}
+		for _, w := range e.Warnings(nil) {
+			r.warnf(key, "%s[%d]: %s", key, i, w)
+		}
 		name := e.Kind + "/" + e.Name
 		if at, twice := first[name]; twice {
 			r.errorf(key, "%s[%d]: %s is already defined at %s", key, i, name, fmt.Sprintf("%s[%d]", key, at))

@@ -83,7 +83,7 @@ func (s agentAPI) serviceRead(w http.ResponseWriter, r *http.Request) (any, erro
 	return info, nil
 }
 
-func (s agentAPI) serviceRegister(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (s agentAPI) serviceRegister(w http.ResponseWriter, r *http.Request) (any, error) {
 	def, err := definition.DecodeService(r.Body)
 	if err != nil {
 		return nil, edge.DecodeFailed(err)
@@ -106,7 +106,12 @@ func (s agentAPI) serviceRegister(_ http.ResponseWriter, r *http.Request) (any, 
 	if err := s.guard().needRegister(r, def); err != nil {
 		return nil, err
 	}
-	return nil, remoteError(s.deps.Local.RegisterService(r.Context(), def, agent.RegisterOptions{ReplaceExistingChecks: replace}))
+	warnings := def.Warnings()
+	if err := s.deps.Local.RegisterService(r.Context(), def, agent.RegisterOptions{ReplaceExistingChecks: replace}); err != nil {
+		return nil, remoteError(err)
+	}
+	warnings.AddTo(w.Header())
+	return nil, nil
 }
 
 func (s agentAPI) serviceDeregister(_ http.ResponseWriter, r *http.Request) (any, error) {

@@ -8,6 +8,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/shape"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 )
 
@@ -35,7 +36,7 @@ type catalogService struct {
 	Weights *catalog.Weights
 }
 
-func (s catalogAPI) register(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error) {
 	var body registration
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
@@ -71,6 +72,9 @@ func (s catalogAPI) register(_ http.ResponseWriter, r *http.Request) (any, error
 	if err := shape.Checks(len(in.Checks), service.Tags, service.Name, in.Node.Name); err != nil {
 		return nil, err
 	}
+	if err := definition.ValidateGateway(service.Kind, service.Port, &service.Proxy); err != nil {
+		return nil, edge.BadRequest(err.Error())
+	}
 	for _, c := range in.Checks {
 		if c != nil {
 			c.Type = cmp.Or(c.Type, c.Definition.Type())
@@ -79,6 +83,7 @@ func (s catalogAPI) register(_ http.ResponseWriter, r *http.Request) (any, error
 	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogRegister, in); err != nil {
 		return nil, edge.Remote(err)
 	}
+	definition.Warnings(service.Name, service.Kind, &service.Proxy).AddTo(w.Header())
 	return true, nil
 }
 

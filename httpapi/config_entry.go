@@ -25,7 +25,7 @@ func configRoutes(b *edge.Base) []edge.Route {
 type configHandlers struct{ *edge.Base }
 
 // write stores the config entry sent in the request body.
-func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (a configHandlers) write(w http.ResponseWriter, r *http.Request) (any, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, edge.DecodeFailed(err)
@@ -45,6 +45,7 @@ func (a configHandlers) write(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
+	out.Warnings.AddTo(w.Header())
 	return out.Done, nil
 }
 

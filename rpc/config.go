@@ -1,6 +1,9 @@
 package rpc
 
-import "consul.internal/model/configentry"
+import (
+	"consul.internal/internal/warning"
+	"consul.internal/model/configentry"
+)
 
 // Operations on config entries.
 var (
@@ -25,7 +28,10 @@ type ConfigApplyRequest struct {
 }
 
 // ConfigApplyReply reports whether the write was applied. Done is false if the CAS check failed.
-type ConfigApplyReply struct{ Done bool }
+type ConfigApplyReply struct {
+	Done     bool
+	Warnings warning.List `cbor:",omitempty"`
+}
 
 // ConfigGetRequest looks up a config entry by kind and name.
 type ConfigGetRequest struct {

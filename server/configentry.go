@@ -93,8 +93,19 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		out.Done, err = store.ChangeConfig(ctx, s.store, change)
+		if out.Done && in.Put != nil {
+			out.Warnings = in.Put.Warnings(s.knownDatacenters())
+		}
 		return 0, err
 	})
+}
+
+// knownDatacenters returns the names of all datacenters, or nil if the server has no list of them.
+func (s configOps) knownDatacenters() []string {
+	if s.deps.Datacenters == nil {
+		return nil
+	}
+	return s.deps.Datacenters.Datacenters()
 }
 
 func (s configOps) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.ConfigEntriesReply, error) {

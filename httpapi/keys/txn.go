@@ -11,6 +11,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
@@ -148,21 +149,25 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 			out.Service.Port = cmp.Or(out.Service.Port, out.Service.Ports.Default())
 			ops[i].Service = out
 		}
-		if err := checkNames(&ops[i]); err != nil {
+		if err := checkWrite(&ops[i]); err != nil {
 			return nil, err
 		}
 	}
 	return ops, nil
 }
 
-// checkNames rejects operations that would write names with control characters.
-func checkNames(op *kv.Op) error {
+// checkWrite rejects operations that would write names with control characters, or an invalid gateway.
+func checkWrite(op *kv.Op) error {
 	writes := func(v kv.Verb) bool { return v == kv.Set || v == kv.CAS }
 	switch {
 	case op.Node != nil && writes(op.Node.Verb):
 		return edge.CheckNames(op.Node.Node.Name, nil)
 	case op.Service != nil && writes(op.Service.Verb):
-		return edge.CheckNames("", &op.Service.Service)
+		s := &op.Service.Service
+		if err := definition.ValidateGateway(s.Kind, s.Port, &s.Proxy); err != nil {
+			return edge.BadRequest(err.Error())
+		}
+		return edge.CheckNames("", s)
 	case op.Check != nil && writes(op.Check.Verb):
 		return edge.CheckNames("", nil, &op.Check.Check)
 	}

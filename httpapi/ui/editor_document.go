@@ -54,6 +54,9 @@ func entryDraft(c *call) (*draft, error) {
 		if err == nil && !out.Done {
 			return errConflict
 		}
+		if err == nil {
+			out.Warnings.AddTo(c.w.Header())
+		}
 		return err
 	}
 	d.remove = func() error { return apply(nil) }

@@ -16,6 +16,9 @@ import (
 // violate them, and such entries must still be replayed and replicated.
 func Admit(s Set, kind, name string, put *Entry) error {
 	if kind == KindServiceDefaults && put != nil {
+		if p := put.Body.ServiceDefaults.Protocol; !validProtocol(p) {
+			return fault.Newf(fault.Invalid, "invalid value for protocol: %.64q; use tcp, http, http2 or grpc", p)
+		}
 		if err := checkUpstreamRates(put.Meta); err != nil {
 			return err
 		}

@@ -16,6 +16,8 @@ type Set interface {
 
 func protocolOfHTTP(p string) bool { return p == "http" || p == "http2" || p == "grpc" }
 
+func validProtocol(p string) bool { return p == "" || p == "tcp" || protocolOfHTTP(p) }
+
 // Protocol returns the protocol of a service: from its service-defaults, else from
 // proxy-defaults, else tcp.
 func Protocol(s Set, service string) string {

@@ -91,6 +91,12 @@ func (e *examiner) service(s *Service) {
 			e.failf(s.Pos, "service %q: %s", s.Name, err)
 		}
 	}
+	if err := s.ValidateGateway(); err != nil { // no error: an agent must start with the files of an earlier release
+		e.warnf(s.Pos, "service %q: %s", s.Name, err)
+	}
+	for _, w := range unmarkedWarnings(s.Name, s.Kind, &s.Proxy) {
+		e.warnf(s.Pos, "%s", w)
+	}
 	if id := cmp.Or(s.ID, s.Name); id != "" {
 		if first, twice := e.services[id]; twice {
 			e.failf(s.Pos, "service %q: duplicate service ID %q: the service at %s has it already; "+

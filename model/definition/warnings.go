@@ -1,0 +1,85 @@
+package definition
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+)
+
+const noEffect = "service %.100q: %.100s is stored, but has no effect; docs/mesh.md says what the built-in proxy obeys"
+
+// Warnings returns the parts of a service's registration that have no effect.
+func Warnings(name, kind string, p *catalog.Proxy) warning.List {
+	list := unmarkedWarnings(name, kind, p)
+	add := func(is bool, field string) {
+		if is {
+			list.Addf(noEffect, name, field)
+		}
+	}
+	add(p.Mode != "" && p.Mode != "direct", "Proxy.Mode")
+	add(p.MutualTLSMode != "" && p.MutualTLSMode != "strict", "Proxy.MutualTLSMode")
+	add(usesGateway(p.MeshGateway), "Proxy.MeshGateway")
+	add(isSet(p.TransparentProxy), "Proxy.TransparentProxy")
+	add(isSet(p.AccessLogs), "Proxy.AccessLogs")
+	add(isSet(p.EnvoyExtensions), "Proxy.EnvoyExtensions")
+	return list
+}
+
+// Warnings returns the parts of s and of its sidecar that have no effect.
+func (s *Service) Warnings() warning.List {
+	list := Warnings(s.Name, s.Kind, &s.Proxy)
+	if car := s.SidecarService("", 1); car != nil {
+		for _, w := range car.Warnings() {
+			list.Addf("%s", w)
+		}
+	}
+	return list
+}
+
+// unmarkedWarnings returns the warnings that no `later` tag gives for a configuration file.
+func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
+	if isGateway(kind) {
+		list.Addf("service %.100q: it is registered, but no %.64s runs here and no connection uses one; see docs/mesh.md", name, kind)
+	}
+	obeyed := []string{
+		"DestinationType", "DestinationName", "Datacenter", "Config",
+		"LocalBindAddress", "LocalBindPort", "LocalBindSocketPath", "LocalBindSocketMode",
+	}
+	for _, u := range catalog.Objects(p.Upstreams) {
+		for _, key := range slices.Sorted(maps.Keys(u)) {
+			unused := !slices.Contains(obeyed, key) && isSet(u[key])
+			switch key {
+			case "DestinationNamespace", "DestinationPartition":
+				unused = unused && u.Text(key) != "default"
+			case "MeshGateway": // completeProxy copies the proxy's mode, which has a warning of its own
+				unused = usesGateway(u.Child(key)) && u.Child(key).Text("Mode") != p.MeshGateway.Text("Mode")
+			}
+			if unused {
+				list.Addf(noEffect, name, key+" of the upstream "+u.Text("DestinationName"))
+			}
+		}
+	}
+	return list
+}
+
+func usesGateway(o catalog.Object) bool { return o.Text("Mode") != "" && o.Text("Mode") != "none" }
+
+// isSet reports whether a decoded value has anything but zero values, which clients send for unset fields.
+func isSet(value any) bool {
+	switch v := reflect.ValueOf(value); v.Kind() {
+	case reflect.Invalid:
+		return false
+	case reflect.Map, reflect.Slice:
+		for _, item := range v.Seq2() {
+			if isSet(item.Interface()) {
+				return true
+			}
+		}
+		return false
+	default:
+		return !v.IsZero()
+	}
+}

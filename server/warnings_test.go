@@ -1,0 +1,81 @@
+package server_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+)
+
+func TestConfigEntryWarnings(t *testing.T) {
+	s := openPrimary(t, master)
+	write := func(text string) *rpc.ConfigApplyRequest {
+		return &rpc.ConfigApplyRequest{Target: by(master), Put: entry(t, text)}
+	}
+	out := do(t, s, rpc.ConfigApply, write(`{"Kind":"service-resolver","Name":"web","Failover":{"*":{"Datacenters":["dc2","dc9"]}}}`))
+	if len(out.Warnings) != 1 || !strings.Contains(string(out.Warnings[0]), `unknown datacenter "dc9"`) {
+		t.Errorf("warnings %q", out.Warnings)
+	}
+	misspelled := write(`{"Kind":"service-defaults","Name":"db","Protocol":"htpp"}`)
+	denied(t, s, rpc.ConfigApply, misspelled, fault.Invalid, "invalid value for protocol")
+	// The log of an earlier release and replication apply the command without the handler.
+	if done, err := store.ChangeConfig(t.Context(), s.st, &fsm.ChangeConfig{Put: misspelled.Put}); !done || err != nil {
+		t.Errorf("a stored entry is not applied: %v, %v", done, err)
+	}
+}
+
+func TestLenientRulesBesideEarlierRelease(t *testing.T) {
+	cfg := store.DefaultConfig()
+	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
+	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
+	wire.Connect(addr, wire)
+	var pool atomic.Pointer[[]store.Candidate]
+	pool.Store(new([]store.Candidate))
+	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate { return *pool.Load() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer st.Close()
+	if err := st.Open(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := st.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s := server.New(server.Config{
+		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: server.ACL{Enabled: true, InitialManagement: master},
+	}, server.Deps{Store: st, Log: zap.NewNop()})
+	s.BootstrapACL(t.Context())
+
+	const rules = `operator = "Read" namespace "other" { acl = "write" }`
+	in := &rpc.ACLPolicySetRequest{ACLWrite: writing(master), Set: acl.Policy{Name: "p", Rules: rules}}
+	pool.Store(&[]store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: 3}})
+	denied(t, s, rpc.ACLPolicySet, in, fault.Conflict, "upgrade all servers first")
+	policy(t, s, "documented", `operator = "read"`)
+
+	pool.Store(new([]store.Candidate))
+	out := do(t, s, rpc.ACLPolicySet, in)
+	if out.Policy.Rules != rules || !strings.Contains(fmt.Sprint(out.Warnings), `policy "p": rules:1:19: "namespace" has no effect`) {
+		t.Errorf("rules %q, warnings %q", out.Policy.Rules, out.Warnings)
+	}
+	set := acl.Token{Policies: []acl.Link{{ID: out.Policy.ID}}}
+	secret := do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(master), Set: set}).Token.SecretID
+	denied(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: asking(secret)}, fault.Denied, "Permission denied")
+	sent, err := acl.Parse(do(t, s, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: by(secret)}).Policies[0].Rules)
+	if err != nil || sent.Lenient || !acl.NewAuthorizer(sent, acl.Options{}).Allowed(acl.Operator, "", acl.Read) {
+		t.Errorf("an agent gets %+v, %v", sent, err)
+	}
+	if st.State().ACLs(nil).FindPolicy(out.Policy.ID).Rules != rules {
+		t.Error("resolving a token has changed the stored rules")
+	}
+}
