@@ -194,8 +194,8 @@ func startProxy(t *testing.T) *proxy {
 func (p *proxy) log(t *testing.T) string { return read(t, p.logFile) }
 
 // command returns the output of a command on HAProxy's socket.
-func (p *proxy) command(ctx context.Context, line string) (string, error) {
-	c, err := new(net.Dialer).DialContext(ctx, "unix", p.socket)
+func (p *proxy) command(line string) (string, error) {
+	c, err := net.Dial("unix", p.socket)
 	if err != nil {
 		return "", err
 	}
@@ -208,8 +208,8 @@ func (p *proxy) command(ctx context.Context, line string) (string, error) {
 // await waits until exactly the servers with these addresses are up.
 func (p *proxy) await(t *testing.T, want []string) {
 	t.Helper()
-	harness.Eventually(t, fmt.Sprint(len(want), " servers"), func(ctx context.Context) error {
-		out, err := p.command(ctx, "show stat")
+	harness.Eventually(t, fmt.Sprint(len(want), " servers"), func(context.Context) error {
+		out, err := p.command("show stat")
 		if err != nil {
 			return err
 		}
@@ -235,8 +235,8 @@ func (p *proxy) await(t *testing.T, want []string) {
 func (p *proxy) awaitAnswers(t *testing.T, n int) {
 	t.Helper()
 	counter, first := regexp.MustCompile(`\svalid:\s+(\d+)`), -1
-	harness.Eventually(t, "more DNS answers", func(ctx context.Context) error {
-		out, err := p.command(ctx, "show resolvers")
+	harness.Eventually(t, "more DNS answers", func(context.Context) error {
+		out, err := p.command("show resolvers")
 		found := counter.FindStringSubmatch(out)
 		if found == nil {
 			return fmt.Errorf("show resolvers printed %q: %v", out, err)
