@@ -2,6 +2,7 @@ package hclconf
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,7 +86,11 @@ func (o Options) parseTokens(name string, src, masked []byte) (*Node, error) {
 	for _, d := range diags {
 		if d.Subject != nil && !bad[d.Subject.Start.Line] {
 			bad[d.Subject.Start.Line] = true
-			p.errs.add(*d.Subject, "%s: %s", strings.ToLower(d.Summary), d.Detail)
+			detail := d.Detail
+			if at := min(d.Subject.Start.Byte, len(src)); d.Summary == "Invalid character" {
+				detail = cmp.Or(foreignCharacter(src[at:]), detail)
+			}
+			p.errs.add(*d.Subject, "%s: %s", strings.ToLower(d.Summary), detail)
 		}
 	}
 	root := newObject(hcl.Range{Filename: name, Start: hcl.InitialPos, End: hcl.InitialPos}, p.errs)

@@ -51,3 +51,10 @@ func TestJSONNamesCharacter(t *testing.T) {
 		}
 	}
 }
+
+func TestHCLNamesCharacter(t *testing.T) {
+	const want = "f:1:2: invalid character: a no-break space (U+00A0)"
+	if _, err := Parse("f", []byte("a\u00a0= 1")); err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("%v, want %s", err, want)
+	}
+}
