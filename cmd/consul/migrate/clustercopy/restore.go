@@ -43,8 +43,12 @@ func RestoreKinds() []Kind {
 // ordered, so that a write is repeated after the deletion of an entry that had its name.
 func byID(name, path string) Kind {
 	return Kind{Name: name, ordered: true,
-		put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
-			return to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
+		put: func(ctx context.Context, to *Cluster, e, old *entry) error {
+			err := to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
+			if old == nil && strings.Contains(consulhttp.Status(err).Text, e.id) { // the text may show a query's secret ID
+				return errors.New("the cluster cannot create it under its ID: upgrade this agent and all servers first")
+			}
+			return err
 		},
 		remove: func(ctx context.Context, to *Cluster, e *entry) error {
 			err := to.write(ctx, http.MethodDelete, path+"/"+url.PathEscape(e.id), nil)
