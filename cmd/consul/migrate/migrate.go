@@ -65,7 +65,7 @@ not be copied, or changed during the copy.`).WithClient(false)
 	c.Flags.BoolVar(&m.prune, "prune", false,
 		"Delete the copies of entries that the source no longer has. Needs -only or -prefix.")
 	c.Flags.BoolVar(&m.verbose, "verbose", false, "List every entry that is created or exists only here, instead of ten per kind.")
-	c.Flags.DurationVar(&m.timeout, "timeout", 2*time.Minute, "Timeout for each request. All keys are read in a single request.")
+	c.Flags.DurationVar(&m.timeout, "timeout", defaultTimeout, "Timeout for each request. All keys are read in a single request.")
 	c.Flags.StringVar(&m.tokenFile, "source-token-file", "",
 		"File that holds the ACL token of the source. The token may also be in "+sourceTokenEnv+".")
 	c.Flags.StringVar(&m.datacenter, "source-datacenter", "", "Datacenter to copy. Default: that of the agent at SOURCE.")
@@ -82,12 +82,7 @@ not be copied, or changed during the copy.`).WithClient(false)
 		if _, ok := c.OpenWith(cfg); !ok {
 			return 1
 		}
-		m.to = m.cluster("destination", consulhttp.Client{
-			URL: cfg.Scheme + "://" + cfg.Address + cfg.PathPrefix, Token: cfg.Token, Transport: cfg.HttpClient.Transport,
-		})
-		if strings.HasPrefix(cfg.Address, "/") { // a Unix socket, which the transport dials
-			m.to.Client.URL = "http://localhost"
-		}
+		m.to = m.cluster("destination", clientOf(cfg))
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		same, err := m.start(ctx, args[0])

@@ -115,7 +115,11 @@ func (r *restorer) restorePart(f io.Reader, kinds []clustercopy.Kind, cfg *api.C
 // planPart reads the archive and the present state into undo, and compares them.
 func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *clustercopy.Restore) (plans []*clustercopy.Plan, err error) {
 	keys := slices.ContainsFunc(kinds, func(k clustercopy.Kind) bool { return k.Name == "keys" })
-	wanted := func(key string) bool { return keys && strings.HasPrefix(key, r.prefix) }
+	wanted := func(key string) bool {
+		// An older record would make "consul migrate" revive what was deleted since, so -prefix must name it.
+		record := strings.HasPrefix(key, clustercopy.RecordPrefix) && !strings.HasPrefix(r.prefix, clustercopy.RecordPrefix)
+		return keys && strings.HasPrefix(key, r.prefix) && !record
+	}
 	if undo.Saved, err = clustercopy.ReadArchive(f, wanted); err != nil {
 		return nil, err
 	}

@@ -189,6 +189,9 @@ func TestRestoreKeys(t *testing.T) {
 	if got := s.run(0, "kv get -recurse"); got != "app/changed:old\napp/lock:new\napp/locked-now:new\napple:new\n" {
 		t.Errorf("keys:\n%s", got)
 	}
+	s.do("PUT", "/v1/kv/consul-migrate/record/keys", "new")
+	s.run(0, "snapshot restore -only=keys -prune a.snap", `update: keys "apple"`, "Changed: 1.")
+	s.run(0, "snapshot restore -only=keys -prune -prefix=consul-migrate/record/ a.snap", "Changed: 1.")
 }
 
 // TestRestoreInterrupted stops a restore after its first transaction, and repeats it while a key is written.
