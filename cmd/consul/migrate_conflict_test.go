@@ -2,8 +2,12 @@ package main
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -54,5 +58,30 @@ func TestMigrateKeepsChanges(t *testing.T) {
 		`update: keys "a/changed"`, `create: keys "a/deleted"`, `delete: keys "a/created"`, `create: tokens "`+accessor)
 	if revoked() {
 		t.Error("-force has not copied the token")
+	}
+}
+
+// TestMigrateWhileTheSourceChanges checks that a key which the source changes during its copy is no conflict later.
+func TestMigrateWhileTheSourceChanges(t *testing.T) {
+	from, to := startSide(t, migratedSecret(1e9)), startSide(t, migratedSecret(2e9))
+	write := func(letter string) {
+		from.put("/v1/kv/small", "%s", letter)
+		from.put("/v1/kv/large", "%s", strings.Repeat(letter, 300<<10))
+	}
+	write("a")
+	var changed atomic.Bool
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: to.addr})
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && !changed.Swap(true) {
+			write("b")
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	for _, want := range []int{2, 0} {
+		code, out, errs := execute(t, "migrate", "-http-addr="+proxy.URL, "-token="+to.token, "-source-token-file="+from.tokenFile, "-only=keys", from.addr)
+		if code != want || strings.Contains(out, "conflict") {
+			t.Fatalf("exit %d, want %d: %s%s", code, want, out, errs)
+		}
 	}
 }

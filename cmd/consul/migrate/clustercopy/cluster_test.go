@@ -23,7 +23,11 @@ func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	switch status, body, _ := strings.Cut(answer, " "); status {
 	case "":
-		fmt.Fprint(w, "[]")
+		if r.URL.Path == "/v1/txn" {
+			fmt.Fprint(w, "{}")
+		} else {
+			fmt.Fprint(w, "[]")
+		}
 	case "slow":
 		<-r.Context().Done()
 		return nil, r.Context().Err()
@@ -60,7 +64,7 @@ func TestBadInput(t *testing.T) {
 		{"a 404 makes no agent external", externalNodes(), scripted{"/v1/health/state/any": "404"}, nil, "the source: status 404"},
 		{"a creation that may have happened", queries(), scripted{"/v1/query": `200 [{"ID":"1"}]`},
 			scripted{"/v1/query": "200 []|500 No cluster leader; the change may or may not have happened|200"}, "fatal the destination"},
-		{"one key is refused", keys(), scripted{kv: ab}, scripted{"/v1/txn": "409|409 long|200"}, `create a the destination: status 409 "long"; create b;`},
+		{"one key is refused", keys(), scripted{kv: ab}, scripted{"/v1/txn": "409|409 long|200 {}"}, `create a the destination: status 409 "long"; create b;`},
 		{"name is not UTF-8", keys(), scripted{kv: `200 [{"Key":"\ufffd"}]`, "/v1/txn": "409"}, nil, "blocked \uFFFD the key's name is not UTF-8"},
 		{"locked here", keys(), scripted{kv: a}, scripted{kv: `200 [{"Key":"a","Flags":1,"Session":"s"}]`}, "blocked a in the destination a session"},
 		{"403 for one policy", policies(),

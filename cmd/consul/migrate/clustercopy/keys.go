@@ -1,6 +1,7 @@
 package clustercopy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,16 @@ func putKeys(ctx context.Context, to *Cluster, batch []*Change) error {
 			"Verb": "cas", "Key": c.from.key, "Index": casIndex(c.to), "Value": c.from.value, "Flags": c.from.flags,
 		}}
 	}
-	return to.write(ctx, http.MethodPut, "/v1/txn", ops)
+	var answer struct {
+		Results []struct{ KV struct{ ModifyIndex uint64 } }
+	}
+	_, err := to.Do(ctx, http.MethodPut, "/v1/txn", ops, &answer)
+	if len(answer.Results) == len(batch) {
+		for i, c := range batch {
+			c.from.written = answer.Results[i].KV.ModifyIndex
+		}
+	}
+	return err
 }
 
 func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
@@ -112,7 +122,17 @@ func putKey(ctx context.Context, to *Cluster, e, old *entry) error {
 	if len(e.value) < large {
 		return putKeys(ctx, to, []*Change{{from: e, to: old}})
 	}
-	return to.checkAndSet(ctx, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value)
+	if err := to.checkAndSet(ctx, fmt.Sprintf("%s?flags=%d&cas=%d", keyPath(e.key), e.flags, casIndex(old)), e.value); err != nil {
+		return err
+	}
+	var now []struct { // that answer has no index
+		Value       []byte
+		ModifyIndex uint64
+	}
+	if _, err := to.Do(ctx, http.MethodGet, keyPath(e.key), nil, &now); err == nil && len(now) == 1 && bytes.Equal(now[0].Value, e.value) {
+		e.written = now[0].ModifyIndex
+	}
+	return nil
 }
 
 // casIndex returns the index that replaces old, or creates the key if old is nil.

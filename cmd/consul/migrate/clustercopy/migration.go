@@ -154,10 +154,10 @@ func (m *Migration) Record(ctx context.Context, p *Plan) error {
 		switch {
 		case c.applied && c.from == nil:
 			versions[c.identity()] = ""
-		case c.applied: // a key's index is known only from the next comparison; until then it counts as changed
-			written := *c.from
-			written.index = 0
-			versions[c.identity()] = written.version()
+		case c.applied:
+			copied := *c.from
+			copied.index = copied.written
+			versions[c.identity()] = copied.version()
 		}
 	}
 	if len(versions) == 0 {

@@ -46,6 +46,7 @@ type entry struct {
 	value   []byte // KV entries only, instead of body
 	flags   uint64
 	index   uint64 // a KV entry's ModifyIndex
+	written uint64 // the ModifyIndex of a KV entry's copy, once it is written; 0 if that is unknown
 	session string // the session that holds a KV entry
 
 	note    string // how a copy's meaning differs
