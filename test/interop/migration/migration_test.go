@@ -141,14 +141,15 @@ func (s *steps) movePatroni() {
 	s.one.becomes("primary")
 	s.two.on.move(s.next, s.two.start)
 	s.two.becomes("replica")
-	s.two.sql("select sum(v) from t", "3")
+	s.one.sql("insert into t values (3)", "")
+	s.two.sql("select sum(v) from t", "6") // the replica streams again, so a switchover loses nothing
 	s.old.resolves("primary.orders.service", s.one.on.addr)
 
 	s.one.request(http.MethodPatch, "/config", `{"maximum_lag_on_failover":3000000}`)
 	s.one.request(http.MethodPost, "/switchover", `{"leader":"db-1","candidate":"db-2"}`)
 	s.two.becomes("primary")
-	s.two.sql("insert into t values (3)", "")
-	s.one.sql("select sum(v) from t", "6")
+	s.two.sql("insert into t values (4)", "")
+	s.one.sql("select sum(v) from t", "10")
 	s.old.resolves("primary.orders.service", s.two.on.addr)
 	s.web.resolves("replica.orders.service", s.one.on.addr)
 }

@@ -43,6 +43,7 @@ bootstrap:
     loop_wait: 1
     retry_timeout: 9
     postgresql:
+      use_pg_rewind: true
       parameters: {max_connections: 25, shared_buffers: 16MB, fsync: "off"}
   initdb: [no-sync]
   pg_hba:
