@@ -55,3 +55,14 @@ func (c *Command) flagError() string {
 	}
 	return ""
 }
+
+// RefuseEmpty returns an error if one of the flags was given without a value. An unset variable in a script must
+// not widen what a command does.
+func (c *Command) RefuseEmpty(names ...string) (err error) {
+	c.Flags.Visit(func(f *flag.Flag) {
+		if slices.Contains(names, f.Name) && f.Value.String() == "" {
+			err = fmt.Errorf("-%s is empty: give it a value, or leave it out", f.Name)
+		}
+	})
+	return err
+}

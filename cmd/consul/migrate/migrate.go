@@ -125,6 +125,9 @@ func (m *migration) start(ctx context.Context, source string) (same bool, err er
 	if m.timeout <= 0 {
 		return false, errors.New("-timeout must be positive, such as 5m")
 	}
+	if err := m.RefuseEmpty("only", "prefix"); err != nil {
+		return false, err
+	}
 	m.kinds = clustercopy.Kinds()
 	if m.only == "" && m.prefix != "" {
 		m.only = "keys"

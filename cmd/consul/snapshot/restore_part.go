@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -52,12 +51,7 @@ func (r *restorer) addPartFlags() {
 
 // kinds returns the kinds of -only, or none for a restore of everything.
 func (r *restorer) kinds() (kinds []clustercopy.Kind, err error) {
-	r.Flags.Visit(func(f *flag.Flag) { // an unset variable in a script must not widen the restore
-		if (f.Name == "only" || f.Name == "prefix") && f.Value.String() == "" {
-			err = fmt.Errorf("-%s is empty: give it a value, or leave it out", f.Name)
-		}
-	})
-	if err != nil || r.only == "" {
+	if err := r.RefuseEmpty("only", "prefix"); err != nil || r.only == "" {
 		return nil, err
 	}
 	names := strings.Split(strings.ReplaceAll(r.only, " ", ""), ",")
@@ -135,6 +129,7 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 		return nil, fmt.Errorf("the archive is of another cluster, %s; this one is %s. Check the file and -http-addr, or give -other-cluster",
 			undo.Saved.ClusterID, undo.Present.ClusterID)
 	}
+	undo.Old = r.prune && r.meetsOldRelease()
 	for _, k := range kinds {
 		p, err := undo.Compare(context.Background(), k)
 		if err != nil {
@@ -146,6 +141,18 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 		plans = append(plans, p)
 	}
 	return plans, nil
+}
+
+// meetsOldRelease reports whether this agent or a server that it knows runs a release before 0.3.0, which was the
+// first to report its release after a plus sign.
+func (r *restorer) meetsOldRelease() bool {
+	const alive = 1
+	self, _ := r.agent.Agent().NodeName()    // without it only the servers count
+	lan, _ := r.agent.Agent().Members(false) // the present state has just been read from this agent
+	wan, _ := r.agent.Agent().Members(true)  // fails at a client agent
+	return slices.ContainsFunc(append(lan, wan...), func(m *api.AgentMember) bool {
+		return (m.IsConsulServer() || m.Name == self) && m.Status == alive && !strings.Contains(m.Tags["build"], "+")
+	})
 }
 
 // applyPart applies the plans until a signal arrives, and returns the number of refused changes.
@@ -173,6 +180,12 @@ func (r *restorer) partFlags() string {
 	flags := "-only=" + strings.ReplaceAll(r.only, " ", "")
 	if r.prefix != "" {
 		flags += " -prefix='" + strings.ReplaceAll(r.prefix, "'", `'\''`) + "'"
+	}
+	if r.prune && (strings.Contains(r.only, "tokens") || strings.Contains(r.only, "acls")) {
+		flags += " -force"
+	}
+	if dc := r.Flags.Lookup("datacenter"); dc != nil && dc.Value.String() != "" {
+		flags += " -datacenter=" + dc.Value.String()
 	}
 	return flags + " "
 }

@@ -3,6 +3,7 @@ package clustercopy
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -23,10 +24,14 @@ func byName(_ *Cluster, e *entry) {
 func always(object) bool { return true }
 
 func policies() Kind {
+	capitals := regexp.MustCompile(`\b(service|node|agent|session)(_prefix)?\W+"[^"]*\p{Lu}`)
 	return resource{name: "policies", listPath: "/v1/acl/policies", path: "/v1/acl/policy",
 		idField: "ID", brief: always, describe: func(c *Cluster, e *entry) {
 			if !acl.IsBuiltin(e.id) {
 				byName(c, e)
+			}
+			if capitals.MatchString(e.body.text("Rules")) {
+				e.note = anyCase
 			}
 		}}.kind()
 }

@@ -107,6 +107,7 @@ func addRow[T any](a *Archive, kind string, rec snapfile.Record, describe func(*
 	if err := dec.Decode(&e.body); err != nil {
 		return err
 	}
+	e.index = e.body.number("ModifyIndex")
 	e.body.strip()
 	if describe(row, e); e.id != "" {
 		e.key = strings.ToLower(e.id)

@@ -23,9 +23,12 @@ func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	switch status, body, _ := strings.Cut(answer, " "); status {
 	case "":
-		if r.URL.Path == "/v1/txn" {
+		switch {
+		case r.URL.Path == "/v1/txn":
 			fmt.Fprint(w, "{}")
-		} else {
+		case r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/v1/config/") && strings.Count(r.URL.Path, "/") > 3:
+			w.WriteHeader(http.StatusNotFound) // a single entry
+		default:
 			fmt.Fprint(w, "[]")
 		}
 	case "slow":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"consul.internal/internal/client/consulhttp"
@@ -14,7 +15,8 @@ import (
 
 func configEntries() Kind {
 	return Kind{
-		Name: "config-entries", list: listConfigEntries, ordered: true,
+		Name: "config-entries", list: listConfigEntries, ordered: true, overwrites: true,
+		path: func(e *entry) string { return "/v1/config/" + e.id },
 		put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
 			return to.write(ctx, http.MethodPut, "/v1/config", e.body)
 		},
@@ -51,6 +53,11 @@ func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	return l, nil
 }
 
+// anyCase is the note for an entry that may apply to more names here than in Consul.
+const anyCase = "it has names with capitals, and here names match in any case"
+
+func hasCapitals(o object) bool { return o.text("Name") != strings.ToLower(o.text("Name")) }
+
 func (l *listing) addConfigEntries(kind string, all []object) {
 	for _, o := range all {
 		if o == nil {
@@ -68,9 +75,12 @@ func (l *listing) addConfigEntries(kind string, all []object) {
 			}
 			source.strip("Precedence", "LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime")
 		}
-		l.entries = append(l.entries, &entry{
-			key: kind + "/" + strings.ToLower(name), name: kind + "/" + name,
-			id: kind + "/" + url.PathEscape(name), body: o.strip("Status"),
-		})
+		e := &entry{key: kind + "/" + strings.ToLower(name), name: kind + "/" + name, id: kind + "/" + url.PathEscape(name)}
+		e.index = o.number("ModifyIndex")
+		e.body = o.strip("Status")
+		if kind == configentry.KindServiceIntentions && slices.ContainsFunc(append(o.children("Sources"), o), hasCapitals) {
+			e.note = anyCase
+		}
+		l.entries = append(l.entries, e)
 	}
 }

@@ -3,8 +3,10 @@ package clustercopy
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"consul.internal/model/configentry"
 )
@@ -29,10 +31,13 @@ func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 		}
 		return 0
 	}
-	slices.SortFunc(all, func(a, b object) int {
-		return cmp.Or(cmp.Compare(a.text("DestinationName"), b.text("DestinationName")),
-			cmp.Compare(rank(a), rank(b)), cmp.Compare(a.text("SourceName"), b.text("SourceName")))
+	order := func(a, b object, field string) int {
+		return cmp.Compare(strings.ToLower(a.text(field)), strings.ToLower(b.text(field)))
+	}
+	slices.SortStableFunc(all, func(a, b object) int { // of two with the same names, the denial comes first
+		return cmp.Or(order(a, b, "DestinationName"), cmp.Compare(rank(a), rank(b)), order(a, b, "SourceName"), order(b, a, "Action"))
 	})
+	var last object
 	var entries []object
 	for _, i := range all {
 		source, destination := i.text("SourceName"), i.text("DestinationName")
@@ -41,8 +46,17 @@ func (l *listing) addLegacyIntentions(ctx context.Context, c *Cluster) error {
 				" names a namespace: write it here by hand")
 			continue
 		}
-		if len(entries) == 0 || entries[len(entries)-1].text("Name") != destination {
+		sameDestination := last != nil && order(last, i, "DestinationName") == 0
+		if sameDestination && order(last, i, "SourceName") == 0 {
+			what := fmt.Sprintf("intention %s => %s", source, destination)
+			l.entries = append(l.entries, &entry{key: what, name: what,
+				skip: fmt.Sprintf("another one differs only in case, and its action %q applies", last.text("Action"))})
+			continue
+		}
+		if last = i; !sameDestination {
 			entries = append(entries, object{"Name": destination})
+		} else if destination != strings.ToLower(destination) {
+			entries[len(entries)-1]["Name"] = destination // so that the entry gets the note about capitals
 		}
 		entry := entries[len(entries)-1]
 		sources, _ := entry["Sources"].([]any)

@@ -88,7 +88,7 @@ func (m *Migration) Compare(ctx context.Context, k Kind) (*Plan, error) {
 		p.Failures = append(p.Failures, "nothing is pruned, because "+why+": take the primary datacenter as the source")
 	}
 	m.markConflicts(p, r)
-	return p, nil
+	return p, m.keepHeld(ctx, p)
 }
 
 func (m *Migration) markConflicts(p *Plan, r *record) {

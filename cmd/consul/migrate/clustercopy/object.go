@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // object is an entry in generic JSON form, so that unknown fields are either copied or rejected by
@@ -13,6 +14,12 @@ type object map[string]any
 func (o object) text(field string) string {
 	s, _ := o[field].(string)
 	return s
+}
+
+func (o object) number(field string) uint64 {
+	n, _ := o[field].(json.Number)
+	value, _ := strconv.ParseUint(string(n), 10, 64) // 0 if it is missing
+	return value
 }
 
 func (o object) child(field string) object {

@@ -24,6 +24,10 @@ type Kind struct {
 	// put writes an entry. old is nil if the destination lacks it.
 	put    func(ctx context.Context, to *Cluster, e, old *entry) error
 	remove func(ctx context.Context, to *Cluster, e *entry) error
+	// path returns where an entry is read, to see whether it has changed since the comparison. It may be nil.
+	path func(*entry) string
+	// overwrites is set if the creation of an entry replaces an existing one.
+	overwrites bool
 	// putMany writes several entries atomically. It may be nil.
 	putMany func(context.Context, *Cluster, []*Change) error
 	// ordered forces sequential writes, for entries that depend on each other or are matched by
@@ -45,7 +49,7 @@ type entry struct {
 	body    object
 	value   []byte // KV entries only, instead of body
 	flags   uint64
-	index   uint64 // a KV entry's ModifyIndex
+	index   uint64 // the entry's ModifyIndex
 	written uint64 // the ModifyIndex of a KV entry's copy, once it is written; 0 if that is unknown
 	session string // the session that holds a KV entry
 
@@ -156,6 +160,9 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 		if err := k.examine(ctx, from, source); err != nil {
 			return nil, err
 		}
+	}
+	if k.overwrites {
+		blockTwins(source.entries)
 	}
 	dest, err := k.list(ctx, to)
 	switch {
@@ -289,9 +296,11 @@ func (p *Plan) applyBatch(ctx context.Context, to *Cluster, batch []*Change) (do
 		}
 	}
 	for _, c := range batch {
-		if c.Action == Extra || c.Action == Remove {
+		switch c.Err = p.Kind.unchanged(ctx, to, c); {
+		case c.Err != nil:
+		case c.Action == Extra || c.Action == Remove:
 			c.Err = p.Kind.remove(ctx, to, c.to)
-		} else {
+		default:
 			c.Err = withoutSecrets(p.Kind.put(ctx, to, c.from, c.to), c.from.body)
 		}
 		if Fatal(c.Err) {

@@ -5,7 +5,7 @@ import "net/http"
 // queries returns the Kind for prepared queries. Unnamed queries are matched by content. Their IDs
 // act as secrets and are not shown.
 func queries() Kind {
-	return resource{name: "queries", listPath: "/v1/query", path: "/v1/query",
+	k := resource{name: "queries", listPath: "/v1/query", path: "/v1/query",
 		createMethod: http.MethodPost, idField: "ID", numbered: true, describe: func(c *Cluster, e *entry) {
 			e.body.strip("RaftIndex")
 			service := e.body.child("Service").strip()
@@ -22,4 +22,6 @@ func queries() Kind {
 				e.err = errHidden
 			}
 		}}.kind()
+	k.path = nil // a single query is read in another form
+	return k
 }

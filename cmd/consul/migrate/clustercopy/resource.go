@@ -3,7 +3,6 @@ package clustercopy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,7 +27,7 @@ type resource struct {
 }
 
 func (r resource) kind() Kind {
-	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered,
+	return Kind{Name: r.name, list: r.list, put: r.put, ordered: r.numbered, path: r.pathOf,
 		remove: func(ctx context.Context, to *Cluster, e *entry) error {
 			return to.write(ctx, http.MethodDelete, r.pathOf(e), nil)
 		}}
@@ -42,12 +41,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 	if err := l.get(ctx, c, r.listPath, &all); err != nil {
 		return nil, err
 	}
-	created := func(o object) int64 {
-		n, _ := o["CreateIndex"].(json.Number)
-		index, _ := n.Int64() // 0 if it is missing
-		return index
-	}
-	slices.SortStableFunc(all, func(a, b object) int { return cmp.Compare(created(a), created(b)) })
+	slices.SortStableFunc(all, func(a, b object) int { return cmp.Compare(a.number("CreateIndex"), b.number("CreateIndex")) })
 	for _, o := range all {
 		if o != nil {
 			l.entries = append(l.entries, &entry{id: o.text(r.idField), body: o})
@@ -62,6 +56,7 @@ func (r resource) list(ctx context.Context, c *Cluster) (*listing, error) {
 			}
 			maps.Copy(e.body, whole)
 		}
+		e.index = e.body.number("ModifyIndex")
 		e.body.strip("ID")
 		unread := e.err != nil
 		r.describe(c, e)

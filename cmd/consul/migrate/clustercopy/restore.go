@@ -21,6 +21,7 @@ type Restore struct {
 	To             *Cluster
 	Prune          bool // the plans will be applied with pruning
 	Force          bool // bring back deleted tokens
+	Old            bool // an agent on the way of the writes cannot create an entry under its ID
 }
 
 // RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
@@ -29,7 +30,7 @@ func RestoreKinds() []Kind {
 		byID("policies", "/v1/acl/policy"), byID("roles", "/v1/acl/role"), createdApart("auth-methods", "/v1/acl/auth-method"),
 		byID("binding-rules", "/v1/acl/binding-rule"), createdApart("tokens", "/v1/acl/token"),
 		{
-			Name: "config-entries", ordered: true, remove: configEntries().remove,
+			Name: "config-entries", ordered: true, overwrites: true, remove: configEntries().remove, path: configEntries().path,
 			put: func(ctx context.Context, to *Cluster, e, _ *entry) error {
 				return to.write(ctx, http.MethodPut, "/v1/config?restore", e.body)
 			},
@@ -42,7 +43,7 @@ func RestoreKinds() []Kind {
 // byID returns a Kind whose entries are written under their ID, whether or not they exist. It is
 // ordered, so that a write is repeated after the deletion of an entry that had its name.
 func byID(name, path string) Kind {
-	return Kind{Name: name, ordered: true,
+	k := Kind{Name: name, ordered: true,
 		put: func(ctx context.Context, to *Cluster, e, old *entry) error {
 			err := to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
 			if old == nil && strings.Contains(consulhttp.Status(err).Text, e.id) { // the text may show a query's secret ID
@@ -58,6 +59,10 @@ func byID(name, path string) Kind {
 			return err
 		},
 	}
+	if name != "queries" { // see queries
+		k.path = func(e *entry) string { return path + "/" + url.PathEscape(e.id) }
+	}
+	return k
 }
 
 // createdApart is like byID for a kind whose ordinary creation takes the ID.
@@ -129,6 +134,8 @@ func (r *Restore) Compare(ctx context.Context, k Kind) (*Plan, error) {
 		return nil, err
 	}
 	needed := r.neededByToken()
+	global := func(e *entry) bool { return e.body["Local"] != true && e.id != acl.AnonymousID }
+	hasGlobal := slices.ContainsFunc(r.Saved.entries["tokens"], global)
 	for _, c := range p.Changes {
 		switch {
 		case c.Action == Extra && !r.Prune:
@@ -140,11 +147,20 @@ func (r *Restore) Compare(ctx context.Context, k Kind) (*Plan, error) {
 			c.Action, c.Detail = Skip, "this command's token needs it: use another management token"
 		case k.Name == "tokens" && c.Action == Extra && c.to.id == acl.AnonymousID:
 			c.Action, c.Detail = Skip, "the anonymous token cannot be deleted"
+		case k.Name == "tokens" && c.Action == Extra && global(c.to) && !hasGlobal:
+			c.Action, c.Detail = Skip, "the archive has no global tokens, as in a secondary without token replication"
 		case k.Name == "tokens" && c.Action == Create && !r.Force:
 			c.Action, c.Detail = Skip, "it was deleted, perhaps to revoke it; -force brings it back"
 		case k.Name == "auth-methods" && c.Action == Extra:
 			c.Detail = "its binding rules and the tokens of its logins go with it"
+		case c.Action == Extra && (k.Name == "policies" || k.Name == "roles"):
+			c.Detail = holders(k.Name, c.to, slices.Concat(r.Present.entries["roles"], r.Present.entries["tokens"]))
 		}
+	}
+	if r.Old && r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0 &&
+		slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name) {
+		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archive's under their IDs: "+
+			"upgrade this agent and all servers first", k.Name)
 	}
 	if !r.Prune {
 		blockTakenNames(p)
