@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -57,6 +58,7 @@ func Objects(v any) (out []Object) {
 	case map[string]any:
 		return []Object{v}
 	case []any:
+		out = slices.Grow(out, len(v))
 		for _, item := range v {
 			out = append(out, Objects(item)...)
 		}

@@ -1,7 +1,6 @@
 package definition
 
 import (
-	"maps"
 	"reflect"
 	"slices"
 
@@ -49,7 +48,8 @@ func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 		"LocalBindAddress", "LocalBindPort", "LocalBindSocketPath", "LocalBindSocketMode",
 	}
 	for _, u := range catalog.Objects(p.Upstreams) {
-		for _, key := range slices.Sorted(maps.Keys(u)) {
+		var keys []string // only these are sorted, because a request may have thousands of upstreams
+		for key := range u {
 			unused := !slices.Contains(obeyed, key) && isSet(u[key])
 			switch key {
 			case "DestinationNamespace", "DestinationPartition":
@@ -58,8 +58,12 @@ func unmarkedWarnings(name, kind string, p *catalog.Proxy) (list warning.List) {
 				unused = usesGateway(u.Child(key)) && u.Child(key).Text("Mode") != p.MeshGateway.Text("Mode")
 			}
 			if unused {
-				list.Addf(noEffect, name, key+" of the upstream "+u.Text("DestinationName"))
+				keys = append(keys, key)
 			}
+		}
+		slices.Sort(keys)
+		for _, key := range keys {
+			list.Addf(noEffect, name, key+" of the upstream "+u.Text("DestinationName"))
 		}
 	}
 	return list
