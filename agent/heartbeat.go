@@ -20,7 +20,7 @@ func (l *Local) Heartbeat(ctx context.Context, id string, status catalog.Status,
 		return err
 	}
 	if car, ok := l.sidecarOf(serviceID); ok && serviceID != "" {
-		if e, _ := l.state.service(car); e.refused {
+		if e, _ := l.state.service(car); e.lastRefused {
 			_ = l.registerWith(ctx, token, car) // the syncer logs a refusal, and the heartbeat itself has counted
 		}
 	}
@@ -54,7 +54,7 @@ func (s *state) refusal(checkID string) (serviceID string, refused bool) {
 		return "", false
 	}
 	svc := s.services[e.check.ServiceID]
-	return e.check.ServiceID, e.refused || svc != nil && svc.refused
+	return e.check.ServiceID, e.lastRefused || svc != nil && svc.lastRefused
 }
 
 // resend marks registrations as not synchronised.
@@ -78,6 +78,6 @@ func (s *state) withdrawn(serviceID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.services[serviceID]; e != nil {
-		e.known, e.refused = false, true
+		e.known, e.refused, e.lastRefused = false, true, true
 	}
 }

@@ -48,6 +48,8 @@ type serviceEntry struct {
 	synced  bool
 	refused bool // rejected by the servers; retried when registered again
 	known   bool // the catalog has some version of the service
+	// lastRefused is like refused, but stays set during a retry, until the servers have the service.
+	lastRefused bool
 	// changed is true if the definition changed since the last synchronisation, so
 	// that its tags take precedence over those in the catalog.
 	changed bool
@@ -65,6 +67,7 @@ type checkEntry struct {
 	synced        bool
 	pending       bool           // no result yet; the check is sent once it has one
 	refused       bool           // as in serviceEntry
+	lastRefused   bool           // likewise
 	ran           bool           // the check has had a result since it was registered
 	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
 	criticalSince time.Time      // zero unless the check is critical
@@ -243,7 +246,7 @@ func (s *state) putService(p *servicePlan, from origin) {
 	svc := p.service
 	e := &serviceEntry{service: svc, base: svc, sidecar: p.sidecar, token: p.token, from: from}
 	old := s.services[svc.ID]
-	e.known = old != nil && old.known
+	e.known, e.lastRefused = old != nil && old.known, old != nil && old.lastRefused
 	switch {
 	case old == nil:
 		e.changed = svc.ID == catalog.ServiceConsul // the leader may have registered it without tags
@@ -312,7 +315,7 @@ func (s *state) putCheck(p *checkPlan, from origin, saved savedState, restored b
 	}
 	s.byService[check.ServiceID][p.id] = e
 	if old != nil {
-		e.known = old.known
+		e.known, e.lastRefused = old.known, old.lastRefused
 		waits := old.deferred != nil
 		old.cancelDeferred()
 		if old.check.SameContent(&check) && old.token == p.token {

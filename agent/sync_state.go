@@ -144,7 +144,7 @@ func (s *state) done(j *job, refused bool) {
 	}
 	if j.service != nil {
 		if e := s.services[j.service.ID]; e != nil {
-			e.known = e.known || !refused
+			e.known, e.lastRefused = e.known || !refused, refused
 			if e.service == j.service {
 				e.synced, e.refused, e.changed = true, refused, false
 			}
@@ -155,6 +155,7 @@ func (s *state) done(j *job, refused bool) {
 		if e == nil {
 			continue
 		}
+		e.lastRefused = refused
 		if !refused {
 			e.known = c
 			e.graced = e.unchecked || slices.Contains(j.grace, c.CheckID)
