@@ -117,6 +117,9 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 	if undo.Saved, err = clustercopy.ReadArchive(f, wanted); err != nil {
 		return nil, err
 	}
+	for _, k := range kinds {
+		clustercopy.AwaitReplica(context.Background(), undo.To, k.Name)
+	}
 	content, _, err := r.agent.Snapshot().Save(nil)
 	if err == nil {
 		undo.Present, err = clustercopy.ReadArchive(content, wanted)

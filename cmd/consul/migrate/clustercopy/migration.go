@@ -44,9 +44,7 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 			return fmt.Errorf("could not read the state of the federation, which needs a management token: %w", err)
 		}
 	}
-	at, client := *m.To, *m.To.Client
-	at.Client, client.Datacenter = &client, primary.Datacenter
-	m.primary, m.followed = &at, len(followed) > 0
+	m.primary, m.followed = m.To.in(primary.Datacenter), len(followed) > 0
 	return nil
 }
 
@@ -79,6 +77,7 @@ func (m *Migration) Compare(ctx context.Context, k Kind) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	AwaitReplica(ctx, m.To, k.Name)
 	p, err := Compare(ctx, k, m.From, m.To)
 	if err != nil {
 		return nil, err
