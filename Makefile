@@ -187,8 +187,10 @@ test-large: ## put MEMBERS (default 1000) agents into one pool that loses packet
 	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./gossip -args -gossip.large
 	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./daemon -args -cluster.large=$(or $(MEMBERS),1000)
 
+# The race detector can crash when two threads run timers of one fake clock (golang.org/issue/78156), hence -cpu 1.
+# It finds races by the order of events, so it needs no second thread.
 race: build ## run the short form with the race detector (needs a C compiler; PACKAGES, TESTFLAGS)
-	CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $(TESTFLAGS) $(PACKAGES)
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -short -timeout 30m $(TESTFLAGS) $(PACKAGES)
 
 race-all: ## run the long form and the recorded cases with the race detector, the latter in the agents too (an hour)
 	CGO_ENABLED=1 $(MAKE) --no-print-directory test-long TESTFLAGS='-race -timeout 90m'
