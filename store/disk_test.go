@@ -256,7 +256,9 @@ func TestRepair(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, id, "raft", membersFile)); err != nil {
 			t.Fatal(err)
 		}
+		l.mu.Lock() // the running servers read it
 		l.nodes[id].cfg.Expect = 0
+		l.mu.Unlock()
 		path = glob(t, filepath.Join(dir, id), "wal/meta")[0]
 		content = []byte(raw(t, path))
 		content[len(content)/2] ^= 4
