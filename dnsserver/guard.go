@@ -114,7 +114,7 @@ func (g *guards) caps(cfg *Guard, size int, from netip.Addr) bool {
 //
 // Once c-ares has seen a server cookie, it drops replies without one. A forwarder such as dnsmasq passes cookies on,
 // so the first cookie would break the names of all its other servers. For the same reason, a client that already
-// has a server cookie, whoever made it, gets one.
+// has a cookie of any server gets one.
 func (g *guards) givesCookie(cfg *Guard, n int, from netip.Addr) bool {
 	if cfg.Cookies == cookiesPublic {
 		return n > limit.ClientLen || g.public(from)

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// fileArgument stands for the archive in Config.Args.
+	// fileArgument is replaced by the path of the archive in Config.Args.
 	fileArgument = "{}"
 	// minCopyTime and maxCopyTime bound the time that the command gets, which is otherwise the interval.
 	minCopyTime, maxCopyTime = 10 * time.Second, time.Hour

@@ -23,7 +23,7 @@ type part struct {
 	prune, force, otherCluster, verbose bool
 }
 
-// aclKinds are the kinds for which "acls" stands in -only.
+// aclKinds are the kinds that -only=acls selects.
 const aclKinds = "policies,roles,auth-methods,binding-rules,tokens"
 
 // errIncomplete means that a partial restore has named entries that it could not bring back.
@@ -38,7 +38,7 @@ func kindNames() (names []string) {
 
 func (r *restorer) addPartFlags() {
 	r.Flags.StringVar(&r.only, "only", "",
-		"Restore only these kinds, separated by commas: "+strings.Join(kindNames(), ", ")+". acls stands for the first five.")
+		"Restore only these kinds, separated by commas: "+strings.Join(kindNames(), ", ")+". acls selects the first five.")
 	r.Flags.StringVar(&r.prefix, "prefix", "", "With -only=keys: restore and prune only the keys that begin with this.")
 	r.Flags.BoolVar(&r.prune, "prune", false, "With -only: delete the entries that the snapshot does not have.")
 	r.Flags.BoolVar(&r.force, "force", false, "With -only: bring back deleted tokens too.")

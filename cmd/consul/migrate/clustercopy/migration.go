@@ -123,7 +123,7 @@ func conflict(c *Change, recorded string) string {
 	case recorded == "" && c.to.initial:
 		return ""
 	case recorded == "":
-		return "it was written here, and is no recorded copy"
+		return "it was written here, not copied"
 	case recorded != c.to.version():
 		return "it was changed here after the last copy"
 	}

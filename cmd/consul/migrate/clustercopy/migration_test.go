@@ -64,13 +64,13 @@ func TestConflicts(t *testing.T) {
 		{Migration{}, changed, withKey(7), "update a Flags"},
 		{Migration{}, changed, withKey(8), "conflict a it was changed here after the last copy; -force replaces it"},
 		{Migration{}, changed, withKey(0), "conflict a it was deleted here after the last copy; -force copies it again"},
-		{Migration{}, changed, foreign, "conflict a it was written here, and is no recorded copy; -force replaces it"},
+		{Migration{}, changed, foreign, "conflict a it was written here, not copied; -force replaces it"},
 		{Migration{Force: true}, changed, withKey(8), "update a Flags; it was changed here after the last copy"},
 		{Migration{}, foreign, withKey(8), ""},
 		{Migration{}, nil, withKey(8), "only here a"},
 		{Migration{Prune: true}, nil, withKey(7), "only here a"},
 		{Migration{Prune: true}, nil, withKey(8), "conflict a it was changed here after the last copy; -force deletes it"},
-		{Migration{Prune: true}, nil, foreign, "conflict a it was written here, and is no recorded copy; -force deletes it"},
+		{Migration{Prune: true}, nil, foreign, "conflict a it was written here, not copied; -force deletes it"},
 		{Migration{}, held, withKey(8),
 			"skip a it is deleted when its session ends | conflict a it was changed here after the last copy; -force deletes it"},
 	} {
@@ -79,7 +79,7 @@ func TestConflicts(t *testing.T) {
 		}
 	}
 	damaged := scripted{"/v1/kv/" + RecordPrefix + "keys/": `200 [{"Key":"k"}]`}
-	if got := planOf(t, Migration{}, keys(), changed, damaged); !strings.Contains(got, `"k" is no record of earlier copies`) {
+	if got := planOf(t, Migration{}, keys(), changed, damaged); !strings.Contains(got, `"k" is not a record of earlier copies`) {
 		t.Errorf("with a damaged record: %s", got)
 	}
 }

@@ -41,7 +41,7 @@ func digest(text string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// identity names e in a record. Whoever may read the keys can read the record, so it has no digest of a token's secret.
+// identity names e in a record. Any token that reads keys can read the record, so it has no digest of a secret.
 func (e *entry) identity() string {
 	if e.body.text("SecretID") != "" {
 		return digest(e.id)
@@ -74,7 +74,7 @@ func readRecord(ctx context.Context, at *Cluster, kind string) (*record, error) 
 	for _, k := range all {
 		p := &page{key: k.Key, index: k.ModifyIndex}
 		if json.Unmarshal(k.Value, &p.versions) != nil || p.versions == nil {
-			return nil, fmt.Errorf("the destination's key %q is no record of earlier copies: restore it from a snapshot, "+
+			return nil, fmt.Errorf("the destination's key %q is not a record of earlier copies: restore it from a snapshot, "+
 				"or delete it, after which entries that were deleted here are copied again", k.Key)
 		}
 		r.pages = append(r.pages, p)

@@ -51,7 +51,7 @@ func (c *conversion) checkTokens(ctx context.Context, s *configs.Settings) error
 	// The old cluster knows all tokens, but not this route.
 	switch err := c.ask(ctx, "", "/v1/operator/federation"); {
 	case consulhttp.Status(err).Code == http.StatusNotFound:
-		return fmt.Errorf("%s is no agent of the new cluster: correct -new-http-addr", c.Cluster.URL)
+		return fmt.Errorf("%s is not an agent of the new cluster: correct -new-http-addr", c.Cluster.URL)
 	case err != nil && consulhttp.Status(err).Code != http.StatusForbidden:
 		return fmt.Errorf("could not ask the new cluster at %s: %w", c.Cluster.URL, err)
 	}

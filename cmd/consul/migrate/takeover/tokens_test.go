@@ -39,7 +39,7 @@ func TestTokensAreChecked(t *testing.T) {
 		"no address":    {on, "known", nil, false, "with -new-http-addr", false},
 		"no own tokens": {on, "", nil, false, "", true},
 		"no ACLs":       {off, "s3cret", nil, false, "", true},
-		"old cluster":   {on, "known", cluster(http.StatusNotFound), false, "is no agent of the new cluster", false},
+		"old cluster":   {on, "known", cluster(http.StatusNotFound), false, "is not an agent of the new cluster", false},
 		"no leader":     {on, "known", cluster(http.StatusInternalServerError), false, "could not ask the new cluster", false},
 	} {
 		t.Run(name, func(t *testing.T) {
