@@ -1,12 +1,37 @@
 package catalog
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
 // Instance combines a service with the node it runs on and the checks of both.
 type Instance struct {
 	Node    *Node    `json:"Node"`
 	Service *Service `json:"Service"`
 	Checks  []*Check `json:"Checks"`
+	// HealthySince is the Unix time in milliseconds at which the instance became healthy, by the leader's clock. It is 0
+	// unless the service's policy had a warmup then.
+	HealthySince int64 `json:"-" bexpr:"-" cbor:"HealthySince,omitempty"`
+}
+
+// Locality returns the region and zone of the service, or else those of its node.
+func (i *Instance) Locality() (l Locality) {
+	if own := i.Service.Locality; own != nil {
+		l = *own
+	}
+	if node := i.Node.Locality; node != nil {
+		l = Locality{cmp.Or(l.Region, node.Region), cmp.Or(l.Zone, node.Zone)}
+	}
+	return l
+}
+
+// InMaintenance reports whether the instance or its node is in maintenance mode.
+func (i *Instance) InMaintenance() bool {
+	return slices.ContainsFunc(i.Checks, func(c *Check) bool {
+		return c.CheckID == NodeMaintenance || strings.HasPrefix(c.CheckID, ServiceMaintenancePrefix)
+	})
 }
 
 // Status returns the worst status of the instance's checks, or Passing if it has none.

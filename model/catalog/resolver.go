@@ -1,13 +1,16 @@
 package catalog
 
-// Resolver is the part of a service-resolver config entry that determines which instances a service
-// name resolves to.
+// Resolver has all that determines which instances a service name resolves to: that part of its service-resolver config
+// entry, its traffic policy and its drains. It travels with the name, so an agent never has the instances without it.
 type Resolver struct {
 	Service       string // name of the service
 	DefaultSubset string // "" means all instances
 	Subsets       map[string]Subset
 	Redirect      *Target             // use the instances of this target instead
 	Failover      map[string][]Target // targets to try in order if no instance is healthy, by subset ("*" is the default)
+
+	Policy *Policy  `cbor:",omitempty"`
+	Drains []*Drain `cbor:",omitempty"` // those that affect the service; they may have ended
 }
 
 // Subset selects some of a service's instances.

@@ -42,7 +42,10 @@ const (
 // A server stops at a command with a higher level, because it cannot know what it would miss. A
 // leader therefore writes no command above the level that all servers share, and omits newer fields
 // (see Trim).
-const Level = 4
+const Level = 5
+
+// SteeringLevel is the command level that introduced traffic policies, drains and the stamps of Warmup.
+const SteeringLevel = 5
 
 // OutageLevel is the command level that introduced the ID of the replicated data and the grace of sessions.
 const OutageLevel = 4
