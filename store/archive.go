@@ -93,6 +93,11 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
+	if fresh.Snapshot().HasDrains() {
+		if err := s.RequireLevel(fsm.SteeringLevel); err != nil {
+			return err
+		}
+	}
 	if fresh.Snapshot().HasMesh() && s.CA() == nil {
 		if err := s.RequireLevel(fsm.MeshLevel); err != nil {
 			return err

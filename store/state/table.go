@@ -35,6 +35,7 @@ func tables() []table {
 		methodTable(),
 		bindingTable(),
 		caTable(),
+		drainTable(),
 		sessionTable(), // DNS does not depend on this or later tables; see afterCatalog
 		keyTable(),
 		tombstoneTable(),

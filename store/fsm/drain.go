@@ -1,0 +1,20 @@
+package fsm
+
+import (
+	"consul.internal/model/catalog"
+	"consul.internal/store/state"
+)
+
+// ChangeDrain is the body of a TypeDrain command, which starts or ends a drain. The result of ending one is the
+// *catalog.Drain, which is nil if it did not exist.
+type ChangeDrain struct {
+	Start *catalog.Drain `cbor:",omitempty"`
+	End   string         `cbor:",omitempty"` // an ID
+}
+
+func applyDrain(tx *state.Txn, c *ChangeDrain) (any, error) {
+	if c.Start != nil {
+		return nil, tx.StartDrain(c.Start)
+	}
+	return tx.EndDrain(c.End), nil
+}
