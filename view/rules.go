@@ -102,6 +102,21 @@ func weighResolver(r *catalog.Resolver) int {
 		const compiled = 512 // approximate size of a compiled filter
 		n += sizeEntry + compiled + len(name) + len(s.Filter)
 	}
+	if p := r.Policy; p != nil {
+		n += sizeNode + len(p.Prefer) + len(p.LastResort)
+		for _, dc := range p.Failover {
+			n += sizeEntry + len(dc)
+		}
+		for _, leg := range p.Split {
+			n += target(leg.To)
+		}
+	}
+	for _, d := range r.Drains {
+		n += sizeNode
+		if d != nil {
+			n += len(d.ID) + len(d.Zone) + len(d.Service) + len(d.Reason) + weighMap(d.NodeMeta)
+		}
+	}
 	return n
 }
 

@@ -9,8 +9,8 @@ type Resolver struct {
 	Redirect      *Target             // use the instances of this target instead
 	Failover      map[string][]Target // targets to try in order if no instance is healthy, by subset ("*" is the default)
 
-	Policy *Policy  `cbor:",omitempty"`
-	Drains []*Drain `cbor:",omitempty"` // those that affect the service; they may have ended
+	Policy *Policy  `json:",omitempty" cbor:",omitempty"`
+	Drains []*Drain `json:",omitempty" cbor:",omitempty"` // those that affect the service; they may have ended
 }
 
 // Subset selects some of a service's instances.

@@ -29,6 +29,8 @@ func Admit(s Set, kind, name string, put *Entry) error {
 			return fault.With(fault.Invalid, err)
 		}
 		return checkLayer7(s, put)
+	case (kind == KindTrafficPolicy || kind == KindServiceResolver) && put != nil:
+		return checkSplitLoop(replaced{s, kind, name, put}, name)
 	case kind == KindServiceDefaults || kind == KindProxyDefaults:
 		for e := range s.List(KindServiceIntentions) {
 			if err := checkLayer7(replaced{s, kind, name, put}, e); err != nil && checkLayer7(s, e) == nil {

@@ -32,6 +32,7 @@ const (
 	KindFileCertificate    = "file-system-certificate"
 	KindJWTProvider        = "jwt-provider"
 	KindRequestLimit       = "control-plane-request-limit"
+	KindTrafficPolicy      = "traffic-policy" // Consul does not have this kind
 )
 
 // Fixed entry names for the kinds that allow only one entry.
@@ -72,6 +73,7 @@ type Body struct {
 	InlineCertificate  *Certificate        `json:",omitempty"`
 	FileCertificate    *Certificate        `json:",omitempty"`
 	JWTProvider        *JWTProvider        `json:",omitempty"`
+	TrafficPolicy      *TrafficPolicy      `json:",omitempty"`
 }
 
 // definition is implemented by the bodies of all kinds.
@@ -133,6 +135,7 @@ func kinds() map[string]kind {
 		KindInlineCertificate:  kindOf(func(b *Body) **Certificate { return &b.InlineCertificate }),
 		KindFileCertificate:    kindOf(func(b *Body) **Certificate { return &b.FileCertificate }),
 		KindJWTProvider:        kindOf(func(b *Body) **JWTProvider { return &b.JWTProvider }),
+		KindTrafficPolicy:      kindOf(func(b *Body) **TrafficPolicy { return &b.TrafficPolicy }),
 	}
 }
 

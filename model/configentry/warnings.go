@@ -29,6 +29,8 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 		}
 	case KindServiceResolver:
 		w.resolver(b.ServiceResolver)
+	case KindTrafficPolicy:
+		w.policy(b.TrafficPolicy)
 	case KindServiceIntentions:
 		w.intentions(b.ServiceIntentions)
 	case KindMesh:
@@ -130,6 +132,17 @@ func (w *inspector) resolver(r *ServiceResolver) {
 		for _, t := range f.targets() {
 			w.datacenter(path, t.Datacenter)
 		}
+	}
+}
+
+func (w *inspector) policy(p *TrafficPolicy) {
+	for i, dc := range valueOf(p.Failover) {
+		if dc != catalog.Nearest {
+			w.datacenter(fmt.Sprintf("Failover[%d]", i), dc)
+		}
+	}
+	for i, leg := range valueOf(p.Split) {
+		w.datacenter(fmt.Sprintf("Split[%d].Datacenter", i), leg.Datacenter)
 	}
 }
 

@@ -2,6 +2,7 @@ package authz
 
 import (
 	"consul.internal/acl"
+	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 )
 
@@ -21,6 +22,8 @@ func ConfigRead(kind, name string) Right {
 		return Right{Resource: acl.Service, Name: name}
 	case configentry.KindServiceIntentions:
 		return Right{Resource: acl.Intention, Name: name}
+	case configentry.KindTrafficPolicy:
+		return Right{Resource: acl.Service, Name: name, None: name == catalog.AllServices} // "*" travels with every name
 	case configentry.KindProxyDefaults:
 		return Right{None: true}
 	case configentry.KindRequestLimit:
@@ -36,6 +39,11 @@ func ConfigWrite(kind, name string) Right {
 		return Right{Resource: acl.Service, Name: name}
 	case configentry.KindServiceIntentions:
 		return Right{Resource: acl.Intention, Name: name}
+	case configentry.KindTrafficPolicy:
+		if name == catalog.AllServices {
+			return Right{Resource: acl.Operator}
+		}
+		return Right{Resource: acl.Service, Name: name}
 	case configentry.KindRequestLimit:
 		return Right{Resource: acl.Operator}
 	}

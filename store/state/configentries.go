@@ -7,8 +7,6 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
-	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
 )
 
@@ -110,9 +108,6 @@ func (t ConfigWriter) Delete(kind, name string, cas *uint64, copied bool) (bool,
 func (t ConfigWriter) changed(kind, name string, copied bool) error {
 	t.raise(keyConfig)
 	t.raise(keyKind + kind)
-	if kind == configentry.KindServiceResolver {
-		t.resolvers.add(name)
-	}
 	t.entryChanged(kind, name)
 	if copied {
 		return nil
@@ -121,17 +116,6 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 		return fault.With(fault.Invalid, err)
 	}
 	return nil
-}
-
-// resolverChange builds the feed change for a service's resolver entry e, which is nil after a
-// deletion. The mesh gets the entry by another change; see virtualRow.changes.
-func resolverChange(e *configentry.Entry, service string) changefeed.Change {
-	if e != nil && e.AffectsDNS() {
-		if r := e.Names(); r != nil {
-			return changefeed.Change{Op: changefeed.ResolverSet, Resolver: r}
-		}
-	}
-	return changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: service}}
 }
 
 // configSet reads the entries within a transaction. It implements configentry.Set.

@@ -8,7 +8,6 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
-	"consul.internal/model/configentry"
 )
 
 // HoldFeed pauses the feed until ReleaseFeed, which sends the whole state at once. Use it when
@@ -58,16 +57,10 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 		}
 	}
 	changes = append(changes, instances...)
-	for e := range withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(configentry.KindServiceResolver)) {
-		if c := resolverChange(e, e.Name); c.Op == changefeed.ResolverSet {
-			changes = append(changes, c)
-		}
-	}
+	rules := ruleReader{func(string) *memdb.Txn { return tx }}
+	changes = rules.appendAll(changes)
 	for r := range withPrefix[*virtualRow](tx, tableVirtual, primary, "") {
-		changes = append(changes, r.changes(func(kind, name string) *configentry.Entry {
-			e, _ := first[*configentry.Entry](tx, tableConfig, primary, configKey(kind, name))
-			return e
-		})...)
+		changes = append(changes, r.changes(rules)...)
 	}
 	return changes
 }

@@ -9,15 +9,19 @@ import (
 	"consul.internal/model/configentry"
 )
 
-// entryChanged updates the virtual addresses and the mesh feed after a config entry has changed.
+// entryChanged updates the virtual addresses and the feed after a config entry has changed.
 func (t ConfigWriter) entryChanged(kind, name string) {
 	switch kind {
-	case configentry.KindServiceResolver:
-		if (configSet{t}).Get(kind, name) != nil {
+	case configentry.KindServiceResolver, configentry.KindTrafficPolicy:
+		if kind == configentry.KindTrafficPolicy && name == catalog.AllServices {
+			t.allRulesChanged()
+			return
+		}
+		if t.routed(name) {
 			t.assignVirtual(name)
 		}
 		t.releaseVirtual(name)
-		t.mesh.add(name)
+		t.rulesChanged(name)
 	case configentry.KindServiceIntentions, configentry.KindServiceDefaults:
 		t.mesh.add(name)
 	case configentry.KindProxyDefaults, configentry.KindMesh:
@@ -26,10 +30,11 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 }
 
 // changes returns what the feed says about r's service in the mesh. r may be nil.
-func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) []changefeed.Change {
+func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 	if r == nil {
 		return nil
 	}
+	entry := rules.entry
 	policy := func(entries ...*configentry.Entry) changefeed.Change {
 		entries = append(entries, entry(configentry.KindServiceIntentions, r.Service))
 		p := &changefeed.Policy{Service: r.Service, Entries: slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e == nil })}
@@ -39,15 +44,20 @@ func (r *virtualRow) changes(entry func(kind, name string) *configentry.Entry) [
 		return []changefeed.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
 			onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
 	}
-	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address()}
-	if e := entry(configentry.KindServiceResolver, r.Service); e != nil {
-		mesh.Resolver, mesh.ConnectTimeout = e.Names(), time.Duration(e.Body.ServiceResolver.ConnectTimeout)
-	}
 	return []changefeed.Change{
 		policy(entry(configentry.KindServiceDefaults, r.Service)),
 		{Op: changefeed.DocumentSet, Document: &changefeed.Document{Owner: &changefeed.Owner{Address: r.address(), Service: r.Service}}},
-		{Op: changefeed.MeshSet, Mesh: mesh},
+		r.meshChange(rules),
 	}
+}
+
+// meshChange returns the change that says how the mesh reaches r's service.
+func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
+	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address(), Resolver: rules.rules(r.Service, true)}
+	if e := rules.entry(configentry.KindServiceResolver, r.Service); e != nil {
+		mesh.ConnectTimeout = time.Duration(e.Body.ServiceResolver.ConnectTimeout)
+	}
+	return changefeed.Change{Op: changefeed.MeshSet, Mesh: mesh}
 }
 
 // removals returns the changes that take r's service out of the mesh.

@@ -38,6 +38,7 @@ func (t *Txn) updateName(name string, old, row *serviceRow) {
 		*next = *was
 	} else {
 		t.counts.Services++
+		t.rules.listed = append(t.rules.listed, name)
 	}
 	if row == nil {
 		next.rows = next.rows.remove(old)
@@ -50,6 +51,7 @@ func (t *Txn) updateName(name string, old, row *serviceRow) {
 	if len(next.rows) == 0 {
 		t.remove(tableNames, key, was)
 		t.counts.Services--
+		t.rules.listed = append(t.rules.listed, name)
 		return
 	}
 	if old == nil || row == nil || !slices.Equal(old.Service.Tags, row.Service.Tags) {

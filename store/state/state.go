@@ -35,7 +35,7 @@ type database struct {
 }
 
 // New returns an empty state. It calls feed, which may be nil, after each commit that changed
-// nodes, services, checks or resolvers, in commit order and in the writer's goroutine. feed
+// nodes, services, checks or rules, in commit order and in the writer's goroutine. feed
 // must return quickly.
 func New(feed func(changefeed.Batch)) *State {
 	if feed == nil {

@@ -8,7 +8,6 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
-	"consul.internal/model/configentry"
 )
 
 // Txn is a write transaction for one log entry, or for several consecutive entries (see Next). Commit
@@ -25,7 +24,7 @@ type Txn struct {
 	removed []changefeed.Change // deletions, for the feed
 	// Keys of changed records, whose final values are sent to the feed.
 	nodes, instances ordered
-	resolvers        ordered // by service name
+	rules            ruleChanges
 	mesh             ordered // services whose mesh data have changed
 }
 
@@ -141,13 +140,7 @@ func (t *Txn) changes() []changefeed.Change {
 			changes = append(changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
 	}
-	for _, service := range t.resolvers.list {
-		changes = append(changes, resolverChange(configSet{ConfigWriter{t}}.Get(configentry.KindServiceResolver, service), service))
-	}
-	for _, service := range t.mesh.list {
-		changes = append(changes, t.virtual(service).changes(configSet{ConfigWriter{t}}.Get)...)
-	}
-	return changes
+	return t.appendRules(changes)
 }
 
 // get returns the record with the given primary key, taking uncommitted writes into account.

@@ -69,6 +69,17 @@ func (t *Txn) EnableVirtual() {
 	for _, e := range slices.Collect(configSet{ConfigWriter{t}}.List(configentry.KindServiceResolver)) {
 		t.assignVirtual(e.Name)
 	}
+	for _, e := range slices.Collect(configSet{ConfigWriter{t}}.List(configentry.KindTrafficPolicy)) {
+		if e.Leads() {
+			t.assignVirtual(e.Name)
+		}
+	}
+}
+
+// routed reports whether a config entry keeps a service in the mesh, even without instances.
+func (t *Txn) routed(service string) bool {
+	entries := configSet{ConfigWriter{t}}
+	return entries.Get(configentry.KindServiceResolver, service) != nil || entries.Get(configentry.KindTrafficPolicy, service).Leads()
 }
 
 // assignVirtual returns a service's row, creating it with the lowest free number if necessary. It
@@ -102,14 +113,13 @@ func (t *Txn) tagVirtual(s *catalog.Service) {
 	}
 }
 
-// releaseVirtual frees the address of a service that has no instance, proxy or resolver left.
+// releaseVirtual frees the address of a service that has no instance or proxy left, and is not routed.
 func (t *Txn) releaseVirtual(service string) {
 	r := t.virtual(service)
 	if r == nil || r.Number == 0 {
 		return
 	}
-	if _, used := get[*nameRow](t, tableNames, nameKey(service)); used ||
-		(configSet{ConfigWriter{t}}).Get(configentry.KindServiceResolver, service) != nil {
+	if _, used := get[*nameRow](t, tableNames, nameKey(service)); used || t.routed(service) {
 		return
 	}
 	if _, used := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(service)); used {

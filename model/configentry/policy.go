@@ -1,0 +1,111 @@
+package configentry
+
+import (
+	"cmp"
+	"reflect"
+	"time"
+
+	"consul.internal/model/catalog"
+)
+
+// TrafficPolicy says how the traffic of a service is divided. A nil field is taken from the entry "*". A field that points
+// to an empty value is turned off. See catalog.Policy for the meaning of each field.
+type TrafficPolicy struct {
+	Weighted   *bool               `json:",omitempty"`
+	Answers    *int                `json:",omitempty"`
+	Prefer     *catalog.Nearness   `json:",omitempty"`
+	Failover   *[]string           `json:",omitempty"`
+	SpillBelow *int                `json:",omitempty"`
+	MinHealthy *int                `json:",omitempty"`
+	Split      *[]Leg              `json:",omitempty"`
+	Sticky     *bool               `json:",omitempty"`
+	Warmup     *Duration           `json:",omitempty"`
+	LastResort *catalog.LastResort `json:",omitempty"`
+	MaxStale   *Duration           `json:",omitempty"`
+}
+
+// Leg is one part of a traffic policy's split.
+type Leg struct {
+	Weight        float64
+	Service       string `json:",omitempty"`
+	ServiceSubset string `json:",omitempty"`
+	Datacenter    string `json:",omitempty"`
+}
+
+// target returns the destination of a leg in the split of a service.
+func (l Leg) target(service string) catalog.Target {
+	if catalog.EqualFold(l.Service, service) {
+		l.Service = ""
+	}
+	return catalog.Target{Service: l.Service, Subset: l.ServiceSubset, Datacenter: l.Datacenter}
+}
+
+// valueOf returns *p, or the zero value if p is nil.
+func valueOf[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}
+
+// policy returns the fields of a traffic-policy entry. They are all unset if e is nil or of another kind.
+func (e *Entry) policy() TrafficPolicy { return valueOf(valueOf(e).Body.TrafficPolicy) }
+
+// Leads reports whether e is a traffic policy that can lead to other instances than the service's local ones. e may be nil.
+func (e *Entry) Leads() bool {
+	p := e.policy()
+	return len(valueOf(p.Failover))+len(valueOf(p.Split)) > 0
+}
+
+// EffectivePolicy merges a service's own traffic-policy entry over defaults, which is the entry "*". Either may be nil.
+// It returns nil if no field is in effect.
+func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
+	if catalog.EqualFold(service, catalog.ServiceConsul) {
+		defaults = nil // agents and operators find the servers by this name
+	}
+	if own == nil && defaults == nil {
+		return nil
+	}
+	o, d := own.policy(), defaults.policy()
+	p := &catalog.Policy{
+		Weighted:   valueOf(cmp.Or(o.Weighted, d.Weighted)),
+		Answers:    valueOf(cmp.Or(o.Answers, d.Answers)),
+		Prefer:     valueOf(cmp.Or(o.Prefer, d.Prefer)),
+		Failover:   append([]string(nil), valueOf(cmp.Or(o.Failover, d.Failover))...),
+		SpillBelow: valueOf(cmp.Or(o.SpillBelow, d.SpillBelow)),
+		MinHealthy: valueOf(cmp.Or(o.MinHealthy, d.MinHealthy)),
+		Sticky:     valueOf(cmp.Or(o.Sticky, d.Sticky)),
+		Warmup:     time.Duration(valueOf(cmp.Or(o.Warmup, d.Warmup))),
+		LastResort: valueOf(cmp.Or(o.LastResort, d.LastResort)),
+		MaxStale:   time.Duration(valueOf(cmp.Or(o.MaxStale, d.MaxStale))),
+	}
+	for _, leg := range valueOf(o.Split) {
+		p.Split = append(p.Split, catalog.Leg{Weight: leg.Weight, To: leg.target(service)})
+	}
+	if reflect.ValueOf(*p).IsZero() {
+		return nil
+	}
+	p.Own, p.DefaultFailover = own != nil, o.Failover == nil && len(p.Failover) > 0
+	return p
+}
+
+// DraftPolicy is like EffectivePolicy, but as if the prepared entry draft had been written. A draft for another service
+// changes nothing.
+func DraftPolicy(service string, draft, own, defaults *Entry) *catalog.Policy {
+	switch {
+	case draft.Name == catalog.AllServices:
+		defaults = draft
+	case catalog.EqualFold(draft.Name, service):
+		own = draft
+	}
+	return EffectivePolicy(service, own, defaults)
+}
+
+// PolicyOf returns the effective policy of a service, or nil. The function get looks up an entry, as Set.Get does.
+func PolicyOf(get func(kind, name string) *Entry, service string) *catalog.Policy {
+	var own *Entry
+	if service != catalog.AllServices {
+		own = get(KindTrafficPolicy, service)
+	}
+	return EffectivePolicy(service, own, get(KindTrafficPolicy, catalog.AllServices))
+}
