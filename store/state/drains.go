@@ -59,4 +59,11 @@ func (t *Txn) EndDrain(id string) *catalog.Drain {
 	return d
 }
 
-func (t *Txn) drainChanged(*catalog.Drain) { t.raise(keyDrains) }
+func (t *Txn) drainChanged(d *catalog.Drain) {
+	t.raise(keyDrains)
+	if d.Service == "" {
+		t.allRulesChanged()
+	} else {
+		t.rulesChanged(d.Service)
+	}
+}

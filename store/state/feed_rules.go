@@ -23,11 +23,12 @@ func (r ruleReader) entry(kind, name string) *configentry.Entry {
 
 // shared reports whether there are rules that attach to a name only while it exists.
 func (r ruleReader) shared() bool {
-	return r.entry(configentry.KindTrafficPolicy, catalog.AllServices) != nil
+	_, drained := first[*catalog.Drain](r.read(tableDrains), tableDrains, primary+"_prefix", "")
+	return drained || r.entry(configentry.KindTrafficPolicy, catalog.AllServices) != nil
 }
 
 // rules returns the rules of a service for DNS, or for the mesh if the service is in it. It returns nil if there are none.
-// The policy "*" creates no name: in DNS it needs an instance, a resolver or a policy of the service's own.
+// The policy "*" and drains create no name: in DNS they need an instance, a resolver or a policy of the service's own.
 func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	var out *catalog.Resolver
 	if e := r.entry(configentry.KindServiceResolver, service); e != nil && (mesh || e.AffectsDNS()) {
@@ -45,6 +46,11 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 		return nil
 	}
 	out.Policy = policy
+	for d := range withPrefix[*catalog.Drain](r.read(tableDrains), tableDrains, primary, "") {
+		if d.Affects(service) {
+			out.Drains = append(out.Drains, d)
+		}
+	}
 	if !resolved && out.Policy == nil && len(out.Drains) == 0 {
 		return nil
 	}

@@ -94,6 +94,31 @@ func TestPolicyEntersTheMesh(t *testing.T) {
 	}
 }
 
+func TestDrainsTravelWithNames(t *testing.T) {
+	f := newFixture(t)
+	change := func(do func(*Txn) error, want fedRules) {
+		t.Helper()
+		if _, err := f.do(do); err != nil {
+			t.Fatal(err)
+		}
+		if got := f.rules(); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s, want %s", asJSON(t, got), asJSON(t, want))
+		}
+	}
+	with := func(service string, drains ...*catalog.Drain) *catalog.Resolver {
+		return &catalog.Resolver{Service: service, Drains: drains}
+	}
+	zone, ofDB := &catalog.Drain{ID: "1", Zone: "b"}, &catalog.Drain{ID: "2", Service: "DB"}
+	web := reg("n1", "web")
+	web.Service.Connect.Native = true
+	f.register(web)
+	change(func(tx *Txn) error { tx.EnableVirtual(); return tx.StartDrain(ofDB) }, fedRules{"mesh/web": nil})
+	change(func(tx *Txn) error { return tx.StartDrain(zone) }, fedRules{"dns/web": with("web", zone), "mesh/web": with("web", zone)})
+	change(func(tx *Txn) error { return tx.EnsureRegistration(reg("n1", "db")) },
+		fedRules{"dns/web": with("web", zone), "mesh/web": with("web", zone), "dns/db": with("db", zone, ofDB)})
+	change(func(tx *Txn) error { tx.EndDrain(zone.ID); return nil }, fedRules{"mesh/web": nil, "dns/db": with("db", ofDB)})
+}
+
 // TestRulesFeedAgrees compares the feed with the whole state after random transactions of several log entries.
 func TestRulesFeedAgrees(t *testing.T) {
 	for seed := range uint64(harness.Size(20, 200)) {
@@ -125,7 +150,11 @@ func randomRuleStep(t *testing.T, r *rand.Rand, tx *Txn) (err error) {
 		_, err := ConfigWriter{tx}.Put(configEntry(t, fmt.Sprintf(`{"Kind":%q,"Name":%q,%s}`, kind, named, fields)), nil, true)
 		return err
 	}
-	switch r.IntN(12) {
+	switch r.IntN(15) {
+	case 12, 13, 14:
+		if tx.EndDrain(id) == nil {
+			err = tx.StartDrain(&catalog.Drain{ID: id, Zone: "b", Service: pick("", "WEB", "other")})
+		}
 	case 0, 1, 2:
 		in := reg(node, service)
 		in.Service.ID, in.Service.Connect.Native = id, r.IntN(3) == 0

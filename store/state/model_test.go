@@ -361,6 +361,9 @@ func TestEveryTableIsSaved(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := f.do(func(tx *Txn) error { return tx.StartDrain(&catalog.Drain{ID: "d", Zone: "b"}) }); err != nil {
+		t.Fatal(err)
+	}
 	f.setCoordinate("n1", 1)
 	if err := f.putQuery(definition("id-1", "q"), false); err != nil {
 		t.Fatal(err)
