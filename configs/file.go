@@ -111,7 +111,7 @@ type file struct {
 	Segment              *string           `hcl:"segment" later:"enterprise" doc:"network segment of this agent"`
 	Segments             []segmentFile     `hcl:"segments" later:"enterprise" doc:"network segments of a server"`
 	Partition            *string           `hcl:"partition" later:"enterprise" doc:"admin partition of this agent"`
-	Locality             *catalog.Locality `hcl:"locality" doc:"region and zone of this agent; shown with the node"`
+	Locality             *catalog.Locality `hcl:"locality" doc:"region and zone of this agent, its services and its clients; for traffic policies and drains"`
 	Cache                cacheFile         `hcl:"cache" later:"never" ignored:"servers push changes to the agent's cache"`
 	RPC                  rpcFile           `hcl:"rpc" doc:"streaming between agents"`
 	SessionGrace         *time.Duration    `hcl:"session_grace" doc:"servers only: how long sessions outlive the failure of their node; 0s ends them at once"`

@@ -7,6 +7,7 @@ import (
 	"consul.internal/dnsserver/browse"
 	"consul.internal/dnsserver/distances"
 	"consul.internal/dnsserver/transfer"
+	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/version"
 	"consul.internal/model/changefeed"
 	"go.uber.org/zap"
@@ -22,6 +23,10 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 		Near:     near.ByNode,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version,
+	}
+	deps.Agent = zone.Agent{Node: d.settings.Node.Name, ID: d.nodeID}
+	if l := d.settings.Node.Locality; l != nil {
+		deps.Agent.Locality = *l
 	}
 	if d.views.names != nil {
 		deps.Far = d.views.names.Far

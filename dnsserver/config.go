@@ -154,6 +154,9 @@ func (c *Config) Validate() error {
 	if c.MaxStale < 0 {
 		bad("dns_config.max_stale", "dns_config.max_stale: %v is negative; use 0 or more", c.MaxStale)
 	}
+	if err := zone.CheckLocalities(c.ClientLocalities); err != nil {
+		bad("dns_config.client_localities", "dns_config.client_localities: %w", err)
+	}
 	if c.Sort != sortRandom && c.Sort != sortNear {
 		bad("dns_config.sort", "dns_config.sort cannot be %q: use %s or %s", c.Sort, sortRandom, sortNear)
 	}

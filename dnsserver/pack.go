@@ -253,7 +253,8 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	if a.Err != nil || a.Stale || !a.Authoritative {
 		return nil, none, false
 	}
-	rec.unpackable = rec.unpackable || a.Scoped // a target is the name of a prepared query
+	rec.unpackable = rec.unpackable || a.Source != "" || !a.Until.IsZero() // the name is steered
+	rec.unpackable = rec.unpackable || a.Scoped                            // a target is the name of a prepared query
 	if rec.unpackable && rec.found && len(a.Answer) > 0 {
 		mark := rec.validity
 		mark.Expires = time.Now().Add(packRetry).Unix()

@@ -230,8 +230,8 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	if opt != nil {
 		own = replyOPT(opt, info)
 		explainFailure(own, a.Err)
-		if e := subnetOf(own); e != nil && a.Scoped {
-			e.SourceScope = e.SourceNetmask // RFC 7871, section 7.2.1
+		if e := subnetOf(own); e != nil {
+			e.SourceScope = scopeOf(a, live.zone, clientOf(opt, from), e.SourceNetmask)
 		}
 		room.Size -= dns.Len(own)
 	}
@@ -249,11 +249,23 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	}
 }
 
+// scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1).
+func scopeOf(a *zone.Reply, z *zone.Zone, client netip.Addr, source uint8) (scope uint8) {
+	if a.ByLocality && source > 0 {
+		_, bits := z.Locate(client)
+		scope = uint8(bits)
+	}
+	if a.Scoped || a.Sticky {
+		scope = max(scope, source)
+	}
+	return scope
+}
+
 // clientOf returns the query's EDNS client subnet address (RFC 7871) if present, and the
 // sender's address otherwise.
 func clientOf(opt *dns.OPT, from client) netip.Addr {
 	if opt != nil {
-		if e := subnetOf(opt); e != nil {
+		if e := subnetOf(opt); e != nil && e.SourceNetmask > 0 {
 			if a, ok := netip.AddrFromSlice(e.Address); ok {
 				return a.Unmap()
 			}

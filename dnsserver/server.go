@@ -39,6 +39,7 @@ type Deps struct {
 	Hides   func(ctx context.Context, service string) bool // see zone.Options
 	Far     func() bool                                    // see zone.Options
 	Joining func() bool                                    // see zone.Options
+	Agent   zone.Agent
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
 	Datacenters func() []string
@@ -144,7 +145,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
-	opt.Hides, opt.Far, opt.Joining = s.deps.Hides, s.deps.Far, s.deps.Joining
+	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
 	if cfg.Sort == sortNear {
 		opt.Near = s.deps.Near
 	}

@@ -2,49 +2,86 @@ package steer
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
+	"slices"
 	"sync"
+
+	"consul.internal/internal/future"
 )
 
 // Lookup returns a target. It must return soon after ctx is done.
 type Lookup func(ctx context.Context) Target
 
-// Collect chooses among a first target and further ones that must be looked up. It starts all lookups
-// at the same time, so that distances do not add up, and waits only for those that can change the
-// outcome. If the first target decides, it starts none.
+// Leg is a part of a name's traffic, with a first target and further ones that must be looked up.
+type Leg struct {
+	Weight  float64
+	First   Target
+	Further []Lookup
+}
+
+// Collect is Split for a name with a single leg.
 func Collect(ctx context.Context, p Policy, first Target, further []Lookup) Choice {
-	targets := []Target{first}
-	decided := func() bool { return !p.All && targets[len(targets)-1].usable() }
-	if decided() || len(further) == 0 {
-		return Choose(p, targets)
+	return Split(ctx, p, []Leg{{1, first, further}})
+}
+
+// Split chooses among the targets of all legs. It starts all lookups at the same time, so that distances do not add up, and
+// waits only for those that can change the outcome. If the first targets decide, it starts none.
+func Split(ctx context.Context, p Policy, legs []Leg) Choice {
+	p.adopt(&legs[0].First)
+	if len(legs) == 1 && (len(legs[0].Further) == 0 || p.keepsAll(legs[0].First, true)) {
+		first := legs[0].First
+		first.Weight = 1
+		return Choose(p, []Target{first})
 	}
-	type result struct {
-		Target
-		panicked string
-	}
-	results := make([]chan result, len(further))
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	for i, look := range further {
-		results[i] = make(chan result, 1)
-		wg.Go(func() {
-			defer func() {
-				if v := recover(); v != nil {
-					results[i] <- result{panicked: fmt.Sprintf("%v\n%s", v, debug.Stack())}
-				}
-			}()
-			results[i] <- result{Target: look(ctx)}
-		})
+	serves := func(l Leg) bool {
+		first := p.unlessTooOld(l.First)
+		return l.Weight > 0 && first.usable()
 	}
-	for i := 0; i < len(results) && !decided(); i++ {
-		r := <-results[i]
-		if r.panicked != "" {
-			panic(r.panicked) // the caller's goroutine has the handler
+	some := slices.ContainsFunc(legs, serves)
+	waits := make([][]func() Target, len(legs))
+	for n, l := range legs {
+		if some && !serves(l) || p.keepsAll(l.First, true) {
+			continue
 		}
-		targets = append(targets, r.Target)
+		for _, look := range l.Further {
+			waits[n] = append(waits[n], future.Go(&wg, func() Target { return look(ctx) }))
+		}
+	}
+	var targets []Target
+	for n, l := range legs {
+		l.First.Leg, l.First.Weight = n, l.Weight
+		targets = append(targets, l.First)
+		for _, wait := range waits[n] {
+			t := wait()
+			t.Leg = n
+			p.adopt(&t)
+			if targets = append(targets, t); p.keepsAll(t, false) && !p.overlaps(targets) {
+				break
+			}
+		}
 	}
 	return Choose(p, targets)
 }
+
+// keepsAll reports whether no traffic gets past a target.
+func (p *Policy) keepsAll(t Target, first bool) bool {
+	if t = p.unlessTooOld(t); p.All || !t.usable() {
+		return false
+	}
+	return !p.spills() || slices.ContainsFunc(p.levels(&t, t.Instances, first), func(l Level) bool { return l.Keeps == 1 })
+}
+
+// overlaps reports whether the last target may share instances with an earlier one that keeps some traffic. It can then keep
+// less than it would alone.
+func (p *Policy) overlaps(targets []Target) bool {
+	last := targets[len(targets)-1]
+	return p.spills() && slices.ContainsFunc(targets[:len(targets)-1], func(t Target) bool {
+		return t.Leg == last.Leg && t.Datacenter == last.Datacenter && t.Service == last.Service
+	})
+}
+
+// spills reports whether a level with a healthy instance may pass traffic on.
+func (p *Policy) spills() bool { return p.traffic().SpillBelow > 0 || p.traffic().MinHealthy > 0 }

@@ -18,7 +18,7 @@ func (c *Choice) Reasons() []Reason {
 	out := make([]Reason, len(c.Targets))
 	for i, t := range c.Targets {
 		used := slices.Contains(c.used, i)
-		out[i] = Reason{t.Datacenter, t.Service, t.Subset, t.stateName(), t.State == Current, len(t.Instances), used, c.why(t, used)}
+		out[i] = Reason{t.Datacenter, t.Service, t.Subset, t.stateName(), t.State == Current, len(t.Instances), used, c.why(i, used)}
 	}
 	return out
 }
@@ -35,22 +35,32 @@ func (t Target) stateName() string {
 	return "current"
 }
 
-func (c *Choice) why(t Target, used bool) string {
+func (c *Choice) why(n int, used bool) string {
+	t := c.Targets[n]
+	drained := slices.ContainsFunc(t.Others, func(o Other) bool { return o.Health == Healthy })
 	switch {
+	case used && c.Resort >= ResortLast:
+		return "no instance is healthy anywhere, and LastResort allows failing ones"
+	case used && c.Resort == ResortDrained:
+		return "its healthy instances are drained, but no target has others"
 	case used && t.Lost:
 		return "only lost targets have instances, and this one was current most recently"
 	case used:
 		return "it has healthy instances"
 	case t.State == Unknown:
 		return t.Err.Error()
+	case len(t.Instances) == 0 && drained:
+		return "its healthy instances are drained"
 	case len(t.Instances) == 0:
 		return "it has no healthy instance"
-	case t.Lost && c.Used[0].Lost:
+	case t.Lost && len(c.Used) > 0 && c.Used[0].Lost:
 		return "another lost target was current more recently"
 	case t.Lost && t.State == Current:
 		return "its datacenter is back, and counts again when it has been current for " + BackAfter.String()
 	case t.Lost:
 		return "its datacenter is lost"
+	case !slices.ContainsFunc(c.Used, func(u Target) bool { return u.Leg == t.Leg }):
+		return "the other legs of the split take its traffic"
 	}
 	return "an earlier target has healthy instances"
 }

@@ -1,106 +1,221 @@
 package steer
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
-
-// State says how much is known about a target.
-type State uint8
-
-// The states of a target.
-const (
-	Current State = iota // the instances were confirmed within the last two seconds
-	Stale                // the instances are the last known ones
-	Unknown              // there is no answer; Target.Err says why
-)
-
-// Target is one place where a name may lead: a service, or a subset of it, in one datacenter.
-type Target struct {
-	Datacenter, Service, Subset string
-
-	Instances []*catalog.Instance // the healthy instances that match the name
-	State     State
-	Age       time.Duration // time since the instances were confirmed
-	Err       error         // why the State is Unknown
-	// Lost is the Verdict on the datacenter. It is independent of State: a datacenter that has just
-	// returned is Current, but still lost.
-	Lost bool
-	// LastCurrent is when the datacenter was last confirmed. It ranks lost targets.
-	LastCurrent time.Time
-}
 
 // Policy says how a name uses its targets. The zero Policy is a failover: the first target that has
 // instances answers.
 type Policy struct {
-	All bool // use every target that has instances
+	Traffic *catalog.Policy // nil if the name has none
+	Client  Client
+	Now     time.Time
+	All     bool // use every target that has instances; of Traffic, only LastResort and MaxStale apply
+	Adopt   bool // without Traffic, use the policy of the first target that has one
+}
+
+// Client says where a lookup comes from. What is not known is empty.
+type Client struct {
+	Datacenter, Node string
+	Locality         catalog.Locality
 }
 
 // Choice is the outcome for a name.
 type Choice struct {
+	Policy  Policy   // as it was applied
 	Targets []Target // the targets that were considered, in order
-	Used    []Target // the targets whose instances answer, in order; empty if there is no instance
-	Stale   bool     // the outcome rests on data that may be outdated
+	// Used has the targets that answer, in order, with those of their instances that have a share. It is empty if there is
+	// no instance.
+	Used   []Target
+	Levels []Level // the levels that were reached, also those without a share
+	Resort Resort
+	Stale  bool      // the outcome rests on data that may be outdated
+	Until  time.Time // when the outcome changes although the targets do not; zero for never
 	// Err is set if nothing is used and a target is unknown. The name may have instances, so the
 	// caller must not say that it has none.
 	Err error
 
-	used []int // positions of Used in Targets
+	used    []int  // positions of Used in Targets
+	matters []bool // by target: other instances there could change the outcome
 }
+
+// Resort says which instances answer. Each is used only if no target has an instance for those before it.
+type Resort uint8
+
+// Values of Resort, in the order in which they are tried.
+const (
+	ResortNone        Resort = iota // healthy instances
+	ResortDrained                   // healthy instances that are drained
+	ResortLost                      // the last known instances of a lost datacenter
+	ResortLostDrained               // the same, drained
+	ResortLast                      // what the policy's LastResort names
+	ResortLastDrained               // the same, drained
+)
 
 // Choose applies a policy to the targets of a name. It passes over lost targets while another one has
 // an instance. Otherwise it uses the lost target that was current most recently.
 func Choose(p Policy, targets []Target) Choice {
-	c := Choice{Targets: targets}
-	for i, t := range targets {
-		if t.usable() && (p.All || c.used == nil) {
-			c.used = append(c.used, i)
+	for i := range targets {
+		p.adopt(&targets[i])
+	}
+	if p.All && p.Traffic != nil {
+		p.Traffic = &catalog.Policy{LastResort: p.Traffic.LastResort, MaxStale: p.Traffic.MaxStale}
+	}
+	c := Choice{Policy: p, Targets: targets}
+	if p.traffic().MaxStale > 0 {
+		c.Targets = make([]Target, len(targets))
+		for i, t := range targets {
+			c.Targets[i] = p.unlessTooOld(t)
 		}
 	}
-	if c.used == nil {
-		c.used = mostRecent(p, targets)
+	for c.divide(); len(c.Used) == 0 && c.Resort < ResortLastDrained; c.divide() {
+		c.Resort++
 	}
-	for _, i := range c.used {
-		c.Used = append(c.Used, targets[i])
+	if len(c.Used) == 0 {
+		c.Resort = ResortNone
 	}
-	for i, t := range targets {
-		c.Stale = c.Stale || t.State != Current && c.dependsOn(p, i)
+	for i, t := range c.Targets {
+		c.Stale = c.Stale || t.State != Current && c.dependsOn(i)
 		if c.used == nil && c.Err == nil && t.State == Unknown {
 			c.Err = t.Err
 		}
 	}
+	c.findEnd()
 	return c
 }
 
+// Steered reports whether a policy or a drain applies to the name.
+func (c *Choice) Steered() bool {
+	return c.Policy.Traffic != nil || slices.ContainsFunc(c.Targets, func(t Target) bool { return len(t.Drains) > 0 })
+}
+
+// Only divides the traffic again among the instances for which has is true, such as those with an IPv6 address. It
+// keeps to the targets and the resort of c. A query for one address type therefore never leaves for a standby
+// datacenter, or falls back to failing instances, while the other type is healthy.
+func (c Choice) Only(has func(*Target, *catalog.Instance) bool) Choice {
+	targets := slices.Clone(c.Targets)
+	for n := range targets {
+		used := slices.Contains(c.used, n)
+		targets[n] = targets[n].only(func(i *catalog.Instance) bool { return used && has(&c.Targets[n], i) })
+	}
+	c.Targets = targets
+	c.divide()
+	return c
+}
+
+func (p *Policy) adopt(t *Target) {
+	if p.Adopt {
+		p.Traffic = cmp.Or(p.Traffic, t.Policy)
+	}
+}
+
+// traffic returns the traffic policy, which is empty if the name has none.
+func (p *Policy) traffic() (t catalog.Policy) {
+	if p.Traffic != nil {
+		t = *p.Traffic
+	}
+	return t
+}
+
+// unlessTooOld returns t, or an unknown target if t is older than MaxStale.
+func (p *Policy) unlessTooOld(t Target) Target {
+	if limit := p.traffic().MaxStale; limit > 0 && t.State == Stale && t.Age > limit {
+		t.State, t.Instances, t.Others = Unknown, nil, nil
+		t.Err = fault.Newf(fault.Unavailable, "what this agent knows of %s in %s is older than the MaxStale of its traffic-policy (%s)",
+			t.Service, t.Datacenter, limit)
+	}
+	return t
+}
+
 // dependsOn reports whether other instances at target i could change the outcome.
-func (c *Choice) dependsOn(p Policy, i int) bool {
+func (c *Choice) dependsOn(i int) bool {
 	switch {
-	case p.All || c.used == nil || i == c.used[0]:
+	case c.Policy.All || c.used == nil || slices.Contains(c.used, i):
 		return true
 	case c.Targets[i].Lost:
 		return false
 	}
-	return i < c.used[0] || c.Used[0].Lost
+	return c.matters[i] || c.Resort != ResortNone
 }
 
-// usable reports whether t has instances and is not lost.
-func (t Target) usable() bool { return len(t.Instances) > 0 && !t.Lost }
+// findEnd sets Until to the first end of a drain, of the time that MaxStale allows, or of a step of Warmup.
+func (c *Choice) findEnd() {
+	p := &c.Policy
+	end := func(t time.Time) {
+		if c.Until.IsZero() || t.Before(c.Until) {
+			c.Until = t
+		}
+	}
+	for _, t := range c.Targets {
+		for _, d := range t.Drains {
+			end(d.Until)
+		}
+		if limit := p.traffic().MaxStale; limit > 0 && t.State == Stale {
+			end(p.Now.Add(limit - t.Age))
+		}
+		if p.traffic().Warmup > 0 && slices.ContainsFunc(t.Instances, func(i *catalog.Instance) bool { return p.Warmth(i) < 1 }) {
+			end(p.stepEnd())
+		}
+	}
+}
+
+// answering returns the instances that each target has for the resort of c.
+func (c *Choice) answering() [][]*catalog.Instance {
+	lost := c.Resort == ResortLost || c.Resort == ResortLostDrained
+	out := make([][]*catalog.Instance, len(c.Targets))
+	for n, t := range c.Targets {
+		switch {
+		case t.Lost != lost:
+		case c.Resort == ResortNone || c.Resort == ResortLost:
+			out[n] = t.Instances
+		default:
+			for _, o := range t.Others {
+				if c.admits(o) {
+					out[n] = append(out[n], o.Instance)
+				}
+			}
+		}
+	}
+	if lost {
+		best := c.mostRecent(out)
+		for n := range out {
+			if !slices.Contains(best, n) {
+				out[n] = nil
+			}
+		}
+	}
+	return out
+}
+
+// admits reports whether an unhealthy or drained instance belongs to the resort of c.
+func (c *Choice) admits(o Other) bool {
+	if c.Resort < ResortLast {
+		return o.Health == Healthy
+	}
+	last := c.Policy.traffic().LastResort
+	return o.Drained == (c.Resort == ResortLastDrained) &&
+		(o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical)
+}
 
 // mostRecent returns the position of the target with instances that was current most recently. Of
 // several that are current now, it returns the first, or all if the policy says so.
-func mostRecent(p Policy, targets []Target) []int {
+func (c *Choice) mostRecent(instances [][]*catalog.Instance) []int {
 	var best []int
-	for i, t := range targets {
+	for i, t := range c.Targets {
 		switch {
-		case len(t.Instances) == 0:
+		case len(instances[i]) == 0:
 		case best == nil:
 			best = []int{i}
-		case targets[best[0]].State == Current:
-			if p.All && t.State == Current {
+		case c.Targets[best[0]].State == Current:
+			if c.Policy.All && t.State == Current {
 				best = append(best, i)
 			}
-		case t.State == Current, t.LastCurrent.After(targets[best[0]].LastCurrent):
+		case t.State == Current, t.LastCurrent.After(c.Targets[best[0]].LastCurrent):
 			best = []int{i}
 		}
 	}

@@ -65,7 +65,7 @@ func (q *query) resolveTarget(remoteCtx context.Context, target string, qtype ui
 		sub.ctx = remoteCtx
 	}
 	r := sub.answer()
-	q.scoped = q.scoped || sub.scoped
+	q.scoped = q.scoped || sub.scoped || sub.choice.Steered()
 	q.stale = q.stale || sub.stale && r.Err == nil
 	r.Answer = slices.DeleteFunc(r.Answer, func(rr dns.RR) bool {
 		t := rr.Header().Rrtype

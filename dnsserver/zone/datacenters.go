@@ -15,18 +15,24 @@ const (
 	labelAll = "all"
 )
 
-// datacenters returns the remote datacenters of "any" or "all", nearest first. It reports false if the
-// query names a single datacenter.
-func (q *query) datacenters() ([]string, bool) {
+// everywhere reports whether the query names "any" or "all" instead of a single datacenter.
+func (q *query) everywhere() bool {
 	dc := q.name.Datacenter
 	if dc != labelAny && dc != labelAll || q.z.opt.Datacenters == nil || catalog.EqualFold(dc, q.z.opt.Datacenter) {
-		return nil, false
+		return false
 	}
-	list := q.z.opt.Datacenters()
-	if slices.Contains(list, dc) {
-		return nil, false
+	return !slices.Contains(q.z.opt.Datacenters(), dc)
+}
+
+// answerFromAll answers with the instances of several targets.
+func (q *query) answerFromAll(targets []steer.Target) Reply {
+	replies := make([]Reply, len(targets))
+	for i, t := range targets {
+		part := *q
+		replies[i] = part.answerFrom(t)
+		q.stale, q.scoped = q.stale || part.stale, q.scoped || part.scoped
 	}
-	return slices.DeleteFunc(slices.Clone(list), func(dc string) bool { return catalog.EqualFold(dc, q.z.opt.Datacenter) }), true
+	return q.merge(replies)
 }
 
 // answerFrom answers with the instances of one target.

@@ -94,7 +94,7 @@ func (q *query) instances() Reply {
 	if !ok {
 		return reply
 	}
-	insts := q.z.healthy(svc, "")
+	insts := q.undrained(svc, q.z.healthy(svc))
 	if len(insts) == 0 {
 		return q.missing()
 	}
@@ -137,7 +137,7 @@ func (q *query) instance() Reply {
 	if !ok {
 		return reply
 	}
-	insts := slices.DeleteFunc(q.z.healthy(svc, ""), func(i *catalog.Instance) bool {
+	insts := slices.DeleteFunc(q.z.healthy(svc), func(i *catalog.Instance) bool {
 		return !catalog.EqualFold(instanceName(i), q.name.Instance)
 	})
 	if len(insts) == 0 {

@@ -54,7 +54,7 @@ func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) strin
 			}
 			subset = cmp.Or(to.Subset, subset)
 		}
-		if len(inSubset(&view.Service{Instances: []*catalog.Instance{i}, Rules: r}, subset).Instances) == 0 {
+		if !r.In(subset, i) || r.OnlyPassing(subset) && i.Status() != catalog.Passing {
 			return fmt.Sprintf("it is not in the subset %q, which the service's resolver selects", subset)
 		}
 	}

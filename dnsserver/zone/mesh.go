@@ -57,7 +57,8 @@ func (q *query) mesh() Reply {
 	if q.name.Mesh == labelVirtual {
 		return q.virtual(svc)
 	}
-	instances := q.healthyOf(svc)
+	instances := q.undrained(svc, q.z.healthy(svc))
+	q.nearestFirst(instances)
 	if len(instances) == 0 {
 		return q.missing()
 	}

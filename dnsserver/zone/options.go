@@ -45,6 +45,13 @@ type Options struct {
 	// Hides reports whether ACLs hide a service, in which case queries for its mesh names fail, as
 	// in Consul. Optional.
 	Hides func(ctx context.Context, service string) bool
+
+	Agent      Agent
+	NoPolicies bool // ignore traffic policies; drains still apply
+	// Policy returns the traffic policy to use in place of that of a service, which may be nil. Optional.
+	Policy func(service string, stored *catalog.Policy) *catalog.Policy
+	// Random returns the numbers from which replies are drawn. If nil, they are random.
+	Random func() uint64
 }
 
 // Settings is the user-configurable part of Options. Tagged fields are decoded from dns_config.
@@ -61,6 +68,8 @@ type Settings struct {
 	OnlyPassing  bool                     `hcl:"only_passing" doc:"also omit instances whose status is warning"`
 	ARecordLimit int                      `hcl:"a_record_limit" doc:"maximum number of address records in an answer; 0 means no limit"`
 	NodeMetaTXT  bool                     `hcl:"enable_additional_node_meta_txt" doc:"add node metadata as TXT records"`
+
+	ClientLocalities map[string]catalog.Locality `hcl:"client_localities" doc:"region and zone of clients without an agent, keyed by network"`
 }
 
 // domain is a domain name of the zone, prepared for comparison.

@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -24,16 +25,17 @@ func (q *query) service() Reply {
 		return q.failed(c.Err)
 	case len(c.Used) == 0:
 		return q.noInstances()
-	case q.name.Datacenter != labelAll:
-		return q.answerFrom(c.Used[0])
 	}
-	replies := make([]Reply, len(c.Used))
-	for i, t := range c.Used {
-		part := *q
-		replies[i] = part.answerFrom(t)
-		q.stale, q.scoped = q.stale || part.stale, q.scoped || part.scoped
+	if c.Steered() {
+		q.source = c.Source(new(slices.MaxFunc(c.Levels, func(a, b steer.Level) int { return cmp.Compare(a.Share, b.Share) })))
 	}
-	return q.merge(replies)
+	switch {
+	case c.Policy.All:
+		return q.answerFromAll(c.Used)
+	case c.Policy.Traffic != nil:
+		return q.steered(&c)
+	}
+	return q.answerFrom(c.Used[0])
 }
 
 // noInstances answers for a service name that matches no instances. It returns NODATA instead of
@@ -53,6 +55,11 @@ func (q *query) noInstances() Reply {
 	var untagged []*catalog.Instance
 	for _, t := range all.choose().Targets {
 		untagged = append(untagged, t.Instances...)
+		for _, o := range t.Others {
+			if o.Health == steer.Healthy {
+				untagged = append(untagged, o.Instance)
+			}
+		}
 	}
 	for _, i := range untagged {
 		if protocol(scheme) && q.name.Port == 0 && (rest == "" || i.HasTag(rest)) {
@@ -80,41 +87,22 @@ func serviceText(owner string, insts []*catalog.Instance, ttl uint32) []dns.RR {
 	return out
 }
 
-// healthy returns svc's healthy instances in random order, filtered by tag unless it is empty.
-func (z *Zone) healthy(svc *view.Service, tag string) []*catalog.Instance {
+// healthy returns svc's healthy instances in random order.
+func (z *Zone) healthy(svc *view.Service) []*catalog.Instance {
 	if svc == nil {
 		return nil
 	}
-	out := make([]*catalog.Instance, 0, len(svc.Instances))
-	for _, i := range svc.Instances {
-		switch i.Status() {
-		case catalog.Critical:
-			continue
-		case catalog.Warning:
-			if z.opt.OnlyPassing {
-				continue
-			}
-		}
-		if tag == "" || i.HasTag(tag) {
-			out = append(out, i)
-		}
-	}
+	out := slices.DeleteFunc(slices.Clone(svc.Instances), func(i *catalog.Instance) bool {
+		return steer.HealthOf(i, z.opt.OnlyPassing) != steer.Healthy
+	})
 	z.shuffle(len(out), func(a, b int) { out[a], out[b] = out[b], out[a] })
 	return out
 }
 
-// healthyOf returns svc's healthy instances that match the query's tag and port, in answer order.
-func (q *query) healthyOf(svc *view.Service) []*catalog.Instance {
-	if svc == nil {
-		return nil
-	}
-	name := q.name.among(svc.Instances)
-	insts := q.z.healthy(svc, name.Tag)
-	if name.Port != 0 {
-		insts = slices.DeleteFunc(insts, func(i *catalog.Instance) bool { return q.port(i) != int(name.Port) })
-	}
+// order puts instances into the order of an answer.
+func (q *query) order(insts []*catalog.Instance) {
+	q.z.shuffle(len(insts), func(a, b int) { insts[a], insts[b] = insts[b], insts[a] })
 	q.nearestFirst(insts)
-	return insts
 }
 
 // nearestFirst sorts insts by distance if Options.Near is set. It does nothing for remote
@@ -174,9 +162,25 @@ func (q *query) addresses(insts []*catalog.Instance, fam family, ttl uint32) []d
 	return out
 }
 
-// srv answers with an SRV record for each instance (RFC 2782), the addresses of their targets
-// and the metadata of their nodes.
+// srvEntry is an instance in an SRV reply.
+type srvEntry struct {
+	instance   *catalog.Instance
+	datacenter string
+	weight     int
+}
+
+// srv is srvOf for instances of the queried datacenter, with their own weights.
 func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
+	entries := make([]srvEntry, len(insts))
+	for n, i := range insts {
+		entries[n] = srvEntry{i, q.name.Datacenter, i.Weight()}
+	}
+	return q.srvOf(entries, ttl)
+}
+
+// srvOf answers with an SRV record for each instance (RFC 2782), the addresses of their targets
+// and the metadata of their nodes.
+func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 	var r Reply
 	type place struct {
 		target string
@@ -186,7 +190,9 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 	targets := newDedup[string](len(insts))
 	nodes := newDedup[string](len(insts))
 	most, mostExtra := q.z.recordLimit(maxSRV), q.z.recordLimit(maxExtra)
-	for _, i := range insts {
+	for _, entry := range insts {
+		i := entry.instance
+		q.name.Datacenter = catalog.Fold(entry.datacenter)
 		e := q.endpoint(i, anyFamily)
 		target := q.target(i, e)
 		p := place{target, clamp16(q.port(i))}
@@ -199,7 +205,7 @@ func (q *query) srv(insts []*catalog.Instance, ttl uint32) Reply {
 		r.Answer = append(r.Answer, &dns.SRV{
 			Hdr:      header(q.name.Owner, dns.TypeSRV, ttl),
 			Priority: 1, // the same for all instances; the weights differ
-			Weight:   clamp16(i.Weight()),
+			Weight:   clamp16(entry.weight),
 			Port:     p.port,
 			Target:   target,
 		})

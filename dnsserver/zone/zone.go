@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -43,6 +44,9 @@ type Zone struct {
 	ptrTTL  uint32
 	src     Source
 	shuffle Shuffle
+
+	networks []network
+	agentKey uint64 // see ClientKey
 }
 
 // New returns a Zone with data from src.
@@ -56,6 +60,8 @@ func New(opt Options, src Source, shuffle Shuffle) *Zone {
 		src:     src,
 		shuffle: shuffle,
 	}
+	z.networks, _ = parseNetworks(opt.ClientLocalities) // the caller has validated them
+	z.agentKey = steer.Key(opt.Agent.ID)
 	if opt.AltDomain != "" {
 		z.alt = newDomain(opt.AltDomain)
 	}
@@ -81,6 +87,12 @@ type Reply struct {
 	Limited       bool         // dns-answer-limit metadata caps the number of answers
 	Err           error        // reason for SERVFAIL
 	Choice        steer.Choice // how a service's name was steered
+
+	Sticky     bool      // the answer was drawn by the client's key
+	ByLocality bool      // the answer depends on the client's locality; see Zone.Locate
+	Until      time.Time // when the answer changes although the catalog does not; zero for never
+	Draw       *Draw     // set if the addresses were drawn
+	Source     string    // steer.Choice.Source of the level that answers, or of the largest; empty unless the name is steered
 }
 
 // Answer builds the reply to a class IN query for a parsed name.
@@ -106,6 +118,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	r.Scoped = q.scoped
 	r.Authoritative = true // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
+	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
 	return r
 }
 
@@ -131,6 +144,10 @@ type query struct {
 	stale     bool       // the answer has outdated data
 	choice    steer.Choice
 	limit     int // maximum number of answers from service metadata; 0 means no limit
+
+	sticky, byLocality bool // see Reply
+	draw               *Draw
+	source             string
 }
 
 func (q *query) answer() Reply {
@@ -158,7 +175,7 @@ func (q *query) answer() Reply {
 	case Reverse:
 		return q.reverse()
 	case Empty:
-		if _, several := q.datacenters(); several {
+		if q.everywhere() {
 			return q.nodata()
 		}
 		if _, err := q.z.src.State(q.ctx, q.name.Datacenter); err != nil {

@@ -32,7 +32,7 @@ type Service struct {
 	Checks            []Check                           `hcl:"checks" doc:"health checks for the service"`
 	Proxy             catalog.Proxy                     `hcl:"proxy" doc:"proxy settings"`
 	Connect           Connect                           `hcl:"connect" doc:"service mesh settings"`
-	Locality          *catalog.Locality                 `hcl:"locality" doc:"region and zone; shown with the service"`
+	Locality          *catalog.Locality                 `hcl:"locality" doc:"region and zone, in place of the agent's"`
 
 	_ [0]string `hcl:"namespace" absent:"Namespaces are a Consul Enterprise feature" later:"enterprise" doc:"namespace"`
 	_ [0]string `hcl:"partition" absent:"Partitions are a Consul Enterprise feature" later:"enterprise" doc:"admin partition"`

@@ -1,0 +1,98 @@
+package steer
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"consul.internal/model/catalog"
+)
+
+// Share is an instance's part of the traffic.
+type Share struct {
+	Target   *Target
+	Instance *catalog.Instance
+	Share    float64
+}
+
+// Shares returns the instances that get traffic, in the order of their levels. Their shares add up to 1, unless there is
+// none. If weighted is false, the instances' weights are ignored.
+func (c *Choice) Shares(weighted bool) []Share {
+	type place struct {
+		datacenter string
+		instance   *catalog.Instance
+	}
+	var out []Share
+	at := map[place]int{} // legs may have instances in common
+	for _, l := range c.Levels {
+		if l.Share == 0 {
+			continue
+		}
+		t := &c.Targets[l.Target]
+		for n, part := range c.parts(&l, weighted) {
+			p := place{catalog.Fold(t.Datacenter), l.Instances[n]}
+			if i, ok := at[p]; ok {
+				out[i].Share += l.Share * part
+			} else if part > 0 {
+				at[p] = len(out)
+				out = append(out, Share{t, p.instance, l.Share * part})
+			}
+		}
+	}
+	return out
+}
+
+// parts returns how the instances of a level divide its share. If all their weights are 0, they count as equal.
+func (c *Choice) parts(l *Level, weighted bool) []float64 {
+	weighted = weighted && slices.ContainsFunc(l.Instances, func(i *catalog.Instance) bool { return i.Weight() > 0 })
+	parts, total := make([]float64, len(l.Instances)), 0.0
+	for n, i := range l.Instances {
+		parts[n] = c.Policy.Warmth(i)
+		if weighted {
+			parts[n] *= float64(max(0, i.Weight()))
+		}
+		total += parts[n]
+	}
+	for n := range parts {
+		parts[n] /= total
+	}
+	return parts
+}
+
+// MaxWeight is the SRV weight of the largest share. Weights are this large because HAProxy divides them by 256.
+const MaxWeight = 1<<16 - 1
+
+// Weights returns a whole number from 1 to MaxWeight for each share.
+func Weights(shares []Share) []int {
+	largest := 0.0
+	for _, s := range shares {
+		largest = max(largest, s.Share)
+	}
+	out := make([]int, len(shares))
+	for i, s := range shares {
+		out[i] = max(1, int(math.Round(s.Share/largest*MaxWeight)))
+	}
+	return out
+}
+
+const (
+	// coldest is the part of its weight with which an instance begins.
+	coldest = 0.02
+	// warmStep is how often the weight of a new instance grows. Answers can be kept for that long.
+	warmStep = time.Second
+)
+
+// Warmth returns the part of its weight that an instance has reached, which is above 0. A stamp that lies further ahead
+// than the warmup lasts comes from a wrong clock, and is ignored.
+func (p *Policy) Warmth(i *catalog.Instance) float64 {
+	if p.Traffic == nil || p.Traffic.Warmup <= 0 || i.HealthySince == 0 {
+		return 1
+	}
+	part := float64(p.stepEnd().Sub(time.UnixMilli(i.HealthySince))) / float64(p.Traffic.Warmup)
+	if part < -1 {
+		return 1
+	}
+	return min(1, max(coldest, part))
+}
+
+func (p *Policy) stepEnd() time.Time { return p.Now.Truncate(warmStep).Add(warmStep) }

@@ -1,0 +1,114 @@
+package steer
+
+import (
+	"slices"
+	"time"
+
+	"consul.internal/model/catalog"
+)
+
+// State says how much is known about a target.
+type State uint8
+
+// The states of a target.
+const (
+	Current State = iota // the instances were confirmed within the last two seconds
+	Stale                // the instances are the last known ones
+	Unknown              // there is no answer; Target.Err says why
+)
+
+// Target is one place where a name may lead: a service, or a subset of it, in one datacenter.
+type Target struct {
+	Datacenter, Service, Subset string
+
+	Leg    int     // the targets of a leg are adjacent, and its failover targets follow the first
+	Weight float64 // of the leg; only its first target has it
+
+	Instances []*catalog.Instance // the healthy instances that match the name and are not drained
+	Others    []Other             // the other instances that match the name
+	Policy    *catalog.Policy     // the service's; see Policy.Adopt
+	Drains    []*catalog.Drain    // those in effect
+
+	State State
+	Age   time.Duration // time since the instances were confirmed
+	Err   error         // why the State is Unknown
+	// Lost is the Verdict on the datacenter. It is independent of State: a datacenter that has just
+	// returned is Current, but still lost.
+	Lost bool
+	// LastCurrent is when the datacenter was last confirmed. It ranks lost targets.
+	LastCurrent time.Time
+}
+
+// Other is an instance that is unhealthy or drained.
+type Other struct {
+	Instance *catalog.Instance
+	Health   Health
+	Drained  bool
+}
+
+// Health says how an instance fails.
+type Health uint8
+
+// Values of Health, from the best to the worst.
+const (
+	Healthy     Health = iota
+	Unreachable        // only the liveness check of its agent fails
+	Failing
+	InMaintenance
+)
+
+// HealthOf returns the health of an instance. If onlyPassing is set, a warning counts as a failure.
+func HealthOf(i *catalog.Instance, onlyPassing bool) Health {
+	h := Healthy
+	for _, c := range i.Checks {
+		switch {
+		case c.Status != catalog.Critical && (c.Status != catalog.Warning || !onlyPassing):
+		case c.CheckID == catalog.SerfHealth:
+			h = max(h, Unreachable)
+		case i.InMaintenance():
+			return InMaintenance
+		default:
+			h = Failing
+		}
+	}
+	return h
+}
+
+// Add puts an instance into Instances or Others. Set Drains first.
+func (t *Target) Add(i *catalog.Instance, h Health) {
+	if drained := t.DrainOf(i) != nil; drained || h != Healthy {
+		t.Others = append(t.Others, Other{i, h, drained})
+		return
+	}
+	t.Instances = append(t.Instances, i)
+}
+
+// DrainOf returns the first drain that covers an instance of t, or nil.
+func (t *Target) DrainOf(i *catalog.Instance) *catalog.Drain {
+	for _, d := range t.Drains {
+		if d.Covers(i) {
+			return d
+		}
+	}
+	return nil
+}
+
+// InEffect returns the drains that have not ended. A name that spells out the datacenter ignores drains of the whole of it.
+func InEffect(drains []*catalog.Drain, now time.Time, spelled bool) (active []*catalog.Drain) {
+	for _, d := range drains {
+		if d != nil && now.Before(d.Until) && !(spelled && d.Whole()) {
+			active = append(active, d)
+		}
+	}
+	return active
+}
+
+// only returns t with the instances for which has is true.
+func (t Target) only(has func(*catalog.Instance) bool) Target {
+	t.Instances = slices.DeleteFunc(slices.Clone(t.Instances), func(i *catalog.Instance) bool { return !has(i) })
+	t.Others = slices.DeleteFunc(slices.Clone(t.Others), func(o Other) bool { return !has(o.Instance) })
+	return t
+}
+
+// usable reports whether t has instances and is not lost.
+func (t *Target) usable() bool { return len(t.Instances) > 0 && !t.Lost }

@@ -1,0 +1,109 @@
+package resolve
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// maxRedirects limits redirects between services, to guard against loops.
+const maxRedirects = 8
+
+// found is a target after its redirects.
+type found struct {
+	steer.Target
+	at    catalog.Target
+	rules *view.Rules // those whose failover applies, or nil
+}
+
+// behind marks f as stale if the rules that have led to it are.
+func (f found) behind(from found) found {
+	if f.State == steer.Current && from.State == steer.Stale {
+		f.State = steer.Stale
+	}
+	return f
+}
+
+// lookUp follows the redirects of a target; the subset "" selects the default. The policy of the result is that of the first
+// service on the way with an entry of its own, or else the last one's. The home rules are those that have led to the
+// target, if any. It may be called concurrently.
+func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f found) {
+	var policy *catalog.Policy
+	remote, stale := false, false
+	for range maxRedirects {
+		svc, st, err := n.Source(ctx, at.Datacenter, at.Service)
+		stale = stale || st.Stale
+		st.Stale = stale
+		var rules *view.Rules
+		if svc != nil {
+			rules = svc.Rules
+		}
+		if policy == nil || !policy.Own {
+			policy = cmp.Or(n.policyOf(at.Service, rules), policy)
+		}
+		f = found{Target: st.Target(err), at: at}
+		f.Datacenter, f.Service, f.Policy, f.Err = cmp.Or(at.Datacenter, n.Client.Datacenter), at.Service, policy, err
+		if svc == nil {
+			return f
+		}
+		if rules != nil && rules.Redirect != nil && !(remote && n.OneHop) {
+			at = view.Redirect(at, *rules.Redirect)
+			if n.datacenter(at.Datacenter) != n.datacenter(f.Datacenter) {
+				remote, ctx = true, far
+				continue
+			}
+			if at.Service != f.Service {
+				continue
+			}
+		}
+		f.Subset = cmp.Or(at.Subset, rules.Default())
+		f.at.Subset = f.Subset
+		if rules != nil {
+			f.Drains = steer.InEffect(rules.Drains, n.Now, n.spells(f.Datacenter))
+		}
+		defining := rules
+		if home != nil && catalog.EqualFold(home.Service, at.Service) {
+			defining = rules.Defining(f.Subset, home)
+		}
+		n.classify(&f.Target, svc.Instances, defining)
+		if !(remote && n.OneHop) {
+			f.rules = rules
+		}
+		return f
+	}
+	f.Err = fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", f.Service)
+	return f
+}
+
+func (n *Name) policyOf(service string, rules *view.Rules) (p *catalog.Policy) {
+	if rules != nil {
+		p = rules.Policy
+	}
+	if n.Policy != nil {
+		return n.Policy(service, p)
+	}
+	return p
+}
+
+// classify adds the instances to t that match its subset and the name.
+func (n *Name) classify(t *steer.Target, all []*catalog.Instance, rules *view.Rules) {
+	if t.Subset != "" {
+		all = slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool { return !rules.In(t.Subset, i) })
+	}
+	if n.Narrow != nil {
+		all = n.Narrow(t.Datacenter, all)
+	}
+	onlyPassing := n.OnlyPassing || rules.OnlyPassing(t.Subset)
+	t.Instances = make([]*catalog.Instance, 0, len(all))
+	for _, i := range all {
+		t.Add(i, steer.HealthOf(i, onlyPassing))
+	}
+	if n.Order != nil {
+		n.Order(t.Datacenter, t.Instances)
+	}
+}

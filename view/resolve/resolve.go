@@ -1,0 +1,181 @@
+// Package resolve finds where the name of a service leads. It follows redirects, splits and failover through the views, and
+// lets package steer divide the traffic. DNS and the mesh proxy both call it.
+package resolve
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/internal/future"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// Name is a lookup of a service, with all that its outcome depends on.
+type Name struct {
+	// Source looks up a service or its mesh endpoints. An empty datacenter means the local one.
+	Source     func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+	Service    string
+	Datacenter string       // empty unless the name spells out its datacenter
+	Client     steer.Client // its Datacenter is the local one
+	Now        time.Time
+
+	// Datacenters lists all known datacenters, nearest first. Optional.
+	Datacenters func() []string
+	// Joining reports whether Datacenters may lack some. Optional.
+	Joining func() bool
+	// Narrow returns the instances of a datacenter that match the name, without changing its argument. Optional.
+	Narrow func(datacenter string, all []*catalog.Instance) []*catalog.Instance
+	// Order sorts or shuffles the healthy instances of a datacenter. Optional.
+	Order func(datacenter string, healthy []*catalog.Instance)
+	// Policy returns the policy to use in place of that of a service, which may be nil. Optional.
+	Policy func(service string, stored *catalog.Policy) *catalog.Policy
+
+	Tagged      bool // the name has a tag
+	OnlyPassing bool // a warning counts as a failure
+	OneHop      bool // a redirect to another datacenter is the last, and the resolver's failover there does not apply
+}
+
+const (
+	// maxLegs and maxNesting bound splits that lead to services with splits of their own.
+	maxLegs    = 64
+	maxNesting = 4
+	// maxFailovers is the number of datacenters in a policy's failover that count.
+	maxFailovers = 32
+)
+
+// Route is where a name leads, before any failover target has been looked up.
+type Route struct {
+	Policy steer.Policy
+	Legs   []steer.Leg
+	Rules  *view.Rules // of the service at the end of the name's redirects, or nil
+}
+
+// Choose looks up the failover targets that matter and divides the traffic.
+func (r *Route) Choose(ctx context.Context) steer.Choice { return steer.Split(ctx, r.Policy, r.Legs) }
+
+// Route looks up the name and its legs. The context near bounds lookups in the name's own datacenter, and far all others.
+func (n *Name) Route(near, far context.Context) *Route {
+	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
+	r := &Route{Policy: steer.Policy{Traffic: home.Policy, Client: n.Client, Now: n.Now}, Rules: home.rules}
+	parts := []part{{1, home}}
+	if n.Datacenter == "" && home.Policy != nil && len(home.Policy.Split) > 0 {
+		parts = n.split(far, parts[0], nil)
+	}
+	for _, p := range parts {
+		if n.spells(p.Datacenter) {
+			p.Lost = false // a name that spells out its datacenter keeps its last known answer
+		}
+		r.Legs = append(r.Legs, steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.found, home.Policy)})
+	}
+	return r
+}
+
+// Everywhere looks up the name in the local datacenter, to be followed by all others, the nearest first. If all is set, every
+// one that has instances answers. Name.Datacenter must be empty.
+func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
+	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
+	others := n.inDatacenters(catalog.Target{Service: n.Service}, []string{catalog.Nearest}, len(n.datacenters()), nil)
+	return &Route{
+		Policy: steer.Policy{Client: n.Client, Now: n.Now, All: all, Adopt: true},
+		Legs:   []steer.Leg{{Weight: 1, First: home.Target, Further: others}},
+	}
+}
+
+// part is a leg of a split.
+type part struct {
+	weight float64
+	found
+}
+
+// split looks up the legs of the policy of whole. A leg that leads to another service with a split is divided further, unless
+// that service is one of those above it.
+func (n *Name) split(ctx context.Context, whole part, above []string) (parts []part) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	legs, total := whole.Policy.Split[:min(len(whole.Policy.Split), maxLegs)], 0.0
+	waits := make([]func() found, len(legs))
+	for i, l := range legs {
+		total += l.Weight
+		waits[i] = func() found { return whole.found }
+		if to := view.Redirect(whole.at, l.To); !n.same(to, whole.at) {
+			waits[i] = future.Go(&wg, func() found { return n.lookUp(ctx, ctx, to, whole.rules).behind(whole.found) })
+		}
+	}
+	above = append(slices.Clip(above), catalog.Fold(whole.Service))
+	for i, l := range legs {
+		p := part{whole.weight * l.Weight / cmp.Or(total, 1), waits[i]()}
+		nested := l.To.Datacenter == "" && l.To.Subset == "" && p.Policy != nil && len(p.Policy.Split) > 0
+		if nested && len(above) < maxNesting && len(parts) < maxLegs && !slices.Contains(above, catalog.Fold(p.Service)) {
+			parts = append(parts, n.split(ctx, p, above)...)
+		} else {
+			parts = append(parts, p)
+		}
+	}
+	return parts
+}
+
+// failover returns the failover targets of a leg: those of its resolver, or else those of the name's policy.
+func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
+	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
+		return n.lookups(targets, from.rules)
+	}
+	if p == nil || n.Datacenter != "" || p.DefaultFailover && n.Tagged {
+		return nil
+	}
+	return n.inDatacenters(from.at, p.Failover, maxFailovers, from.rules)
+}
+
+// inDatacenters returns the lookups of a target in at most limit datacenters other than its own.
+func (n *Name) inDatacenters(from catalog.Target, names []string, limit int, home *view.Rules) []steer.Lookup {
+	var targets []catalog.Target
+	seen := map[string]bool{n.datacenter(from.Datacenter): true}
+	for _, name := range names {
+		list := []string{name}
+		if name == catalog.Nearest {
+			list = n.datacenters()
+		}
+		for _, dc := range list {
+			if dc = catalog.Fold(dc); !seen[dc] && len(targets) < limit {
+				seen[dc] = true
+				targets = append(targets, catalog.Target{Service: from.Service, Subset: from.Subset, Datacenter: dc})
+			}
+		}
+	}
+	out := n.lookups(targets, home)
+	if n.Joining != nil && slices.Contains(names, catalog.Nearest) && n.Joining() {
+		out = append(out, view.Unlisted)
+	}
+	return out
+}
+
+func (n *Name) lookups(targets []catalog.Target, home *view.Rules) []steer.Lookup {
+	out := make([]steer.Lookup, len(targets))
+	for i, t := range targets {
+		out[i] = func(ctx context.Context) steer.Target { return n.lookUp(ctx, ctx, t, home).Target }
+	}
+	return out
+}
+
+func (n *Name) datacenters() []string {
+	if n.Datacenters == nil {
+		return nil
+	}
+	return n.Datacenters()
+}
+
+// datacenter returns the case-folded name of a datacenter, also if it is given as "".
+func (n *Name) datacenter(name string) string { return catalog.Fold(cmp.Or(name, n.Client.Datacenter)) }
+
+// spells reports whether the name spells out the given datacenter.
+func (n *Name) spells(datacenter string) bool {
+	return n.Datacenter != "" && n.datacenter(datacenter) == n.datacenter(n.Datacenter)
+}
+
+func (n *Name) same(a, b catalog.Target) bool {
+	return catalog.EqualFold(a.Service, b.Service) && a.Subset == b.Subset && n.datacenter(a.Datacenter) == n.datacenter(b.Datacenter)
+}
