@@ -378,9 +378,10 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	case sub.answered && old != nil:
 		e.Changes = difference(old, now)
 	case !sub.answered && s.upToDate(sub, now.Index):
+		e.Changes = now.withSteering(nil)
 		return
 	case !sub.answered && s.resumes(sub):
-		e.Changes = memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index))
+		e.Changes = now.withSteering(memberChanges(now, f.ring.memberKeys(sub.subject, sub.from.Index)))
 	case s.hasSum(sub) && sub.sum == now.sum():
 		if now.Rules != nil { // the sum does not cover the rules' content
 			e.Changes = []changefeed.Change{now.rulesChange()}

@@ -182,6 +182,7 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	same := last != nil && last.content == v.content
 	switch {
 	case first && !sub.whole && sub.from.Cluster != "" && sub.from.sameLife(v.position) && v.steady <= sub.from.Index:
+		e.Changes = v.service.withSteering(nil)
 	case !first && same && last.position.sameLife(v.position):
 		return nil // unchanged; heartbeats keep the subscriber's copy fresh
 	case !first && last.service != nil && v.service != nil && last.position.sameLife(v.position):

@@ -86,6 +86,16 @@ func (s *Service) rulesChange() changefeed.Change {
 	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: s.Rules.Resolver}
 }
 
+// withSteering adds the rules of s to the changes for a subscriber that resumes, if they have a policy or drains. Release
+// 0.2.0 drops both, so an agent that was just upgraded lacks them although its position is current. s may be nil.
+func (s *Service) withSteering(changes []changefeed.Change) []changefeed.Change {
+	isRules := func(c changefeed.Change) bool { return c.Op == changefeed.ResolverSet || c.Op == changefeed.MeshSet }
+	if s == nil || s.Rules == nil || s.Rules.Policy == nil && len(s.Rules.Drains) == 0 || slices.ContainsFunc(changes, isRules) {
+		return changes
+	}
+	return append(changes, s.rulesChange())
+}
+
 func weighResolver(r *catalog.Resolver) int {
 	n := sizeNode + len(r.Service) + len(r.DefaultSubset)
 	target := func(t catalog.Target) int { return sizeEntry + len(t.Service) + len(t.Subset) + len(t.Datacenter) }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -240,9 +241,9 @@ func sound(c changefeed.Change) bool {
 	case changefeed.NodeSet, changefeed.NodeGone:
 		return c.Node != nil
 	case changefeed.ResolverSet, changefeed.ResolverGone:
-		return c.Resolver != nil
+		return c.Resolver != nil && !slices.Contains(c.Resolver.Drains, nil)
 	case changefeed.MeshSet, changefeed.MeshGone:
-		return c.Mesh != nil
+		return c.Mesh != nil && (c.Mesh.Resolver == nil || !slices.Contains(c.Mesh.Resolver.Drains, nil))
 	case changefeed.DocumentSet, changefeed.DocumentGone:
 		return documentSubject(c.Document).Valid()
 	case changefeed.InstanceSet, changefeed.InstanceGone:

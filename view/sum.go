@@ -27,6 +27,9 @@ func (s *Service) sum() uint64 {
 		for _, c := range i.Checks {
 			b = appendVersion(b, c.CheckID, c.ModifyIndex)
 		}
+		if i.HealthySince != 0 { // release 0.2.0 drops the stamp, so its copy must not match
+			b = binary.AppendVarint(b, i.HealthySince)
+		}
 		h.Write(b)
 	}
 	return binary.BigEndian.Uint64(h.Sum(b[:0]))
