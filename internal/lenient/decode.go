@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/hclconf"
 )
 
 // Decoder fills structs from trees and collects errors. The zero value is ready for use.
@@ -125,11 +126,23 @@ func (d *Decoder) structure(to reflect.Value, v any, path string) {
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
 		i, ok := fields[FoldKey(key)]
 		if !ok {
-			d.Fail("invalid config key %q", joinPath(path, key))
+			d.Fail("invalid config key %q%s", joinPath(path, key), d.hint(to.Type(), key))
 			continue
 		}
 		d.Into(to.Field(i), tree[key], joinPath(path, to.Type().Field(i).Name))
 	}
+}
+
+// hint names the field of t that an unknown key resembles. It returns "" if there is none, or if the error is not listed.
+func (d *Decoder) hint(t reflect.Type, key string) string {
+	if d.errors >= fault.MaxListed {
+		return ""
+	}
+	near := hclconf.Nearest(FoldKey(key), slices.Sorted(maps.Keys(d.fields[t])))
+	if near == "" {
+		return ""
+	}
+	return fmt.Sprintf("; nearest valid key is %q", t.Field(d.fields[t][near]).Name)
 }
 
 func (d *Decoder) mapping(to reflect.Value, v any, path string) {

@@ -39,6 +39,8 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 			w.only("TLS.Incoming.", tls.Incoming, "TLSMinVersion")
 			w.only("TLS.Outgoing.", tls.Outgoing, "TLSMinVersion")
 		}
+	case KindServiceSplitter:
+		w.addf("entries of this kind are stored, but have no effect; use the Split of a traffic-policy, see docs/steering.md")
 	default:
 		w.addf("entries of this kind are stored, but have no effect; docs/mesh.md says what the built-in proxy obeys")
 	}
@@ -118,7 +120,10 @@ func (w *inspector) resolver(r *ServiceResolver) {
 	if w.entry.Name == catalog.AllServices {
 		w.addf("the name is no wildcard, so the entry has no effect; write a resolver for each service")
 	}
-	w.only("", r, "DefaultSubset", "Subsets", "Redirect", "Failover", "ConnectTimeout")
+	w.only("", r, "DefaultSubset", "Subsets", "Redirect", "Failover", "ConnectTimeout", "PrioritizeByLocality")
+	if valueOf(r.PrioritizeByLocality) != (ByLocality{}) {
+		w.addf(`PrioritizeByLocality is stored, but has no effect; use Prefer = "zone" in a traffic-policy, see docs/steering.md`)
+	}
 	if r.Redirect != nil {
 		w.only("Redirect.", r.Redirect, "Service", "ServiceSubset", "Datacenter")
 		w.datacenter("Redirect", r.Redirect.Datacenter)
@@ -132,17 +137,6 @@ func (w *inspector) resolver(r *ServiceResolver) {
 		for _, t := range f.targets() {
 			w.datacenter(path, t.Datacenter)
 		}
-	}
-}
-
-func (w *inspector) policy(p *TrafficPolicy) {
-	for i, dc := range valueOf(p.Failover) {
-		if dc != catalog.Nearest {
-			w.datacenter(fmt.Sprintf("Failover[%d]", i), dc)
-		}
-	}
-	for i, leg := range valueOf(p.Split) {
-		w.datacenter(fmt.Sprintf("Split[%d].Datacenter", i), leg.Datacenter)
 	}
 }
 

@@ -1,0 +1,219 @@
+package configentry
+
+import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"consul.internal/internal/hclconf"
+	"consul.internal/model/catalog"
+)
+
+// fromHCL decodes and prepares an entry.
+func fromHCL(kind, name, fields string) (*Entry, error) {
+	root, err := hclconf.Parse("entry.hcl", fmt.Appendf(nil, "Kind = %q\nName = %q\n%s\n", kind, name, fields))
+	if err != nil {
+		return nil, err
+	}
+	e, err := Decode(root.Any().(map[string]any))
+	if err != nil {
+		return nil, err
+	}
+	return e, e.Prepare()
+}
+
+func mustHCL(t *testing.T, kind, name, fields string) *Entry {
+	t.Helper()
+	e, err := fromHCL(kind, name, fields)
+	if err != nil {
+		t.Fatalf("%s: %v", fields, err)
+	}
+	return e
+}
+
+// entryList is a Set in which later entries replace earlier ones.
+type entryList []*Entry
+
+func (l entryList) Get(kind, name string) (found *Entry) {
+	for _, e := range l {
+		if e.Kind == kind && catalog.EqualFold(e.Name, name) {
+			found = e
+		}
+	}
+	return found
+}
+
+func (entryList) List(string) iter.Seq[*Entry] { return func(func(*Entry) bool) {} }
+
+const everyDefault = `Weighted = true, Answers = 2, Prefer = "zone", Failover = ["dc2", "Nearest"], spill_below = 70, min_healthy = 2
+	Sticky = true, Warmup = "30s", last_resort = "unreachable", max_stale = "5s"`
+
+func TestEffectivePolicy(t *testing.T) {
+	defaults := mustHCL(t, KindTrafficPolicy, "*", everyDefault)
+	inherited := catalog.Policy{
+		Weighted: true, Answers: 2, Prefer: catalog.PreferZone, Failover: []string{"dc2", catalog.Nearest}, SpillBelow: 70, MinHealthy: 2,
+		Sticky: true, Warmup: 30 * time.Second, LastResort: catalog.ResortUnreachable, MaxStale: 5 * time.Second, DefaultFailover: true,
+	}
+	if got := EffectivePolicy("web", nil, defaults); !reflect.DeepEqual(got, &inherited) {
+		t.Errorf("defaults alone: %+v", got)
+	}
+	if got := EffectivePolicy("Consul", nil, defaults); got != nil {
+		t.Errorf("the service consul has %+v", got)
+	}
+	want := inherited
+	want.Own, want.DefaultFailover, want.Failover, want.Sticky = true, false, []string{"dc3"}, false
+	want.Split = []catalog.Leg{{Weight: 90}, {Weight: 0.5, To: catalog.Target{Service: "api", Subset: "v1", Datacenter: "dc2"}}}
+	for _, split := range []string{
+		`Split = [{ Weight = 90, Service = "WEB" }, { Weight = 0.5, Service = "api", ServiceSubset = "v1", Datacenter = "dc2" }]`,
+		`split { weight = 90 } split { weight = 0.5, service = "api", service_subset = "v1", datacenter = "dc2" }`,
+	} {
+		own := mustHCL(t, KindTrafficPolicy, "web", `Failover = ["dc3"], Sticky = false, `+split)
+		if got := EffectivePolicy("web", own, defaults); !reflect.DeepEqual(got, &want) {
+			t.Errorf("%s: %+v", split, got)
+		}
+		if got := DraftPolicy("Web", own, nil, defaults); !reflect.DeepEqual(got, &want) {
+			t.Errorf("as a draft: %+v", got)
+		}
+		if got := DraftPolicy("web", defaults, own, nil); !reflect.DeepEqual(got, &want) {
+			t.Errorf("with a draft of the defaults: %+v", got)
+		}
+		if got := DraftPolicy("db", own, nil, defaults); !reflect.DeepEqual(got, &inherited) {
+			t.Errorf("with the draft of another service: %+v", got)
+		}
+	}
+}
+
+func TestEmptyValuesSurviveEncodings(t *testing.T) {
+	defaults := mustHCL(t, KindTrafficPolicy, "*", everyDefault)
+	off := mustHCL(t, KindTrafficPolicy, "web", `Weighted = false, Answers = 0, Prefer = "", Failover = [], SpillBelow = 0
+		MinHealthy = 0, Split = [], Sticky = false, Warmup = "0s", LastResort = "", MaxStale = "0s"`)
+	unset := mustHCL(t, KindTrafficPolicy, "web", "")
+	if EffectivePolicy("web", off, defaults) != nil || !EffectivePolicy("web", unset, defaults).Weighted || off.Same(unset) {
+		t.Error("empty values and unset ones are not told apart")
+	}
+	for name, codec := range map[string]struct {
+		encode func(any) ([]byte, error)
+		decode func([]byte, any) error
+	}{"JSON": {json.Marshal, json.Unmarshal}, "CBOR": {cbor.Marshal, cbor.Unmarshal}} {
+		for _, e := range []*Entry{off, unset, defaults} {
+			back := new(Entry)
+			raw, err := codec.encode(e)
+			if err == nil {
+				err = codec.decode(raw, back)
+			}
+			if err != nil || !reflect.DeepEqual(back, e) {
+				t.Errorf("%s: %q is decoded as %+v, %v", name, raw, back.policy(), err)
+			}
+		}
+	}
+}
+
+func TestBadPolicies(t *testing.T) {
+	for fields, want := range map[string]string{
+		`Answers = -1`:              "Answers is -1",
+		`SpillBelow = 101`:          "SpillBelow is 101",
+		`MinHealthy = -2`:           "MinHealthy is -2",
+		`Prefer = "rack"`:           `Prefer is "rack"`,
+		`LastResort = "any"`:        `LastResort is "any"`,
+		`Warmup = "61m"`:            "Warmup is 1h1m0s",
+		`Warmup = 30`:               "Warmup is 30ns",
+		`MaxStale = "1s"`:           "MaxStale is 1s",
+		`MaxStale = "soon"`:         "'MaxStale'",
+		`spil_below = 1`:            `"spil_below"; nearest valid key is "SpillBelow"`,
+		`Split { Wieght = 1 }`:      `"Split[0].Wieght"; nearest valid key is "Weight"`,
+		`Failover = ["dc2", "DC2"]`: "Failover[1]",
+		`Failover = ["dc2,dc3"]`:    "Failover[0]",
+		`Failover = [""]`:           "Failover[0]",
+
+		`Failover = [` + strings.Repeat(`"a",`, 33) + `]`:           "Failover has 33",
+		strings.Repeat("Split { Weight = 1 }\n", 33):                "Split has 33",
+		`Split = [{ Weight = 0 }, { Datacenter = "dc2" }]`:          "Split has only weights of 0",
+		`Split = [{ Weight = 1 }, { Weight = -1, Service = "a" }]`:  "Split[1].Weight is -1",
+		`Split = [{ Weight = "NaN" }]`:                              "Split[0].Weight is NaN",
+		`Split = [{ Weight = 1 }, { Weight = 1, Service = "Web" }]`: "Split[1] has the same",
+		`Split = [{ Weight = 1, Service = "*" }]`:                   "Split[0].Service",
+		`Split = [{ Weight = 1, ServiceSubset = "a.b" }]`:           "Split[0].ServiceSubset",
+		`Split = [{ Weight = 1, Datacenter = "nearest" }]`:          "Split[0].Datacenter",
+	} {
+		if _, err := fromHCL(KindTrafficPolicy, "web", fields); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", fields, err, want)
+		}
+	}
+	for name, want := range map[string]string{"*": "Split cannot be set", "web-*": "Name: wildcard"} {
+		if _, err := fromHCL(KindTrafficPolicy, name, "Split { Weight = 1 }"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", name, err, want)
+		}
+	}
+}
+
+func TestSplitLoops(t *testing.T) {
+	split := func(from, to string) *Entry {
+		return mustHCL(t, KindTrafficPolicy, from, "Split { Weight = 1 }\nSplit { Weight = 1, "+to+" }")
+	}
+	redirect := func(from, to string) *Entry { return mustHCL(t, KindServiceResolver, from, "Redirect { "+to+" }") }
+	const a, b, c = `Service = "A"`, `Service = "b"`, `Service = "c"`
+	for name, tt := range map[string]struct {
+		entries entryList // the last one is written
+		want    string
+	}{
+		"two splits":          {entryList{split("b", a), split("a", b)}, `Split[1] of "a", Split[1] of "b"`},
+		"through a redirect":  {entryList{redirect("b", a), split("a", b)}, `Split[1] of "a", Redirect of "b"`},
+		"the redirect last":   {entryList{split("a", b), split("b", c), redirect("c", a)}, `Redirect of "c", Split[1] of "a", Split[1] of "b"`},
+		"another datacenter":  {entryList{split("b", a), split("a", b+`, Datacenter = "dc2"`)}, ""},
+		"its own subset":      {entryList{split("a", a+`, ServiceSubset = "v1"`)}, ""},
+		"two ways to one":     {entryList{split("b", c), redirect("a", c), split("a", b)}, ""},
+		"a loop elsewhere":    {entryList{split("b", c), split("c", b), split("a", b)}, ""},
+		"the loop is removed": {entryList{split("b", a), split("a", b), split("a", c)}, ""},
+	} {
+		last := len(tt.entries) - 1
+		put := tt.entries[last]
+		err := Admit(tt.entries[:last], put.Kind, put.Name, put)
+		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: %v, want %q", name, err, tt.want)
+		}
+	}
+}
+
+func TestPolicyWarnings(t *testing.T) {
+	policy := func(name, fields string) *Entry { return mustHCL(t, KindTrafficPolicy, name, fields) }
+	resolver := func(fields string) *Entry { return mustHCL(t, KindServiceResolver, "web", fields) }
+	const (
+		failover, meshOnly = `Failover = { "*" = { Datacenters = ["dc2"] } }`, `, Meta = { "affects-dns" = "false" }`
+		subsets, canary    = `Subsets = { v1 = { OnlyPassing = true } }`, `Split { Weight = 1, ServiceSubset = "v1" }`
+	)
+	for i, tt := range []struct {
+		entries entryList // the last one was written
+		want    string
+	}{
+		{entryList{policy("web", "")}, "sets no field"},
+		{entryList{policy("web", `Weighted = true, Answers = 500, Failover = ["dc2", "nearest"], SpillBelow = 70`)}, ""},
+		{entryList{policy("web", `Failover = ["dc2", "dc9"]`)}, `Failover[1] leads to the unknown datacenter "dc9"`},
+		{entryList{policy("web", `Split { Weight = 1, Datacenter = "dc9" }`)}, "Split[0].Datacenter leads to the unknown"},
+		{entryList{policy("web", canary)}, `Split[0].ServiceSubset: the service-resolver of "web" has no subset "v1"`},
+		{entryList{resolver(subsets), policy("web", canary)}, ""},
+		{entryList{resolver(subsets + meshOnly), policy("web", canary)}, "for the mesh only"},
+		{entryList{policy("*", `Prefer = "region"`)}, "no node or service of this datacenter has a region"},
+		{entryList{policy("*", `Prefer = "zone"`)}, ""},
+		{entryList{resolver(failover), policy("web", `Failover = ["dc2"]`)}, "Failover of the traffic-policy has no effect"},
+		{entryList{policy("web", `Failover = ["dc2"]`), resolver(failover)}, "Failover of the traffic-policy has no effect"},
+		{entryList{resolver(failover + meshOnly), policy("web", `Failover = ["dc2"]`)}, ""},
+		{entryList{policy("web", `SpillBelow = 70`)}, "SpillBelow has no effect"},
+		{entryList{policy("web", `MinHealthy = 2`)}, "MinHealthy has no effect"},
+		{entryList{policy("*", `Prefer = "node"`), policy("web", `MinHealthy = 2`)}, ""},
+		{entryList{resolver(failover), policy("web", `MinHealthy = 2`)}, ""},
+		{entryList{mustHCL(t, KindServiceSplitter, "web", `Splits { Weight = 100 }`)}, "use the Split of a traffic-policy"},
+		{entryList{resolver(`PrioritizeByLocality { Mode = "failover" }`)}, "in a traffic-policy"},
+	} {
+		zones := func() (zone, region bool) { return true, false }
+		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones})
+		if len(got) != min(1, len(tt.want)) || tt.want != "" && !strings.Contains(string(got[0]), tt.want) {
+			t.Errorf("case %d: %q, want %q", i, got, tt.want)
+		}
+	}
+}
