@@ -143,7 +143,7 @@ func readCommand(a *command.App) *command.Command {
 		if !ok {
 			return 1
 		}
-		e, _, err := client.ConfigEntries().Get(f.kind, f.name, c.Query())
+		e, err := get(client, f.kind, f.name, c.Query())
 		if err != nil {
 			c.Fail("Error reading config entry %s/%s: %v", f.kind, f.name, err)
 			return 1
@@ -171,12 +171,12 @@ func listCommand(a *command.App) *command.Command {
 		if !ok {
 			return 1
 		}
-		list, _, err := client.ConfigEntries().List(*kind, c.Query())
+		entries, err := list(client, *kind, c.Query())
 		if err != nil {
 			c.Fail("Error listing config entries for kind %q: %v", *kind, err)
 			return 1
 		}
-		for _, e := range list {
+		for _, e := range entries {
 			c.Say("%s", e.GetName())
 		}
 		return 0
