@@ -76,7 +76,8 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 			"Failed to create boolean expression evaluator: config entries cannot be filtered")
 	}
 	if !both {
-		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind}, meta)
+		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true}
+		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in, meta)
 		if err != nil {
 			return nil, err
 		}

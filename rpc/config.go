@@ -43,6 +43,9 @@ type ConfigGetRequest struct {
 type ConfigListRequest struct {
 	ReadOptions
 	Kind string
+	// WithPolicies includes traffic policies if Kind is empty. Release 0.2.0 does not set it: its replication would stop at
+	// an entry of that kind.
+	WithPolicies bool `cbor:",omitempty"`
 }
 
 // ConfigEntriesReply lists config entries, sorted by kind and name.

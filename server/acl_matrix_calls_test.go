@@ -68,7 +68,8 @@ func (m *matrix) reset(t *testing.T) {
 		}
 	}
 	for _, e := range []*configentry.Entry{confEntry("service-defaults", "web"), confEntry("service-intentions", "web"),
-		confEntry("terminating-gateway", "gate"), confEntry("proxy-defaults", "global")} {
+		confEntry("terminating-gateway", "gate"), confEntry("proxy-defaults", "global"),
+		confEntry("traffic-policy", "web")} {
 		do0(t, m, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e})
 	}
 	m.clean = m.st.State().Index()
@@ -95,6 +96,8 @@ func confEntry(kind, name string) *configentry.Entry {
 		e.Body.ServiceIntentions = &configentry.ServiceIntentions{Sources: []*configentry.Source{{Name: "db", Action: "allow"}}}
 	case "terminating-gateway":
 		e.Body.TerminatingGateway = &configentry.TerminatingGateway{}
+	case "traffic-policy":
+		e.Body.TrafficPolicy = &configentry.TrafficPolicy{}
 	case "proxy-defaults":
 		e.Body.ProxyDefaults = &configentry.ProxyDefaults{}
 	}
@@ -412,12 +415,16 @@ func queryCalls() map[string]call {
 
 func configCalls() map[string]call {
 	out := map[string]call{
+		"Config.Apply default policy": plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
+			return &rpc.ConfigApplyRequest{Target: by(s), Kind: "traffic-policy", Name: "*"}
+		}),
 		"Config.Apply delete": plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
 			return &rpc.ConfigApplyRequest{Target: by(s), Kind: "service-defaults", Name: "web"}
 		}),
 	}
 	for kind, name := range map[string]string{
 		"service-defaults": "web", "service-resolver": "web", "service-intentions": "web", "proxy-defaults": "global", "terminating-gateway": "gate",
+		"traffic-policy": "web",
 	} {
 		out["Config.Apply "+kind] = plain(rpc.ConfigApply, func(_ *matrix, s string) *rpc.ConfigApplyRequest {
 			return &rpc.ConfigApplyRequest{Target: by(s), Put: confEntry(kind, name)}
@@ -428,7 +435,7 @@ func configCalls() map[string]call {
 		out["Config.Get "+kind] = plain(rpc.ConfigGet, func(_ *matrix, s string) *rpc.ConfigGetRequest {
 			return &rpc.ConfigGetRequest{ReadOptions: asking(s), Kind: kind, Name: name}
 		})
-		if kind == "service-defaults" || kind == "proxy-defaults" {
+		if kind == "service-defaults" || kind == "proxy-defaults" || kind == "traffic-policy" {
 			out["Config.List "+kind] = look(rpc.ConfigList, func(_ *matrix, s string) *rpc.ConfigListRequest {
 				return &rpc.ConfigListRequest{ReadOptions: asking(s), Kind: kind}
 			}, func(_ *matrix, out *rpc.ConfigEntriesReply) bool { return len(out.Entries) == 1 })

@@ -3,10 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
+	"consul.internal/internal/warning"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -52,7 +54,11 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 		}
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		return rpc.Call(ctx, s.deps.Remote, rpc.ConfigApply, &there)
+		out, err := rpc.Call(ctx, s.deps.Remote, rpc.ConfigApply, &there)
+		if err == nil && out.Done && isPolicy(in.Put) {
+			s.outdatedAgents(&out.Warnings, "traffic policies") // the primary knows only its own
+		}
+		return out, err
 	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
@@ -94,10 +100,22 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		out.Done, err = store.ChangeConfig(ctx, s.store, change)
 		if out.Done && in.Put != nil {
-			out.Warnings = in.Put.Warnings(s.knownDatacenters())
+			out.Warnings = s.warnings(in.Put)
 		}
 		return 0, err
 	})
+}
+
+func isPolicy(e *configentry.Entry) bool { return e != nil && e.Kind == configentry.KindTrafficPolicy }
+
+// warnings returns what has no effect in an entry that was just written.
+func (s configOps) warnings(e *configentry.Entry) warning.List {
+	st := s.store.State()
+	list := e.WarningsIn(configentry.Surroundings{Datacenters: s.knownDatacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located})
+	if isPolicy(e) {
+		s.outdatedWarning(&list, "traffic policies")
+	}
+	return list
 }
 
 // knownDatacenters returns the names of all datacenters, or nil if the server has no list of them.
@@ -142,6 +160,9 @@ func (s configOps) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.Co
 	out := new(rpc.ConfigEntriesReply)
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, out.Entries = s.store.State().ConfigEntries().List(ws, in.Kind)
+		if in.Kind == "" && !in.WithPolicies {
+			out.Entries = slices.DeleteFunc(out.Entries, isPolicy)
+		}
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
 		out.Entries, err = filter.Slice(wanted, out.Entries)
 		if in.Kind == "" && v.Removed {

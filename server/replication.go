@@ -25,6 +25,8 @@ const (
 	// retryMin and retryMax bound the exponential backoff after a failed request.
 	retryMin = time.Second
 	retryMax = 30 * time.Second
+	// upgradeInterval is how often a secondary that has skipped traffic policies tries them again.
+	upgradeInterval = 5 * time.Second
 )
 
 // replication copies one kind of object from the primary to a secondary datacenter.
@@ -95,11 +97,21 @@ func (s *Server) ReplicateConfig(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { s.source.watch(ctx) })
-	s.replicate(ctx, replication{"config entries", s.pullConfig})
+	s.replicate(ctx, replication{"config entries", (&configCopier{Server: s}).pull})
 }
 
-func (s *Server) pullConfig(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index)})
+// configCopier copies the config entries of the primary datacenter.
+type configCopier struct {
+	*Server
+	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
+}
+
+func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
+	in := &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index), WithPolicies: true}
+	if s.skipped {
+		in.MaxWait = upgradeInterval
+	}
+	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, in)
 	if err != nil {
 		return 0, err
 	}
@@ -111,11 +123,18 @@ func (s *Server) pullConfig(ctx context.Context, index uint64) (uint64, error) {
 		gone[[2]string{e.Kind, e.Name}] = true
 		known[[2]string{e.Kind, e.Name}] = e
 	}
+	var tooOld error
 	for _, e := range out.Entries {
 		key := [2]string{e.Kind, e.Name}
 		delete(gone, key)
 		if old := known[key]; old != nil && old.Same(e) {
 			continue
+		}
+		if isPolicy(e) {
+			if err := s.store.CanWritePolicies(); err != nil {
+				tooOld = err
+				continue
+			}
 		}
 		own, err := e.Clone() // e may be shared
 		if err == nil {
@@ -133,6 +152,11 @@ func (s *Server) pullConfig(ctx context.Context, index uint64) (uint64, error) {
 			return 0, err
 		}
 	}
+	if tooOld != nil && !s.skipped {
+		s.deps.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are",
+			zap.String("primary", s.primary()), zap.Error(tooOld))
+	}
+	s.skipped = tooOld != nil
 	return out.Index, nil
 }
 
@@ -150,10 +174,21 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 	if s.primary() != s.cfg.Datacenter {
 		return
 	}
-	for left := s.cfg.ConfigEntries; len(left) > 0 && ctx.Err() == nil; {
+	// Traffic policies come last, because they may have to wait for the upgrade of other servers.
+	policies := slices.DeleteFunc(slices.Clone(s.cfg.ConfigEntries), func(e *configentry.Entry) bool { return !isPolicy(e) })
+	left := append(slices.DeleteFunc(slices.Clone(s.cfg.ConfigEntries), isPolicy), policies...)
+	for logged := false; len(left) > 0 && ctx.Err() == nil; {
 		e := left[0]
 		none := uint64(0)
 		err := s.write(ctx, func(ctx context.Context) (uint64, error) {
+			if stored := s.store.State().ConfigEntries().Set(); isPolicy(e) {
+				if stored.Get(e.Kind, e.Name) != nil {
+					return 0, nil
+				}
+				if err := configentry.Admit(stored, e.Kind, e.Name, e); err != nil {
+					return 0, err
+				}
+			}
 			_, err := store.ChangeConfig(ctx, s.store, &fsm.ChangeConfig{Put: e, CAS: &none})
 			return 0, err
 		})
@@ -166,6 +201,10 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 				zap.String("kind", e.Kind), zap.String("name", e.Name), zap.Error(err))
 			left = left[1:]
 		default:
+			if errors.Is(err, fault.Conflict) && !logged {
+				s.deps.Log.Warn("the traffic policies of config_entries.bootstrap are not written yet; retrying", zap.Error(err))
+				logged = true
+			}
 			select {
 			case <-time.After(retryMin):
 			case <-ctx.Done():

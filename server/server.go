@@ -65,6 +65,8 @@ type Deps struct {
 	Names Names
 	// Ping pings the agent of a node, and returns its last answer; see push.Server.Ping. Optional.
 	Ping func(node, nodeID string) (push.Heard, bool)
+	// Outdated returns the client agents and the remote datacenters that are too old for a command level; optional.
+	Outdated func(level int) (agents, datacenters []string)
 	// Joining reports whether this server has yet to learn which other datacenters exist; optional.
 	Joining func() bool
 	// Leases tracks session TTLs while this server is the leader. If it is nil, every renewal is

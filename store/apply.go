@@ -48,8 +48,12 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
 	}
+	var now int64
+	if t.ChangesHealth() && s.state.UsesWarmup() {
+		now = time.Now().UnixMilli()
+	}
 	shared := uint16(fsm.FirstLevel)
-	if max(s.fsm.LevelOf(t), s.fsm.NewestField(t)) > shared { // otherwise every release understands the whole command
+	if now != 0 || max(s.fsm.LevelFor(t, body), s.fsm.NewestField(t)) > shared { // otherwise every release understands the whole command
 		shared = s.sharedLevel()
 	}
 	body, left, err := s.fsm.Trim(body, shared)
@@ -61,7 +65,7 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 			"repeat the write after the upgrade",
 			zap.Strings("fields", left))
 	}
-	cmd, err := s.fsm.Encode(t, body, shared)
+	cmd, err := s.fsm.EncodeAt(t, body, shared, now)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -93,7 +93,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
-	if fresh.Snapshot().HasDrains() {
+	if fresh.Snapshot().HasSteering() {
 		if err := s.RequireLevel(fsm.SteeringLevel); err != nil {
 			return err
 		}

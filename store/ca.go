@@ -68,13 +68,14 @@ func requireLevel(level uint16, self string, members []raft.Server, pool []Candi
 		member := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
 		if c.ID != self && c.Level < level && (member || c.Status == "alive") {
 			return fault.Newf(fault.Conflict,
-				"server %s runs an earlier release, which cannot read the data of the service mesh: upgrade all servers first", c.Name)
+				"server %s runs an earlier release, which cannot read the new data: upgrade all servers first "+
+					"(needs level %d, it has %d)", c.Name, level, max(c.Level, fsm.FirstLevel))
 		}
 	}
 	for _, sv := range members {
 		if id := string(sv.ID); id != self && !slices.ContainsFunc(pool, func(c Candidate) bool { return c.ID == id }) {
 			return fault.Newf(fault.Conflict,
-				"the release of the server at %s is unknown, and an earlier one cannot read the data of the service mesh: "+
+				"the release of the server at %s is unknown, and an earlier one cannot read the new data: "+
 					"start that server, or remove it with \"consul operator raft remove-peer\"", sv.Address)
 		}
 	}

@@ -9,6 +9,11 @@ import (
 
 // ChangeConfig writes or deletes a config entry. done is false if a check-and-set condition failed.
 func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool, err error) {
+	if s.IsLeader() && s.fsm.LevelFor(fsm.TypeConfig, c) >= fsm.SteeringLevel {
+		if err := s.CanWritePolicies(); err != nil {
+			return false, err
+		}
+	}
 	r, _, err := s.apply(ctx, fsm.TypeConfig, c)
 	if err != nil {
 		return false, err
@@ -19,4 +24,14 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 			"bug: the write of a config entry returned %T instead of true or false; please report this", r)
 	}
 	return done, nil
+}
+
+// CanWritePolicies returns an error unless all servers can read traffic policies. Once a policy is stored, a server that
+// is missing from the gossip pool does not block further ones.
+func (s *Store) CanWritePolicies() error {
+	if s.state.HasPolicies() && s.sharedLevel() >= fsm.SteeringLevel {
+		return nil
+	}
+	s.level.Store(nil) // the cached level may date from before the last server's upgrade
+	return s.RequireLevel(fsm.SteeringLevel)
 }

@@ -23,7 +23,7 @@ func entries(c *call, pg *page) error {
 	pg.Title = "Config entries"
 	d := &entriesData{filters: filtersOf(c)}
 	pg.Data = d
-	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options()}, entriesMeta)
+	out, err := readLive(c, pg, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: c.options(), WithPolicies: true}, entriesMeta)
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ type Body struct {
 	InlineCertificate  *Certificate        `json:",omitempty"`
 	FileCertificate    *Certificate        `json:",omitempty"`
 	JWTProvider        *JWTProvider        `json:",omitempty"`
-	TrafficPolicy      *TrafficPolicy      `json:",omitempty"`
+	TrafficPolicy      *TrafficPolicy      `json:",omitempty" level:"5"`
 }
 
 // definition is implemented by the bodies of all kinds.

@@ -11,25 +11,25 @@ import (
 // TrafficPolicy says how the traffic of a service is divided. A nil field is taken from the entry "*". A field that points
 // to an empty value is turned off. See catalog.Policy for the meaning of each field.
 type TrafficPolicy struct {
-	Weighted   *bool               `json:",omitempty"`
-	Answers    *int                `json:",omitempty"`
-	Prefer     *catalog.Nearness   `json:",omitempty"`
-	Failover   *[]string           `json:",omitempty"`
-	SpillBelow *int                `json:",omitempty"`
-	MinHealthy *int                `json:",omitempty"`
-	Split      *[]Leg              `json:",omitempty"`
-	Sticky     *bool               `json:",omitempty"`
-	Warmup     *Duration           `json:",omitempty"`
-	LastResort *catalog.LastResort `json:",omitempty"`
-	MaxStale   *Duration           `json:",omitempty"`
+	Weighted   *bool               `json:",omitempty" level:"5"`
+	Answers    *int                `json:",omitempty" level:"5"`
+	Prefer     *catalog.Nearness   `json:",omitempty" level:"5"`
+	Failover   *[]string           `json:",omitempty" level:"5"`
+	SpillBelow *int                `json:",omitempty" level:"5"`
+	MinHealthy *int                `json:",omitempty" level:"5"`
+	Split      *[]Leg              `json:",omitempty" level:"5"`
+	Sticky     *bool               `json:",omitempty" level:"5"`
+	Warmup     *Duration           `json:",omitempty" level:"5"`
+	LastResort *catalog.LastResort `json:",omitempty" level:"5"`
+	MaxStale   *Duration           `json:",omitempty" level:"5"`
 }
 
 // Leg is one part of a traffic policy's split.
 type Leg struct {
-	Weight        float64
-	Service       string `json:",omitempty"`
-	ServiceSubset string `json:",omitempty"`
-	Datacenter    string `json:",omitempty"`
+	Weight        float64 `cbor:",omitempty" level:"5"`
+	Service       string  `json:",omitempty" level:"5"`
+	ServiceSubset string  `json:",omitempty" level:"5"`
+	Datacenter    string  `json:",omitempty" level:"5"`
 }
 
 // target returns the destination of a leg in the split of a service.

@@ -104,7 +104,7 @@ func Brief(instances []*catalog.Instance) []*catalog.Instance {
 		if sum[status] == nil {
 			sum[status] = []*catalog.Check{{Status: status}}
 		}
-		out[i] = &catalog.Instance{Node: inst.Node, Service: inst.Service, Checks: sum[status]}
+		out[i] = &catalog.Instance{Node: inst.Node, Service: inst.Service, Checks: sum[status], HealthySince: inst.HealthySince}
 	}
 	return out
 }

@@ -72,6 +72,7 @@ type envelope[Body any] struct {
 	Type  Type   `cbor:"t"`
 	Level uint16 `cbor:"l"`
 	Body  Body   `cbor:"b"`
+	Time  int64  `cbor:"n,omitempty"` // see EncodeAt
 }
 
 // rawBody is an undecoded body. Unlike cbor.RawMessage it does not copy the bytes of the
@@ -223,19 +224,26 @@ func newCodec(nesting int) (codec, error) {
 	return codec{enc, dec}, err
 }
 
-// LevelOf returns the level that introduced command type t.
-func (f *FSM) LevelOf(t Type) uint16 { return f.commands[t].level }
-
 // Encode encodes a command for the log. It rejects a command whose level is above shared, or that
 // fails to decode, because a server stops at an entry it cannot apply.
 func (f *FSM) Encode(t Type, body any, shared uint16) ([]byte, error) {
+	return f.EncodeAt(t, body, shared, 0)
+}
+
+// EncodeAt is like Encode, and adds the leader's time in Unix milliseconds for the stamps of Warmup. It leaves out a
+// time of 0, and any time below SteeringLevel.
+func (f *FSM) EncodeAt(t Type, body any, shared uint16, now int64) ([]byte, error) {
 	known := f.commands[t]
-	if known.level > shared {
+	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body}
+	if now != 0 && shared >= SteeringLevel {
+		env.Time, env.Level = now, max(env.Level, SteeringLevel)
+	}
+	if env.Level > shared {
 		return nil, fault.Newf(fault.Unavailable,
 			"this request needs a newer version on some servers: "+
-				"it has command level %d, and all servers share level %d only; repeat it after the upgrade", known.level, shared)
+				"it has command level %d, and all servers share level %d only; repeat it after the upgrade", env.Level, shared)
 	}
-	cmd, err := f.codec.enc.Marshal(envelope[any]{Type: t, Level: known.level, Body: body})
+	cmd, err := f.codec.enc.Marshal(env)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "could not encode the change for the raft log: %w", err)
 	}
@@ -273,5 +281,12 @@ func (f *FSM) decode(data []byte) (apply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the command of type %d in the raft log entry cannot be decoded: %w", env.Type, err)
 	}
-	return do, nil
+	now := env.Time
+	if now == 0 {
+		return do, nil
+	}
+	return func(tx *state.Txn) (any, error) {
+		tx.SetTime(now)
+		return do(tx)
+	}, nil
 }

@@ -112,6 +112,8 @@ func (t *Txn) ensureCheck(node *catalog.Node, in *catalog.Check, grace bool) err
 
 // putCheck writes c in place of old, which must differ from c and is nil for a new check.
 func (t *Txn) putCheck(c, old *catalog.Check) {
+	t.beforeCheckChange(old) // the check may move to another instance
+	t.beforeCheckChange(c)
 	c.CreateIndex, c.ModifyIndex = t.index, t.index
 	if old != nil {
 		c.CreateIndex = old.CreateIndex
@@ -151,6 +153,7 @@ func (t *Txn) DeleteCheck(node, id string) {
 }
 
 func (t *Txn) deleteCheck(c *catalog.Check) {
+	t.beforeCheckChange(c)
 	t.remove(tableChecks, checkKey(c.Node, c.CheckID), c)
 	t.raise(keyState + string(c.Status))
 	t.checkChanged(c)

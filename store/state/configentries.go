@@ -66,6 +66,17 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 	return slices.Values(all)
 }
 
+// HasPolicies reports whether there is a traffic policy, which release 0.2.0 cannot read.
+func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
+
+// HasSteering reports whether the snapshot contains a traffic policy or a drain. Release 0.2.0 cannot read either.
+func (s *Snapshot) HasSteering() bool { return hasPolicies(s.tx) || s.HasDrains() }
+
+func hasPolicies(tx *memdb.Txn) bool {
+	_, some := first[any](tx, tableConfig, primary+"_prefix", joinKey(configentry.KindTrafficPolicy))
+	return some
+}
+
 // ConfigWriter changes config entries in a transaction.
 type ConfigWriter struct{ *Txn }
 
@@ -108,6 +119,9 @@ func (t ConfigWriter) Delete(kind, name string, cas *uint64, copied bool) (bool,
 func (t ConfigWriter) changed(kind, name string, copied bool) error {
 	t.raise(keyConfig)
 	t.raise(keyKind + kind)
+	if kind == configentry.KindTrafficPolicy {
+		t.dropStamps(name)
+	}
 	t.entryChanged(kind, name)
 	if copied {
 		return nil

@@ -50,7 +50,7 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 		changes = append(changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
 		own := slices.Clip(slices.AppendSeq([]*catalog.Check{}, checksAt(checks, n.Name, "")))
 		for rows.ok && catalog.EqualFold(rows.rec.Node, n.Name) {
-			i := &catalog.Instance{Node: n, Service: rows.rec.Service}
+			i := &catalog.Instance{Node: n, Service: rows.rec.Service, HealthySince: rows.rec.HealthySince}
 			i.Checks = slices.AppendSeq(own, checksAt(checks, n.Name, i.Service.ID))
 			instances = append(instances, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 			rows.next()

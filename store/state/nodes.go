@@ -46,6 +46,23 @@ func (s *State) Nodes(ws memdb.WatchSet) (uint64, []*catalog.Node) {
 // Node returns a node by its name or its full ID.
 func (s *State) Node(name string) (*catalog.Node, bool) { return findNode(s.read(nil), name) }
 
+// Located reports whether any node or service has a zone, and whether any has a region.
+func (s *State) Located() (zone, region bool) {
+	tx := s.read(nil)
+	note := func(l *catalog.Locality) {
+		if l != nil {
+			zone, region = zone || l.Zone != "", region || l.Region != ""
+		}
+	}
+	for n := range withPrefix[*catalog.Node](tx, tableNodes, primary, "") {
+		note(n.Locality)
+	}
+	for row := range withPrefix[*serviceRow](tx, tableServices, primary, "") {
+		note(row.Service.Locality)
+	}
+	return zone, region
+}
+
 // NodeAt returns the node with the given address, or nil. If several match, it returns the first in
 // name order.
 func (s *State) NodeAt(ws memdb.WatchSet, a netip.Addr) *catalog.Node {

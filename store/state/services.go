@@ -11,8 +11,9 @@ import (
 
 // serviceRow pairs a service instance with the name of its node.
 type serviceRow struct {
-	Node    string
-	Service *catalog.Service
+	Node         string
+	Service      *catalog.Service
+	HealthySince int64 `cbor:",omitempty"` // see catalog.Instance
 }
 
 // nameRow groups the instances and tags of one service name. Snapshots store only the name; the
@@ -119,7 +120,7 @@ func (s *State) instances(ws memdb.WatchSet, name, key string, connect bool,
 // bareInstance joins a service and its node.
 func bareInstance(tx *memdb.Txn, row *serviceRow) *catalog.Instance {
 	n, _ := first[*catalog.Node](tx, tableNodes, primary, nodeKey(row.Node))
-	return &catalog.Instance{Node: n, Service: row.Service}
+	return &catalog.Instance{Node: n, Service: row.Service, HealthySince: row.HealthySince}
 }
 
 // instance joins a service, its node and the checks of both.
@@ -138,7 +139,7 @@ func checksOf(tx *memdb.Txn, row *serviceRow) []*catalog.Check {
 // bareInstance joins a service and its node, taking uncommitted writes into account.
 func (t *Txn) bareInstance(row *serviceRow) *catalog.Instance {
 	n, _ := get[*catalog.Node](t, tableNodes, nodeKey(row.Node))
-	return &catalog.Instance{Node: n, Service: row.Service}
+	return &catalog.Instance{Node: n, Service: row.Service, HealthySince: row.HealthySince}
 }
 
 // ensureService writes a service of a node, unless it is unchanged.
@@ -169,6 +170,7 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 			t.instanceChanged(old, true)
 		}
 	}
+	t.beforeRowChange(old, row)
 	t.updateNames(old, row)
 	t.put(tableServices, row.key(), row)
 	t.raise(keyServices)

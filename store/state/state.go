@@ -31,6 +31,7 @@ type database struct {
 	restored  uint64          // see Restored
 	counts    atomic.Pointer[catalog.Counts]
 	summary   summaryCache
+	warmup    atomic.Pointer[warmupUse]                       // see UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // see ServiceInstances
 }
 

@@ -18,7 +18,8 @@ type Txn struct {
 	s *State
 	indexWriter
 
-	counts catalog.Counts
+	counts   catalog.Counts
+	stamping stamping
 
 	names   map[string]*nameRow // previous rows of the service names that this log entry changed
 	removed []changefeed.Change // deletions, for the feed
@@ -93,6 +94,7 @@ func (t *Txn) Next(index uint64) {
 // endEntry finishes the current log entry. Writing the index rows is deferred unless there are new
 // tombstones, because pruning depends on the order in which those are written.
 func (t *Txn) endEntry() {
+	t.stampHealthy()
 	t.raiseNames()
 	clear(t.names)
 	if t.hasTombstones {

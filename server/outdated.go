@@ -1,0 +1,41 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"consul.internal/internal/warning"
+	"consul.internal/store/fsm"
+)
+
+// outdatedWarning adds warnings about the client agents and the remote datacenters that are too old to obey traffic
+// policies and drains. The argument what names the object that was written, such as "the drain".
+func (s *Server) outdatedWarning(to *warning.List, what string) {
+	s.outdatedAgents(to, what)
+	if s.deps.Outdated == nil {
+		return
+	}
+	if _, datacenters := s.deps.Outdated(fsm.SteeringLevel); len(datacenters) > 0 {
+		to.Addf("these datacenters have servers of an earlier release, and ignore %s until they are upgraded: %s", what, someOf(datacenters))
+	}
+}
+
+// outdatedAgents is the part of outdatedWarning that concerns this datacenter.
+func (s *Server) outdatedAgents(to *warning.List, what string) {
+	if s.deps.Outdated == nil {
+		return
+	}
+	if agents, _ := s.deps.Outdated(fsm.SteeringLevel); len(agents) > 0 {
+		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
+			s.cfg.Datacenter, what, someOf(agents))
+	}
+}
+
+// someOf lists the first names, and counts the rest.
+func someOf(names []string) string {
+	const shown = 3
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}

@@ -1,0 +1,144 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/configentry"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/store"
+)
+
+const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failover":[],"Warmup":"30s"}`
+
+// besideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
+func besideOldServer(t *testing.T, as server.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
+	t.Helper()
+	cfg := store.DefaultConfig()
+	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
+	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
+	wire.Connect(addr, wire)
+	var old atomic.Bool
+	st, err := store.New(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
+		if !old.Load() {
+			return nil
+		}
+		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: 3}}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = st.Close() })
+	if err := errors.Join(st.Open(t.Context()), st.Ready(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	old.Store(true)
+	as.RPCHoldTimeout, deps.Store, deps.Log = time.Second, st, zap.NewNop()
+	return server.New(as, deps), st, func() { old.Store(false) }
+}
+
+// background runs a duty of the leader until the test ends.
+func background(t *testing.T, duty func(context.Context)) {
+	var wg sync.WaitGroup
+	wg.Go(func() { duty(t.Context()) })
+	t.Cleanup(wg.Wait)
+}
+
+func stored(st *store.Store) (names []string) {
+	_, all := st.State().ConfigEntries().List(nil, "")
+	for _, e := range all {
+		names = append(names, e.Kind+"/"+e.Name)
+	}
+	return names
+}
+
+func TestPolicyWaitsForUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := server.Config{Datacenter: "dc1"}
+		for _, text := range []string{
+			`{"Kind":"traffic-policy","Name":"a","Split":[{"Weight":1,"Service":"b"}]}`,
+			`{"Kind":"traffic-policy","Name":"b","Split":[{"Weight":1,"Service":"a"}]}`, `{"Kind":"mesh","Name":"mesh"}`,
+		} {
+			cfg.ConfigEntries = append(cfg.ConfigEntries, entry(t, text))
+		}
+		outdated := func(int) (agents, datacenters []string) {
+			return []string{"c1", "c2", "c3", "c4", "c5"}, []string{"dc2"}
+		}
+		s, st, upgrade := besideOldServer(t, cfg, server.Deps{Outdated: outdated})
+		background(t, s.BootstrapConfig)
+		write := &rpc.ConfigApplyRequest{Put: entry(t, webPolicy)}
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, write)
+		if !errors.Is(err, fault.Conflict) || !strings.Contains(err.Error(), "upgrade all servers first") {
+			t.Errorf("beside an old server: %v", err)
+		}
+		time.Sleep(3 * time.Second)
+		if got := fmt.Sprint(stored(st)); got != "[mesh/mesh]" {
+			t.Errorf("before the upgrade: %s", got)
+		}
+		upgrade()
+		warnings := fmt.Sprint(do(t, s, rpc.ConfigApply, write).Warnings)
+		if !strings.Contains(warnings, "upgraded: c1, c2, c3 and 2 more") || !strings.Contains(warnings, "upgraded: dc2") {
+			t.Errorf("warnings: %s", warnings)
+		}
+		time.Sleep(3 * time.Second)
+		if got := fmt.Sprint(stored(st)); got != "[mesh/mesh traffic-policy/a traffic-policy/web]" {
+			t.Errorf("after the upgrade: %s", got)
+		}
+	})
+}
+
+func TestPolicyReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, original := open(t, true, time.Second)
+		for _, text := range []string{webPolicy, `{"Kind":"mesh"}`} {
+			do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+		}
+		if got := names(t, primary, ""); got != "mesh/mesh" {
+			t.Errorf("the request of release 0.2.0 lists %s", got)
+		}
+		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		background(t, s.ReplicateConfig)
+		time.Sleep(time.Minute)
+		if got, status := fmt.Sprint(stored(st)), s.Replications(); got != "[mesh/mesh]" || !status[0].Current {
+			t.Errorf("before the upgrade: %s, %+v", got, status)
+		}
+		upgrade()
+		time.Sleep(6 * time.Second)
+		policy := func(st *store.Store) *configentry.Entry {
+			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "web")
+		}
+		if !policy(original).Same(policy(st)) {
+			t.Errorf("after the upgrade: %+v", policy(st))
+		}
+		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindTrafficPolicy, Name: "web"})
+		time.Sleep(time.Second)
+		if policy(st) != nil {
+			t.Error("the copy outlives the policy")
+		}
+	})
+}
+
+func TestLeaderStampsInstances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, st := open(t, true, time.Second)
+		do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, webPolicy)})
+		for service, want := range map[string]int64{"web": time.Now().UnixMilli(), "db": 0} {
+			do(t, s, rpc.CatalogRegister, register(service, 80))
+			if _, list := st.State().ServiceInstances(nil, service, false); list[0].HealthySince != want {
+				t.Errorf("%s has the stamp %d, want %d", service, list[0].HealthySince, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,17 @@
+package fsm
+
+import "consul.internal/model/configentry"
+
+// LevelFor returns the level that a server needs to apply a command. A traffic policy raises the level of its whole
+// command, so that Encode refuses one that Trim has emptied.
+func (f *FSM) LevelFor(t Type, body any) uint16 {
+	if c, ok := body.(*ChangeConfig); ok && c.Put != nil && c.Put.Kind == configentry.KindTrafficPolicy {
+		return SteeringLevel
+	}
+	return f.commands[t].level
+}
+
+// ChangesHealth reports whether a command of type t can make an instance healthy. A session can, through a session check.
+func (t Type) ChangesHealth() bool {
+	return t == TypeRegister || t == TypeDeregister || t == TypeTxn || t == TypeSession
+}
