@@ -102,6 +102,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.srv.BootstrapConfig)
 	d.store.RunLeader(d.srv.ReplicateConfig)
 	d.store.RunLeader(d.srv.EnableVirtual)
+	d.store.RunLeader(d.srv.EndDrains)
 	d.store.RunLeader(d.srv.BootstrapACL)
 	d.store.RunLeader(d.srv.ReapTokens)
 	d.store.RunLeader(d.srv.ReplicateACL)

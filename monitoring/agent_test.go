@@ -43,6 +43,7 @@ func (a *running) use(t *testing.T) {
 		{http.MethodPut, "/v1/catalog/register", `{"Node": "old", "Address": "10.0.0.1"}`},
 		{http.MethodPut, "/v1/catalog/deregister", `{"Node": "old"}`},
 		{http.MethodGet, "/v1/agent/connect/ca/leaf/web", ""},
+		{http.MethodPut, "/v1/drain", `{"Zone": "b", "For": "1h"}`},
 		{http.MethodPut, "/v1/kv/a", "b"},
 		{http.MethodPut, "/v1/txn", `[{"KV": {"Verb": "get", "Key": "a"}}]`},
 		{http.MethodPut, "/v1/txn", `[{"KV": {"Verb": "set", "Key": "a", "Value": "Yg=="}}]`},

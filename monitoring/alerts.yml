@@ -79,6 +79,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the primary datacenter does not hold the data that were copied from it"
           description: "Restore a snapshot in the primary. If it was rebuilt on purpose, run consul federation accept here."
+      - alert: ConsulDrainEnds
+        expr: min by (job, datacenter) (consul_state_drains_next_end) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A drain of datacenter {{ $labels.datacenter }} ends in {{ $value | humanizeDuration }}"
+          description: "Its instances then get traffic again. If the work goes on, start another drain and cancel this one."
       - alert: ConsulBackupOld
         expr: consul_snapshots_age > 2 * consul_snapshots_interval
         for: 5m

@@ -43,6 +43,7 @@ func TestMonitoring(t *testing.T) {
 		"consul_autopilot_healthy 1", "consul_serf_events{", "consul_dns_responses{", `consul_gossip_keys{network="lan"} 1`,
 		"consul_host_cpu_total{", "consul_runtime_sched_wait_p99_ns ", "consul_runtime_gc_pause_ns_sum",
 		`consul_host_disk_used_percent{path=`, "process_open_fds ", "consul_rpc_consistentRead_count", "consul_prepared_query_execute_count",
+		`consul_state_drains{datacenter="dc1"} 1`, "consul_state_drains_next_end{",
 	}
 	var text string
 	harness.Eventually(t, "figures of every part", func(ctx context.Context) (err error) {

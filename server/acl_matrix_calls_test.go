@@ -72,6 +72,11 @@ func (m *matrix) reset(t *testing.T) {
 		confEntry("traffic-policy", "web")} {
 		do0(t, m, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e})
 	}
+	do0(t, m, rpc.DrainStart, drainOfZone(m, ""))
+	_, drains := m.st.State().Drains(nil)
+	for _, d := range drains[1:] {
+		do0(t, m, rpc.DrainCancel, &rpc.DrainCancelRequest{ID: d.ID})
+	}
 	m.clean = m.st.State().Index()
 }
 
@@ -123,7 +128,7 @@ func look[Req, Resp any](op rpc.Method[Req, Resp], in func(m *matrix, secret str
 func (m *matrix) calls() map[string]call {
 	all := map[string]call{}
 	for _, some := range []map[string]call{catalogCalls(), keyCalls(), pageCalls(), sessionCalls(),
-		queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), aclCalls(), streamCalls()} {
+		queryCalls(), configCalls(), intentionCalls(), operatorCalls(), caCalls(), drainCalls(), aclCalls(), streamCalls()} {
 		for name, c := range some {
 			all[name] = c
 		}

@@ -41,6 +41,7 @@ func pageCalls() map[string]call {
 		history.Session:  func(c *history.Change) bool { return c.Node == "n1" },
 		history.Config:   func(c *history.Change) bool { return c.ID == "service-defaults" && c.Name == "web" },
 		history.Query:    func(c *history.Change) bool { return c.Name == "q" },
+		history.Drain:    func(*history.Change) bool { return true },
 		history.Token:    func(*history.Change) bool { return true },
 	} {
 		calls["History.List "+string(kind)] = look(rpc.HistoryList, func(_ *matrix, s string) *rpc.HistoryRequest {

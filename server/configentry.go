@@ -119,7 +119,7 @@ func (s configOps) warnings(e *configentry.Entry) warning.List {
 }
 
 // knownDatacenters returns the names of all datacenters, or nil if the server has no list of them.
-func (s configOps) knownDatacenters() []string {
+func (s *Server) knownDatacenters() []string {
 	if s.deps.Datacenters == nil {
 		return nil
 	}

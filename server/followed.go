@@ -51,6 +51,9 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 	switch read := rpc.ReadOf(in); {
 	case name == rpc.PoolKeyring.Name, name == rpc.OperatorUsage.Name:
 		return nil // these calls fan out to every datacenter, and a followed one has nothing to add
+	case name == rpc.DrainPreview.Name, name == rpc.DrainStart.Name, name == rpc.DrainCancel.Name, name == rpc.DrainList.Name:
+		return fault.Newf(fault.Conflict,
+			"datacenter %s is a followed cluster of Consul, which has no drains: use \"consul maint\" on its nodes", dc)
 	case s.handlers[name] == nil:
 		return fault.Newf(fault.Invalid,
 			"datacenter %s is a followed cluster of Consul, of which only catalog and health can be read here: "+

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/metrics"
+	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
@@ -17,6 +18,7 @@ func (s *Server) PublishMetrics(r *metrics.Registry) {
 	dc := metrics.Label{Name: "datacenter", Value: s.cfg.Datacenter}
 	r.OnCollect(func() { s.publishRaft(r) })
 	r.OnCollect(func() { s.publishCatalog(r, dc) })
+	r.OnCollect(func() { s.publishDrains(r, dc) })
 	r.OnCollect(s.keyCount(r, dc))
 	r.OnCollect(func() { r.Gauge(metrics.ReplicationStopped).SetBool(s.ReplicationStopped()) })
 	if p := s.cfg.PrimaryDatacenter; p != "" && p != s.cfg.Datacenter {
@@ -67,6 +69,17 @@ func (s *Server) publishCatalog(r *metrics.Registry, dc metrics.Label) {
 	}
 	for kind, n := range kinds {
 		r.Gauge(metrics.StateConfigEntries, dc, metrics.Label{Name: "kind", Value: kind}).Set(float64(n))
+	}
+}
+
+func (s *Server) publishDrains(r *metrics.Registry, dc metrics.Label) {
+	_, all := s.store.State().Drains(nil)
+	active := catalog.ActiveDrains(all, time.Now())
+	r.Gauge(metrics.DrainsActive, dc).Set(float64(len(active)))
+	if next := r.Gauge(metrics.DrainsNextEnd, dc); len(active) > 0 {
+		next.Set(time.Until(active[0].Until).Seconds())
+	} else {
+		next.Unset()
 	}
 }
 

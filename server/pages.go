@@ -106,6 +106,8 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	case history.Config:
 		need := authz.ConfigRead(c.ID, c.Name)
 		return need.None || v.MayRead(need.Resource, need.Name)
+	case history.Drain:
+		return v.MayRead(acl.Operator, "")
 	case history.Query:
 		return v.MayRead(acl.Query, c.Name)
 	}

@@ -155,6 +155,7 @@ func (s *Server) registerHandlers() {
 	handle(s, rpc.AutopilotHealth, autopilot.health)
 	handle(s, rpc.AutopilotState, autopilot.state)
 	handleQueries(s, queryOps{s})
+	handleDrains(s, drainOps{s})
 	handleKeys(s)
 	handlePages(s)
 	handleCA(s)

@@ -103,7 +103,7 @@ func (u *update) change(c changefeed.Change) {
 		}
 	case changefeed.ResolverSet:
 		if r := c.Resolver; r != nil {
-			u.setRules(ServiceSubject(r.Service), newRules(r))
+			u.setRules(ServiceSubject(r.Service), NewRules(r))
 		}
 	case changefeed.ResolverGone:
 		if r := c.Resolver; r != nil {

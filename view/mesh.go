@@ -30,7 +30,7 @@ func newMeshRules(m *changefeed.Mesh) *Rules {
 	if m == nil {
 		return nil
 	}
-	r := newRules(cmp.Or(m.Resolver, &catalog.Resolver{Service: m.Service}))
+	r := NewRules(cmp.Or(m.Resolver, &catalog.Resolver{Service: m.Service}))
 	r.Mesh = m
 	return r
 }

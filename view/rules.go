@@ -16,8 +16,8 @@ type Rules struct {
 	filters map[string]*filter.Filter[*catalog.Instance] // keyed by subset name
 }
 
-// newRules compiles a resolver's subset filters. It returns nil if r is nil.
-func newRules(r *catalog.Resolver) *Rules {
+// NewRules compiles a resolver's subset filters. It returns nil if r is nil.
+func NewRules(r *catalog.Resolver) *Rules {
 	if r == nil {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (s *Service) next(e *Event) *Service {
 	for _, c := range e.Changes {
 		switch c.Op {
 		case changefeed.ResolverSet:
-			now.Rules = newRules(c.Resolver)
+			now.Rules = NewRules(c.Resolver)
 		case changefeed.MeshSet:
 			now.Rules = newMeshRules(c.Mesh)
 		case changefeed.ResolverGone, changefeed.MeshGone:

@@ -16,6 +16,7 @@ import (
 	"consul.internal/cmd/consul/connect/proxy"
 	"consul.internal/cmd/consul/debug"
 	"consul.internal/cmd/consul/doctor"
+	"consul.internal/cmd/consul/drain"
 	"consul.internal/cmd/consul/event"
 	"consul.internal/cmd/consul/explain"
 	"consul.internal/cmd/consul/federation"
@@ -58,7 +59,7 @@ func commands() command.Set {
 	}
 	return command.Join(own,
 		acl.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(),
-		doctor.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
+		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), members.Commands(), migrate.Commands(),
 		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), snapshot.Commands(),
 		tls.Commands(), watch.Commands(),

@@ -45,7 +45,8 @@ func changes(c *call, pg *page) error {
 		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week"),
 		Kinds: choices(kind, "", "everything", "check", "checks", "instance",
 			"instances", "node", "nodes", "key", "keys", "session", "sessions",
-			"config", "config entries, intentions", "query", "queries", "token", "tokens", "policy", "policies", "role", "roles"),
+			"config", "config entries, intentions", "query", "queries", "drain", "drains",
+			"token", "tokens", "policy", "policies", "role", "roles"),
 	}
 	pg.Data = d
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{
@@ -68,9 +69,9 @@ func changes(c *call, pg *page) error {
 	return nil
 }
 
-// changeLink returns the URL of the changed object's page, or "" if the object was deleted.
+// changeLink returns the URL of the changed object's page, or "" if the object was deleted or has no page.
 func (c *call) changeLink(change *history.Change) string {
-	if change.Verb == history.Deleted {
+	if change.Verb == history.Deleted || change.Kind == history.Drain {
 		return ""
 	}
 	switch change.Kind {

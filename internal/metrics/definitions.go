@@ -173,6 +173,8 @@ var definitions = append(replications(), []Definition{
 	{StateConnect, "gauge", "instances", "datacenter,kind", "Service mesh instances by kind."},
 	{StateDiffering, "gauge", "servers", "",
 		"Servers whose state differed from the others when the leader last compared them; 0 on other servers."},
+	{DrainsActive, "gauge", "drains", "datacenter", "Active drains of the datacenter."},
+	{DrainsNextEnd, "gauge", "s", "datacenter", "Time until the next drain ends; absent without an active drain."},
 	{StateKeys, "gauge", "keys", "datacenter", "Keys in the key/value store."},
 	{StateNodes, "gauge", "nodes", "datacenter", "Nodes in the catalog."},
 	{StateServiceInstance, "gauge", "instances", "datacenter", "Service instances in the catalog."},

@@ -122,6 +122,8 @@ const (
 	StateConfigEntries   = "state.config_entries"
 	StateConnect         = "state.connect_instances"
 	StateDiffering       = "state.differing_servers"
+	DrainsActive         = "state.drains"
+	DrainsNextEnd        = "state.drains_next_end"
 	StateKeys            = "state.kv_entries"
 	StateNodes           = "state.nodes"
 	StateServiceInstance = "state.service_instances"

@@ -23,6 +23,7 @@ const (
 	Session  Kind = "session"
 	Config   Kind = "config"
 	Query    Kind = "query"
+	Drain    Kind = "drain"
 	Token    Kind = "token"
 	Policy   Kind = "policy"
 	Role     Kind = "role"

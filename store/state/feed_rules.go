@@ -57,6 +57,12 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	return out
 }
 
+// Rules returns a new copy of the rules that the feed has for a service in DNS, or nil.
+func (s *State) Rules(service string) *catalog.Resolver {
+	tx := s.read(nil)
+	return ruleReader{func(string) *memdb.Txn { return tx }}.rules(service, false)
+}
+
 func (r ruleReader) hasInstance(service string) bool {
 	_, ok := first[*nameRow](r.read(tableNames), tableNames, primary, nameKey(service))
 	return ok

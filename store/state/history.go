@@ -27,7 +27,7 @@ func (t *Txn) recordHistory() {
 	for table, written := range t.written {
 		switch table {
 		case tableNodes, tableServices, tableChecks, tableKeys, tableSessions,
-			tableConfig, tableQueries, tableTokens, tablePolicies, tableRoles:
+			tableConfig, tableQueries, tableDrains, tableTokens, tablePolicies, tableRoles:
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
 				c, listed := describe(exported(before), exported(after))
@@ -91,6 +91,8 @@ func describe(before, after any) (history.Change, bool) {
 	case *prepared.Query:
 		c.Kind, c.ID, c.Name = history.Query, r.ID, r.Name
 		return c, r.Name != "" // an unnamed query's ID is a secret
+	case *catalog.Drain:
+		c.Kind, c.ID, c.Name, c.Service, c.Detail = history.Drain, r.ID, r.Selection(), r.Service, r.Reason
 	case *acl.Token:
 		c.Kind, c.ID, c.Name = history.Token, r.AccessorID, cmp.Or(r.Name, r.Description)
 	case *acl.Policy:

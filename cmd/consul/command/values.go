@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -45,6 +46,18 @@ func FileHint(arg string) string {
 		return ""
 	}
 	return " (write @FILE for the content of a file)"
+}
+
+// JSONFormat registers the -format flag. The returned bool is set to true by -format=json.
+func (c *Command) JSONFormat() *bool {
+	asJSON := new(bool)
+	c.Flags.Func("format", "Output format: pretty (the default) or json.", func(s string) error {
+		if *asJSON = s == "json"; !*asJSON && s != "pretty" {
+			return errors.New("unknown output format: use pretty or json")
+		}
+		return nil
+	})
+	return asJSON
 }
 
 // JSON prints a value as indented JSON and returns the exit code.

@@ -2,6 +2,7 @@ package command
 
 import (
 	"net/http"
+	"slices"
 	"sync"
 
 	"consul.internal/internal/warning"
@@ -12,6 +13,8 @@ type warningPrinter struct {
 	http.RoundTripper
 	app *App
 	mu  sync.Mutex // a command may send several requests at once
+	// last has the warnings of the previous response. A write that follows its dry run does not repeat them.
+	last warning.List
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -22,8 +25,12 @@ func (p *warningPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, w := range warning.From(resp.Header) {
-		p.app.Fail("Warning: %s", w)
+	list := warning.From(resp.Header)
+	for _, w := range list {
+		if !slices.Contains(p.last, w) {
+			p.app.Fail("Warning: %s", w)
+		}
 	}
+	p.last = list
 	return resp, nil
 }

@@ -116,7 +116,7 @@ func queryReadCommand(a *command.App) *command.Command {
 
 func queryListCommand(a *command.App) *command.Command {
 	c := a.New("consul query list [options]", "Lists prepared queries", "Lists the prepared queries that the token may read.")
-	asJSON := jsonFormat(c)
+	asJSON := c.JSONFormat()
 	return queryAction(c, 0, "listing the queries", func(client *api.Client, _ []string) error {
 		var list []*query.Query
 		if _, err := client.Raw().Query("/v1/query", &list, c.Query()); err != nil {
@@ -139,7 +139,7 @@ func queryListCommand(a *command.App) *command.Command {
 func queryExecuteCommand(a *command.App) *command.Command {
 	c := a.New("consul query execute [options] NAME_OR_ID", "Executes a prepared query",
 		"Lists the instances that a prepared query selects.")
-	asJSON := jsonFormat(c)
+	asJSON := c.JSONFormat()
 	near := c.Flags.String("near", "", "Sort by the round-trip time from this node; _agent is the agent's own.")
 	return queryAction(c, 1, "executing the query", func(client *api.Client, args []string) error {
 		opts := c.Query()
@@ -162,18 +162,6 @@ func queryExecuteCommand(a *command.App) *command.Command {
 		}
 		return nil
 	})
-}
-
-// jsonFormat registers the -format flag. The returned bool is set to true by -format=json.
-func jsonFormat(c *command.Command) *bool {
-	asJSON := new(bool)
-	c.Flags.Func("format", "Output format: pretty (the default) or json.", func(s string) error {
-		if *asJSON = s == "json"; !*asJSON && s != "pretty" {
-			return errors.New("unknown output format: use pretty or json")
-		}
-		return nil
-	})
-	return asJSON
 }
 
 // findQuery returns the query with exactly this name or ID. Templates are not matched by prefix, so

@@ -1,0 +1,143 @@
+package drain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/catalog"
+)
+
+// listWait is how long a datacenter has to list its drains.
+const listWait = 4 * time.Second
+
+// located is a drain with the datacenter that stores it.
+type located struct {
+	Datacenter string
+	*catalog.Drain
+}
+
+// readAll returns the drains of the datacenter that -datacenter names, or else of all. It prints an error for each
+// datacenter that does not answer, and returns their number.
+func readAll(c *command.Command, client *api.Client) (all []located, failed int, err error) {
+	names := []string{c.Query().Datacenter}
+	if names[0] == "" {
+		if names, err = client.Catalog().Datacenters(); err != nil {
+			return nil, 0, err
+		}
+		slices.Sort(names)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), listWait)
+	defer cancel()
+	lists, errs := make([][]*catalog.Drain, len(names)), make([]error, len(names))
+	var wg sync.WaitGroup
+	for i, dc := range names {
+		q := c.Query().WithContext(ctx)
+		q.Datacenter = dc
+		wg.Go(func() { _, errs[i] = client.Raw().Query("/v1/drains", &lists[i], q) })
+	}
+	wg.Wait()
+	all = []located{}
+	for i, dc := range names {
+		for _, d := range lists[i] {
+			all = append(all, located{dc, d})
+		}
+		status, _ := errors.AsType[api.StatusError](errs[i])
+		switch {
+		case errs[i] == nil, status.Code == http.StatusConflict: // an earlier release, or Consul, has no drains
+			continue
+		case errors.Is(errs[i], context.DeadlineExceeded):
+			c.Fail("Datacenter %s did not answer within %s. If it has no leader, -stale reads its drains.", dc, listWait)
+		default:
+			c.Fail("Error reading the drains of datacenter %s: %s", dc, errs[i])
+		}
+		failed++
+	}
+	if failed == len(names) {
+		err = errors.New("no datacenter has answered")
+	}
+	return all, failed, err
+}
+
+func listCommand(a *command.App) *command.Command {
+	c := a.New("consul drain list [options]", "Lists the active drains",
+		`Lists the active drains of all datacenters, or of the one that -datacenter names.
+It needs operator:read.
+Exit code 0: the list is complete; 1: an error; 2: a datacenter did not answer.`).WithClient(true)
+	c.Flags.Lookup("datacenter").Usage = "Datacenter to query. Default: all."
+	asJSON := c.JSONFormat()
+	return c.DoWithClient(func(client *api.Client) int {
+		all, failed, err := readAll(c, client)
+		if err != nil {
+			c.Fail("Error listing the drains: %s", err)
+			return 1
+		}
+		code := 2 * min(failed, 1)
+		switch {
+		case *asJSON:
+			return cmp.Or(c.JSON(all, "    "), code)
+		case len(all) == 0:
+			c.Say("No active drain was found.")
+			return code
+		}
+		rows := [][]string{{"ID", "Datacenter", "Drains", "Ends", "Left", "Reason"}}
+		for _, d := range all {
+			left := max(time.Until(d.Until), 0).Round(time.Second)
+			rows = append(rows,
+				[]string{d.ID, d.Datacenter, d.Selection(), d.Until.UTC().Format(time.RFC3339), left.String(), cmp.Or(d.Reason, "-")})
+		}
+		c.Table(rows)
+		return code
+	})
+}
+
+func cancelCommand(a *command.App) *command.Command {
+	c := a.New("consul drain cancel [options] ID", "Ends a drain early",
+		`Ends a drain, so that its instances return to the answers. The beginning of the ID is
+enough if it is unique. It needs operator:write.`).WithClient(true)
+	c.Flags.Lookup("datacenter").Usage = "Datacenter of the drain. Default: all are searched."
+	c.Do = func(args []string) int {
+		if len(args) != 1 || args[0] == "" {
+			return c.UsageError("The ID of one drain must be specified.")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		if err := cancel(c, client, args[0]); err != nil {
+			c.Fail("Error cancelling drain %s: %s", args[0], err)
+			return 1
+		}
+		return 0
+	}
+	return c
+}
+
+func cancel(c *command.Command, client *api.Client, prefix string) error {
+	all, _, err := readAll(c, client)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(d located) bool { return !strings.HasPrefix(d.ID, strings.ToLower(prefix)) })
+	switch {
+	case len(all) == 0:
+		return errors.New("no active drain with this ID was found; see \"consul drain list\"")
+	case len(all) > 1:
+		return errors.New("several IDs begin like this; give more of the ID, or -datacenter")
+	}
+	d := all[0]
+	if _, err := client.Raw().Delete("/v1/drain/"+url.PathEscape(d.ID), &api.QueryOptions{Datacenter: d.Datacenter}); err != nil {
+		return err
+	}
+	c.Say("Drain %s of %s (%s) is cancelled.", d.ID, d.Selection(), d.Datacenter)
+	return nil
+}

@@ -1,0 +1,121 @@
+package drain
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/catalog"
+)
+
+// order is the body of PUT /v1/drain.
+type order struct {
+	catalog.DrainOrder
+	For    string
+	DryRun bool
+}
+
+func startCommand(a *command.App) *command.Command {
+	c := a.New("consul drain [options]", "Takes a zone, nodes or a datacenter out of the answers",
+		`Takes instances out of DNS, prepared queries and the mesh for a limited time. The health
+endpoints still list them. It needs operator:write.
+
+The command first shows what each service keeps. A drain never empties a name: a service
+with nowhere to go is still answered with its drained instances.
+
+    $ consul drain -zone=b -for=2h -reason="power work"
+    $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m
+    $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
+	var o catalog.DrainOrder
+	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this zone.")
+	c.Flags.Var((*command.Map)(&o.NodeMeta), "node-meta",
+		"Drain the nodes with this metadata, as key=value. If it is repeated, a node must have all pairs.")
+	dc := c.Flags.String("datacenter", "",
+		"Datacenter of -zone and -node-meta, by default the agent's. Without those flags, all of this datacenter is drained.")
+	c.Flags.StringVar(&o.Service, "service", "", "Drain only this service.")
+	c.Flags.DurationVar(&o.For, "for", 0, "How long the drain lasts, at most 72h. Required.")
+	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
+	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
+	return c.DoWithClient(func(client *api.Client) int {
+		o.WholeDatacenter = o.Zone == "" && len(o.NodeMeta) == 0
+		if err := check(c, &o, *dc); err != nil {
+			c.Fail("Error! %s", err)
+			return 1
+		}
+		body := order{DrainOrder: o, For: o.For.String(), DryRun: true}
+		var preview catalog.DrainPreview
+		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: *dc}); err != nil {
+			c.Fail("Error starting the drain: %s", err)
+			return 1
+		}
+		showPreview(c, o.At(time.Now()), &preview)
+		if *dry {
+			c.Say("This was a dry run. No drain was started.")
+			return 0
+		}
+		body.DryRun = false
+		var d catalog.Drain
+		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: *dc}); err != nil {
+			c.Fail("Error starting the drain: %s", err)
+			return 1
+		}
+		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
+		return 0
+	})
+}
+
+// check refuses wrong flags. Only the flag -datacenter selects a whole datacenter, and never a default.
+func check(c *command.Command, o *catalog.DrainOrder, dc string) error {
+	if err := c.RefuseEmpty("zone", "datacenter", "service"); err != nil {
+		return err
+	}
+	if o.WholeDatacenter && dc == "" {
+		return errors.New("nothing is selected: give -zone, -node-meta, or -datacenter for a whole datacenter")
+	}
+	if o.For == 0 {
+		return errors.New("-for is missing: a drain must end, so give a duration such as -for=2h")
+	}
+	return o.Validate()
+}
+
+func showPreview(c *command.Command, d *catalog.Drain, p *catalog.DrainPreview) {
+	c.Say("Draining %s (%s) affects %s.", d.Selection(), p.Datacenter, services(p.Affected))
+	if len(p.Services) > 0 {
+		rows := [][]string{{"Service", "Keeps", "Loses", "Traffic"}}
+		for _, e := range p.Services {
+			rows = append(rows, []string{e.Service, strconv.Itoa(e.Keeps), strconv.Itoa(e.Loses), traffic(e)})
+		}
+		c.Table(rows)
+	}
+	if more := p.Affected - len(p.Services); more > 0 {
+		c.Say("Not shown: %s, because the list is limited or the token lacks service:read.", services(more))
+	}
+	if p.Nowhere > 0 {
+		c.Say("Nowhere to go: %s. The drained instances stay in those answers.", services(p.Nowhere))
+	}
+	if p.Unknown > 0 {
+		c.Say("Unknown: %s, whose targets could not be looked up. \"consul explain\" shows them.", services(p.Unknown))
+	}
+}
+
+func traffic(e catalog.DrainEffect) string {
+	switch e.Outcome {
+	case catalog.DrainMoves:
+		return "moves to " + strings.Join(e.MovesTo, ", ")
+	case catalog.DrainNowhere:
+		return "has nowhere to go"
+	}
+	return string(e.Outcome)
+}
+
+func services(n int) string {
+	if n == 1 {
+		return "1 service"
+	}
+	return fmt.Sprintf("%d services", n)
+}

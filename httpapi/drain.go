@@ -1,0 +1,132 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+)
+
+// drainLeaderWait is how long a drain waits for the leader of its datacenter. It covers an election.
+const drainLeaderWait = 3 * time.Second
+
+// drain serves PUT /v1/drain.
+func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) {
+	dry, err := edge.Bool(r, "dry-run")
+	if err != nil {
+		return nil, err
+	}
+	var body drainBody
+	if err := body.decode(r); err != nil {
+		return nil, err
+	}
+	in := &rpc.DrainRequest{Target: edge.Target(r), Order: body.DrainOrder}
+	if err := s.drainable(r.Context(), cmp.Or(in.Datacenter, s.config().Datacenter)); err != nil {
+		return nil, err
+	}
+	if dry || body.DryRun {
+		out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainPreview, in)
+		if err != nil {
+			return nil, s.drainError(r, err)
+		}
+		out.Warnings.AddTo(w.Header())
+		out.Preview.Services = edge.List(out.Preview.Services)
+		return out.Preview, nil
+	}
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainStart, in)
+	if err != nil {
+		return nil, s.drainError(r, err)
+	}
+	out.Warnings.AddTo(w.Header())
+	return out.Drain, nil
+}
+
+// drainBody is the body of PUT /v1/drain.
+type drainBody struct {
+	catalog.DrainOrder
+	For    string
+	DryRun bool // the official client cannot add a parameter to a write
+}
+
+// decode reads and validates the body. It refuses unknown fields, because a misspelled one could widen the drain.
+func (b *drainBody) decode(r *http.Request) (err error) {
+	dec := json.NewDecoder(r.Body)
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(b); err != nil {
+		return edge.DecodeFailed(err)
+	}
+	if b.DrainOrder.For, err = time.ParseDuration(cmp.Or(b.For, "0")); err != nil {
+		return fault.Newf(fault.Invalid, "invalid drain: For is %.40q: give a duration such as 2h or 90m", b.For)
+	}
+	return b.Validate()
+}
+
+// drainable returns an error if the datacenter is unknown or has no leader that answers.
+func (s operatorAPI) drainable(ctx context.Context, dc string) error {
+	known, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogDatacenters, new(rpc.DatacentersRequest))
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(known.Datacenters, dc) {
+		return fault.Newf(fault.Invalid, "invalid drain: the datacenter %.80q is unknown: \"consul catalog datacenters\" lists them", dc)
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
+	defer cancel()
+	_, err = rpc.Call(ctx, s.deps.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
+	switch fault.Of(err) {
+	case fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown:
+		return fault.Newf(fault.NoLeader, "datacenter %s cannot be drained, because it has no leader or does not answer; "+
+			"failover from other datacenters passes over it already", dc)
+	}
+	return nil // the drain's own call reports other errors
+}
+
+// drainError explains the error of a server that does not know drains.
+func (s operatorAPI) drainError(r *http.Request, err error) error {
+	if !errors.Is(err, fault.NotFound) {
+		return err
+	}
+	where := s.config().Datacenter
+	if dc := edge.Target(r).Datacenter; dc != "" && dc != where {
+		where = dc + ", or on the way there,"
+	}
+	return fault.Newf(fault.Conflict, "a server in datacenter %s runs a release without drains: upgrade all servers first", where)
+}
+
+// cancelDrain serves DELETE /v1/drain/.
+func (s operatorAPI) cancelDrain(_ http.ResponseWriter, r *http.Request) (any, error) {
+	id, err := edge.Item(r, "Missing drain ID")
+	if err != nil {
+		return nil, err
+	}
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: edge.Target(r), ID: id})
+	if err != nil {
+		return nil, s.drainError(r, err)
+	}
+	if out.Drain == nil {
+		return nil, fault.Newf(fault.NotFound, "the datacenter has no drain %.80q: \"consul drain list\" shows the active ones", id)
+	}
+	return out.Drain, nil
+}
+
+// drains serves GET /v1/drains.
+func (s operatorAPI) drains(w http.ResponseWriter, r *http.Request) (any, error) {
+	opts, err := s.ReadOptions(r)
+	if err != nil {
+		return nil, err
+	}
+	out, err := edge.Read(w, r, s.deps.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: opts},
+		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	if err != nil {
+		return nil, s.drainError(r, err)
+	}
+	return edge.List(out.Drains), nil
+}

@@ -1,0 +1,49 @@
+package rpc
+
+import (
+	"time"
+
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+)
+
+// Operations on drains. None of them fails with fault.NotFound, except at a server that does not know them.
+var (
+	DrainPreview = Method[DrainRequest, DrainPreviewReply]{Name: "Drain.Preview", Idempotent: true, Takes: 3 * time.Second}
+	DrainStart   = Method[DrainRequest, DrainReply]{Name: "Drain.Start"}
+	DrainCancel  = Method[DrainCancelRequest, DrainReply]{Name: "Drain.Cancel"}
+	DrainList    = Method[DrainListRequest, DrainListReply]{Name: "Drain.List", Idempotent: true}
+)
+
+// DrainRequest asks for a drain, or for its preview.
+type DrainRequest struct {
+	Target
+	Order catalog.DrainOrder
+}
+
+// DrainPreviewReply has the effects of a drain, and the warnings that its start would give.
+type DrainPreviewReply struct {
+	Preview  catalog.DrainPreview
+	Warnings warning.List
+}
+
+// DrainReply has the drain that was started or cancelled. Drain is nil if there was none to cancel.
+type DrainReply struct {
+	Drain    *catalog.Drain
+	Warnings warning.List
+}
+
+// DrainCancelRequest names a drain by its whole ID.
+type DrainCancelRequest struct {
+	Target
+	ID string
+}
+
+// DrainListRequest asks for the active drains of a datacenter.
+type DrainListRequest struct{ ReadOptions }
+
+// DrainListReply lists the active drains. The one that ends next is the first.
+type DrainListReply struct {
+	ReadMeta
+	Drains []*catalog.Drain
+}

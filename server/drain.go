@@ -1,0 +1,179 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+	"github.com/hashicorp/go-uuid"
+	"go.uber.org/zap"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+	"consul.internal/server/authz"
+	"consul.internal/store/fsm"
+)
+
+// drainOps has the handlers of drains.
+type drainOps struct{ *Server }
+
+func handleDrains(s *Server, d drainOps) {
+	handle(s, rpc.DrainPreview, d.preview)
+	handle(s, rpc.DrainStart, d.start)
+	handle(s, rpc.DrainCancel, d.cancel)
+	handle(s, rpc.DrainList, d.list)
+}
+
+// authorize returns an error unless this server leads the target and the token may change its drains.
+func (s drainOps) authorize(ctx context.Context, t rpc.Target) error {
+	if err := s.checkDatacenter(t); err != nil {
+		return err
+	}
+	if err := s.verifyLeader(ctx); err != nil {
+		return err
+	}
+	return s.AuthorizeWrite(ctx, t, acl.Operator, "")
+}
+
+// admit makes the checks that a start and its preview share. It returns the drain without an ID.
+func (s drainOps) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, error) {
+	if err := s.authorize(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	if err := in.Order.Validate(); err != nil {
+		return nil, err
+	}
+	if err := s.store.RequireLevel(fsm.SteeringLevel); err != nil {
+		return nil, err
+	}
+	if _, all := s.store.State().Drains(nil); len(all) >= catalog.MaxDrains {
+		return nil, catalog.TooManyDrains()
+	}
+	return in.Order.At(time.Now()), nil
+}
+
+func (s drainOps) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply, error) {
+	d, err := s.admit(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	if d.ID, err = uuid.GenerateUUID(); err != nil {
+		return nil, fault.With(fault.Unavailable, err)
+	}
+	if err := s.write(ctx, func(ctx context.Context) (uint64, error) { return s.store.StartDrain(ctx, d) }); err != nil {
+		return nil, err
+	}
+	s.logDrain("a drain has started", d)
+	return &rpc.DrainReply{Drain: d, Warnings: s.warnings(d)}, nil
+}
+
+// warnings names what keeps a drain from having an effect now.
+func (s drainOps) warnings(d *catalog.Drain) (list warning.List) {
+	const later = "check the spelling; the drain applies to instances that match later"
+	st := s.store.State()
+	_, nodes := st.Nodes(nil)
+	_, ofService := st.CatalogService(nil, d.Service, false)
+	if d.Service != "" && len(ofService) == 0 {
+		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.cfg.Datacenter, later)
+	}
+	if len(d.NodeMeta) > 0 && !slices.ContainsFunc(nodes, func(n *catalog.Node) bool { return hasMeta(n.Meta, d.NodeMeta) }) {
+		list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.cfg.Datacenter, later)
+	}
+	if d.Zone != "" && !s.coversInstance(&catalog.Drain{Zone: d.Zone}) {
+		list.Addf("drain: Zone %q has no instance in datacenter %s: %s", d.Zone, s.cfg.Datacenter, later)
+	}
+	if list == nil && !s.coversInstance(d) {
+		list.Addf("drain: datacenter %s has no instance of %s: %s", s.cfg.Datacenter, d.Selection(), later)
+	}
+	return list
+}
+
+// coversInstance reports whether d applies to a registered instance.
+func (s drainOps) coversInstance(d *catalog.Drain) bool {
+	_, names := s.store.State().Services(nil)
+	for name := range names {
+		if !d.Affects(name) {
+			continue
+		}
+		if _, all := s.store.State().CatalogService(nil, name, false); slices.ContainsFunc(all, d.Covers) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s drainOps) cancel(ctx context.Context, in *rpc.DrainCancelRequest) (*rpc.DrainReply, error) {
+	if err := s.authorize(ctx, in.Target); err != nil {
+		return nil, err
+	}
+	out := new(rpc.DrainReply)
+	_, all := s.store.State().Drains(nil)
+	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == in.ID }) {
+		return out, nil // without a log entry, which servers of an earlier release could not apply
+	}
+	var err error
+	out.Drain, err = s.endDrain(ctx, in.ID, "a drain was cancelled")
+	return out, err
+}
+
+// endDrain deletes a drain and logs the message. It returns nil if the drain was deleted meanwhile.
+func (s *Server) endDrain(ctx context.Context, id, message string) (d *catalog.Drain, err error) {
+	err = s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
+		d, err = s.store.EndDrain(ctx, id)
+		return 0, err
+	})
+	if d != nil {
+		s.logDrain(message, d)
+	}
+	return d, err
+}
+
+func (s *Server) logDrain(message string, d *catalog.Drain) {
+	s.deps.Log.Info(message, zap.String("id", d.ID), zap.String("drains", d.Selection()),
+		zap.String("until", d.Until.UTC().Format(time.RFC3339)), zap.String("reason", d.Reason))
+}
+
+func (s drainOps) list(ctx context.Context, in *rpc.DrainListRequest) (*rpc.DrainListReply, error) {
+	out := new(rpc.DrainListReply)
+	return out, s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
+			return 0, err
+		}
+		index, all := s.store.State().Drains(ws)
+		out.Drains = catalog.ActiveDrains(all, time.Now())
+		return index, nil
+	})
+}
+
+// drainRecheck is the longest that EndDrains sleeps while there is a drain. A timer does not notice when the clock is set.
+const drainRecheck = time.Minute
+
+// EndDrains deletes the drains that have ended, until ctx is done. It runs on the leader, and has no timer without a drain.
+func (s *Server) EndDrains(ctx context.Context) {
+	for warned := false; ctx.Err() == nil; {
+		ws := memdb.NewWatchSet()
+		_, all := s.store.State().Drains(ws)
+		if len(all) == 0 {
+			_ = ws.WatchCtx(ctx) // the loop checks ctx
+			continue
+		}
+		next := slices.MinFunc(all, func(a, b *catalog.Drain) int { return a.Until.Compare(b.Until) })
+		if left := time.Until(next.Until); left > 0 {
+			timed, cancel := context.WithTimeout(ctx, min(left, drainRecheck))
+			_ = ws.WatchCtx(timed) // recheck after either a change or the timeout
+			cancel()
+			continue
+		}
+		_, err := s.endDrain(ctx, next.ID, "a drain has ended")
+		if err != nil && sleep.For(ctx, retryMin) && !warned {
+			s.deps.Log.Warn("could not delete a drain that has ended; retrying, and agents ignore it meanwhile",
+				zap.String("id", next.ID), zap.Error(err))
+		}
+		warned = err != nil
+	}
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
+	"consul.internal/rpc"
+	"consul.internal/steer"
+	"consul.internal/view"
+	"consul.internal/view/resolve"
+)
+
+const (
+	// maxPreviewed limits the services that a preview lists. Its totals count all.
+	maxPreviewed = 500
+	// previewTimeout bounds all of a preview's lookups in remote datacenters. It is below rpc.DrainPreview.Takes.
+	previewTimeout = 2 * time.Second
+	// previewWorkers is the number of services whose targets are looked up at once.
+	previewWorkers = 64
+)
+
+func (s drainOps) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPreviewReply, error) {
+	d, err := s.admit(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.Filter(ctx, in.Target)
+	if err != nil {
+		return nil, err
+	}
+	effects := s.effects(d)
+	s.followAll(ctx, d, effects)
+	order := []catalog.DrainOutcome{catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainStays}
+	slices.SortStableFunc(effects, func(a, b catalog.DrainEffect) int {
+		return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome)
+	})
+	p := catalog.DrainPreview{Datacenter: s.cfg.Datacenter, Affected: len(effects)}
+	for _, e := range effects {
+		switch e.Outcome {
+		case catalog.DrainNowhere:
+			p.Nowhere++
+		case catalog.DrainUnknown:
+			p.Unknown++
+		}
+		if len(p.Services) < maxPreviewed && v.MayRead(acl.Service, e.Service) {
+			p.Services = append(p.Services, e)
+		}
+	}
+	return &rpc.DrainPreviewReply{Preview: p, Warnings: s.warnings(d)}, nil
+}
+
+// effects counts the healthy instances of each service that loses one to d. Those that keep the fewest come first.
+// Sidecars are left out, because the mesh follows the drains of their service.
+func (s drainOps) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
+	st := s.store.State()
+	_, stored := st.Drains(nil)
+	active := catalog.ActiveDrains(stored, time.Now())
+	_, names := st.Services(nil)
+	for name := range names {
+		if !d.Affects(name) {
+			continue
+		}
+		e := catalog.DrainEffect{Service: name}
+		_, instances := st.ServiceInstances(nil, name, false)
+		for _, i := range instances {
+			switch {
+			case steer.HealthOf(i, false) != steer.Healthy, i.Service.Kind == definition.KindProxy && d.Service == "":
+			case d.Covers(i):
+				e.Loses++
+			case !slices.ContainsFunc(active, func(other *catalog.Drain) bool { return other.Affects(name) && other.Covers(i) }):
+				e.Keeps++
+			}
+		}
+		if e.Loses > 0 {
+			list = append(list, e)
+		}
+	}
+	slices.SortFunc(list, func(a, b catalog.DrainEffect) int { return cmp.Or(a.Keeps-b.Keeps, cmp.Compare(a.Service, b.Service)) })
+	return list
+}
+
+// followAll sets the outcome of each effect.
+func (s drainOps) followAll(ctx context.Context, d *catalog.Drain, effects []catalog.DrainEffect) {
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, previewWorkers)
+	for i := range effects {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			s.follow(ctx, d, &effects[i])
+		})
+	}
+}
+
+// follow sets the outcome of e: it resolves the service's name as DNS would during the drain.
+func (s drainOps) follow(ctx context.Context, d *catalog.Drain, e *catalog.DrainEffect) {
+	name := resolve.Name{
+		Service: e.Service, Client: steer.Client{Datacenter: s.cfg.Datacenter}, Now: d.Since,
+		Datacenters: s.knownDatacenters, Joining: s.joining,
+		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+			if dc == "" || catalog.EqualFold(dc, s.cfg.Datacenter) {
+				return s.drained(d, service), view.State{}, nil
+			}
+			return s.remoteService(ctx, dc, service)
+		},
+	}
+	c := name.Route(ctx, ctx).Choose(ctx)
+	own := func(t steer.Target) bool {
+		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.cfg.Datacenter)
+	}
+	healthy := c.Resort == steer.ResortNone && len(c.Used) > 0
+	switch {
+	case healthy && slices.ContainsFunc(c.Used, own):
+		e.Outcome = catalog.DrainStays
+	case healthy:
+		e.Outcome = catalog.DrainMoves
+		for _, t := range c.Used {
+			if to := t.Service + " in " + t.Datacenter; !slices.Contains(e.MovesTo, to) {
+				e.MovesTo = append(e.MovesTo, to)
+			}
+		}
+	case slices.ContainsFunc(c.Targets, func(t steer.Target) bool { return t.State == steer.Unknown && !t.Lost }):
+		e.Outcome = catalog.DrainUnknown
+	default:
+		e.Outcome = catalog.DrainNowhere
+	}
+}
+
+// drained returns a local service as the views will have it after the start of d.
+func (s drainOps) drained(d *catalog.Drain, service string) *view.Service {
+	st := s.store.State()
+	rules := cmp.Or(st.Rules(service), &catalog.Resolver{Service: service})
+	if d.Affects(service) {
+		rules.Drains = append(rules.Drains, d)
+	}
+	_, instances := st.ServiceInstances(nil, service, false)
+	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(rules)}
+}
+
+// remoteService looks a service up in this server's views. A refusal makes it unknown, because other agents may have a
+// DNS token that reads it.
+func (s drainOps) remoteService(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+	if s.deps.Names == nil || ctx.Err() != nil {
+		return nil, view.State{}, fault.Unavailable
+	}
+	svc, st, err := s.deps.Names.Service(ctx, dc, service)
+	if errors.Is(err, fault.Denied) {
+		err = fault.Unavailable
+	}
+	return svc, st, err
+}
