@@ -48,7 +48,7 @@ func newBuilder(opt zone.Options, visible *rights) *builder {
 	// Include all instances in a fixed order, because secondaries have their own ways to choose
 	// among records.
 	opt.ARecordLimit, opt.AllInstances, opt.AltDomain = 0, true, ""
-	opt.StrictAliases = true
+	opt.StrictAliases, opt.NoPolicies = true, true
 	opt.Datacenters, opt.Services, opt.Execute = nil, nil, nil
 	seen := view.NewLocal(opt.Datacenter, m.dir).Filtered()
 	seen.SetFilter(visible.filter, nil)
@@ -88,7 +88,27 @@ type trackingSource struct {
 
 func (r trackingSource) Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
 	r.lookups.add(name)
-	return r.Local.Service(ctx, datacenter, name)
+	svc, st, err := r.Local.Service(ctx, datacenter, name)
+	return withLastingDrains(svc), st, err
+}
+
+// withLastingDrains returns svc with drains that do not end by the clock. A serial must have the same records on all
+// servers at all times, so a drain lasts until the leader deletes it. Drains of the whole datacenter are left out, because
+// the zone has no other datacenter to offer.
+func withLastingDrains(svc *view.Service) *view.Service {
+	if svc == nil || svc.Rules == nil || len(svc.Rules.Drains) == 0 {
+		return svc
+	}
+	out, rules, resolver := *svc, *svc.Rules, *svc.Rules.Resolver
+	out.Rules, rules.Resolver, resolver.Drains = &rules, &resolver, nil
+	for _, d := range svc.Rules.Drains {
+		if !d.Whole() {
+			lasting := *d
+			lasting.Until = time.Now().Add(catalog.MaxDrain)
+			resolver.Drains = append(resolver.Drains, &lasting)
+		}
+	}
+	return &out
 }
 
 // plainName reports whether a folded name needs no escapes in the zone.
