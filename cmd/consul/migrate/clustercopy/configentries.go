@@ -26,6 +26,7 @@ func configEntries() Kind {
 	}
 }
 
+// listConfigEntries lists the kinds that Consul has. A migration therefore neither copies nor prunes a traffic policy.
 func listConfigEntries(ctx context.Context, c *Cluster) (*listing, error) {
 	l := new(listing)
 	for _, kind := range []string{ // in dependency order; bound-api-gateway is omitted because it is derived

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"consul.internal/model/configentry"
 )
 
 // object is an entry in generic JSON form, so that unknown fields are either copied or rejected by
@@ -55,8 +57,9 @@ func (o object) differing(other object) (out []string) {
 	both := object{}
 	maps.Copy(both, o)
 	maps.Copy(both, other)
+	policy := both.text("Kind") == configentry.KindTrafficPolicy // an empty field turns a default off, a missing one does not
 	for _, f := range slices.Sorted(maps.Keys(both)) {
-		if canonical(f, o[f]) != canonical(f, other[f]) {
+		if canonical(f, o[f]) != canonical(f, other[f]) || policy && (o[f] == nil) != (other[f] == nil) {
 			out = append(out, f)
 		}
 	}
