@@ -35,3 +35,9 @@ func TestReadPolicy(t *testing.T) {
 		t.Errorf("listed %v, %v", all, err)
 	}
 }
+
+func TestParseAcceptsAnyHash(t *testing.T) {
+	if _, err := parse("web.json", []byte(`{"Kind":"traffic-policy","Name":"web","Hash":16201914180713328715}`)); err != nil {
+		t.Error(err)
+	}
+}

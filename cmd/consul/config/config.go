@@ -48,6 +48,7 @@ func parse(name string, text []byte) (*configentry.Entry, error) {
 	if !ok {
 		return nil, errors.New("the config entry is a list or a single value: write one object with Kind and Name")
 	}
+	delete(tree, "Hash") // the servers compute it, and HCL reads a large one as a float
 	return configentry.Decode(tree)
 }
 
