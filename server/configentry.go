@@ -111,7 +111,9 @@ func isPolicy(e *configentry.Entry) bool { return e != nil && e.Kind == configen
 // warnings returns what has no effect in an entry that was just written.
 func (s configOps) warnings(e *configentry.Entry) warning.List {
 	st := s.store.State()
-	list := e.WarningsIn(configentry.Surroundings{Datacenters: s.knownDatacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located})
+	list := e.WarningsIn(configentry.Surroundings{
+		Datacenters: s.knownDatacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located,
+	})
 	if isPolicy(e) {
 		s.outdatedWarning(&list, "traffic policies")
 	}

@@ -16,7 +16,8 @@ func (s *Server) outdatedWarning(to *warning.List, what string) {
 		return
 	}
 	if _, datacenters := s.deps.Outdated(fsm.SteeringLevel); len(datacenters) > 0 {
-		to.Addf("these datacenters have servers of an earlier release, and ignore %s until they are upgraded: %s", what, someOf(datacenters))
+		to.Addf("these datacenters have servers of an earlier release, and ignore %s until they are upgraded: %s",
+			what, someOf(datacenters))
 	}
 }
 
