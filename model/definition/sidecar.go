@@ -43,6 +43,7 @@ func (s *Service) SidecarService(host string, port int) *Service {
 	id, car := cmp.Or(s.ID, s.Name), *s.Connect.SidecarService
 	car.Kind, car.ID, car.Name, car.Connect = KindProxy, id+SidecarSuffix, cmp.Or(car.Name, s.Name+SidecarSuffix), Connect{}
 	car.Token, car.Locality, car.Pos = cmp.Or(car.Token, s.Token), cmp.Or(car.Locality, s.Locality), s.Pos
+	car.Weights = cmp.Or(car.Weights, s.Weights)
 	if car.SocketPath == "" {
 		car.Address, car.Port = cmp.Or(car.Address, s.Address), cmp.Or(car.Port, port)
 	}
