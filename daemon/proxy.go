@@ -31,7 +31,10 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 				ACLAllow: d.latest.Load().HTTP.DefaultAllow()}
 		},
 	}
-	d.proxy = proxy.New(*s.Connect.Proxy, proxy.Deps{
+	cfg := *s.Connect.Proxy
+	cfg.Node, cfg.NodeID, cfg.Locality = s.Node.Name, d.nodeID, s.Node.Locality
+	d.proxy = proxy.New(cfg, proxy.Deps{
+		Datacenters: d.pools.CurrentDatacenters(d.hasLeader()), Joining: d.pools.Joining,
 		Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
 	})
 	d.views.all.OnChange(func(_ string, changed view.Subject) {

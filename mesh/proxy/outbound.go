@@ -16,6 +16,7 @@ import (
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
+	"consul.internal/steer"
 )
 
 const (
@@ -117,7 +118,7 @@ func (p *Proxy) connect(ctx context.Context, l *link, s *sidecar, to target) err
 			limits.perSecond, configentry.MetaUpstreamRate)
 	}
 	a := &attempts{link: l, state: st, route: r, limits: limits}
-	found, err := await(ctx, func() ([]Result, error) { return a.find(ctx, to, r.degraded()) })
+	found, err := await(ctx, func() ([]group, error) { return a.find(ctx, to, r.degraded()) })
 	if err != nil {
 		return refuse(reasonNoInstance, "%w", err)
 	}
@@ -138,24 +139,23 @@ type attempts struct {
 	route  *route
 	limits limits
 
+	reserve    bool // there are further instances than find has returned
 	failed     map[*endpoint]bool
 	rejections int
 	last       error
 }
 
 // find returns the healthy instances of a target, or an error if it has none.
-func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result, error) {
+func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group, error) {
 	if !to.query {
-		found, timeout, err := a.p.resolve(ctx, to, failover)
-		a.limits.timeout = cmp.Or(a.limits.timeout, timeout)
-		return found, err
+		return a.resolve(ctx, to, failover)
 	}
 	if known := a.route.lastQuery.Load(); known != nil && len(known.Instances) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
-	res, err := a.p.deps.Source.Query(ctx, to.datacenter, to.name, a.sidecar.token())
+	res, err := a.p.deps.Source.Query(ctx, a.p.spelled(to), to.name, a.sidecar.token())
 	switch {
 	case err == nil:
 		a.route.lastQuery.Store(new(res))
@@ -173,12 +173,16 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]Result
 		sleep.For(ctx, time.Second) // throttle retries: unlike service lookups, every query costs an RPC
 		return nil, err
 	}
-	res.Datacenter = a.p.datacenter(res.Datacenter)
-	found := make([]Result, len(res.Instances)) // one Result per instance preserves the query's order
-	for i := range found {
-		found[i] = Result{res.Datacenter, res.Service, res.Instances[i : i+1]}
+	return inOrder(&steer.Target{Datacenter: res.Datacenter, Service: res.Service, Instances: res.Instances}), nil
+}
+
+// inOrder returns a group for each instance of t, which preserves their order.
+func inOrder(t *steer.Target) []group {
+	found := make([]group, len(t.Instances))
+	for n, i := range t.Instances {
+		found[n] = group{{Target: t, Instance: i, Share: 1}}
 	}
-	return found, nil
+	return found
 }
 
 func (a *attempts) exhausted() bool {
@@ -186,14 +190,14 @@ func (a *attempts) exhausted() bool {
 }
 
 // try dials instances until one accepts the connection. If none does, it returns the last error.
-func (a *attempts) try(found []Result) error {
+func (a *attempts) try(found []group) error {
 	for {
 		e, more := a.route.pick(a.p, found, a.failed)
 		if e == nil {
 			return a.last
 		}
 		timeout := connectTimeout
-		if more {
+		if more || a.reserve {
 			timeout = shortTimeout
 		}
 		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))

@@ -24,7 +24,7 @@ func TestOutageKeepsTheLastAnswerOfAQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, last := range []queryAnswer{{instances: 1}, {instances: 0}, {err: fault.Denied}, {err: fault.NotFound}} {
 			a := &attempts{link: &link{p: new(Proxy), sidecar: &sidecar{token: func() string { return "" }}}, route: new(route)}
-			var found []Result
+			var found []group
 			for _, a.p.deps.Source = range []Source{queryAnswer{instances: 2}, last, queryAnswer{err: fault.Unavailable}} {
 				found, _ = a.find(t.Context(), target{name: "db", query: true}, false)
 			}

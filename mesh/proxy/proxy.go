@@ -23,6 +23,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
+	"consul.internal/model/catalog"
 )
 
 // Config configures a Proxy. Durations and limits that are zero take their default values.
@@ -31,6 +32,10 @@ type Config struct {
 	Bind         string // default bind address for sidecars
 	Redirect     string // host:port to which virtual addresses are redirected; "" disables them
 	TranslateWAN bool   // reach remote datacenters at their WAN addresses
+
+	// Node, NodeID and Locality are the agent's. Traffic policies use them for Prefer and Sticky.
+	Node, NodeID string
+	Locality     *catalog.Locality // optional
 
 	Wait           time.Duration // how long a connection waits for certificates, intentions and instances
 	HalfClosed     time.Duration // idle timeout for half-closed connections
@@ -45,6 +50,9 @@ type Deps struct {
 	Owner   OwnerFunc // required with Config.Redirect
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
+
+	Datacenters func() []string // optional; see resolve.Name
+	Joining     func() bool     // optional; see resolve.Name
 }
 
 // Proxy acts as the sidecar proxy for any number of local services.
@@ -196,7 +204,7 @@ func (p *Proxy) prepare() {
 		}
 		for _, to := range s.upstreams {
 			if err == nil && !to.query {
-				_, _, _ = p.resolve(ctx, to, true) // errors are reported when a connection is attempted
+				p.routeOf(ctx, s, to).Exhaust(ctx) // errors are reported when a connection is attempted
 			}
 		}
 		cancel()

@@ -4,25 +4,34 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/steer"
 	"consul.internal/view"
+	"consul.internal/view/resolve"
 )
-
-// maxRedirects breaks service-resolver redirect loops. DNS lookups use the same limit.
-const maxRedirects = 8
 
 // target is the service or prepared query that a program connects to.
 type target struct {
 	datacenter, peer, name string // case-folded
 	query                  bool
+	home                   bool // the upstream spells out the local datacenter, so datacenter is ""
 }
 
 func (p *Proxy) targetOf(u definition.Upstream) target {
-	return target{p.datacenter(u.Datacenter), u.Peer, catalog.Fold(u.Name), u.Type == definition.UpstreamQuery}
+	dc := p.datacenter(u.Datacenter)
+	return target{dc, u.Peer, catalog.Fold(u.Name), u.Type == definition.UpstreamQuery, dc == "" && u.Datacenter != ""}
+}
+
+// spelled returns the datacenter that a target spells out, or "".
+func (p *Proxy) spelled(to target) string {
+	if to.home {
+		return catalog.Fold(p.cfg.Datacenter)
+	}
+	return to.datacenter
 }
 
 // datacenter returns the case-folded datacenter name, or "" for the local datacenter.
@@ -33,68 +42,67 @@ func (p *Proxy) datacenter(name string) string {
 	return catalog.Fold(name)
 }
 
-// resolve returns a service's healthy instances in order of preference, and its resolver's
-// ConnectTimeout. If the all flag is false, it stops at the first target that has instances, unless
-// these may be outdated. It returns an error if no instance is found.
-func (p *Proxy) resolve(ctx context.Context, to target, all bool) (found []Result, timeout time.Duration, err error) {
-	home, rules := p.lookUp(ctx, catalog.Target{Service: to.name, Datacenter: to.datacenter}, "", nil)
-	if to.datacenter != "" && home.Datacenter == to.datacenter {
-		home.Lost = false // an upstream that spells out its datacenter keeps its last known instances
-	}
-	if rules != nil && rules.Mesh != nil {
-		timeout = rules.Mesh.ConnectTimeout
-	}
-	var failover []steer.Lookup
-	for _, t := range rules.FailoverOf(catalog.Target{Service: home.Service, Subset: home.Subset, Datacenter: home.Datacenter}) {
-		failover = append(failover, func(ctx context.Context) steer.Target {
-			next, _ := p.lookUp(ctx, t, home.Service, rules)
-			return next
-		})
-	}
-	c := steer.Collect(ctx, steer.Policy{All: all}, home, failover)
-	if !all && len(c.Used) > 0 && c.Used[0].State != steer.Current && c.Used[0].Datacenter != "" {
-		c = steer.Collect(ctx, steer.Policy{All: true}, home, failover) // with more to try, a dead instance gets less time
-	}
-	for _, t := range c.Used {
-		found = append(found, Result{t.Datacenter, t.Service, t.Instances})
-	}
-	if len(found) > 0 {
-		return found, timeout, nil
-	}
-	return nil, timeout,
-		cmp.Or(c.Err, home.Err, fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s",
-			home.Service, cmp.Or(home.Datacenter, p.cfg.Datacenter)))
+// clientOf returns where the programs behind a sidecar are.
+func (p *Proxy) clientOf(s *sidecar) steer.Client {
+	at := catalog.Instance{Node: &catalog.Node{Locality: p.cfg.Locality}, Service: s.service}
+	return steer.Client{Datacenter: p.cfg.Datacenter, Node: p.cfg.Node, Locality: at.Locality()}
 }
 
-// lookUp follows t's redirects and returns the final target with its healthy instances, and its resolver's rules.
-// For a failover target, home and homeRules are the service that has failed over and its rules.
-func (p *Proxy) lookUp(ctx context.Context, t catalog.Target, home string, homeRules *view.Rules) (steer.Target, *view.Rules) {
-	for range maxRedirects {
-		svc, st, err := p.deps.Source.Endpoints(ctx, p.datacenter(t.Datacenter), t.Service)
-		found := st.Target(err)
-		found.Datacenter, found.Service, found.Err = p.datacenter(t.Datacenter), t.Service, err
-		if svc == nil {
-			return found, nil
-		}
-		rules := svc.Rules
-		if rules != nil && rules.Redirect != nil {
-			t = view.Redirect(t, *rules.Redirect)
-			if t.Service != found.Service || p.datacenter(t.Datacenter) != found.Datacenter {
-				continue
-			}
-		}
-		found.Subset = cmp.Or(t.Subset, rules.Default())
-		if t.Service == home {
-			rules = rules.Defining(found.Subset, homeRules)
-		}
-		for _, i := range svc.Instances {
-			status := i.Status()
-			if (status == catalog.Passing || status == catalog.Warning && !rules.OnlyPassing(found.Subset)) && rules.In(found.Subset, i) {
-				found.Instances = append(found.Instances, i)
-			}
-		}
-		return found, rules
+// routeOf looks up where a service leads for the programs behind a sidecar.
+func (p *Proxy) routeOf(ctx context.Context, s *sidecar, to target) *resolve.Route {
+	name := &resolve.Name{
+		Source: func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+			return p.deps.Source.Endpoints(ctx, p.datacenter(datacenter), service)
+		},
+		Service: to.name, Datacenter: p.spelled(to), Client: p.clientOf(s), Now: time.Now(),
+		Datacenters: p.deps.Datacenters, Joining: p.deps.Joining,
 	}
-	circle := fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", t.Service)
-	return steer.Target{Service: t.Service, State: steer.Unknown, Err: circle}, nil
+	return name.Route(ctx, ctx)
+}
+
+// resolve returns a service's instances in the groups in which they are tried. If the all flag is false, it returns only
+// those with a share, unless these may be outdated. It returns an error if no instance is found.
+func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, error) {
+	p := a.p
+	r := p.routeOf(ctx, a.sidecar, to)
+	if r.Rules != nil && r.Rules.Mesh != nil {
+		a.limits.timeout = cmp.Or(a.limits.timeout, r.Rules.Mesh.ConnectTimeout)
+	}
+	var c steer.Choice
+	if !all {
+		c = r.Choose(ctx)
+		// With more to try, a dead instance gets less time.
+		all = len(c.Used) > 0 && c.Used[0].State != steer.Current && p.datacenter(c.Used[0].Datacenter) != ""
+	}
+	if all {
+		c = r.Exhaust(ctx)
+	}
+	if len(c.Used) == 0 {
+		home := r.Legs[0].First
+		return nil, cmp.Or(c.Err, home.Err,
+			fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
+	}
+	found, retries := p.firstGroups(c), c.Retries()
+	if a.reserve = !all && len(retries) > 0; all {
+		found = append(found, retries...)
+	}
+	return found, nil
+}
+
+// firstGroups returns the instances that have a share. With Sticky, the one that DNS gives this agent's loopback clients comes
+// first, and then the one that it would give them without the first.
+func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
+	shares := c.Shares(true)
+	for c.Policy.Traffic != nil && c.Policy.Traffic.Sticky && len(found) < 2 && len(shares) > 1 && len(c.Used) > 0 {
+		var slots group
+		picked, _ := new(steer.Picker).Pick(c.Lottery(steer.ByClient, 1, func(t *steer.Target, i *catalog.Instance) steer.Record {
+			slots = append(slots, steer.Share{Target: t, Instance: i, Share: 1})
+			return steer.Record(len(slots) - 1)
+		}), steer.Key(p.cfg.NodeID), 1)
+		own := slots[picked[0]]
+		found = append(found, group{own})
+		shares = slices.DeleteFunc(shares, func(s steer.Share) bool { return s.Instance == own.Instance })
+		c = c.Only(func(_ *steer.Target, i *catalog.Instance) bool { return i != own.Instance })
+	}
+	return append(found, shares)
 }

@@ -14,6 +14,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
+	"consul.internal/steer"
 )
 
 const (
@@ -40,6 +41,9 @@ type route struct {
 	ejected   time.Time // when the most recent ejection ends
 }
 
+// group is a set of instances that divide connections by their shares. A later group is tried only if none of them is left.
+type group = []steer.Share
+
 // limits holds an upstream's connection limits and timeouts. A zero value means unset.
 type limits struct {
 	connections, pending int
@@ -61,8 +65,8 @@ type instance struct {
 type endpoint struct {
 	instance
 	offered  time.Time
-	credit   int // current weight in the smooth weighted round-robin
-	failures int // consecutive failures
+	credit   float64 // current weight in the smooth weighted round-robin
+	failures int     // consecutive failures
 	ejected  time.Time
 
 	state  *state // the state that config was built from
@@ -71,6 +75,7 @@ type endpoint struct {
 
 // route returns s's route to a target, creating it if needed, and the route's current limits.
 func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
+	to.home = false // limits count the connections to a service, however its datacenter is written
 	s.mu.Lock()
 	r := s.routes[to]
 	if r == nil {
@@ -100,7 +105,7 @@ func (s *sidecar) limitsOf(to target, policy *Policy) limits {
 	svc := *s.service
 	svc.Proxy.Upstreams = []any{map[string]any{"DestinationName": to.name}}
 	for i, declared := range s.upstreams {
-		if declared == to {
+		if declared.home = false; declared == to {
 			svc.Proxy.Upstreams[0] = map[string]any(catalog.Objects(s.service.Proxy.Upstreams)[i])
 		}
 	}
@@ -126,22 +131,22 @@ func (r *route) degraded() bool {
 }
 
 // pick returns the next instance to try, or nil, and reports whether more candidates remain. It
-// uses weighted round-robin within the first Result that has a candidate. Failed instances are
+// uses weighted round-robin within the first group that has a candidate. Failed instances are
 // skipped, and ejected instances are a last resort.
-func (r *route) pick(p *Proxy, found []Result, failed map[*endpoint]bool) (best *endpoint, more bool) {
+func (r *route) pick(p *Proxy, found []group, failed map[*endpoint]bool) (best *endpoint, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, left := time.Now(), 0
 	var ejected *endpoint
-	for _, res := range found {
+	for _, g := range found {
 		if best != nil {
-			left += len(res.Instances)
+			left += len(g)
 			break
 		}
-		total := 0
-		for n := range res.Instances {
-			i := res.Instances[(n+r.first)%len(res.Instances)]
-			e := r.endpoint(p.instanceOf(res, i))
+		total := 0.0
+		for n := range g {
+			s := g[(n+r.first)%len(g)]
+			e := r.endpoint(p.instanceOf(s.Target, s.Instance))
 			e.offered = now
 			if failed[e] {
 				continue
@@ -153,8 +158,8 @@ func (r *route) pick(p *Proxy, found []Result, failed map[*endpoint]bool) (best 
 				}
 				continue
 			}
-			total += i.Weight()
-			if e.credit += i.Weight(); best == nil || e.credit > best.credit {
+			total += s.Share
+			if e.credit += s.Share; best == nil || e.credit > best.credit {
 				best = e
 			}
 		}
@@ -178,11 +183,11 @@ func (r *route) endpoint(i instance) *endpoint {
 	return e
 }
 
-func (p *Proxy) instanceOf(res Result, i *catalog.Instance) instance {
+func (p *Proxy) instanceOf(t *steer.Target, i *catalog.Instance) instance {
 	svc := i.Service
-	out := instance{cmp.Or(res.Datacenter, p.cfg.Datacenter), res.Service,
+	out := instance{cmp.Or(p.datacenter(t.Datacenter), p.cfg.Datacenter), t.Service,
 		cmp.Or(svc.Address, i.Node.Address), svc.Port, svc.Kind != definition.KindProxy}
-	if res.Datacenter != "" && p.cfg.TranslateWAN {
+	if p.datacenter(t.Datacenter) != "" && p.cfg.TranslateWAN {
 		wan := svc.TaggedAddresses[catalog.TaggedWAN]
 		out.host, out.port = cmp.Or(wan.Address, svc.Address, i.Node.TaggedAddresses[catalog.TaggedWAN], out.host),
 			cmp.Or(wan.Port, out.port)

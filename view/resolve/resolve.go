@@ -58,6 +58,13 @@ type Route struct {
 // Choose looks up the failover targets that matter and divides the traffic.
 func (r *Route) Choose(ctx context.Context) steer.Choice { return steer.Split(ctx, r.Policy, r.Legs) }
 
+// Exhaust is like Choose, but also looks up the failover targets that get no traffic, for steer.Choice.Retries.
+func (r *Route) Exhaust(ctx context.Context) steer.Choice {
+	all := r.Policy
+	all.All = true
+	return steer.Choose(r.Policy, steer.Split(ctx, all, r.Legs).Targets)
+}
+
 // Route looks up the name and its legs. The context near bounds lookups in the name's own datacenter, and far all others.
 func (n *Name) Route(near, far context.Context) *Route {
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
