@@ -38,6 +38,7 @@ type Resolved struct {
 	Accessor string
 	Ends     *time.Time
 	Policies []*Policy
+	Global   bool `cbor:",omitempty"` // the token is valid in other datacenters too; release 0.2.0 does not say so
 }
 
 // ResolverConfig configures a Resolver.

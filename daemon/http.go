@@ -8,8 +8,10 @@ import (
 	"consul.internal/dnsserver"
 	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi"
+	"consul.internal/httpapi/steered"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/metrics"
+	"consul.internal/steer"
 	"go.uber.org/zap"
 )
 
@@ -26,12 +28,21 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 	if d.backups != nil {
 		deps.Backups = d.backups
 	}
+	shares := steered.Deps{
+		Views: d.views.all, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()), Joining: d.pools.Joining, DNSToken: d.tokens.DNS,
+		Agent: steer.Client{Datacenter: d.settings.Node.Datacenter, Node: d.settings.Node.Name},
+	}
+	if l := d.settings.Node.Locality; l != nil {
+		shares.Agent.Locality = *l
+	}
 	if d.guard != nil {
-		deps.Guard, deps.ReviewTokens = d.guard, d.guard.Review
+		deps.Guard, deps.ReviewTokens, shares.Rights = d.guard, d.guard.Review, d.guard.PrincipalIn
 	}
 	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
-		deps.DNS = dnsserver.NewDirect(d.dns)
+		direct := dnsserver.NewDirect(d.dns)
+		deps.DNS, shares.DNS = direct, direct
 	}
+	deps.Steered = steered.New(shares)
 	return deps
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/observe"
+	"consul.internal/steer"
 )
 
 // Direct answers queries that do not arrive at the server's own sockets, such as DNS over
@@ -15,6 +16,12 @@ type Direct struct{ s *Server }
 
 // NewDirect returns a Direct that answers queries using s.
 func NewDirect(s *Server) Direct { return Direct{s} }
+
+// ClientAt returns where the client with an address is, by dns_config.client_localities.
+func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.live.Load().zone.ClientAt(from) }
+
+// OnlyPassing returns dns_config.only_passing.
+func (d Direct) OnlyPassing() bool { return d.s.live.Load().cfg.OnlyPassing }
 
 // Message answers a query as if it had arrived over TCP. It returns the reply and how many
 // seconds the client may cache it (RFC 8484, section 5.1). The reply is nil if the message is

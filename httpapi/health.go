@@ -32,6 +32,15 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 		return nil, err
 	}
 	set(in)
+	steered, err := edge.Bool(r, "steered")
+	switch {
+	case err != nil:
+		return nil, err
+	case steered && (in.Ingress || s.deps.Steered == nil):
+		return nil, edge.BadRequest("?steered is not available for this endpoint")
+	case steered:
+		return s.deps.Steered.Serve(w, r, s.Base, in)
+	}
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthService, in,
 		func(o *rpc.InstancesReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/keys"
+	"consul.internal/httpapi/steered"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/logx"
@@ -59,6 +60,8 @@ type Deps struct {
 	Events keys.Events
 	// DNS backs the DNS-over-HTTPS and explain endpoints; nil disables both.
 	DNS dns.Server
+	// Steered answers health requests with ?steered. Optional.
+	Steered *steered.Handler
 	// Proxy is the built-in proxy. Optional.
 	Proxy *proxy.Proxy
 	// Connect provides the agent's service mesh certificates.

@@ -43,7 +43,8 @@ func (s aclOps) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.AC
 	for i, p := range policies {
 		policies[i] = p.Portable() // the caller may run release 0.2.0
 	}
-	return &rpc.ACLResolveReply{Resolved: acl.Resolved{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies}}, nil
+	said := acl.Resolved{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
+	return &rpc.ACLResolveReply{Resolved: said}, nil
 }
 
 // lacks returns the permissions that the request's token does not have. It is a read, so that

@@ -13,6 +13,7 @@ type Share struct {
 	Target   *Target
 	Instance *catalog.Instance
 	Share    float64
+	Level    *Level // the first in which the instance has a share
 }
 
 // Shares returns the instances that get traffic, in the order of their levels. Their shares add up to 1, unless there is
@@ -24,18 +25,19 @@ func (c *Choice) Shares(weighted bool) []Share {
 	}
 	var out []Share
 	at := map[place]int{} // legs may have instances in common
-	for _, l := range c.Levels {
+	for index := range c.Levels {
+		l := &c.Levels[index]
 		if l.Share == 0 {
 			continue
 		}
 		t := &c.Targets[l.Target]
-		for n, part := range c.parts(&l, weighted) {
+		for n, part := range c.parts(l, weighted) {
 			p := place{catalog.Fold(t.Datacenter), l.Instances[n]}
 			if i, ok := at[p]; ok {
 				out[i].Share += l.Share * part
 			} else if part > 0 {
 				at[p] = len(out)
-				out = append(out, Share{t, p.instance, l.Share * part})
+				out = append(out, Share{t, p.instance, l.Share * part, l})
 			}
 		}
 	}

@@ -32,6 +32,9 @@ func (f *Filter) instance(i *catalog.Instance) bool {
 	return f.Service(i.Service.Name) && f.Node(i.Node.Name)
 }
 
+// Readable returns the part of a service or of its endpoints that may be read, or nil.
+func (f *Filter) Readable(s *Service) *Service { return f.service(s) }
+
 // service returns the part of a service that may be read, or nil.
 func (f *Filter) service(s *Service) *Service {
 	if f.allowsAll() || s == nil {

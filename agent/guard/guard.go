@@ -47,7 +47,8 @@ type Guard struct {
 	recovery *acl.Principal // principal for the recovery token, which is resolved without servers
 	others   Resolver
 	cache    *acl.Resolver // nil on a server
-	allow    atomic.Bool   // the default policy is allow
+	remote   remoteRights
+	allow    atomic.Bool // the default policy is allow
 }
 
 // New returns the Guard of an agent with ACLs. The caller must close it.
@@ -59,6 +60,7 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 	g := &Guard{cfg: cfg, deps: deps, others: deps.Server, recovery: &acl.Principal{
 		Authorizer: acl.NewAuthorizer(rules, acl.Options{}), Accessor: "agent-recovery:" + cfg.Node,
 	}}
+	g.remote.caches = map[string]*acl.Resolver{}
 	g.allow.Store(cfg.Resolver.Options.DefaultAllow)
 	if deps.Server != nil {
 		return g, nil
@@ -75,6 +77,7 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 
 // Close ends the lookups that are in progress.
 func (g *Guard) Close() error {
+	g.remote.close()
 	if g.cache == nil {
 		return nil
 	}
@@ -112,4 +115,5 @@ func (g *Guard) HidesService(ctx context.Context, name string) bool {
 func (g *Guard) SetDefault(allow bool) {
 	g.others.SetDefault(allow)
 	g.allow.Store(allow)
+	g.remote.setDefault(allow)
 }

@@ -26,6 +26,10 @@ func (r rulesOf) Call(_ context.Context, _ string, in, out any) error {
 	}
 	out.(*rpc.ACLResolveReply).Resolved = acl.Resolved{
 		Accessor: strings.ToUpper(secret), Policies: []*acl.Policy{{ID: secret, Rules: rules}},
+		Global: secret != "local",
+	}
+	if secret == "only-dc1" {
+		out.(*rpc.ACLResolveReply).Policies[0].Datacenters = []string{"dc1"}
 	}
 	return nil
 }
@@ -96,5 +100,24 @@ func TestReview(t *testing.T) {
 	}
 	if dns := review.Duties[1]; dns.Refused || dns.Accessor != "DNS" || len(dns.Lacks) != 1 || dns.Lacks[0].Resource != acl.Service {
 		t.Errorf("the DNS token: %+v", dns)
+	}
+}
+
+// TestPrincipalIn checks that local tokens and policies of one datacenter grant nothing in another.
+func TestPrincipalIn(t *testing.T) {
+	const rules = `service "web" { policy = "read" }`
+	g, _ := open(t, nil, rulesOf{"global": rules, "local": rules, "only-dc1": rules})
+	reads := func(datacenter, secret string) bool {
+		who, err := g.PrincipalIn(t.Context(), datacenter, secret)
+		return err == nil && who.Allowed(acl.Service, "web", acl.Read)
+	}
+	for secret, remote := range map[string]bool{"global": true, "local": false, "only-dc1": false} {
+		if !reads("dc1", secret) || reads("dc2", secret) != remote {
+			t.Errorf("%s reads dc1: %v, dc2: %v", secret, reads("dc1", secret), reads("dc2", secret))
+		}
+	}
+	g.SetDefault(true)
+	if !reads("dc2", "only-dc1") || !reads("dc3", "only-dc1") {
+		t.Error("the new default policy does not apply to other datacenters")
 	}
 }

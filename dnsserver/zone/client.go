@@ -104,8 +104,8 @@ func halves(a netip.Addr) (high, low uint64) {
 	return binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])
 }
 
-// clientAt returns where the client with an address is.
-func (z *Zone) clientAt(client netip.Addr) steer.Client {
+// ClientAt returns where the client with an address is.
+func (z *Zone) ClientAt(client netip.Addr) steer.Client {
 	if n, _ := z.networkOf(client); n != nil {
 		return steer.Client{Datacenter: z.opt.Datacenter, Locality: n.locality}
 	}

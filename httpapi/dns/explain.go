@@ -28,7 +28,7 @@ const hiddenReason = "the DNS token of this agent (acl.tokens.dns, or else defau
 // are hidden from the agent's DNS token or excluded by a prepared query, provided that the
 // request's token may read them.
 func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype string) (*dnsserver.Explanation, error) {
-	e, err := dns.Explain(r.Context(), name, qtype, clientAddr(r))
+	e, err := dns.Explain(r.Context(), name, qtype, edge.ClientAddr(r))
 	if err == nil && e.Kind == "query" && e.By == "zone" && e.Note == "" {
 		if err := explainQuery(r, b, e); err != nil {
 			e.Note = "Could not find out which instances the query leaves out: " + edge.TextOf(r, err)

@@ -47,14 +47,6 @@ func (a handlers) checkEnabled() error {
 	return nil
 }
 
-// clientAddr returns the client's address. For Unix sockets it is loopback.
-func clientAddr(r *http.Request) netip.Addr {
-	if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
-		return at.Addr().Unmap()
-	}
-	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
-}
-
 // query answers a DNS query over HTTPS. It refuses plain HTTP, which is not private and
 // not part of the standard.
 func (a handlers) query(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -68,7 +60,7 @@ func (a handlers) query(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, ttl := a.dns.Message(msg, clientAddr(r))
+	reply, ttl := a.dns.Message(msg, edge.ClientAddr(r))
 	if reply == nil {
 		return nil, edge.BadRequest("the request's content is not a DNS query")
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
@@ -60,6 +61,14 @@ func OwnToken(r *http.Request) string {
 		return strings.TrimSpace(t)
 	}
 	return ""
+}
+
+// ClientAddr returns the client's address. For Unix sockets it is loopback.
+func ClientAddr(r *http.Request) netip.Addr {
+	if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
+		return at.Addr().Unmap()
+	}
+	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
 // Target returns the datacenter and the token of a request.

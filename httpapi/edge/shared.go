@@ -17,6 +17,11 @@ type Encoded struct {
 	compressed bytes.Buffer
 }
 
+// NewEncoded returns a response with the given JSON, which must not be changed.
+func NewEncoded(body []byte) *Encoded {
+	return &Encoded{json: func() ([]byte, error) { return body, nil }}
+}
+
 // MarshalJSON implements json.Marshaler. The result is shared and must not be changed.
 func (e *Encoded) MarshalJSON() ([]byte, error) { return e.json() }
 

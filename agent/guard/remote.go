@@ -1,0 +1,72 @@
+package guard
+
+import (
+	"context"
+	"sync"
+
+	"consul.internal/acl"
+	"consul.internal/agent/tokens"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+)
+
+// remoteRights has a cache of tokens for each remote datacenter, because policies can be limited to datacenters.
+type remoteRights struct {
+	mu     sync.Mutex
+	caches map[string]*acl.Resolver
+	closed bool
+}
+
+// PrincipalIn returns the rights of a token in a datacenter, which must exist. The own servers supply the policies, so the
+// datacenter need not be reachable. It is assumed to have the same default policy.
+func (g *Guard) PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error) {
+	if catalog.EqualFold(datacenter, g.cfg.Datacenter) {
+		return g.Principal(ctx, secret)
+	}
+	cache, err := g.cacheFor(catalog.Fold(datacenter))
+	if err != nil {
+		return nil, err
+	}
+	return cache.Principal(ctx, secret)
+}
+
+func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
+	g.remote.mu.Lock()
+	defer g.remote.mu.Unlock()
+	if g.remote.closed {
+		return nil, fault.Newf(fault.Unavailable, "could not look up the ACL token: the agent is shutting down")
+	}
+	if cache := g.remote.caches[datacenter]; cache != nil {
+		return cache, nil
+	}
+	cfg := g.cfg.Resolver
+	cfg.Datacenter, cfg.DefaultAllow = datacenter, g.allow.Load()
+	cache, err := acl.NewResolver(cfg, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+		said, err := tokens.Resolve(ctx, g.deps.Caller, secret)
+		if err == nil && !said.Global {
+			return nil, acl.ErrNoToken()
+		}
+		return said, err
+	})
+	if err == nil {
+		g.remote.caches[datacenter] = cache
+	}
+	return cache, err
+}
+
+func (r *remoteRights) setDefault(allow bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, cache := range r.caches {
+		cache.SetDefault(allow)
+	}
+}
+
+func (r *remoteRights) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed = true
+	for _, cache := range r.caches {
+		_ = cache.Close() // never fails
+	}
+}

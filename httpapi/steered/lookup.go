@@ -1,0 +1,119 @@
+package steered
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// lookup is what the views have said about a service, and what the request's token may read of it.
+type lookup struct {
+	datacenter, service string
+
+	found *view.Service
+	state view.State
+	err   error
+	who   *acl.Principal // nil without ACLs
+
+	filtered bool // the token may not read all that was found
+}
+
+func (l *lookup) isOf(t steer.Target) bool {
+	return catalog.EqualFold(l.datacenter, t.Datacenter) && catalog.EqualFold(l.service, t.Service)
+}
+
+func (q *question) subject(service string) view.Subject {
+	if q.Connect {
+		return view.EndpointsSubject(service)
+	}
+	return view.ServiceSubject(service)
+}
+
+func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service string) lookup {
+	l := lookup{datacenter: cmp.Or(datacenter, q.Client.Datacenter), service: service}
+	find := h.deps.Views.Service
+	if q.Connect {
+		find = h.deps.Views.Endpoints
+	}
+	l.found, l.state, l.err = find(ctx, datacenter, service)
+	if h.deps.Rights == nil || l.err != nil && !errors.Is(l.err, fault.Denied) {
+		return l
+	}
+	var err error
+	l.who, err = h.deps.Rights(acl.Hurry(ctx), l.datacenter, q.Token)
+	if err == nil && acl.Assumed(l.who.Rules) && !readsAll(l.who, q, service) {
+		err = fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
+	}
+	if err != nil {
+		l.found, l.who, l.err, l.filtered = nil, nil, err, l.found != nil
+	}
+	return l
+}
+
+// readable returns the part of the service that the token may read. Hidden instances take no part in steering, so that
+// neither the shares nor a filter reveal anything about them.
+func (l *lookup) readable() *view.Service {
+	if l.who == nil {
+		return l.found
+	}
+	f := view.Filter{
+		Service: func(name string) bool { return l.who.Allowed(acl.Service, name, acl.Read) },
+		Node:    func(name string) bool { return l.who.Allowed(acl.Node, name, acl.Read) },
+	}
+	return f.Readable(l.found)
+}
+
+// equal reports whether two lookups of a service lead to the same shares.
+func (l *lookup) equal(o lookup) bool {
+	switch {
+	case l.state.Stale != o.state.Stale, l.state.Lost != o.state.Lost, (l.err == nil) != (o.err == nil), fault.Of(l.err) != fault.Of(o.err):
+		return false
+	case (l.who == nil) != (o.who == nil), l.who != nil && (l.who.Rules != o.who.Rules || l.who.DefaultAllow() != o.who.DefaultAllow()):
+		return false
+	case l.found == nil || o.found == nil || l.found == o.found:
+		return l.found == o.found
+	}
+	return l.found.Rules == o.found.Rules && slices.Equal(l.found.Instances, o.found.Instances) // a filtered view returns copies
+}
+
+// doubt returns an error if a result without instances must not be called empty. The views hold only what the agent's DNS
+// token may read, and the request's token may be allowed more.
+func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) error {
+	asked := cmp.Or(q.Datacenter, q.Client.Datacenter)
+	slices.SortFunc(lookups, func(a, b lookup) int { // the error must not depend on which lookup was first
+		return cmp.Or(cmp.Compare(a.datacenter, b.datacenter), cmp.Compare(a.service, b.service))
+	})
+	for _, l := range lookups {
+		if l.who == nil { // no ACLs, an unknown datacenter, or a token that is not valid there
+			if l.err != nil && catalog.EqualFold(l.datacenter, asked) {
+				return l.err
+			}
+			continue
+		}
+		if !l.who.Authorizer.Allowed(acl.Service, l.service, acl.Read) {
+			continue
+		}
+		dns, err := h.deps.Rights(acl.Hurry(ctx), l.datacenter, h.deps.DNSToken())
+		if err != nil {
+			return fault.Newf(fault.Unavailable, "could not check what the DNS token of this agent may read in %s: %s", l.datacenter, err.Error())
+		}
+		if l.err != nil || !readsAll(dns, q, l.service) {
+			return fault.Newf(fault.Unavailable, "this agent sees no instance of %s in %s, but its DNS token (acl.tokens.dns, or else "+
+				"default) may not read all of them: give it service:read and node:read", l.service, l.datacenter)
+		}
+	}
+	return nil
+}
+
+// readsAll reports whether a token may read every instance that a service can have. Its proxies can have any name.
+func readsAll(who *acl.Principal, q *question, service string) bool {
+	a := who.Authorizer
+	return a.Allowed(acl.Service, service, acl.Read) && a.Under(acl.Node, "", acl.Read) && (!q.Connect || a.Under(acl.Service, "", acl.Read))
+}

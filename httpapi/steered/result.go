@@ -1,0 +1,137 @@
+package steered
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+	"consul.internal/view/resolve"
+)
+
+// Entry is an element of the reply.
+type Entry struct {
+	*catalog.Instance
+	Share float64
+	Level string // steer.Choice.Source
+}
+
+// result is the answer to a question. It is immutable once it has its index.
+type result struct {
+	body      *edge.Encoded
+	err       error
+	stale     bool
+	confirmed time.Time // when the oldest of the stale data was current
+	filtered  bool      // the token may not read all that the name leads to
+	sum       digest
+	index     uint64
+
+	// What the result depends on.
+	lookups     []lookup
+	datacenters []string // nil if the list did not matter
+	joining     bool
+	until       time.Time
+}
+
+// compute divides the traffic. It calls reading before each lookup.
+func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Subject)) *result {
+	res := new(result)
+	var mu sync.Mutex // lookups are concurrent
+	n := &resolve.Name{
+		Service: q.Service, Datacenter: q.Datacenter, Client: q.Client, Now: time.Now(), Joining: h.deps.Joining,
+		Tagged: q.narrows(), OnlyPassing: q.Passing || q.OnlyPassing, OneHop: !q.Connect,
+	}
+	n.Source = func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+		reading(q.subject(service))
+		l := h.lookUp(ctx, q, datacenter, service)
+		svc := l.readable()
+		l.filtered = l.filtered || l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances))
+		mu.Lock()
+		defer mu.Unlock()
+		if !errors.Is(ctx.Err(), context.Canceled) { // else an earlier target has decided
+			res.lookups = append(res.lookups, l)
+		}
+		return svc, l.state, l.err
+	}
+	if h.deps.Datacenters != nil {
+		n.Datacenters = func() []string {
+			res.datacenters, res.joining = edge.List(h.deps.Datacenters()), h.joining()
+			return res.datacenters
+		}
+	}
+	if q.narrows() {
+		n.Narrow = func(_ string, all []*catalog.Instance) []*catalog.Instance {
+			some, err := q.matching(all)
+			mu.Lock()
+			defer mu.Unlock()
+			res.err = cmp.Or(res.err, err)
+			return some
+		}
+	}
+	if q.Passing {
+		n.Policy = withoutLastResort
+	}
+	c := n.Route(ctx, ctx).Choose(ctx)
+	res.until, res.stale, res.confirmed = c.Until, c.Stale, n.Now
+	for _, l := range res.lookups {
+		res.filtered = res.filtered || l.filtered && slices.ContainsFunc(c.Targets, l.isOf)
+		if l.who == nil && h.deps.Rights != nil && fault.Of(l.err) == fault.Denied && catalog.EqualFold(l.datacenter, q.Client.Datacenter) {
+			res.err = l.err // the token has become invalid
+		}
+		if at := n.Now.Add(-l.state.Age); l.state.Stale && l.err == nil && at.Before(res.confirmed) {
+			res.confirmed = at
+		}
+	}
+	if res.err = cmp.Or(res.err, c.Err); res.err == nil && len(c.Used) == 0 {
+		res.err = h.doubt(ctx, q, res.lookups)
+	}
+	body, err := json.Marshal(entries(&c, q))
+	res.body, res.err = edge.NewEncoded(body), cmp.Or(res.err, err)
+	res.sum = sha256.Sum256(fmt.Appendf(nil, "%x %t %t %v", sha256.Sum256(body), res.stale, res.filtered, res.err))
+	return res
+}
+
+// entries returns copies of the instances that have a share, with the weights that SRV records have.
+func entries(c *steer.Choice, q *question) []Entry {
+	shares := c.Shares(true)
+	out := make([]Entry, len(shares))
+	for n, weight := range steer.Weights(shares) {
+		s := shares[n]
+		node, service := *s.Instance.Node, *s.Instance.Service
+		if catalog.EqualFold(s.Target.Datacenter, q.Client.Datacenter) {
+			node.Datacenter = q.Client.Datacenter
+		} else if !catalog.EqualFold(s.Target.Datacenter, node.Datacenter) {
+			node.Datacenter = s.Target.Datacenter
+		}
+		service.Weights = catalog.Weights{Passing: weight, Warning: weight}
+		i := &catalog.Instance{Node: &node, Service: &service, Checks: edge.List(s.Instance.Checks)}
+		out[n] = Entry{q.translator.Instance(i), s.Share, c.Source(s.Level)}
+	}
+	return out
+}
+
+// holds reports whether computing the result again would give the same. It costs a lookup for each target.
+func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
+	switch {
+	case res.err != nil, !res.until.IsZero() && !time.Now().Before(res.until):
+		return false
+	case res.datacenters != nil && (!slices.Equal(res.datacenters, h.deps.Datacenters()) || res.joining != h.joining()):
+		return false
+	}
+	return !slices.ContainsFunc(res.lookups, func(old lookup) bool {
+		failed := old.err != nil && fault.Of(old.err) != fault.Denied // such lookups may wait, and compute runs them side by side
+		return failed || !old.equal(h.lookUp(ctx, q, old.datacenter, old.service))
+	})
+}
+
+func (h *Handler) joining() bool { return h.deps.Joining != nil && h.deps.Joining() }

@@ -1,0 +1,213 @@
+package steered
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/view"
+)
+
+const (
+	// lookupTimeout bounds the lookups for one result.
+	lookupTimeout = 2 * time.Second
+	// recheck is how often a watch looks for what the views do not report: staleness, verdicts and rights. These lookups
+	// also keep the subscriptions alive.
+	recheck = time.Second
+	// maxVersions is the number of questions whose index is remembered between requests. A forgotten one gets a higher index.
+	maxVersions = 1 << 16
+)
+
+// version is the latest result of a question.
+type version struct {
+	sum   digest
+	index uint64
+}
+
+// watch is shared by the requests that have the same question. One of those that are blocked keeps it up to date.
+type watch struct {
+	q       *question
+	wake    chan struct{} // a subject has changed
+	keeper  chan struct{} // held by the request that waits for changes
+	working chan struct{} // held during a refresh
+	begun   atomic.Uint64 // the number of refreshes that have begun
+
+	// Handler.mu guards these.
+	users    int
+	subjects map[view.Subject]bool // true if the latest computation has looked it up
+	res      *result
+	next     chan struct{} // closed when res gets another index
+}
+
+// await returns the result as soon as its index differs from the known one, or else after wait. An index that this agent
+// has not given out does not block, because it says nothing about what the caller has.
+func (h *Handler) await(ctx context.Context, q *question, known uint64, wait time.Duration) (*result, error) {
+	h.listen.Do(func() { h.deps.Views.OnChange(h.changed) })
+	w := h.join(q)
+	defer h.leave(w)
+	if err := h.refresh(ctx, w); err != nil {
+		return nil, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for {
+		res, next := h.current(w)
+		if res.index != known || res.err != nil || waiting.Err() != nil {
+			return res, ctx.Err()
+		}
+		select {
+		case w.keeper <- struct{}{}:
+			h.keep(waiting, w, next)
+			<-w.keeper
+		case <-next:
+		case <-waiting.Done():
+		}
+	}
+}
+
+// keep refreshes a watch whenever its result may have changed, until next is closed or ctx is done.
+func (h *Handler) keep(ctx context.Context, w *watch, next <-chan struct{}) {
+	timer := time.NewTimer(recheck)
+	defer timer.Stop()
+	for {
+		pause := recheck
+		if res, _ := h.current(w); !res.until.IsZero() {
+			pause = min(pause, max(time.Until(res.until), time.Millisecond))
+		}
+		timer.Reset(pause)
+		select {
+		case <-w.wake:
+		case <-timer.C:
+		case <-next:
+			return
+		case <-ctx.Done():
+			return
+		}
+		if h.refresh(ctx, w) != nil {
+			w.signal() // for the next keeper
+			return
+		}
+	}
+}
+
+// refresh returns when the result of w has all changes from before the call. Callers that arrive together share the work.
+func (h *Handler) refresh(ctx context.Context, w *watch) error {
+	arrived := w.begun.Load()
+	select {
+	case w.working <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-w.working }()
+	if w.begun.Load() > arrived {
+		return nil
+	}
+	w.begun.Add(1)
+	ctx = context.WithoutCancel(ctx) // other requests get this result too
+	if old, _ := h.current(w); old != nil {
+		checking, cancel := context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+		if h.holds(checking, w.q, old) {
+			return nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	h.publish(w, h.compute(ctx, w.q, func(s view.Subject) { h.reading(w, s) }))
+	return nil
+}
+
+// publish gives a result its index and wakes the blocked requests if that is new. An index is the time in microseconds, so
+// that it also grows over a restart.
+func (h *Handler) publish(w *watch, res *result) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v, known := h.versions[w.q.key]
+	if w.res != nil {
+		v = version{w.res.sum, w.res.index}
+	}
+	if v.sum != res.sum {
+		h.index = max(h.index+1, uint64(max(time.Now().UnixMicro(), 0)))
+		v = version{res.sum, h.index}
+		close(w.next)
+		w.next = make(chan struct{})
+	}
+	for key := range h.versions {
+		if known || len(h.versions) < maxVersions {
+			break
+		}
+		delete(h.versions, key)
+	}
+	h.versions[w.q.key], res.index, w.res = v, v.index, res
+	h.dropUnread(w)
+}
+
+func (h *Handler) current(w *watch) (*result, <-chan struct{}) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return w.res, w.next
+}
+
+func (h *Handler) join(q *question) *watch {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w := h.watches[q.key]
+	if w == nil {
+		w = &watch{
+			q: q, wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), working: make(chan struct{}, 1),
+			subjects: map[view.Subject]bool{}, next: make(chan struct{}),
+		}
+		h.watches[q.key] = w
+	}
+	w.users++
+	return w
+}
+
+func (h *Handler) leave(w *watch) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if w.users--; w.users == 0 {
+		delete(h.watches, w.q.key)
+		h.dropUnread(w)
+	}
+}
+
+// reading makes the changes of a subject wake w. It precedes the lookup, so that no change is missed.
+func (h *Handler) reading(w *watch, s view.Subject) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.readers[s] == nil {
+		h.readers[s] = map[*watch]struct{}{}
+	}
+	h.readers[s][w], w.subjects[s] = struct{}{}, true
+}
+
+// dropUnread undoes reading for the subjects that w has not looked up since the previous call. The caller holds h.mu.
+func (h *Handler) dropUnread(w *watch) {
+	for s, read := range w.subjects {
+		if read {
+			w.subjects[s] = false
+			continue
+		}
+		delete(w.subjects, s)
+		delete(h.readers[s], w)
+		if len(h.readers[s]) == 0 {
+			delete(h.readers, s)
+		}
+	}
+}
+
+func (h *Handler) changed(_ string, s view.Subject) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for w := range h.readers[s] {
+		w.signal()
+	}
+}
+
+func (w *watch) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
