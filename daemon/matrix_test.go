@@ -176,6 +176,7 @@ func (m *matrix) reset() {
 		m.things["session"] = ask(m, rpc.SessionCreate, &rpc.SessionCreateRequest{Target: m.root(), Session: kv.Session{Node: "n1"}}).ID
 	}
 	m.resetQueries()
+	m.resetDrains()
 	if _, e := state.ConfigEntries().Get(nil, configentry.KindServiceIntentions, "gate"); e == nil {
 		m.things["intention"] = ask(m, rpc.IntentionApply, &rpc.IntentionApplyRequest{Target: m.root(), Op: intention.Create,
 			Intention: intention.Intention{SourceName: "gate", DestinationName: "gate", Action: intention.Allow}}).ID
@@ -212,6 +213,19 @@ func (m *matrix) resetQueries() {
 		if !kept[q.ID] {
 			ask(m, rpc.QueryApply, &rpc.QueryApplyRequest{Target: m.root(), Op: rpc.QueryDelete, Query: q})
 		}
+	}
+}
+
+// resetDrains leaves one drain, which covers no instance.
+func (m *matrix) resetDrains() {
+	m.t.Helper()
+	_, all := m.Store().State().Drains(nil)
+	if len(all) == 0 {
+		ask(m, rpc.DrainStart, &rpc.DrainRequest{Target: m.root(), Order: catalog.DrainOrder{Zone: "none", For: catalog.MaxDrain}})
+		return
+	}
+	for _, d := range all[1:] {
+		ask(m, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: m.root(), ID: d.ID})
 	}
 }
 

@@ -89,8 +89,11 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 	return nil // the drain's own call reports other errors
 }
 
-// drainError explains the error of a server that does not know drains.
+// drainError returns status 409 for a datacenter that cannot have drains, and other errors unchanged.
 func (s operatorAPI) drainError(r *http.Request, err error) error {
+	if errors.Is(err, fault.Conflict) {
+		return edge.Failed(http.StatusConflict, err.Error()) // edge.Read would make it 500
+	}
 	if !errors.Is(err, fault.NotFound) {
 		return err
 	}

@@ -22,6 +22,8 @@ func drainServers(ctx context.Context, method string, in, out any) error {
 		return fault.With(fault.Unavailable, ctx.Err())
 	case dc == "headless":
 		return fault.NoLeader
+	case dc == "followed":
+		return fault.Conflict
 	case dc == "old" && method != rpc.StatusLeader.Name:
 		return fault.NotFound
 	}
@@ -62,6 +64,7 @@ func TestDrainRoutes(t *testing.T) {
 			{"PUT /v1/drain?dc=headless", zone, 500, "passes over it already"},
 			{"PUT /v1/drain?dc=old", zone, 409, "upgrade all servers first"},
 			{"GET /v1/drains?dc=old", "", 409, "upgrade all servers first"},
+			{"GET /v1/drains?dc=followed", "", 409, "conflict"},
 			{"GET /v1/drains", "", 200, "[]"},
 			{"DELETE /v1/drain/x", "", 404, `no drain "x"`},
 		} {

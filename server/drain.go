@@ -90,6 +90,7 @@ func (s drainOps) warnings(d *catalog.Drain) (list warning.List) {
 	if list == nil && !s.coversInstance(d) {
 		list.Addf("drain: datacenter %s has no instance of %s: %s", s.cfg.Datacenter, d.Selection(), later)
 	}
+	s.outdatedWarning(&list, "drains")
 	return list
 }
 

@@ -190,3 +190,14 @@ func TestDrainPreviewHidesServices(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestDrainWaitsForUpgrade(t *testing.T) {
+	outdated := func(int) (agents, datacenters []string) { return []string{"c1"}, nil }
+	s, _, upgrade := besideOldServer(t, server.Config{Datacenter: "dc1"}, server.Deps{Outdated: outdated})
+	denied(t, s, rpc.DrainPreview, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")
+	denied(t, s, rpc.DrainStart, drainOfZone(nil, ""), fault.Conflict, "upgrade all servers first")
+	upgrade()
+	if warnings := fmt.Sprint(do(t, s, rpc.DrainStart, drainOfZone(nil, "")).Warnings); !strings.Contains(warnings, "upgraded: c1") {
+		t.Errorf("warnings: %s", warnings)
+	}
+}
