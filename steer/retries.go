@@ -23,7 +23,7 @@ func (c *Choice) Retries() (groups [][]Share) {
 			var group []Share
 			for n, part := range c.parts(&l, true) {
 				if i := l.Instances[n]; !seen[i] {
-					seen[i], group = true, append(group, Share{&c.Targets[l.Target], i, part})
+					seen[i], group = true, append(group, Share{&c.Targets[l.Target], i, part, &l})
 				}
 			}
 			if group != nil {
