@@ -78,15 +78,19 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 	if !slices.Contains(known.Datacenters, dc) {
 		return fault.Newf(fault.Invalid, "invalid drain: the datacenter %.80q is unknown: \"consul catalog datacenters\" lists them", dc)
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
-	defer cancel()
-	_, err = rpc.Call(ctx, s.deps.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
-	switch fault.Of(err) {
-	case fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown:
+	if s.leaderless(ctx, dc) {
 		return fault.Newf(fault.NoLeader, "datacenter %s cannot be drained, because it has no leader or does not answer; "+
 			"failover from other datacenters passes over it already", dc)
 	}
-	return nil // the drain's own call reports other errors
+	return nil
+}
+
+// leaderless reports whether a datacenter has no leader or does not answer. It needs no token, and every release relays it.
+func (s operatorAPI) leaderless(ctx context.Context, dc string) bool {
+	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
+	defer cancel()
+	_, err := rpc.Call(ctx, s.deps.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
+	return slices.Contains([]fault.Kind{fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown}, fault.Of(err))
 }
 
 // drainError returns status 409 for a datacenter that cannot have drains, and other errors unchanged.
@@ -99,6 +103,9 @@ func (s operatorAPI) drainError(r *http.Request, err error) error {
 	}
 	where := s.config().Datacenter
 	if dc := edge.Target(r).Datacenter; dc != "" && dc != where {
+		if s.leaderless(r.Context(), dc) { // the refusal came from a server that was tried as a relay
+			return fault.Newf(fault.NoRoute, "datacenter %s has no leader or does not answer: see \"consul members -wan\"", dc)
+		}
 		where = dc + ", or on the way there,"
 	}
 	return fault.Newf(fault.Conflict, "a server in datacenter %s runs a release without drains: upgrade all servers first", where)

@@ -20,7 +20,9 @@ func drainServers(ctx context.Context, method string, in, out any) error {
 	case dc == "silent":
 		<-ctx.Done()
 		return fault.With(fault.Unavailable, ctx.Err())
-	case dc == "headless":
+	case dc == "behind-old" && method != rpc.StatusLeader.Name:
+		return fault.NotFound
+	case dc == "headless", dc == "behind-old":
 		return fault.NoLeader
 	case dc == "followed":
 		return fault.Conflict
@@ -65,6 +67,7 @@ func TestDrainRoutes(t *testing.T) {
 			{"PUT /v1/drain?dc=old", zone, 409, "upgrade all servers first"},
 			{"GET /v1/drains?dc=old", "", 409, "upgrade all servers first"},
 			{"GET /v1/drains?dc=followed", "", 409, "conflict"},
+			{"GET /v1/drains?dc=behind-old", "", 500, "has no leader or does not answer"},
 			{"GET /v1/drains", "", 200, "[]"},
 			{"DELETE /v1/drain/x", "", 404, `no drain "x"`},
 		} {

@@ -77,7 +77,10 @@ Drain ab10 has started, and ends at 2001-01-01T00:00:00Z.
 ab10  dc1         zone b  2001-01-01T00:00:00Z  0s    a\u001bb
 ab20  dc2         zone b  2001-01-01T00:00:00Z  0s    a\u001bb
 `},
-		{Args: strings.Fields("drain list -datacenter=old -format=json"), Out: "[]\n"},
+		{
+			Args: strings.Fields("drain list -datacenter=old -format=json"),
+			Out:  "[]\n", Errs: "Datacenter old is left out: upgrade all servers first\n",
+		},
 	} {
 		c.Check(t, Commands(), new([]string))
 	}
@@ -107,5 +110,12 @@ func TestWhatIsWritten(t *testing.T) {
 		if got := written(); got != tt.want || code != min(len(tt.refusal), 1) || !strings.Contains(errs, tt.refusal) {
 			t.Errorf("%s: exit %d, wrote %q: %s", tt.line, code, got, errs)
 		}
+	}
+}
+
+func TestAgentWithoutDrains(t *testing.T) {
+	commandtest.Answering(t, nil)
+	if code, _, errs := commandtest.Run(t, Commands(), "drain", "-zone=b", "-for=1h"); code != 1 || !strings.Contains(errs, "upgrade it") {
+		t.Errorf("exit %d: %s", code, errs)
 	}
 }

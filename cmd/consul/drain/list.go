@@ -53,12 +53,15 @@ func readAll(c *command.Command, client *api.Client) (all []located, failed int,
 		}
 		status, _ := errors.AsType[api.StatusError](errs[i])
 		switch {
-		case errs[i] == nil, status.Code == http.StatusConflict: // an earlier release, or Consul, has no drains
+		case errs[i] == nil:
+			continue
+		case status.Code == http.StatusConflict: // an earlier release, or a followed Consul
+			c.Fail("Datacenter %s is left out: %s", dc, status.Body)
 			continue
 		case errors.Is(errs[i], context.DeadlineExceeded):
 			c.Fail("Datacenter %s did not answer within %s. If it has no leader, -stale reads its drains.", dc, listWait)
 		default:
-			c.Fail("Error reading the drains of datacenter %s: %s", dc, errs[i])
+			c.Fail("Error reading the drains of datacenter %s: %s", dc, explained(errs[i]))
 		}
 		failed++
 	}

@@ -3,6 +3,7 @@ package drain
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ with nowhere to go is still answered with its drained instances.
 		body := order{DrainOrder: o, For: o.For.String(), DryRun: true}
 		var preview catalog.DrainPreview
 		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: *dc}); err != nil {
-			c.Fail("Error starting the drain: %s", err)
+			c.Fail("Error starting the drain: %s", explained(err))
 			return 1
 		}
 		showPreview(c, o.At(time.Now()), &preview)
@@ -67,6 +68,14 @@ with nowhere to go is still answered with its drained instances.
 		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
 		return 0
 	})
+}
+
+// explained replaces the error of an agent that does not have the endpoint.
+func explained(err error) error {
+	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
+		return errors.New("the agent runs a release without drains: upgrade it, or name another one with -http-addr")
+	}
+	return err
 }
 
 // check refuses wrong flags. Only the flag -datacenter selects a whole datacenter, and never a default.
