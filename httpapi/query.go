@@ -3,10 +3,12 @@ package httpapi
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
@@ -157,13 +159,19 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	in.Steers = true
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExecute, in,
 		func(o *rpc.QueryExecuteReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {
 		return nil, s.missing(err)
 	}
-	nodes := make([]*catalog.Instance, len(out.Instances))
-	for i, inst := range out.Instances {
+	datacenter, instances := out.Datacenter, out.Instances
+	if out.Candidates != nil {
+		datacenter, instances = out.Candidates.Draw(s.deps.Place, time.Now(), rand.Float64)
+		instances = query.Limited(instances, in.Limit)
+	}
+	nodes := make([]*catalog.Instance, len(instances))
+	for i, inst := range instances {
 		copied := s.Translator().Instance(inst) // copy, because instances are shared with the state store
 		copied.Checks = edge.List(copied.Checks)
 		nodes[i] = copied
@@ -175,5 +183,5 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 		Datacenter string
 		Failovers  int
 		queryMeta
-	}{out.Service, nodes, out.DNS, out.Datacenter, out.Failovers, newQueryMeta(&out.ReadMeta)}, nil
+	}{out.Service, nodes, out.DNS, datacenter, out.Failovers, newQueryMeta(&out.ReadMeta)}, nil
 }

@@ -30,6 +30,7 @@ import (
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/steer"
 	"go.uber.org/zap"
 )
 
@@ -64,6 +65,8 @@ type Deps struct {
 	Steered *steered.Handler
 	// Proxy is the built-in proxy. Optional.
 	Proxy *proxy.Proxy
+	// Place is where this agent runs. The traffic policies of prepared queries prefer instances near it.
+	Place steer.Client
 	// Connect provides the agent's service mesh certificates.
 	Connect connect.Deps
 }

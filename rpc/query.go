@@ -69,6 +69,8 @@ type QueryExecuteRequest struct {
 	Brief bool
 	// NoFailover asks for the local result only, which comes quickly. The reply says whether a failover is due.
 	NoFailover bool `cbor:",omitempty"`
+	// Steers asks for QueryExecuteReply.Candidates.
+	Steers bool `cbor:",omitempty"`
 }
 
 // QueryOrigin describes the client on whose behalf a prepared query is executed.
@@ -100,17 +102,20 @@ type QueryExecuteReply struct {
 	Stale bool
 	// DataAge is the time since the instances of another datacenter were confirmed.
 	DataAge time.Duration `cbor:",omitempty"`
-	// NeedsFailover reports that the result is empty only because of NoFailover.
+	// NeedsFailover reports that the result is empty or drained only because of NoFailover.
 	NeedsFailover bool `cbor:",omitempty"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance. Only a Brief request
 	// gets it; others get an error.
 	Unknown []string `cbor:",omitempty"`
 	// Reasons says what became of each datacenter after a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
+	// Candidates are set if a traffic policy or a drain applies, and the caller has asked for them. The caller then chooses among
+	// them. Instances obey only the drains and Limit.
+	Candidates *steer.Candidates `cbor:",omitempty"`
 }
 
 // QueryRemoteRequest executes a query definition sent by another datacenter, without further
-// failover.
+// failover. The reply has Candidates if a drain applies.
 type QueryRemoteRequest struct {
 	ReadOptions
 	Query   *query.Query

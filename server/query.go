@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -13,6 +14,7 @@ import (
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/steer"
 	"consul.internal/store"
 	"github.com/hashicorp/go-memdb"
 	"github.com/hashicorp/go-uuid"
@@ -192,13 +194,14 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 	}
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query
+	var found steer.Candidates
 	as := in.Target
 	err := s.watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		index, found, err := s.resolve(ws, in)
+		index, resolved, err := s.resolve(ws, in)
 		if err != nil {
 			return 0, err
 		}
-		q = found
+		q = resolved
 		// The query's own token takes precedence over that of the request.
 		if as.Token = q.Token; as.Token == "" {
 			as.Token = in.Token
@@ -212,7 +215,9 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 		}
 		near, varies := s.sortNode(ws, q, in)
 		out.Varies = varies
-		index = max(index, s.readLocal(ws, v, out, q, in.Connect, in.Limit, near))
+		var local uint64
+		local, found = s.readLocal(ws, v, out, q, in.Connect, near, in.Datacenter != "")
+		index = max(index, local)
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
@@ -221,11 +226,21 @@ func (s queryOps) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rp
 	}
 	own := *in
 	own.Token = as.Token
-	if err := s.failOver(ctx, q, &own, out); err != nil {
+	if found.Policy != nil {
+		own.Limit = 0 // the caller draws among all instances
+	}
+	if err := s.failOver(ctx, q, &own, out, &found); err != nil {
 		return nil, err
 	}
+	out.Instances = query.Limited(out.Instances, in.Limit)
 	if in.Brief {
 		out.Instances = query.Brief(out.Instances)
+	}
+	if in.Steers && found.Steered() {
+		out.Candidates = &found
+		for n := 0; in.Brief && n < len(found.Sites); n++ {
+			found.Sites[n].Instances = query.Brief(found.Sites[n].Instances)
+		}
 	}
 	return out, nil
 }
@@ -237,22 +252,50 @@ func (s queryOps) executeRemote(ctx context.Context, in *rpc.QueryRemoteRequest)
 	}
 	out := new(rpc.QueryExecuteReply)
 	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		return s.readLocal(ws, v, out, in.Query, in.Connect, in.Limit, ""), authz.Unchecked(v.Principal.Authorizer, v.Rules)
+		index, found := s.readLocal(ws, v, out, in.Query, in.Connect, "", false)
+		out.Instances, out.Candidates = query.Limited(out.Instances, in.Limit), nil
+		found.Policy, found.Sites[0].Failing = nil, nil // the caller has the policy, and a failover target does not spill
+		if found.Steered() {
+			out.Candidates = &found
+		}
+		return index, authz.Unchecked(v.Principal.Authorizer, v.Rules)
 	})
 	return out, err
 }
 
-// readLocal stores the matching local instances that v may read in the reply and returns their
-// raft index.
+// readLocal stores the matching local instances that v may read in the reply, without the drained ones unless all are drained.
+// It returns their raft index, and the candidates. The argument spelled says whether the request names this datacenter.
 func (s queryOps) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply,
-	q *query.Query, connect bool, limit int, near string) uint64 {
+	q *query.Query, connect bool, near string, spelled bool) (uint64, steer.Candidates) {
 	index, instances := s.catalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
+	steered, policy, drains := s.catalogState().Steering(ws, q.Service.Service)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.cfg.Datacenter
 	instances = authz.Readable(v, instances, v.Instance)
-	out.Instances, out.Stale = selectShuffled(q, instances), catalog.AnyStale(instances)
-	out.Instances, out.Sorted = s.sortNear(out.Instances, near)
-	out.Instances = limited(out.Instances, limit)
-	return index
+	out.Instances, out.Sorted = s.sortNear(selectShuffled(q, instances), near)
+	out.Stale = catalog.AnyStale(instances)
+
+	home := steer.Site{Datacenter: s.cfg.Datacenter, Instances: out.Instances}
+	if len(home.Instances) > 0 { // a token that reads no instance must not learn of the drains
+		home.Drains = steer.InEffect(drains, time.Now(), spelled)
+	}
+	if policy = steer.QueryPolicy(policy); policy != nil && policy.SpillBelow+policy.MinHealthy > 0 {
+		home.Failing = failing(q, instances)
+	}
+	if len(home.Drains) > 0 {
+		drained := steer.Candidates{Sites: []steer.Site{home}}
+		_, out.Instances = drained.Draw(steer.Client{}, time.Now(), nil)
+	}
+	return max(index, steered), steer.Candidates{Policy: policy, Sites: []steer.Site{home}, Sorted: out.Sorted}
+}
+
+// failing returns the instances that a query leaves out only for their health, without their checks.
+func failing(q *query.Query, instances []*catalog.Instance) (out []steer.Other) {
+	for _, i := range instances {
+		if q.Service.Describes(i) && !q.Service.Matches(i) {
+			out = append(out, steer.Other{Instance: &catalog.Instance{Node: i.Node, Service: i.Service}, Health: steer.HealthOf(i, true)})
+		}
+	}
+	return out
 }
 
 // selectShuffled returns the instances that match a query, in random order.
@@ -260,13 +303,6 @@ func selectShuffled(q *query.Query, instances []*catalog.Instance) []*catalog.In
 	kept := keep(instances, q.Service.Matches)
 	rand.Shuffle(len(kept), func(i, j int) { kept[i], kept[j] = kept[j], kept[i] })
 	return kept
-}
-
-func limited(instances []*catalog.Instance, limit int) []*catalog.Instance {
-	if limit > 0 && limit < len(instances) {
-		return instances[:limit]
-	}
-	return instances
 }
 
 // sortNode returns the node from which distances are measured for sorting, or "". The varies

@@ -34,10 +34,14 @@ const (
 	failoverShare = 0.9
 )
 
-// failOver chooses among the datacenters of the query's failover policy if there are no local
-// instances. It returns an error if none is found and a datacenter could not be asked.
-func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest, out *rpc.QueryExecuteReply) error {
-	if len(out.Instances) > 0 || !q.Service.Failover.Enabled() {
+// failOver chooses among the datacenters of the query's failover policy if there are no local instances, or only drained ones.
+// It adds them to the candidates. It returns an error if no instance is found and a datacenter could not be asked.
+func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecuteRequest,
+	out *rpc.QueryExecuteReply, found *steer.Candidates) error {
+	home := view.State{Stale: out.Stale}.Target(nil)
+	home.Datacenter, home.Service = s.cfg.Datacenter, q.Service.Service
+	found.Sites[0].Fill(&home, time.Now())
+	if len(home.Instances) > 0 || !q.Service.Failover.Enabled() {
 		return nil
 	}
 	out.NeedsFailover = in.NoFailover
@@ -68,9 +72,8 @@ func (s queryOps) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExe
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	home := view.State{Stale: out.Stale}.Target(nil)
-	home.Datacenter, home.Service = s.cfg.Datacenter, q.Service.Service
 	c := steer.Collect(ctx, steer.Policy{}, home, lookups)
+	found.AddFailover(&c)
 	describeFailover(&c, out)
 	for _, t := range q.Service.Failover.Targets { // a peer counts as a target that did not answer
 		if t.Peer != "" {
@@ -95,7 +98,10 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	if len(c.Used) > 0 {
 		used := c.Used[0]
 		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
-		out.Failovers = slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter })
+		// A fallback to the drained local instances counts all targets, so that agents do not watch it like a local result.
+		if n := slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter }); n > 0 {
+			out.Failovers, out.Sorted = n, false
+		}
 		if c.Stale {
 			out.Consistency = rpc.Stale
 		}
@@ -160,17 +166,20 @@ func (s queryOps) targetInView(ctx context.Context, dc string, q *query.Query, i
 		lookUp = s.deps.Names.Endpoints
 	}
 	svc, st, err := lookUp(ctx, dc, catalog.Fold(q.Service.Service))
-	var instances []*catalog.Instance
+	var site steer.Site
 	if svc != nil {
-		instances = selectShuffled(q, svc.Instances)
+		site.Instances = selectShuffled(q, svc.Instances)
+	}
+	if svc != nil && svc.Rules != nil {
+		site.Drains = svc.Rules.Drains
 	}
 	if !whole {
-		if instances, _ = s.ReadableIn(ctx, dc, in.Token, instances); len(instances) == 0 { // an error leaves none
+		if site.Instances, _ = s.ReadableIn(ctx, dc, in.Token, site.Instances); len(site.Instances) == 0 { // an error leaves none
 			err = fault.Newf(fault.Unavailable, "datacenter %s does not answer, and this server remembers no instance for this token", dc)
 		}
 	}
 	t := st.Target(err)
-	t.Instances = limited(instances, in.Limit)
+	site.Fill(&t, time.Now())
 	return t
 }
 
@@ -194,6 +203,10 @@ func (s queryOps) targetByCall(ctx context.Context, dc string, q *query.Query, i
 	st.Age = out.LastContact
 	st.Stale = out.Stale || out.LastContact > steer.StaleAfter
 	t := st.Target(nil)
-	t.Instances = out.Instances
+	site := steer.Site{Instances: out.Instances}
+	if out.Candidates != nil && len(out.Candidates.Sites) > 0 {
+		site = out.Candidates.Sites[0]
+	}
+	site.Fill(&t, time.Now())
 	return t
 }

@@ -25,7 +25,7 @@ type Answer struct {
 	Cluster string `cbor:",omitempty"`
 	// Confirmed is when the instances were last known to be current.
 	Confirmed time.Time `cbor:"-"`
-	// NeedsFailover is true if the result is empty only because of zone.PreparedQuery.NoFailover.
+	// NeedsFailover is true if the result is empty or drained only because of zone.PreparedQuery.NoFailover.
 	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be asked, if no other has an instance.
 	Unknown []string `cbor:"-"`
@@ -126,7 +126,7 @@ func (c *Cache) set(k key, a Answer) *entry {
 	if !ok || !a.same(&e.answer) {
 		c.markDirty()
 	}
-	c.instances += len(a.Instances) - len(e.answer.Instances)
+	c.instances += len(a.held()) - len(e.answer.held())
 	e.answer, e.failed = a, time.Time{}
 	for last := c.lru.Back(); last != el && (len(c.entries) > c.cfg.Names || c.instances > c.cfg.Instances); last = c.lru.Back() {
 		c.drop(last)
@@ -138,7 +138,7 @@ func (c *Cache) drop(el *list.Element) {
 	e := c.lru.Remove(el).(*entry)
 	delete(c.entries, e.key)
 	c.unwatch(e)
-	c.instances -= len(e.answer.Instances)
+	c.instances -= len(e.answer.held())
 	c.markDirty()
 }
 

@@ -37,7 +37,10 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 		c.perform(ctx, r)
 	}
 	c.await(ctx, r, source.Far && source.Current || old == nil && (source.Far || source.Local && source.Current))
-	abandoned, outdated := c.abandon(r)
+	abandoned, outdated, drained := c.abandon(r)
+	if drained != nil {
+		old = drained
+	}
 	switch {
 	case abandoned && old != nil && !outdated:
 		return old.result(!old.keepsUp()), nil
@@ -97,7 +100,8 @@ type run struct {
 	failsOver  chan struct{} // closed when the servers have said that they must ask other datacenters
 	done       chan struct{}
 
-	outdates  bool // the cached result has turned out to be wrong
+	outdates  bool   // the cached result has turned out to be wrong
+	drained   *entry // a copy of the entry, if the run has stored the drained local instances there
 	finished  bool
 	abandoned bool   // the DNS query has been answered without it
 	delays    *entry // the entry whose overdue count includes this run, or nil
@@ -126,22 +130,23 @@ func (c *Cache) start(r *run) bool {
 }
 
 // abandon reports whether r is unfinished. Further queries for its name then do not wait until it ends. It
-// also reports whether r has shown the cached result to be wrong.
-func (c *Cache) abandon(r *run) (abandoned, outdated bool) {
+// also reports whether r has shown the cached result to be wrong, and returns r.drained.
+func (c *Cache) abandon(r *run) (abandoned, outdated bool, drained *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.finished {
-		return false, false
+		return false, false, r.drained
 	}
 	r.abandoned = true
 	if r.delays = c.entry(r.key); r.delays != nil {
 		r.delays.overdue++
 	}
-	return true, r.outdates
+	return true, r.outdates, r.drained
 }
 
 // fetchInSteps asks near servers for their own result first, so that the DNS query learns whether it is worth waiting for a
-// failover. A cached result from the query's own datacenter is then known to be wrong.
+// failover. A cached result from the query's own datacenter is then known to be wrong. If that datacenter has drained instances,
+// they are the result until the failover finds others.
 func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	first := r.ask
 	first.NoFailover = r.datacenter == ""
@@ -151,7 +156,13 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	}
 	kept := c.keeps(r.key)
 	c.mu.Lock()
-	if e := c.entry(r.key); e != nil && !kept && e.answer.Datacenter == a.Datacenter {
+	switch e := c.entry(r.key); {
+	case kept || e != nil && e.answer.Datacenter != a.Datacenter:
+	case len(a.Instances) > 0 && r.generation == c.generation:
+		e = c.set(r.key, a)
+		c.unwatch(e)
+		e.used, r.drained = time.Now(), new(*e)
+	case e != nil:
 		c.drop(c.entries[r.key])
 		r.outdates = true
 	}

@@ -180,7 +180,7 @@ func decode(data []byte) ([]saved, error) {
 		return nil, fault.With(fault.Invalid, err)
 	}
 	for _, s := range list {
-		for _, i := range s.Answer.Instances {
+		for _, i := range s.Answer.held() {
 			if i == nil || i.Node == nil || i.Service == nil {
 				return nil, fault.Newf(fault.Invalid,
 					"the file of cached query results is damaged (an instance has no node or service): it is replaced by new results")
@@ -199,7 +199,7 @@ func decode(data []byte) ([]saved, error) {
 // same reports whether two answers have the same instances, in any order. The index alone does not show that: after
 // a failover it is still that of the query's own datacenter.
 func (a *Answer) same(o *Answer) bool {
-	if a.Index != o.Index || a.Index == 0 || a.Datacenter != o.Datacenter || len(a.Instances) != len(o.Instances) {
+	if a.Index != o.Index || a.Index == 0 || a.Datacenter != o.Datacenter || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
 		return false
 	}
 	known := make(map[[2]string]*catalog.Instance, len(o.Instances))

@@ -60,17 +60,18 @@ func (q *Servers) source(datacenter, service string) Source {
 // fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the
 // datacenter is stale, so may the others, since an old answer is better than none.
 func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint64) (Answer, error) {
+	spelled := ask.Datacenter // the servers then ignore a drain of the whole datacenter
 	if catalog.EqualFold(ask.Datacenter, q.Datacenter) {
-		ask.Datacenter = ""
+		ask.Datacenter, spelled = "", q.Datacenter
 	}
 	in := &rpc.QueryExecuteRequest{
 		ReadOptions: rpc.ReadOptions{
-			Target:      rpc.Target{Datacenter: ask.Datacenter, Token: q.Token()},
+			Target:      rpc.Target{Datacenter: spelled, Token: q.Token()},
 			Consistency: rpc.Stale, MinIndex: after, MaxWait: watchWait,
 		},
 		Query:  ask.Name,
 		Origin: rpc.QueryOrigin{Node: q.Node},
-		Brief:  true, NoFailover: ask.NoFailover,
+		Brief:  true, NoFailover: ask.NoFailover, Steers: true,
 	}
 	if q.source(ask.Datacenter, "").Current {
 		in.MaxStale = steer.StaleAfter
@@ -103,6 +104,7 @@ func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 	if q.Mirror != nil {
 		a.Cluster = q.Mirror.Cluster()
 	}
+	a.Candidates = out.Candidates
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

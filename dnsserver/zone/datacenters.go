@@ -38,7 +38,7 @@ func (q *query) answerFromAll(targets []steer.Target) Reply {
 // answerFrom answers with the instances of one target.
 func (q *query) answerFrom(t steer.Target) Reply {
 	q.name.Datacenter = catalog.Fold(t.Datacenter) // may have changed through a redirect or failover
-	return q.endpoints(t.Instances, ttlOf(t.Instances, q.z.ttls.of(q.name.Label)))
+	return q.endpoints(t.Instances, q.ttl(t.Instances))
 }
 
 // merge combines the replies of several datacenters. CNAME records are left out if there are

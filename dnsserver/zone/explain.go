@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -97,7 +98,13 @@ func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Resu
 	if z.opt.Execute == nil {
 		return Result{}, fault.NotFound
 	}
-	return z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
+	res, err := z.opt.Execute(ctx, PreparedQuery{Datacenter: name.Datacenter, Name: name.Label, Client: client})
+	if res.Candidates != nil {
+		if c, _ := res.Candidates.Choose(z.ClientAt(client), time.Now()); len(c.Used) > 0 {
+			res.Datacenter, res.Instances = c.Used[0].Datacenter, c.Used[0].Instances
+		}
+	}
+	return res, err
 }
 
 // CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.

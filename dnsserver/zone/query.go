@@ -32,6 +32,8 @@ type Result struct {
 	Instances  []*catalog.Instance // in answer order
 	Stale      bool
 	Reasons    []steer.Reason `cbor:"-"` // what became of each target, if the query has failed over
+	// Candidates are set if a traffic policy or a drain applies. Each answer is then chosen from them instead of Instances.
+	Candidates *steer.Candidates `cbor:",omitempty"`
 }
 
 // Execute runs a prepared query. It returns the same errors as a Source, and fault.NotFound if
@@ -63,13 +65,37 @@ func (q *query) prepared() Reply {
 	if len(res.Instances) == 0 {
 		return q.missing()
 	}
-	ttl := ttlOf(res.Instances, q.z.ttls.of(catalog.Fold(res.Service)))
-	if res.HasTTL {
-		ttl = seconds(res.TTL)
+	q.result = &res
+	if res.Candidates == nil {
+		return q.answerFrom(steer.Target{Datacenter: res.Datacenter, Instances: res.Instances})
 	}
-	q.name.Datacenter = catalog.Fold(res.Datacenter) // may differ from the requested datacenter after failover
-	return q.endpoints(res.Instances, ttl)
+	c, sorted := res.Candidates.Choose(q.z.ClientAt(q.client), time.Now())
+	if len(c.Used) == 0 {
+		return q.missing()
+	}
+	q.sorted, q.source = sorted, largestSource(&c)
+	if _, addresses := familyOf(q.qtype); c.Policy.Traffic != nil && (addresses || !sorted) {
+		return q.steered(&c)
+	}
+	if insts := c.Used[0].Instances; !sorted {
+		q.z.shuffle(len(insts), func(a, b int) { insts[a], insts[b] = insts[b], insts[a] })
+	}
+	return q.answerFrom(c.Used[0])
 }
+
+// ttl returns the TTL for instances of the queried service, or of the prepared query's.
+func (q *query) ttl(insts []*catalog.Instance) uint32 {
+	switch {
+	case q.result == nil:
+		return ttlOf(insts, q.z.ttls.of(q.name.Label))
+	case q.result.HasTTL:
+		return seconds(q.result.TTL)
+	}
+	return ttlOf(insts, q.z.ttls.of(catalog.Fold(q.result.Service)))
+}
+
+// byDistance reports whether the instances are sorted, by Options.Near or by a prepared query.
+func (q *query) byDistance() bool { return q.sorted || q.result == nil && q.z.opt.Near != nil }
 
 // endpoints builds the reply for insts, preserving their order.
 func (q *query) endpoints(insts []*catalog.Instance, ttl uint32) Reply {

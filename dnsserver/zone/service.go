@@ -27,7 +27,7 @@ func (q *query) service() Reply {
 		return q.noInstances()
 	}
 	if c.Steered() {
-		q.source = c.Source(new(slices.MaxFunc(c.Levels, func(a, b steer.Level) int { return cmp.Compare(a.Share, b.Share) })))
+		q.source = largestSource(&c)
 	}
 	switch {
 	case c.Policy.All:
@@ -36,6 +36,11 @@ func (q *query) service() Reply {
 		return q.steered(&c)
 	}
 	return q.answerFrom(c.Used[0])
+}
+
+// largestSource returns the source of the level with the largest share.
+func largestSource(c *steer.Choice) string {
+	return c.Source(new(slices.MaxFunc(c.Levels, func(a, b steer.Level) int { return cmp.Compare(a.Share, b.Share) })))
 }
 
 // noInstances answers for a service name that matches no instances. It returns NODATA instead of

@@ -24,7 +24,7 @@ func (q *query) steered(c *steer.Choice) Reply {
 	for _, t := range c.Used {
 		all = append(all, t.Instances...)
 	}
-	ttl := ttlOf(all, q.z.ttls.of(q.name.Label))
+	ttl := q.ttl(all)
 	q.limit, q.name = limitOf(all), q.name.among(all)
 	q.byLocality = c.Policy.Traffic.Prefer != "" && len(q.z.networks) > 0
 	fam, addresses := familyOf(q.qtype)
@@ -63,7 +63,7 @@ func (q *query) sharesAsSRV(c *steer.Choice, ttl uint32) Reply {
 	for n, weight := range steer.Weights(shares) {
 		entries[n] = srvEntry{shares[n].Instance, shares[n].Target.Datacenter, weight}
 	}
-	if q.z.opt.Near == nil { // the levels are in order, and a truncated reply must not lack the later ones
+	if !q.byDistance() { // the levels are in order, and a truncated reply must not lack the later ones
 		q.z.shuffle(len(entries), func(a, b int) { entries[a], entries[b] = entries[b], entries[a] })
 	}
 	return q.srvOf(entries, ttl)
@@ -143,7 +143,7 @@ func (q *query) mode(c *steer.Choice) steer.Mode {
 	switch p := c.Policy.Traffic; {
 	case p.Sticky:
 		return steer.ByClient
-	case q.z.opt.Near != nil && !p.Weighted:
+	case q.byDistance() && !p.Weighted:
 		return steer.InOrder
 	}
 	return steer.AtRandom

@@ -148,6 +148,9 @@ type query struct {
 	sticky, byLocality bool // see Reply
 	draw               *Draw
 	source             string
+
+	result *Result // of a prepared query
+	sorted bool    // the query's Near has ordered the chosen instances
 }
 
 func (q *query) answer() Reply {

@@ -173,7 +173,19 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group,
 		sleep.For(ctx, time.Second) // throttle retries: unlike service lookups, every query costs an RPC
 		return nil, err
 	}
-	return inOrder(&steer.Target{Datacenter: res.Datacenter, Service: res.Service, Instances: res.Instances}), nil
+	if res.Candidates == nil {
+		return inOrder(&steer.Target{Datacenter: res.Datacenter, Service: res.Service, Instances: res.Instances}), nil
+	}
+	c, sorted := res.Candidates.Choose(a.p.clientOf(a.sidecar), time.Now())
+	for n := range c.Targets {
+		c.Targets[n].Service = res.Service
+	}
+	found := []group{c.Shares(true)}
+	if len(c.Used) > 0 && (sorted || c.Policy.Traffic == nil) {
+		c.Used[0].Service = res.Service
+		found = inOrder(&c.Used[0])
+	}
+	return append(found, c.Retries()...), nil
 }
 
 // inOrder returns a group for each instance of t, which preserves their order.

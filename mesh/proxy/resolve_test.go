@@ -247,3 +247,34 @@ func TestEjectionKeepsTheShares(t *testing.T) {
 		}
 	}
 }
+
+// queryOf is a Source whose prepared queries find the given candidates.
+type queryOf struct {
+	Source
+	found *steer.Candidates
+}
+
+func (q queryOf) Query(context.Context, string, string, string) (Result, error) {
+	return Result{"dc1", "db", q.found.Sites[0].Instances, q.found}, nil
+}
+
+func TestQueryUpstreamIsSteered(t *testing.T) {
+	w := newWorld(nil)
+	for n, zone := range []string{"drained", "b", "a", "a"} {
+		w.add("dc1", "db", zone, n+1, catalog.Passing)
+	}
+	w.drain("dc1", "drained")
+	found := &steer.Candidates{
+		Policy: &catalog.Policy{Prefer: catalog.PreferZone},
+		Sites:  []steer.Site{{Datacenter: "dc1", Instances: w.instances[[2]string{"dc1", "db"}], Drains: w.drains["dc1"]}},
+	}
+	a, to := w.caller(""), target{name: "q", query: true}
+	a.p.deps.Source = queryOf{found: found}
+	if got := a.firstAttempts(to, 70); !sameShares(got, map[int]float64{3: 3.0 / 7, 4: 4.0 / 7}, 0.001) {
+		t.Errorf("picks %v", got)
+	}
+	found.Sorted = true
+	if got, want := a.order(to), "3:db.dc1+ 4:db.dc1+ 2:db.dc1+ 1:db.dc1"; got != want {
+		t.Errorf("with Near it tried %s, want %s", got, want)
+	}
+}

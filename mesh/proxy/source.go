@@ -9,6 +9,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -31,6 +32,7 @@ type OwnerFunc func(ctx context.Context, a netip.Addr) (datacenter, service stri
 type Result struct {
 	Datacenter, Service string
 	Instances           []*catalog.Instance
+	Candidates          *steer.Candidates // optional; see rpc.QueryExecuteReply
 }
 
 // Identity holds a service's certificate and the roots used to verify its peers.

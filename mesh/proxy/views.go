@@ -108,12 +108,12 @@ func (s *AgentSource) Endpoints(ctx context.Context, datacenter, service string)
 func (s *AgentSource) Query(ctx context.Context, datacenter, name, token string) (Result, error) {
 	out, err := rpc.Call(ctx, s.Caller, rpc.QueryExecute, &rpc.QueryExecuteRequest{
 		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter, Token: token}, Consistency: rpc.Stale},
-		Query:       name, Connect: true, Origin: rpc.QueryOrigin{Node: s.Node},
+		Query:       name, Connect: true, Steers: true, Origin: rpc.QueryOrigin{Node: s.Node},
 	})
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{out.Datacenter, out.Service, out.Instances}, nil
+	return Result{out.Datacenter, out.Service, out.Instances, out.Candidates}, nil
 }
 
 // Owner returns the service that owns a virtual address. It satisfies OwnerFunc.

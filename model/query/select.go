@@ -17,6 +17,11 @@ func (s *Service) Matches(i *catalog.Instance) bool {
 			return false
 		}
 	}
+	return s.Describes(i)
+}
+
+// Describes reports whether an instance has the query's tags and metadata, whatever its health.
+func (s *Service) Describes(i *catalog.Instance) bool {
 	return s.tagged(i) && holds(i.Node.Meta, s.NodeMeta) && holds(i.Service.Meta, s.ServiceMeta)
 }
 
@@ -107,4 +112,12 @@ func Brief(instances []*catalog.Instance) []*catalog.Instance {
 		out[i] = &catalog.Instance{Node: inst.Node, Service: inst.Service, Checks: sum[status], HealthySince: inst.HealthySince}
 	}
 	return out
+}
+
+// Limited returns the first instances, or all if limit is not above 0.
+func Limited(instances []*catalog.Instance, limit int) []*catalog.Instance {
+	if limit > 0 && limit < len(instances) {
+		return instances[:limit]
+	}
+	return instances
 }
