@@ -167,6 +167,9 @@ func (c *Choice) findEnd() {
 // answering returns the instances that each target has for the resort of c.
 func (c *Choice) answering() [][]*catalog.Instance {
 	lost := c.Resort == ResortLost || c.Resort == ResortLostDrained
+	if c.Resort >= ResortLast { // a lost datacenter serves as the last resort only if no other one does
+		lost = !slices.ContainsFunc(c.Targets, func(t Target) bool { return !t.Lost && slices.ContainsFunc(t.Others, c.lastResort) })
+	}
 	out := make([][]*catalog.Instance, len(c.Targets))
 	for n, t := range c.Targets {
 		switch {
@@ -197,9 +200,13 @@ func (c *Choice) admits(o Other) bool {
 	if c.Resort < ResortLast {
 		return o.Health == Healthy
 	}
+	return o.Drained == (c.Resort == ResortLastDrained) && c.lastResort(o)
+}
+
+// lastResort reports whether the policy's LastResort names an instance.
+func (c *Choice) lastResort(o Other) bool {
 	last := c.Policy.traffic().LastResort
-	return o.Drained == (c.Resort == ResortLastDrained) &&
-		(o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical)
+	return o.Health == Unreachable && last != "" || o.Health == Failing && last == catalog.ResortCritical
 }
 
 // mostRecent returns the position of the target with instances that was current most recently. Of
