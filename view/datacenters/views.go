@@ -418,11 +418,11 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 }
 
 // connected reports whether a mirror has a session. If its names are still current, it may be moving to another
-// server, and gets the time for that.
+// server, and gets the time for that. This includes a datacenter that is back and still lost for failover.
 func connected(ctx context.Context, m *view.Mirror, st view.State) bool {
 	const step, moveTime = 20 * time.Millisecond, 300 * time.Millisecond
 	for waited := time.Duration(0); !m.Stats().Connected; waited += step {
-		if st.Stale || st.Lost || waited >= moveTime || !sleep.For(ctx, step) {
+		if st.Stale || waited >= moveTime || !sleep.For(ctx, step) {
 			return false
 		}
 	}

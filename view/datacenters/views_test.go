@@ -51,6 +51,9 @@ func (s *session) Ping() error { return nil }
 func (s *session) Peer() view.Peer { return view.Peer{} }
 
 func (s *session) Send(a view.Ask) error {
+	if a.Subject.Kind == view.KindIndex && len(s.r.services) == 0 {
+		s.events <- view.Event{Subject: a.Subject, Seq: a.Seq, Position: position(), Reset: true}
+	}
 	if a.Stop || a.Subject.Kind != view.KindService {
 		return nil
 	}
@@ -157,6 +160,33 @@ func TestViews(t *testing.T) {
 		if _, ok := w.Stats("dc2"); ok {
 			t.Error("a datacenter that is no more is kept")
 		}
+	})
+}
+
+// TestAbsentNameDuringMove ends a session while the datacenter is current again, but still lost for failover.
+func TestAbsentNameDuringMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &remote{end: make(chan struct{})}
+		w := newViews(t, r)
+		defer w.Close()
+		denies := func(when string, lost bool) {
+			t.Helper()
+			v, st, err := w.Service(t.Context(), "dc2", "none")
+			if v != nil || err != nil || st.Stale || st.Lost != lost {
+				t.Errorf("%s: %v, %+v, %v; want a current denial with Lost = %t", when, v, st, err, lost)
+			}
+		}
+		denies("at first", false)
+		time.Sleep(time.Second)
+		r.cut.Store(true)
+		r.end <- struct{}{}
+		time.Sleep(20 * time.Second)
+		r.cut.Store(false)
+		time.Sleep(7 * time.Second)
+		denies("after the repair", true)
+		r.end <- struct{}{}
+		synctest.Wait()
+		denies("between two sessions", true)
 	})
 }
 
