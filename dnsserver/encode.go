@@ -1,0 +1,244 @@
+package dnsserver
+
+import (
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/fastpath"
+	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+)
+
+var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
+
+// encode packs an answer in the shape that fits it, and verifies the result against the DNS
+// library.
+func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fastpath.Answer, ok bool) {
+	var err error
+	several := kind == zone.Service && len(a.Answer) > 1
+	switch {
+	case a.Limited:
+		return nil, false // each reply omits a different set of records
+	case several && p.live.cfg.Sort == sortNear:
+		return nil, false // the order depends on more than the service
+	case several && shuffled != len(a.Answer):
+		// Some instances have no record or share one. Shuffling the records would then not give
+		// each instance the same chance.
+		return nil, false
+	case kind == zone.Service && p.q.Type == dns.TypeSRV && len(a.Answer) > 0:
+		answer, err = p.targets(a)
+	case kind == zone.Service && (p.q.Type == dns.TypeA || p.q.Type == dns.TypeAAAA) && p.uniform(a):
+		answer, err = p.addresses(a)
+	case several:
+		return nil, false
+	default:
+		answer, err = p.static(a)
+	}
+	if err != nil || answer == nil {
+		return nil, false
+	}
+	if len(a.Answer) <= sample || !several {
+		return answer, p.verify(answer, a)
+	}
+	some := firstOf(a, sample)
+	part := p.targets
+	if p.q.Type != dns.TypeSRV {
+		part = p.addresses
+	}
+	trial, err := part(some)
+	return answer, err == nil && p.verify(trial, some)
+}
+
+// sample is how many records of a large answer are verified. All records have the same form,
+// and names beyond the range of compression pointers are written in full.
+const sample = 32
+
+// firstOf returns a copy of the reply reduced to its first n answers and their additional records.
+func firstOf(a *zone.Reply, n int) *zone.Reply {
+	b := *a
+	b.Answer, b.Extra = a.Answer[:n], nil
+	targets := map[string]bool{}
+	for _, rr := range b.Answer {
+		if srv, is := rr.(*dns.SRV); is {
+			targets[srv.Target] = true
+		}
+	}
+	for _, rr := range a.Extra {
+		if targets[rr.Header().Name] {
+			b.Extra = append(b.Extra, rr)
+		}
+	}
+	return &b
+}
+
+// uniform reports whether the reply consists solely of answer records of the queried type.
+func (p *packer) uniform(a *zone.Reply) bool {
+	return len(a.Answer) > 0 && len(a.Ns) == 0 && len(a.Extra) == 0 &&
+		!slices.ContainsFunc(a.Answer, func(rr dns.RR) bool { return rr.Header().Rrtype != p.q.Type })
+}
+
+func (p *packer) addresses(a *zone.Reply) (fastpath.Answer, error) {
+	out := fastpath.Addresses{Flags: fastpath.FlagAA, Most: p.live.cfg.ARecordLimit}
+	for _, rr := range a.Answer {
+		r, err := packRR(rr, p.name)
+		if err != nil {
+			return nil, err
+		}
+		out.Records = append(out.Records, r)
+	}
+	return out.Pack()
+}
+
+// packRR packs a record whose owner is the name in the question. The owner becomes a pointer.
+func packRR(rr dns.RR, owner string) ([]byte, error) {
+	if rr.Header().Name != owner {
+		return nil, errUnsupported
+	}
+	b, err := packPlain(rr)
+	if err != nil {
+		return nil, err
+	}
+	return append([]byte{0xC0, headerLen}, b...), nil
+}
+
+// packPlain packs a record without its owner and without compression.
+func packPlain(rr dns.RR) ([]byte, error) {
+	b := make([]byte, dns.Len(rr)+1)
+	n, err := dns.PackRR(rr, b, 0, nil, false)
+	if err != nil {
+		return nil, err
+	}
+	at := skipName(b, 0)
+	if at < 0 || at > n {
+		return nil, errUnsupported
+	}
+	return b[at:n], nil
+}
+
+// targets packs an SRV answer that has addresses for all targets.
+func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
+	out := fastpath.Targets{Flags: fastpath.FlagAA, Lower: true}
+	groups := map[string]int{} // index in out.Groups, keyed by target name
+	folded := map[string]bool{}
+	for _, rr := range a.Answer {
+		srv, is := rr.(*dns.SRV)
+		if !is {
+			return nil, errUnsupported
+		}
+		r, err := packRR(rr, p.name)
+		if err != nil {
+			return nil, err
+		}
+		g, known := groups[srv.Target]
+		if !known {
+			fold := catalog.Fold(srv.Target)
+			if folded[fold] {
+				return nil, errUnsupported // two targets differ only in case
+			}
+			folded[fold] = true
+			g = len(groups)
+			groups[srv.Target] = g
+			out.Groups = append(out.Groups, fastpath.Group{})
+		}
+		out.Records = append(out.Records, fastpath.Target{Record: r, Group: g})
+	}
+	for _, rr := range a.Extra {
+		g, known := groups[rr.Header().Name]
+		if !known {
+			return nil, errUnsupported
+		}
+		b, err := packPlain(rr)
+		if err != nil {
+			return nil, err
+		}
+		switch rr.Header().Rrtype {
+		case dns.TypeA, dns.TypeAAAA:
+			out.Groups[g].Addresses = append(out.Groups[g].Addresses, b)
+		case dns.TypeTXT:
+			out.Groups[g].Texts = append(out.Groups[g].Texts, b)
+		default:
+			return nil, errUnsupported
+		}
+	}
+	for _, g := range out.Groups {
+		if len(g.Addresses) == 0 {
+			return nil, errUnsupported // the slow path may resolve this target through the recursors
+		}
+	}
+	return out.Pack()
+}
+
+// static packs an answer whose records have a fixed order.
+func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
+	for _, rr := range a.Answer {
+		if rr.Header().Rrtype == dns.TypeCNAME {
+			return nil, errUnsupported // the slow path may resolve the CNAME through the recursors
+		}
+	}
+	m := p.message(a)
+	size := m.Len()
+	b, err := m.Pack()
+	if err != nil {
+		return nil, err
+	}
+	m.Compress = false
+	plain := m.Len()
+	m.Compress = true
+	out := fastpath.Static{
+		Flags: fastpath.FlagAA | uint16(a.Rcode), Lower: !ownerOnly(a),
+		Answers: len(a.Answer), Ns: len(a.Ns), Extra: len(a.Extra),
+		Body: b[p.questionEnd():], Plain: plain, Size: size, Serial: -1,
+	}
+	if len(a.Ns) > 0 {
+		soa, is := a.Ns[0].(*dns.SOA)
+		if !is || len(a.Ns) > 1 {
+			return nil, errUnsupported
+		}
+		// Locate the serial by packing again with its bits inverted and comparing the results.
+		other := *soa
+		other.Serial = ^soa.Serial
+		m.Ns = []dns.RR{&other}
+		c, err := m.Pack()
+		if err != nil {
+			return nil, err
+		}
+		for i := range b {
+			if b[i] != c[i] {
+				out.Serial = i - p.questionEnd()
+				break
+			}
+		}
+	}
+	return out.Pack()
+}
+
+// ownerOnly reports whether the records contain no name other than the query name. Such an
+// answer is valid however the query name is capitalized.
+func ownerOnly(a *zone.Reply) bool {
+	for _, list := range [][]dns.RR{a.Answer, a.Ns, a.Extra} {
+		for _, rr := range list {
+			switch rr.Header().Rrtype {
+			case dns.TypeA, dns.TypeAAAA, dns.TypeTXT:
+			default:
+				return false
+			}
+			if rr.Header().Name != a.Answer[0].Header().Name {
+				return false
+			}
+		}
+	}
+	return len(a.Answer) > 0
+}
+
+// questionEnd returns the offset of the end of the question in a message.
+func (p *packer) questionEnd() int { return headerLen + len(p.q.Name()) + 4 }
+
+// message returns the reply as the slow path would build it.
+func (p *packer) message(a *zone.Reply) *dns.Msg {
+	m := &dns.Msg{Compress: true, Question: []dns.Question{{Name: p.name, Qtype: p.q.Type, Qclass: dns.ClassINET}}}
+	m.Response, m.Authoritative, m.Rcode = true, true, a.Rcode
+	m.Answer, m.Ns, m.Extra = a.Answer, a.Ns, a.Extra
+	return m
+}

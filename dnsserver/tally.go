@@ -1,0 +1,70 @@
+package dnsserver
+
+import (
+	"bytes"
+	"time"
+
+	"consul.internal/dnsserver/fastpath"
+)
+
+// tally counts the answers of a batch, so that the shared counters are updated once.
+type tally struct {
+	rcodes    [maxPackedRcode + 1]uint32
+	truncated uint32
+	total     uint32
+	types     [len(timedTypes)]uint32
+	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
+	others, reverse uint32
+}
+
+// arpa is the suffix of reverse-lookup names, in wire format.
+var arpa = []byte("\x04arpa\x00")
+
+// maxPackedRcode is a mask for the response codes of packed answers.
+const maxPackedRcode = 7
+
+func (t *tally) add(q *fastpath.Query, rcode int, cut bool) {
+	t.total++
+	t.rcodes[rcode&maxPackedRcode]++
+	if cut {
+		t.truncated++
+	}
+	if bytes.HasSuffix(q.Name(), arpa) {
+		t.reverse++
+		return
+	}
+	for i, ty := range timedTypes {
+		if ty == q.Type {
+			t.types[i]++
+			return
+		}
+	}
+	t.others++
+}
+
+// flush adds the tally to the server's counters and resets it. The elapsed time is divided
+// evenly among the batch's n queries.
+func (t *tally) flush(s *Server, began time.Time, n int) {
+	if t.total == 0 {
+		return
+	}
+	for code, n := range t.rcodes {
+		if n > 0 {
+			s.count.rcodes[code].Add(uint64(n))
+		}
+	}
+	if t.truncated > 0 {
+		s.count.truncated.Add(uint64(t.truncated))
+	}
+	if s.timers.on {
+		took := time.Since(began)
+		each := took / time.Duration(n)
+		s.timers.fast.ObserveN(took, int(t.total))
+		for i, k := range t.types {
+			s.timers.byIndex[i].ObserveN(each, int(k))
+		}
+		s.timers.other.ObserveN(each, int(t.others))
+		s.timers.reverse.ObserveN(each, int(t.reverse))
+	}
+	*t = tally{}
+}

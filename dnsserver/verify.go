@@ -1,0 +1,76 @@
+package dnsserver
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/fastpath"
+	"consul.internal/dnsserver/zone"
+)
+
+// verify reports whether the packed answer matches the DNS library's encoding, with the records
+// in both catalog order and reverse order.
+func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
+	reverse := func(n int, swap func(i, j int)) {
+		for i := range n / 2 {
+			swap(i, n-1-i)
+		}
+	}
+	keep := func(int, func(i, j int)) {}
+	if len(a.Answer) < 2 || len(a.Ns) > 0 || p.q.Type == dns.TypeANY || p.q.Type == dns.TypeTXT {
+		return p.matches(answer, a, keep)
+	}
+	if !p.matches(answer, a, keep) {
+		return false
+	}
+	b := *a
+	b.Answer = slices.Clone(a.Answer)
+	slices.Reverse(b.Answer)
+	b.Extra = nil
+	seen := map[string]bool{}
+	for _, rr := range b.Answer {
+		srv, is := rr.(*dns.SRV)
+		if !is || seen[srv.Target] {
+			continue
+		}
+		seen[srv.Target] = true
+		for _, e := range a.Extra {
+			if e.Header().Name == srv.Target {
+				b.Extra = append(b.Extra, e)
+			}
+		}
+	}
+	return p.matches(answer, &b, reverse)
+}
+
+func (p *packer) matches(answer fastpath.Answer, a *zone.Reply, order zone.Shuffle) bool {
+	want, err := p.message(a).Pack()
+	if err != nil || len(want) > 1<<14 {
+		return false
+	}
+	serial := uint32(0)
+	if len(a.Ns) == 1 {
+		if soa, is := a.Ns[0].(*dns.SOA); is {
+			serial = soa.Serial
+		}
+	}
+	if most := p.live.cfg.ARecordLimit; most > 0 && most < len(a.Answer) && p.q.Type != dns.TypeSRV {
+		// The reply contains only the first ARecordLimit records.
+		m := p.message(a)
+		m.Answer = a.Answer[:most]
+		if want, err = m.Pack(); err != nil {
+			return false
+		}
+	}
+	q := *p.q
+	q.EDNS, q.Flags, q.Lower = false, 0, true
+	got := make([]byte, len(want)+plainOPT)
+	copy(got, want[:p.questionEnd()])
+	r := p.s.fast.replies.Get().(*fastpath.Reply)
+	defer p.s.fast.replies.Put(r)
+	r.Serial, r.Room, r.Order.Shuffle = serial, fastpath.Room{Size: 1 << 16, Answers: fastpath.MaxRecords}, order
+	n, cut, ok := answer.Write(got, &q, r)
+	return ok && !cut && bytes.Equal(got[:n], want)
+}
