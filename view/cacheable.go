@@ -7,17 +7,6 @@ import (
 	"time"
 )
 
-// Validity tells a cache which of the answers it got from a view are still valid.
-type Validity struct {
-	Index uint64 // the view's current index; see State.Index
-	// Session identifies the current session; only answers obtained in it are valid. It is 0 while
-	// the view is stale or not yet loaded.
-	Session uint64
-	// Touch is how often a cached answer that is in use must be looked up again, so
-	// that the view keeps its subscription; 0 means never.
-	Touch time.Duration
-}
-
 // Cacheable is a view whose answers can be cached. It reports changes, and none of its methods
 // block.
 type Cacheable interface {
@@ -102,9 +91,9 @@ func (l *Local) Validity(datacenter string) Validity {
 	lf := l.currentFilter()
 	st, err := l.state(datacenter, lf.session)
 	if err != nil || lf.err != nil {
-		return Validity{}
+		return Validity{Index: st.Index, source: lf.session}
 	}
-	return Validity{Index: st.Index, Session: st.Session}
+	return Validity{Index: st.Index, Session: st.Session, Stale: st.Stale, source: lf.session, age: st.Age, staleAfter: l.staleAfter}
 }
 
 // Lacks implements Cacheable.
@@ -119,16 +108,23 @@ func (l *Local) OnChange(changed func(datacenter string, s Subject)) {
 
 // Validity implements Cacheable.
 func (m *Mirror) Validity(datacenter string) Validity {
-	session := m.conn.session.Load()
-	if session == nil || session.beat.Load() == nil || m.own(datacenter) != nil {
+	if m.own(datacenter) != nil {
 		return Validity{}
 	}
-	h := value{session: session}
-	st := h.state(time.Now(), m.cfg.StaleAfter)
-	if st.Stale {
-		return Validity{Index: st.Index}
+	session, now := m.conn.session.Load(), time.Now()
+	st := m.freshnessAt(now)
+	v := Validity{
+		Index: st.Index, Touch: m.cfg.Idle / touchesPerIdle, Stale: st.Stale,
+		names: m.cache.names.Load(), lost: m.lostAt(now), age: st.Age, staleAfter: m.cfg.StaleAfter, lostAfter: m.cfg.LostAfter,
 	}
-	return Validity{st.Index, st.Session, m.cfg.Idle / touchesPerIdle}
+	if session == nil {
+		return v
+	}
+	v.source = session.id
+	if !st.Stale && session.beat.Load() != nil {
+		v.Session = session.id
+	}
+	return v
 }
 
 // touchesPerIdle is how many times per MirrorConfig.Idle a cached name must be looked up again,
@@ -139,6 +135,8 @@ const touchesPerIdle = 10
 type cacheHints struct {
 	mentioned *nameSet                // hashes of names known from events to exist, even if not yet in the name index
 	absence   atomic.Pointer[absence] // nil without a name index
+	names     atomic.Uint64           // counts the changes of absence and of its hashes
+	judge     atomic.Pointer[judge]   // copy of the mirror's judge; nil for the own datacenter
 	listeners listeners               // guarded by the mirror's mu
 }
 
@@ -175,6 +173,7 @@ func (m *Mirror) OnChange(changed func(datacenter string, s Subject)) {
 
 // publishAbsence publishes the name index for Lacks. mu is held.
 func (m *Mirror) publishAbsence() {
+	defer m.cache.names.Add(1)
 	x := &m.index
 	if x.absent == nil || x.hashes == nil {
 		m.cache.absence.Store(nil)

@@ -116,6 +116,7 @@ type Mirror struct {
 	far         atomic.Bool   // see Far
 
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
+	last       atomic.Pointer[value]  // latest confirmation from a server, or nil if there is none yet; written under mu
 
 	mu            sync.Mutex // guards the fields below and all entries
 	entries       map[Subject]*entry
@@ -127,7 +128,6 @@ type Mirror struct {
 	distance      distance
 	unserved      error    // why the last server could not serve the token; nil once a server has served it
 	floor         Position // highest position seen from any server; a new name's first answer must not be older
-	last          *value   // latest confirmation from a server, or nil if there is none yet
 	rightsVersion uint64   // incremented by each Relay.Reauthorize call
 	open          bool
 	opened        bool
@@ -308,8 +308,8 @@ func (m *Mirror) load() (excess []*entry) {
 		m.cache.mentioned.add(r.Subject.hash())
 		e.charged = true
 		m.lookup.set(e, true)
-		if m.last == nil || v.asOf.After(m.last.asOf) {
-			m.last = v
+		if last := m.last.Load(); last == nil || v.asOf.After(last.asOf) {
+			m.last.Store(v)
 			if v.position.Cluster != m.floor.Cluster {
 				m.floor = v.position
 			}
@@ -408,17 +408,18 @@ func (m *Mirror) State(_ context.Context, datacenter string) (State, error) {
 
 // freshness returns the State as of the latest confirmation from a server. If there has been
 // none, only Stale is set.
-func (m *Mirror) freshness() State {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (m *Mirror) freshness() State { return m.freshnessAt(time.Now()) }
+
+func (m *Mirror) freshnessAt(now time.Time) State {
 	if session := m.conn.session.Load(); session != nil && session.beat.Load() != nil {
 		h := value{session: session}
-		return h.state(time.Now(), m.cfg.StaleAfter)
+		return h.state(now, m.cfg.StaleAfter)
 	}
-	if m.last == nil {
+	last := m.last.Load()
+	if last == nil {
 		return State{Stale: true}
 	}
-	return m.last.state(time.Now(), m.cfg.StaleAfter)
+	return last.state(now, m.cfg.StaleAfter)
 }
 
 func (m *Mirror) own(datacenter string) error {

@@ -23,7 +23,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	hash := s.hash()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if ctx.Err() != nil { // the caller will not wait, so use any cached value
+	if ctx.Err() != nil && !IsNoWait(ctx) { // the caller will not wait, so use any cached value
 		if e := m.entries[s]; e != nil && e.value.Load() != nil {
 			e.touch(time.Now())
 			m.subscribe(e) // for the next lookup
@@ -32,7 +32,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	}
 	if e := m.entries[s]; m.index.lacks(hash, e, m.cfg.StaleAfter) && !m.mustKeep(e) && m.dropAbsent(e) {
 		now := time.Now()
-		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) {
+		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
 			return m.index.absent, nil
 		}
 		m.confirm.note(hash, now)
@@ -59,6 +59,10 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	}
 	began := time.Now()
 	answered := func(v *value) bool { return v != old || m.conn.current(v) }
+	if IsNoWait(ctx) && (old == nil || !answered(old)) && began.Before(m.waitUntil(e, began)) {
+		m.settle(e)
+		return nil, ErrWouldWait
+	}
 	v, err := m.await(ctx, e, began, answered)
 	if err != nil || !e.removed || answered(v) || !time.Now().Before(m.waitUntil(e, began)) {
 		return v, err
@@ -144,7 +148,8 @@ func (m *Mirror) Forget() {
 	for _, e := range m.entries {
 		m.remove(e, gone)
 	}
-	m.index.hashes, m.index.absent, m.last = nil, nil, nil
+	m.index.hashes, m.index.absent = nil, nil
+	m.last.Store(nil)
 	m.publishAbsence()
 }
 

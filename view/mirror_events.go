@@ -149,7 +149,7 @@ func (m *Mirror) handleHeartbeat(session *serverSession, t Position, leaderAge t
 	}
 	first := session.beat.Load() == nil
 	session.beat.Store(&heartbeat{t, asOf, leaderAge < LeaderSilence})
-	m.last = &value{position: t, asOf: asOf}
+	m.last.Store(&value{position: t, asOf: asOf})
 	if m.deps.Members != nil && !m.cfg.Relayed {
 		m.confirm.disabled.Store(m.deps.Members() <= nameBurst)
 	}
@@ -295,7 +295,7 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 		return nil
 	}
 	x.absent = newValue(e.Position, session, asOf)
-	m.last = x.absent
+	m.last.Store(x.absent)
 	m.publishAbsence()
 	m.floor.raise(e.Position)
 	m.relayNames(e.Reset, e.Added, e.Removed)

@@ -73,7 +73,8 @@ func (m *Mirror) SetSecret(secret string) bool {
 	for _, e := range m.entries {
 		m.remove(e, nil)
 	}
-	m.index.hashes, m.index.absent, m.last = nil, nil, nil
+	m.index.hashes, m.index.absent = nil, nil
+	m.last.Store(nil)
 	m.conn.resubscribe(m.index.entry)
 	m.publishAbsence()
 	return true

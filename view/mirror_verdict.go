@@ -23,17 +23,42 @@ func (m *Mirror) openVerdict() {
 	if !m.judge.Lost {
 		m.judge.Excuse(time.Now().Add(-steer.StaleAfter))
 	}
+	m.publishJudge()
 }
 
-// verdict returns the verdict as of now. It needs no timer, because nobody sees it without calling this. The caller
+// advance brings j up to date.
+func (j *judge) advance(now time.Time, cfg *MirrorConfig) {
+	blind := cfg.Relayed && now.Sub(j.heard) > cfg.Heartbeat+lateEnd
+	j.Advance(now, cfg.LostAfter, blind)
+}
+
+// publishJudge copies the judge for lostAt, if it has changed. The caller holds m.mu.
+func (m *Mirror) publishJudge() {
+	if known := m.cache.judge.Load(); m.cfg.LostAfter != 0 && (known == nil || *known != m.judge) {
+		m.cache.judge.Store(new(m.judge))
+	}
+}
+
+// lostAt reports whether verdict would call the datacenter lost. It takes no lock.
+func (m *Mirror) lostAt(now time.Time) bool {
+	known := m.cache.judge.Load()
+	if known == nil {
+		return false
+	}
+	j := *known
+	j.advance(now, &m.cfg)
+	return j.Lost
+}
+
+// verdict returns the verdict as of now. It needs no timer, because nobody sees it without advancing it. The caller
 // holds m.mu.
 func (m *Mirror) verdict(now time.Time) *steer.Verdict {
 	j := &m.judge
 	if m.cfg.LostAfter == 0 {
 		return &j.Verdict
 	}
-	blind := m.cfg.Relayed && now.Sub(j.heard) > m.cfg.Heartbeat+lateEnd
-	j.Advance(now, m.cfg.LostAfter, blind)
+	j.advance(now, &m.cfg)
+	m.publishJudge()
 	if j.Lost == j.reported {
 		return &j.Verdict
 	}

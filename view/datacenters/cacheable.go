@@ -1,6 +1,10 @@
 package datacenters
 
-import "consul.internal/view"
+import (
+	"time"
+
+	"consul.internal/view"
+)
 
 // cacheable returns the view of a datacenter, or nil if its answers cannot be cached.
 func (w *Views) cacheable(dc string) view.Cacheable {
@@ -16,10 +20,15 @@ func (w *Views) cacheable(dc string) view.Cacheable {
 
 // Validity implements view.Cacheable.
 func (w *Views) Validity(dc string) view.Validity {
-	if p := w.cacheable(dc); p != nil {
-		return p.Validity("")
+	p := w.cacheable(dc)
+	if p == nil {
+		return view.Validity{}
 	}
-	return view.Validity{}
+	v := p.Validity("")
+	if !w.own(dc) {
+		v.MaxStale = time.Duration(w.maxStale.Load())
+	}
+	return v
 }
 
 // Lacks implements view.Cacheable.

@@ -313,6 +313,8 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 	}
 	known, err := w.deps.Known(ctx, dc)
 	switch {
+	case err != nil && view.IsNoWait(ctx) && !errors.Is(err, view.ErrJoining):
+		return nil, view.ErrWouldWait
 	case err != nil:
 		return nil, fault.With(fault.Unavailable, err)
 	case !known:
@@ -405,6 +407,9 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		err = w.checkAge(st)
 	}
 	if err == nil && v == nil && !connected(ctx, r.mirror, st) {
+		if view.IsNoWait(ctx) && !st.Stale && !st.Lost {
+			return nil, st, view.ErrWouldWait
+		}
 		// A known name can be served stale, but a missing name may have been registered since the
 		// connection was lost.
 		err = fault.Newf(fault.Unavailable,

@@ -1,0 +1,92 @@
+package view
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"consul.internal/internal/fault"
+)
+
+// Validity tells a cache which of the answers it got from a view are still valid. An answer is valid while the Stamp is
+// the one from before its lookup, no change of its subject is reported, and the time from Lasts has not passed.
+type Validity struct {
+	Index uint64 // the view's current index; see State.Index
+	// Session identifies the session that keeps the view current. It is 0 while the view is stale or not yet loaded.
+	Session uint64
+	// Touch is how often a cached answer that is in use must be looked up again, so
+	// that the view keeps its subscription; 0 means never.
+	Touch    time.Duration
+	Stale    bool          // see State.Stale
+	MaxStale time.Duration // the age at which a stale answer becomes an error; 0 means never
+
+	source     uint64 // identifies the session, also while it is stale; 0 if there is none
+	names      uint64 // counts the changes of the name index
+	lost       bool
+	age        time.Duration
+	staleAfter time.Duration
+	lostAfter  time.Duration
+}
+
+// Stamp returns a number that changes with the view's session, with its staleness and with the verdict on its datacenter.
+// The stamp for an absent name also changes with the name index, because a mirror reports no change of such a name.
+func (v *Validity) Stamp(absent bool) uint64 {
+	stamp := v.source
+	if absent {
+		stamp += v.names
+	}
+	stamp <<= 3
+	if v.Session != 0 {
+		stamp |= 1
+	}
+	if v.Stale {
+		stamp |= 2
+	}
+	if v.lost {
+		stamp |= 4
+	}
+	return stamp
+}
+
+const (
+	// Forever is the result of Lasts for an answer that does not expire.
+	Forever = time.Duration(math.MaxInt64)
+	// recheck is how long an answer lasts that no session keeps current. It covers what a stamp leaves out, such as the order
+	// of lost datacenters, which cannot change twice in this time.
+	recheck = time.Second
+)
+
+// Lasts returns how long the outcome of a lookup may be cached, counted from the start of the lookup. The caller reads v
+// after the lookup.
+func (v *Validity) Lasts(st State, err error) time.Duration {
+	if err == nil && !st.Stale && st.Session != 0 && st.Session == v.Session && st.Age <= v.age {
+		// The answer is not older than the view, so the stamp changes before the answer is stale.
+		if v.Touch > 0 {
+			return v.Touch
+		}
+		return Forever
+	}
+	lasts := recheck
+	for _, limit := range [...]time.Duration{v.staleAfter, v.staleAfter + v.lostAfter, v.MaxStale} {
+		if limit > 0 && st.Age <= limit {
+			lasts = min(lasts, limit-st.Age)
+		}
+	}
+	return lasts
+}
+
+// ErrWouldWait is the error of a lookup with the context of NoWait, if the same lookup with another context would wait.
+var ErrWouldWait = fault.Newf(fault.Unavailable, "the name is not in this agent's memory yet")
+
+type noWaitKey struct{}
+
+// NoWait returns a canceled context for lookups whose results are cached. A lookup with an ordinary canceled context falls back
+// to a last known answer or fails, which a cache must not repeat to clients that could have had a current answer.
+func NoWait() context.Context {
+	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), noWaitKey{}, true))
+	cancel()
+	return ctx
+}
+
+// IsNoWait reports whether ctx is derived from NoWait.
+func IsNoWait(ctx context.Context) bool { return ctx.Value(noWaitKey{}) != nil }
