@@ -18,9 +18,15 @@ const (
 	Failover // one failover target
 )
 
-func (p Place) String() string {
-	return [...]string{"node", "zone", "region", "datacenter", "failover"}[p]
+func (p Place) String() string { return Sources()[p] }
+
+// Sources returns all results of Choice.Source. The places come first.
+func Sources() [8]string {
+	return [...]string{"node", "zone", "region", "datacenter", "failover", "drained", "lost", LastResort}
 }
+
+// LastResort is the Choice.Source of instances that fail their checks.
+const LastResort = "last_resort"
 
 // Level is a group of instances of one target that shares a part of the traffic.
 type Level struct {
@@ -39,7 +45,7 @@ func (c *Choice) Source(l *Level) string {
 	if c.Resort == ResortNone {
 		return l.Place.String()
 	}
-	return [...]string{"", "drained", "lost", "lost", "last_resort", "last_resort"}[c.Resort]
+	return [...]string{"", "drained", "lost", "lost", LastResort, LastResort}[c.Resort]
 }
 
 // rank orders the legs. Only those of the lowest rank get traffic.

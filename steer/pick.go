@@ -5,6 +5,9 @@ import "math"
 // Picker draws replies from lotteries. It allocates only while its buffers grow. The zero value is ready to use. It is not
 // safe for concurrent use.
 type Picker struct {
+	// Enough makes Pick stop after that many records, unless it is 0. They are the first of those that it would have returned.
+	Enough int
+
 	l      Lottery
 	state  uint64 // of the random numbers; for ByClient, the client's key
 	sticky bool
@@ -93,7 +96,7 @@ func (p *Picker) all(first, end, room int) {
 	if p.l.Mode() == AtRandom {
 		start = int(p.random() % uint64(count))
 	}
-	for n := 0; n < count && len(p.picked) < room; n++ {
+	for n := 0; n < count && p.short(room); n++ {
 		if slot := first + (start+n)%count; uint32(Mix(p.state+p.l.key(slot))) <= p.l.field(slot, atCount) {
 			p.take(slot)
 		}
@@ -103,10 +106,10 @@ func (p *Picker) all(first, end, room int) {
 // some draws slots by their weights until there is no room. Drawing again after a repeat is quick, unless a few slots have
 // most of the weight.
 func (p *Picker) some(first, end, room int) {
-	for tries := 4 * room; !p.sticky && tries > 0 && len(p.picked) < room; tries-- {
+	for tries := 4 * room; !p.sticky && tries > 0 && p.short(room); tries-- {
 		p.take(p.one(first, end))
 	}
-	for len(p.picked) < room {
+	for p.short(room) {
 		slot := p.best(first, end, p.state, true)
 		if slot < 0 {
 			return
@@ -114,6 +117,9 @@ func (p *Picker) some(first, end, room int) {
 		p.take(slot)
 	}
 }
+
+// short reports whether Pick should go on.
+func (p *Picker) short(room int) bool { return len(p.picked) < room && len(p.picked) != p.Enough }
 
 func (p *Picker) free(slot int) bool {
 	r := p.l.record(slot)

@@ -158,6 +158,8 @@ func (c *Choice) findEnd() {
 		if limit := p.traffic().MaxStale; limit > 0 && t.State == Stale {
 			end(p.Now.Add(limit - t.Age))
 		}
+	}
+	for _, t := range c.Used {
 		if p.traffic().Warmup > 0 && slices.ContainsFunc(t.Instances, func(i *catalog.Instance) bool { return p.Warmth(i) < 1 }) {
 			end(p.stepEnd())
 		}
