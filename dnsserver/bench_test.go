@@ -1,11 +1,14 @@
 package dnsserver
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
+
+	"consul.internal/model/catalog"
 )
 
 var benchQuestions = []struct {
@@ -60,25 +63,58 @@ func BenchmarkFast(b *testing.B) {
 			for range 2 { // the first answer prepares the fast path
 				s.respond(req, make([]byte, udpBuffer), client{addr: local})
 			}
-			c := newResponder(s)
-			msgs, bufs := make([][]byte, batch), make([][]byte, batch)
-			for i := range msgs {
-				bufs[i] = make([]byte, udpBuffer)
-			}
-			b.ReportAllocs()
-			for n := 0; n < b.N; n += batch {
-				for i := range msgs {
-					msgs[i] = bufs[i][:copy(bufs[i], req)]
-				}
-				c.read(msgs)
-				for i := range msgs {
-					if c.answer(i, bufs[i], client{addr: local}) == 0 {
-						b.Fatal("it took the full path")
-					}
-				}
-				c.tally.flush(s, c.now, len(msgs))
-			}
+			benchBatches(b, s, req)
 		})
+	}
+}
+
+// BenchmarkSteered is BenchmarkFast for address queries with and without a traffic policy.
+func BenchmarkSteered(b *testing.B) {
+	for _, n := range []int{3, 500} {
+		for _, c := range []struct {
+			name   string
+			policy *catalog.Policy
+		}{
+			{"plain", nil}, {"weighted", &catalog.Policy{Weighted: true}},
+			{"zone", &catalog.Policy{Prefer: catalog.PreferZone}}, {"sticky", &catalog.Policy{Sticky: true}},
+		} {
+			b.Run(fmt.Sprintf("%s/%d", c.name, n), func(b *testing.B) {
+				weights := make([]int, n)
+				for i := range weights {
+					weights[i] = 1 + i%10
+				}
+				s := weightedServer(b, c.policy, weights...)
+				req, err := question("web.service.consul.", dns.TypeA).Pack()
+				if err != nil {
+					b.Fatal(err)
+				}
+				s.respond(req, make([]byte, udpBuffer), client{addr: local})
+				b.ResetTimer()
+				benchBatches(b, s, req)
+			})
+		}
+	}
+}
+
+// benchBatches answers one query b.N times on the fast path.
+func benchBatches(b *testing.B, s *Server, req []byte) {
+	c := newResponder(s)
+	msgs, bufs := make([][]byte, batch), make([][]byte, batch)
+	for i := range msgs {
+		bufs[i] = make([]byte, udpBuffer)
+	}
+	b.ReportAllocs()
+	for n := 0; n < b.N; n += batch {
+		for i := range msgs {
+			msgs[i] = bufs[i][:copy(bufs[i], req)]
+		}
+		c.read(msgs)
+		for i := range msgs {
+			if c.answer(i, bufs[i], client{addr: local}) == 0 {
+				b.Fatal("it took the full path")
+			}
+		}
+		c.tally.flush(s, c.now, len(msgs))
 	}
 }
 

@@ -1,7 +1,10 @@
 package dnsserver
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/miekg/dns"
 
@@ -9,23 +12,26 @@ import (
 	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 )
 
 var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
 
 // encode packs an answer in the shape that fits it, and verifies the result against the DNS
-// library.
-func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fastpath.Answer, ok bool) {
+// library. The flag literal says that a target is an instance's host name, which keeps its case.
+func (p *packer) encode(name zone.Name, a *zone.Reply, literal bool) (answer fastpath.Answer, ok bool) {
 	var err error
+	kind := name.Kind
 	several := kind == zone.Service && len(a.Answer) > 1
 	switch {
+	case a.Draw != nil && len(a.Answer) > 0: // a name of RFC 2782 has a draw, but no addresses
+		answer, err = p.drawn(a)
+		return answer, err == nil
 	case a.Limited:
 		return nil, false // each reply omits a different set of records
 	case several && p.live.cfg.Sort == sortNear:
 		return nil, false // the order depends on more than the service
-	case several && shuffled != len(a.Answer):
-		// Some instances have no record or share one. Shuffling the records would then not give
-		// each instance the same chance.
+	case kind == zone.Service && !p.fair(a):
 		return nil, false
 	case kind == zone.Service && p.q.Type == dns.TypeSRV && len(a.Answer) > 0:
 		answer, err = p.targets(a)
@@ -39,6 +45,9 @@ func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fas
 	if err != nil || answer == nil {
 		return nil, false
 	}
+	if repeatsDomain(name, a, literal) {
+		answer.SetDomain(len(name.Zone) + 1)
+	}
 	if len(a.Answer) <= sample || !several {
 		return answer, p.verify(answer, a)
 	}
@@ -49,6 +58,45 @@ func (p *packer) encode(kind zone.Kind, a *zone.Reply, shuffled int) (answer fas
 	}
 	trial, err := part(some)
 	return answer, err == nil && p.verify(trial, some)
+}
+
+// fair reports whether a shuffle of a service's records gives each instance the same chance as the slow path does.
+func (p *packer) fair(a *zone.Reply) bool {
+	c, srv := &a.Choice, p.q.Type == dns.TypeSRV
+	limited := func(t steer.Target) bool { return len(t.Instances) > p.live.cfg.ARecordLimit }
+	switch {
+	case srv && c.Policy.Traffic != nil && !c.Policy.All:
+		return true // the slow path shuffles the records too
+	case !srv && len(a.Answer) > 1 && len(c.Used) > 1 && p.live.cfg.ARecordLimit > 0 && slices.ContainsFunc(c.Used, limited):
+		return false // the limit applies to each datacenter first
+	case len(a.Answer) > 1:
+		return instancesOf(a) == len(a.Answer) // otherwise some instances have no record or share one
+	case len(a.Answer) == 1 && (srv || p.q.Type == dns.TypeSVCB || p.q.Type == dns.TypeHTTPS):
+		return instancesOf(a) <= 1 // instances that share such a record may differ in its other fields
+	}
+	return true
+}
+
+// instancesOf returns the number of instances that a reply is made from.
+func instancesOf(a *zone.Reply) (n int) {
+	for _, t := range a.Choice.Used {
+		n += len(t.Instances)
+	}
+	return n
+}
+
+// repeatsDomain reports whether the case of the query name affects a reply only in the way that Answer.SetDomain describes.
+func repeatsDomain(name zone.Name, a *zone.Reply, literal bool) bool {
+	if name.Arpa {
+		return false
+	}
+	if len(a.Answer) == 0 {
+		return len(a.Ns) == 1 && len(a.Extra) == 0
+	}
+	return name.Kind == zone.Service && !literal && !slices.ContainsFunc(a.Answer, func(rr dns.RR) bool {
+		srv, is := rr.(*dns.SRV)
+		return !is || !strings.HasSuffix(srv.Target, "."+name.Zone)
+	})
 }
 
 // sample is how many records of a large answer are verified. All records have the same form,
@@ -80,13 +128,39 @@ func (p *packer) uniform(a *zone.Reply) bool {
 }
 
 func (p *packer) addresses(a *zone.Reply) (fastpath.Answer, error) {
+	out, err := p.addressesOf(a.Answer)
+	if err != nil {
+		return nil, err
+	}
+	return out.Pack()
+}
+
+func (p *packer) addressesOf(records []dns.RR) (fastpath.Addresses, error) {
 	out := fastpath.Addresses{Flags: fastpath.FlagAA, Most: p.live.cfg.ARecordLimit}
-	for _, rr := range a.Answer {
+	for _, rr := range records {
 		r, err := packRR(rr, p.name)
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		out.Records = append(out.Records, r)
+	}
+	return out, nil
+}
+
+// drawn packs all address replies of a name with a traffic policy.
+func (p *packer) drawn(a *zone.Reply) (fastpath.Answer, error) {
+	d := a.Draw
+	// A nil record is an alias. The slow path draws differently among more instances than fit into a message.
+	if slices.Contains(d.Records, nil) || d.Lottery.Mode() == steer.InOrder || instancesOf(a) > zone.RoomTCP(p.q.Type).Answers {
+		return nil, errUnsupported
+	}
+	out := fastpath.Drawn{Lottery: d.Lottery, Largest: cmp.Or(a.Choice.Policy.Traffic.AnswerCount(), len(d.Records))}
+	for _, source := range d.Sources {
+		out.Levels = append(out.Levels, levelOf(source))
+	}
+	var err error
+	if out.Addresses, err = p.addressesOf(d.Records); err != nil {
+		return nil, err
 	}
 	return out.Pack()
 }
@@ -187,7 +261,7 @@ func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 	plain := m.Len()
 	m.Compress = true
 	out := fastpath.Static{
-		Flags: fastpath.FlagAA | uint16(a.Rcode), Lower: !ownerOnly(a),
+		Flags: fastpath.FlagAA | uint16(a.Rcode), Lower: !ownerOnly(p.q.Name(), a),
 		Answers: len(a.Answer), Ns: len(a.Ns), Extra: len(a.Extra),
 		Body: b[p.questionEnd():], Plain: plain, Size: size, Serial: -1,
 	}
@@ -214,13 +288,17 @@ func (p *packer) static(a *zone.Reply) (fastpath.Answer, error) {
 	return out.Pack()
 }
 
-// ownerOnly reports whether the records contain no name other than the query name. Such an
+// ownerOnly reports whether the records repeat no part of the query name, except as their owner. Such an
 // answer is valid however the query name is capitalized.
-func ownerOnly(a *zone.Reply) bool {
+func ownerOnly(qname []byte, a *zone.Reply) bool {
 	for _, list := range [][]dns.RR{a.Answer, a.Ns, a.Extra} {
 		for _, rr := range list {
 			switch rr.Header().Rrtype {
 			case dns.TypeA, dns.TypeAAAA, dns.TypeTXT:
+			case dns.TypePTR:
+				if !bytes.HasSuffix(qname, arpa) || strings.HasSuffix(rr.(*dns.PTR).Ptr, reverseZone) {
+					return false
+				}
 			default:
 				return false
 			}

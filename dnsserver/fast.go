@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -26,7 +27,7 @@ type fast struct {
 	versions   *fastpath.Versions
 	responders sync.Pool // pool of *responder for unbatched queries
 
-	// datacenters maps Validity.Datacenter to a datacenter name. Index 0 is the local datacenter,
+	// datacenters maps Dependency.Source to a datacenter name. Index 0 is the local datacenter,
 	// whose name is "". The slice is copied on write.
 	datacenters atomic.Pointer[[]string]
 	mu          sync.Mutex // serializes additions to datacenters
@@ -39,8 +40,12 @@ type fast struct {
 	packAfter atomic.Int64
 	// replies pools the *fastpath.Reply values, a few KiB each, used to verify packed answers.
 	replies sync.Pool
-	// canceled is a canceled context, for lookups that must not wait.
-	canceled context.Context
+	// noWait is the context of lookups for packing, which must not wait.
+	noWait context.Context
+	// start is the zero of the monotonic clock by which entries expire.
+	start time.Time
+	// listing is the list of datacenters that the slow path has seen last, or nil.
+	listing atomic.Pointer[listing]
 }
 
 // packed holds the fast-path state that is rebuilt for each configuration.
@@ -48,6 +53,29 @@ type packed struct {
 	table    *fastpath.Table
 	negative *fastpath.Negative
 	zone     *zone.Zone // like live.zone, but without the limits that apply to each reply
+}
+
+// find returns the entry under a key, valid or not, or nil.
+func (p *packed) find(key []byte) *fastpath.Entry {
+	probe := [1]fastpath.Probe{{Key: key}}
+	p.table.Find(probe[:])
+	return probe[0].Entry
+}
+
+// follow takes the entry under a query's own key, which may be nil. If the answer differs by locality, it returns the entry
+// for the client's locality instead, and the scope of zone.Locate. A signpost need not be valid, because the entries
+// behind it are checked.
+func (p *packed) follow(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+	if e == nil || len(e.Answer()) == 0 || !e.Answer().Has(fastpath.ByLocality) {
+		return e, 0
+	}
+	locality, bits := p.zone.Locate(fastClientOf(q, from))
+	return p.find(q.LocalKey(uint16(locality))), bits
+}
+
+// entry returns the entry for a client's query, valid or not, or nil. See follow.
+func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+	return p.follow(p.find(q.Key[:q.KeyLen]), q, from)
 }
 
 // maxDatacenters is how many datacenters the fast path supports. Queries for any further
@@ -59,10 +87,7 @@ func newFast(src zone.Source) *fast {
 	if !ok {
 		return nil
 	}
-	f := &fast{source: cacheable, versions: fastpath.NewVersions()}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	f.canceled = ctx
+	f := &fast{source: cacheable, versions: fastpath.NewVersions(), noWait: view.NoWait(), start: time.Now()}
 	f.replies.New = func() any { return &fastpath.Reply{} }
 	f.datacenters.Store(&[]string{""})
 	cacheable.OnChange(func(dc string, s view.Subject) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -196,6 +197,18 @@ func shapeConfig(r *rand.Rand, addr string) Config {
 	return cfg
 }
 
+var shapeSubnets = []string{"0.0.0.0/0", "10.9.0.0/16", "10.8.7.0/24", "198.51.100.128/25", "2001:db8:1::/56", "::ffff:10.9.0.0/120"}
+
+// subnet returns a client subnet option.
+func subnet(prefix string) dns.EDNS0 {
+	p := netip.MustParsePrefix(prefix)
+	o := &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: uint8(p.Bits()), Address: p.Addr().AsSlice()}
+	if p.Addr().Is6() {
+		o.Family = 2
+	}
+	return o
+}
+
 func shapeQuestion(r *rand.Rand) []byte {
 	name := shapeForms[r.IntN(len(shapeForms))]
 	if r.IntN(3) == 0 {
@@ -221,6 +234,10 @@ func shapeQuestion(r *rand.Rand) []byte {
 		m.SetEdns0([]uint16{0, 512, 513, 600, 900, 1232, 4096, 65535}[r.IntN(8)], r.IntN(4) == 0)
 		if n := []int{0, 0, 8, 24, 32, 12}[r.IntN(6)]; n > 0 {
 			m.IsEdns0().Option = append(m.IsEdns0().Option, &dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: strings.Repeat("01", n)})
+		}
+		if r.IntN(3) == 0 {
+			o := m.IsEdns0()
+			o.Option = slices.Insert(o.Option, r.IntN(len(o.Option)+1), subnet(shapeSubnets[r.IntN(len(shapeSubnets))]))
 		}
 	}
 	b, err := m.Pack()
@@ -319,7 +336,7 @@ func TestFastAllocates(t *testing.T) {
 			m := question(q.question, q.qtype)
 			if edns {
 				m.SetEdns0(4096, false)
-				m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: "0102030405060708"}}
+				m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: "0102030405060708"}, subnet("10.8.7.0/24")}
 			}
 			req, err := m.Pack()
 			if err != nil {

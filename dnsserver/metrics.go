@@ -28,6 +28,7 @@ type counters struct {
 	limited        atomic.Uint64
 	unknownRefused atomic.Uint64
 	top            *observe.Top
+	steered        steeredCounts
 	rcodes         [maxRcode]atomic.Uint64
 }
 
@@ -148,6 +149,7 @@ func (s *Server) publish(r *metrics.Registry) {
 			countTransfers(r, s.deps.Transfer.Counts())
 		}
 		s.count.top.Publish(r)
+		s.count.steered.publish(r)
 		s.live.Load().observer.Publish(r)
 		s.publishAges(r)
 		for code, n := range st.Rcodes {

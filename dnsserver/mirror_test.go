@@ -182,13 +182,20 @@ func sameNow(t *testing.T, s *Server, req []byte, from client) bool {
 // have no leader, and once they are back.
 func TestPathsAgreeFollowing(t *testing.T) {
 	answered, asked, stale := 0, 0, uint64(0)
-	for seed := range uint64(12) {
+	for seed := range uint64(24) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			all := places{"dc1": newPlace(r), "dc2": newPlace(r)}
-			s, err := New(shapeConfig(r, "127.0.0.1:0"), Deps{
-				Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned,
-			})
+			deps := Deps{Source: clientView(t, all), Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: turned}
+			var draw uint64
+			steered := seed >= 12
+			if steered { // the slow path shuffles such answers twice, so only the catalog's order is the same on both paths
+				deps.Shuffle, deps.Random = keepOrder, func() uint64 { return draw }
+				deps.Datacenters = func() []string { return []string{"dc1", "dc2"} }
+			}
+			cfg := shapeConfig(r, "127.0.0.1:0")
+			cfg.ClientLocalities = someLocalities
+			s, err := New(cfg, deps)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -210,13 +217,17 @@ func TestPathsAgreeFollowing(t *testing.T) {
 				case n < 25:
 					time.Sleep(time.Duration(r.IntN(15)) * time.Minute)
 				}
+				if draw = r.Uint64(); steered && r.IntN(6) == 0 {
+					p.feed.Apply(changefeed.Batch{Index: p.dir.Index() + 1, Changes: someSteering(r, p.dir)})
+				}
 				req := shapeQuestion(r)
 				if r.IntN(3) == 0 {
-					req = pack(t, shapeNames[r.IntN(5)]+[]string{".service.consul.", ".service.dc2.consul."}[r.IntN(2)], shapeTypes[r.IntN(3)])
+					where := []string{"", "", "dc2.", "dc2.", "any.", "all."}[r.IntN(6)]
+					req = pack(t, shapeNames[r.IntN(5)]+".service."+where+"consul.", shapeTypes[r.IntN(3)])
 				}
 				if req != nil {
 					asked++
-					if sameNow(t, s, req, client{addr: local, tcp: r.IntN(4) == 0}) {
+					if sameNow(t, s, req, client{addr: []netip.Addr{local, private}[r.IntN(2)], tcp: r.IntN(4) == 0}) {
 						answered++
 					}
 				}
@@ -278,14 +289,15 @@ func TestFastKeepsFollowing(t *testing.T) {
 			if !fastpath.Parse(req, &q) {
 				t.Fatal(name)
 			}
-			full, renewed, last := 0, 0, s.packedEntry(s.live.Load(), &q)
+			full, renewed := 0, 0
+			last, _ := s.packedEntry(s.live.Load(), &q, from)
 			for range 3600 { // an hour, six times the life of an unused subscription
 				time.Sleep(time.Second)
 				if s.answerFast(req, make([]byte, udpBuffer), from) == nil {
 					full++
 					s.respond(req, make([]byte, udpBuffer), from)
 				}
-				if e := s.packedEntry(s.live.Load(), &q); e != last {
+				if e, _ := s.packedEntry(s.live.Load(), &q, from); e != last {
 					renewed, last = renewed+1, e
 				}
 			}

@@ -1,8 +1,8 @@
 package dnsserver
 
 import (
-	"context"
 	"encoding/binary"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -30,7 +31,7 @@ var packedTypes = [...]uint16{
 }
 
 // packAnswer packs the answer to a query that the slow path has just answered, if possible.
-func (s *Server) packAnswer(req []byte, nameError bool) {
+func (s *Server) packAnswer(req []byte, from client, nameError bool) {
 	live := s.live.Load()
 	if live.packed == nil {
 		return
@@ -39,17 +40,17 @@ func (s *Server) packAnswer(req []byte, nameError bool) {
 	if !fastpath.Parse(req, &q) || !slices.Contains(packedTypes[:], q.Type) {
 		return
 	}
-	if e := s.packedEntry(live, &q); e != nil && len(e.Answer()) == 0 {
-		return // the answer cannot be packed
+	if e, _ := s.packedEntry(live, &q, from); e != nil {
+		return // the answer is packed, or cannot be
 	}
 	defer s.recoverFast(new([]byte))
 	// All data for the answer is in memory now, so the lookups need not wait.
-	s.repack(s.fast.canceled, live, &q, nameError)
+	s.repack(live, &q, from, nameError)
 }
 
 // repack packs the answer to a query unless another goroutine is doing so.
-func (s *Server) repack(ctx context.Context, live *live, q *fastpath.Query, nameError bool) {
-	if expensive(live, q) && time.Now().UnixNano() < s.fast.packAfter.Load() {
+func (s *Server) repack(live *live, q *fastpath.Query, from client, nameError bool) {
+	if expensive(live, q, from) && time.Now().UnixNano() < s.fast.packAfter.Load() {
 		return
 	}
 	turn := &s.fast.packing[binary.BigEndian.Uint16(q.Key[max(0, q.KeyLen/2-2):])%uint16(len(s.fast.packing))]
@@ -57,7 +58,7 @@ func (s *Server) repack(ctx context.Context, live *live, q *fastpath.Query, name
 		return
 	}
 	defer turn.Store(false)
-	p := &packer{ctx: ctx, s: s, live: live, q: q, name: q.Text()}
+	p := &packer{s: s, live: live, q: q, name: q.Text(), client: fastClientOf(q, from)}
 	began := time.Now()
 	answer, mark, ok := p.pack(nameError)
 	if took := time.Since(began); took > slowPacking {
@@ -67,6 +68,11 @@ func (s *Server) repack(ctx context.Context, live *live, q *fastpath.Query, name
 		return
 	}
 	// If Put fails, the slow path keeps answering.
+	if p.byLocality {
+		locality, _ := live.zone.Locate(p.client)
+		_ = live.packed.table.Put(q.LocalKey(uint16(locality)), answer, mark, s.fast.versions.Current)
+		answer = fastpath.Signpost()
+	}
 	_ = live.packed.table.Put(q.Key[:q.KeyLen], answer, mark, s.fast.versions.Current)
 }
 
@@ -81,105 +87,128 @@ const (
 
 // expensive reports whether repacking the answer to q is likely to be slow or to fail. It
 // reports false if q has not been packed before.
-func expensive(live *live, q *fastpath.Query) bool {
-	probe := [1]fastpath.Probe{{Key: q.Key[:q.KeyLen]}}
-	live.packed.table.Find(probe[:])
-	e := probe[0].Entry
+func expensive(live *live, q *fastpath.Query, from client) bool {
+	e, _ := live.packed.entry(q, from)
 	return e != nil && (len(e.Answer()) == 0 || len(e.Answer()) > largeAnswer)
 }
 
-// packedEntry returns the valid entry for a query, or nil.
-func (s *Server) packedEntry(live *live, q *fastpath.Query) *fastpath.Entry {
-	probe := [1]fastpath.Probe{{Key: q.Key[:q.KeyLen]}}
-	live.packed.table.Find(probe[:])
-	e := probe[0].Entry
-	if e == nil || !s.fast.versions.Current(e) || e.Validity().Expires != 0 && time.Now().Unix() >= e.Validity().Expires {
-		return nil
+// packedEntry is like packed.entry, but returns only a valid entry.
+func (s *Server) packedEntry(live *live, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+	var now moment
+	now.reset(s.fast, time.Now())
+	if e, bits := live.packed.entry(q, from); e != nil && now.valid(e) {
+		return e, bits
 	}
-	return e
+	return nil, 0
 }
 
 // packer holds the state for packing the answer to one query.
 type packer struct {
-	ctx  context.Context
 	s    *Server
 	live *live
 	q    *fastpath.Query
 	name string // case-folded query name
+
+	client     netip.Addr
+	byLocality bool // set by pack: the answer holds only for the client's locality
 }
 
 // pack returns the packed answer, its validity, and whether to store it in the table. An empty
 // answer marks the query as unpackable, which prevents retries until the data changes.
 func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool) {
 	none := fastpath.Validity{}
-	rec := &recorder{Source: p.s.deps.Source, f: p.s.fast, own: p.live.cfg.Datacenter}
-	z := p.live.packed.zone.With(rec, rec.shuffle)
+	now := time.Now()
+	began := now.Sub(p.s.fast.start)
+	rec := p.s.newRecorder(p.live, began)
+	z := p.live.packed.zone.With(rec, keepOrder).WithDatacenters(rec.datacenters, rec.joining)
 	name := z.Parse(p.name)
-	if name.Arpa && name.Kind == zone.Empty && p.s.recursor.On() {
+	if !p.worthTrying(name, nameError) {
 		return nil, none, false
 	}
-	switch name.Kind {
-	case zone.Service, zone.Node, zone.Reverse, zone.Empty:
-	default:
+	a := z.AnswerTo(p.s.fast.noWait, name, p.q.Type, p.client)
+	if a.Err != nil {
+		// An expired empty entry replaces the outdated one, which the UDP reader would try to repack for each failing query.
+		return nil, none, !rec.waited && !rec.unusable
+	}
+	if !a.Authoritative || !rec.complete(&a) || !bounded(z, name, &a, rec) {
 		return nil, none, false
 	}
-	if name.Datacenter == "any" || name.Datacenter == "all" {
-		return nil, none, false // the set of datacenters may change
+	if !a.Until.IsZero() {
+		rec.lasts = min(rec.lasts, a.Until.Sub(now), clockCheck)
 	}
-	if nameError && (z.Remote(name) || p.absent()) {
-		return nil, none, false // nonexistent names are unbounded and would fill the table
-	}
-	a := z.AnswerTo(p.ctx, name, p.q.Type, netip.Addr{})
-	if a.Err != nil || a.Stale || !a.Authoritative {
-		return nil, none, false
-	}
-	rec.unpackable = rec.unpackable || a.Source != "" || !a.Until.IsZero() // the name is steered
-	rec.unpackable = rec.unpackable || a.Scoped                            // a target is the name of a prepared query
-	if rec.unpackable && rec.found && len(a.Answer) > 0 {
-		mark := rec.validity
-		mark.Expires = time.Now().Add(packRetry).Unix()
-		return nil, mark, true
-	}
-	if rec.unpackable {
-		return nil, none, false
-	}
-	switch {
-	case rec.lookups > 0 && !rec.found && a.Rcode == dns.RcodeSuccess:
-		return nil, none, false // empty non-terminals are unbounded and would fill the table
-	case rec.lookups == 0:
-		if name.Kind != zone.Empty || z.Remote(name) {
-			return nil, none, false
-		}
-		// Names that have only keywords do not depend on the catalog.
-		rec.validity.Slot, rec.validity.Version = p.s.fast.versions.Of("", uint8(view.KindIndex), "")
-		rec.validity.Session = p.s.fast.source.Validity("").Session
-	case a.Rcode == dns.RcodeNameError:
-		if !rec.found || name.Tag != "" || name.Port != 0 || name.Instance != "" || name.Kind == zone.Reverse {
-			return nil, none, false
-		}
-	case a.Rcode != dns.RcodeSuccess:
-		return nil, none, false
-	}
-	if rec.validity.Session == 0 {
-		return nil, none, false
-	}
-	answer, ok := p.encode(name.Kind, &a, rec.shuffled)
+	p.byLocality = a.ByLocality
+	validity, ok := rec.validity(began)
 	if !ok {
-		answer = nil
+		return nil, none, false
 	}
-	return answer, rec.validity, len(a.Answer) > 0 || ok
+	if a.Scoped || rec.lookups > 1 && drawsTargets(z, &a) { // a.Scoped: a target is a prepared query or a steered name
+		return nil, validity, len(a.Answer) > 0
+	}
+	answer, ok := p.encode(name, &a, rec.nodes > 0)
+	if !ok {
+		return nil, validity, len(a.Answer) > 0
+	}
+	if a.Stale {
+		answer.Mark(fastpath.Stale)
+	}
+	if a.Sticky {
+		answer.Mark(fastpath.ByClient)
+	}
+	answer.SetLabel(p.s.count.steered.labelOf(&a))
+	return answer, validity, true
 }
 
-// packRetry is how long to wait before trying again to pack an answer that needed several
-// lookups. Each attempt costs as much as a slow-path answer.
-const packRetry = 2 * time.Second
+// clockCheck is how long an answer lasts at most that ends at a time of day. Entries expire by the monotonic clock, which does
+// not notice when the time of day is set.
+const clockCheck = 10 * time.Second
 
-// absent reports whether the query name is known not to exist.
-func (p *packer) absent() bool {
-	label, node, ok := p.live.packed.negative.Split(p.q)
-	kind := view.KindService
-	if node {
-		kind = view.KindNode
+// keepOrder is a zone.Shuffle that changes nothing.
+func keepOrder(int, func(i, j int)) {}
+
+// worthTrying reports whether the answer for a name may be packed, as far as that is known without a lookup.
+func (p *packer) worthTrying(name zone.Name, nameError bool) bool {
+	switch name.Kind {
+	case zone.Service:
+		return !nameError || !narrowed(name) && !p.s.fast.source.Lacks(name.Datacenter, view.KindService, []byte(name.Label))
+	case zone.Node, zone.Reverse:
+		return !nameError
+	case zone.Empty:
+		return !nameError && !(name.Arpa && p.s.recursor.On())
 	}
-	return ok && p.s.fast.source.Lacks("", kind, label)
+	return false
+}
+
+// narrowed reports whether a name selects some of a service's instances.
+func narrowed(name zone.Name) bool { return name.Tag != "" || name.Port != 0 || name.Instance != "" }
+
+// bounded reports whether the catalog limits the number of names with such an answer. The others would fill the table.
+func bounded(z *zone.Zone, name zone.Name, a *zone.Reply, rec *recorder) bool {
+	switch {
+	case rec.lookups == 0: // the name has only keywords
+		return name.Kind == zone.Empty && !z.Remote(name) && a.Rcode == dns.RcodeSuccess
+	case !rec.found:
+		return false
+	case a.Rcode == dns.RcodeNameError:
+		return name.Kind == zone.Service && !narrowed(name)
+	}
+	// Any tag that begins with an underscore may be an empty non-terminal.
+	return a.Rcode == dns.RcodeSuccess && (len(a.Answer) > 0 || rec.lookups == 1 || len(a.Choice.Used) > 0)
+}
+
+// complete reports whether the slow path would have made the same reply. It waits for names that are not in memory, but
+// only for those that can change the outcome.
+func (r *recorder) complete(a *zone.Reply) bool {
+	if r.unusable || !r.waited {
+		return !r.unusable
+	}
+	waits := func(t steer.Target) bool { return errors.Is(t.Err, view.ErrWouldWait) }
+	return len(a.Choice.Used) > 0 && !slices.ContainsFunc(a.Choice.Targets, waits)
+}
+
+// drawsTargets reports whether an additional record belongs to a name whose own records differ from reply to reply.
+func drawsTargets(z *zone.Zone, a *zone.Reply) bool {
+	return slices.ContainsFunc(a.Extra, func(rr dns.RR) bool {
+		kind := z.Parse(rr.Header().Name).Kind
+		return kind != zone.Node && kind != zone.Addr
+	})
 }

@@ -2,7 +2,9 @@ package dnsserver
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,84 +17,141 @@ import (
 // recorder is a zone.Source that records which data an answer is made from.
 type recorder struct {
 	zone.Source
-	f          *fast
-	mu         sync.Mutex // the zone may run lookups concurrently
-	own        string     // name of the local datacenter
-	validity   fastpath.Validity
-	lookups    int  // number of lookups made for the answer
-	found      bool // the service, node or address exists
-	unpackable bool // the answer cannot be packed
-	shuffled   int  // number of instances passed to shuffle
+	f       *fast
+	own     string   // name of the local datacenter
+	listing *listing // nil if there is no recent one
+
+	mu       sync.Mutex // the zone may run lookups concurrently
+	seen     []sighting
+	lasts    time.Duration // how long all results last
+	lookups  int           // number of names looked up
+	nodes    int           // number of nodes among them
+	found    bool          // a service, node or address exists
+	listed   bool          // the zone has asked for the list of datacenters
+	waited   bool          // the lookup of a service has failed with view.ErrWouldWait
+	unusable bool          // another lookup has, or has no dependency that could describe it
 }
 
-// shuffle counts the instances and keeps their order.
-func (r *recorder) shuffle(n int, _ func(i, j int)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.shuffled += n
+// sighting is a dependency whose datacenter has no index yet. Only answers that exist get one, so that queries for
+// made-up datacenters cannot use them up.
+type sighting struct {
+	fastpath.Dependency
+	datacenter string
 }
 
-func (r *recorder) begin(dc string, s view.Subject) {
-	number, ok := r.f.datacenterID(dc)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.lookups++
-	if !ok || r.lookups > 1 {
-		r.unpackable = true
-		return
-	}
-	r.validity.Datacenter = number
-	r.validity.Slot, r.validity.Version = r.f.versions.Of(dc, uint8(s.Kind), s.Name)
-	if touch := r.f.source.Validity(dc).Touch; touch > 0 {
-		r.validity.Expires = time.Now().Add(touch).Unix()
-	}
+func (s *Server) newRecorder(live *live, clock time.Duration) *recorder {
+	return &recorder{Source: s.deps.Source, f: s.fast, own: live.cfg.Datacenter, listing: s.fast.listed(clock), lasts: view.Forever}
 }
 
-func (r *recorder) end(found bool, st view.State, err error) {
+// unnamed is the subject of a dependency that has no name. No change of it is reported.
+var unnamed = view.Subject{Kind: view.KindIndex}
+
+// record runs a lookup and notes what its result depends on.
+func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, view.State, error)) (*T, view.State, error) {
+	if catalog.EqualFold(dc, r.own) {
+		dc = ""
+	}
+	d := sighting{datacenter: dc}
+	d.Slot, d.Version = r.f.versions.Of(catalog.Fold(dc), uint8(s.Kind), s.Name)
+	before := r.f.source.Validity(dc)
+	v, st, err := lookup()
+	after := r.f.source.Validity(dc)
+	d.Absent = v == nil && s != unnamed
+	d.Stamp = before.Stamp(d.Absent)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.validity.Session, r.found = st.Session, found
-	if err != nil || st.Stale || st.Session == 0 {
-		r.unpackable = true
+	if s != unnamed {
+		r.lookups++
 	}
+	if s.Kind == view.KindNode {
+		r.nodes++
+	}
+	r.found = r.found || v != nil
+	if errors.Is(err, view.ErrWouldWait) {
+		// The answer is packed only if it does not depend on this lookup.
+		r.waited, r.unusable = true, r.unusable || s.Kind != view.KindService
+		return v, st, err
+	}
+	r.lasts = min(r.lasts, after.Lasts(st, err))
+	if !slices.Contains(r.seen, d) {
+		r.seen = append(r.seen, d)
+	}
+	return v, st, err
 }
 
 // Service implements zone.Source.
 func (r *recorder) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
-	r.begin(r.canonical(dc), view.Subject{Kind: view.KindService, Name: catalog.Fold(name)})
-	v, st, err := r.Source.Service(ctx, dc, name)
-	r.end(v != nil, st, err)
-	return v, st, err
+	return record(r, dc, view.Subject{Kind: view.KindService, Name: catalog.Fold(name)}, func() (*view.Service, view.State, error) {
+		return r.Source.Service(ctx, dc, name)
+	})
 }
 
 // Endpoints implements zone.Source.
 func (r *recorder) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
-	r.begin(r.canonical(dc), view.EndpointsSubject(service))
-	v, st, err := r.Source.Endpoints(ctx, dc, service)
-	r.end(v != nil, st, err)
-	return v, st, err
+	return record(r, dc, view.EndpointsSubject(service), func() (*view.Service, view.State, error) {
+		return r.Source.Endpoints(ctx, dc, service)
+	})
 }
 
 // Node implements zone.Source.
 func (r *recorder) Node(ctx context.Context, dc, name string) (*view.Node, view.State, error) {
-	r.begin(r.canonical(dc), view.Subject{Kind: view.KindNode, Name: catalog.Fold(name)})
-	v, st, err := r.Source.Node(ctx, dc, name)
-	r.end(v != nil, st, err)
-	return v, st, err
+	return record(r, dc, view.Subject{Kind: view.KindNode, Name: catalog.Fold(name)}, func() (*view.Node, view.State, error) {
+		return r.Source.Node(ctx, dc, name)
+	})
 }
 
 // Address implements zone.Source.
 func (r *recorder) Address(ctx context.Context, dc string, a netip.Addr) (*view.Address, view.State, error) {
-	r.begin(r.canonical(dc), view.AddressSubject(a))
-	v, st, err := r.Source.Address(ctx, dc, a)
-	r.end(v != nil, st, err)
-	return v, st, err
+	return record(r, dc, view.AddressSubject(a), func() (*view.Address, view.State, error) { return r.Source.Address(ctx, dc, a) })
 }
 
-// canonical returns "" if dc is the local datacenter, as the fast path expects, and dc otherwise.
-func (r *recorder) canonical(dc string) string {
-	if catalog.EqualFold(dc, r.own) {
-		return ""
+// State implements zone.Source.
+func (r *recorder) State(ctx context.Context, dc string) (view.State, error) {
+	_, st, err := record(r, dc, unnamed, func() (*struct{}, view.State, error) {
+		st, err := r.Source.State(ctx, dc)
+		return nil, st, err
+	})
+	return st, err
+}
+
+// Below implements zone.Source.
+func (r *recorder) Below(ctx context.Context, dc, name string) bool {
+	r.mu.Lock()
+	r.unusable = true
+	r.mu.Unlock()
+	return r.Source.Below(ctx, dc, name)
+}
+
+// datacenters is zone.Options.Datacenters.
+func (r *recorder) datacenters() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.listed = true
+	if r.listing == nil {
+		r.unusable = true
+		return nil
 	}
-	return dc
+	return r.listing.names
+}
+
+// joining is zone.Options.Joining.
+func (r *recorder) joining() bool { return r.listing != nil && r.listing.joining }
+
+// validity returns what the answer depends on, given the time before its first lookup. It reports false if the fast path
+// has no index left for a datacenter.
+func (r *recorder) validity(began time.Duration) (v fastpath.Validity, ok bool) {
+	v.Expires = began + min(r.lasts, view.Forever-began)
+	for _, d := range r.seen {
+		if d.Source, ok = r.f.datacenterID(d.datacenter); !ok {
+			return v, false
+		}
+		v.Dependencies = append(v.Dependencies, d.Dependency)
+	}
+	if r.listed {
+		d := fastpath.Dependency{Source: listSource, Stamp: r.listing.stamp}
+		d.Slot, d.Version = r.f.versions.Of("", uint8(unnamed.Kind), unnamed.Name)
+		v.Dependencies = append(v.Dependencies, d)
+	}
+	return v, true
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/view"
 )
@@ -43,7 +44,7 @@ func (s *Server) respond(req, out []byte, from client) []byte {
 func (s *Server) answerSlow(req, out []byte, from client) []byte {
 	resp := s.handle(req, out, from)
 	if s.fast != nil && len(resp) >= headerLen && resp[3]&rcodeMask != dns.RcodeServerFailure {
-		s.packAnswer(req, resp[3]&rcodeMask == dns.RcodeNameError)
+		s.packAnswer(req, from, resp[3]&rcodeMask == dns.RcodeNameError)
 	}
 	return resp
 }
@@ -198,6 +199,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 	if recursion {
 		s.resolveAliases(r, m, name, opt, live, from)
 	}
+	s.count.steered.add(s.count.steered.labelOf(&a), 1)
 	s.finish(r, &a, live, opt, from)
 	return r
 }
@@ -231,7 +233,11 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 		own = replyOPT(opt, info)
 		explainFailure(own, a.Err)
 		if e := subnetOf(own); e != nil {
-			e.SourceScope = scopeOf(a, live.zone, clientOf(opt, from), e.SourceNetmask)
+			bits := 0
+			if a.ByLocality {
+				_, bits = live.zone.Locate(clientOf(opt, from))
+			}
+			e.SourceScope = scopeOf(e.SourceNetmask, bits, a.Scoped || a.Sticky)
 		}
 		room.Size -= dns.Len(own)
 	}
@@ -249,16 +255,24 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	}
 }
 
-// scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1).
-func scopeOf(a *zone.Reply, z *zone.Zone, client netip.Addr, source uint8) (scope uint8) {
-	if a.ByLocality && source > 0 {
-		_, bits := z.Locate(client)
-		scope = uint8(bits)
+// scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1). The client's locality
+// is the same within localityBits, which is 0 if it does not matter.
+func scopeOf(source uint8, localityBits int, byClient bool) uint8 {
+	switch {
+	case source == 0:
+		return 0
+	case byClient:
+		return max(source, uint8(localityBits))
 	}
-	if a.Scoped || a.Sticky {
-		scope = max(scope, source)
+	return uint8(localityBits)
+}
+
+// fastClientOf is clientOf for the fast path.
+func fastClientOf(q *fastpath.Query, from client) netip.Addr {
+	if q.SubnetBits() > 0 {
+		return q.Subnet().Addr().Unmap()
 	}
-	return scope
+	return from.addr.Unmap()
 }
 
 // clientOf returns the query's EDNS client subnet address (RFC 7871) if present, and the

@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"consul.internal/dnsserver/fastpath"
@@ -15,19 +16,18 @@ const batch = udp.BatchSize
 
 // responder answers queries on the fast path, one batch at a time. It is used by one goroutine.
 type responder struct {
-	s            *Server
-	live         *live
-	now          time.Time
-	ownValidity  view.Validity
-	validities   [maxDatacenters]view.Validity
-	haveValidity [maxDatacenters]bool // whether validities[i] has been loaded for this batch
-	queries      [batch]fastpath.Query
-	probes       [batch]fastpath.Probe
-	slots        [batch]int8 // index in probes, or -1 if the slow path must answer
-	reply        fastpath.Reply
-	tally        tally
-	scratch      []byte // copy of a query for the observer, as the answer overwrites it
-	repacked     int    // number of answers repacked in this batch
+	s        *Server
+	live     *live
+	now      time.Time
+	moment   moment
+	own      view.Validity // of the local datacenter
+	queries  [batch]fastpath.Query
+	probes   [batch]fastpath.Probe
+	slots    [batch]int8 // index in probes, or -1 if the slow path must answer
+	reply    fastpath.Reply
+	tally    tally
+	scratch  []byte // copy of a query for the observer, as the answer overwrites it
+	repacked int    // number of answers repacked in this batch
 }
 
 // A responder repacks changed answers inline, within these limits. Deferring to the slow path
@@ -50,16 +50,15 @@ func newResponder(s *Server) *responder {
 // every query in the batch has already arrived.
 func (c *responder) read(msgs [][]byte) {
 	c.live, c.now = c.s.live.Load(), time.Now()
-	c.ownValidity = view.Validity{}
-	clear(c.haveValidity[:])
 	c.repacked = 0
 	if c.live.packed != nil {
-		c.ownValidity = c.s.fast.source.Validity("")
+		c.moment.reset(c.s.fast, c.now)
+		c.own = c.moment.load(0)
 	}
 	n := 0
 	for i, m := range msgs {
 		c.slots[i] = -1
-		if c.ownValidity.Session == 0 || !fastpath.Parse(m, &c.queries[i]) {
+		if c.live.packed == nil || !fastpath.Parse(m, &c.queries[i]) {
 			continue
 		}
 		q := &c.queries[i]
@@ -102,81 +101,100 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		}
 		room = zone.RoomUDP(size, c.live.cfg.UDPAnswerLimit)
 	}
-	room.Size -= q.OPTLen()
-	r.Room, r.Serial = fastpath.Room(room), uint32(c.ownValidity.Index)
+	r.Room, r.Serial = fastpath.Room(room), uint32(c.own.Index)
 	r.RA = c.s.recursor.Serves(from.addr)
 	r.TC = c.live.cfg.EnableTruncate || capped
-	if e != nil && !c.valid(e) {
-		e = c.refresh(q, e)
+	e, localityBits := c.live.packed.follow(e, q, from)
+	if e != nil && !c.moment.valid(e) {
+		e, localityBits = c.refresh(q, e, from)
 	}
-	if e != nil {
-		if len(e.Answer()) == 0 {
-			return 0 // this answer cannot be packed
+	var a fastpath.Answer
+	rcode := rcodeNameError
+	switch {
+	case e != nil && len(e.Answer()) > 0:
+		a = e.Answer()
+		rcode, r.Stale = a.Rcode(), a.Has(fastpath.Stale)
+		r.Scope = scopeOf(q.SubnetBits(), localityBits, a.Has(fastpath.ByClient))
+		if a.Draws() {
+			r.Seed = c.seed(a, q, from)
 		}
-		a := fastpath.Answer(e.Answer())
-		if a.Rcode() == rcodeNameError && c.s.guards.unknownExceeded(guard, q.Name(), trusted, from.addr, c.now) {
-			return c.refuse(msg, q, guarded, from)
-		}
-		n, cut, ok := a.Write(msg, q, r)
-		if !ok && !q.Lower && a.OnlySOA() {
-			n, ok = c.live.packed.negative.WriteSOA(msg, q, r, a.Rcode())
-		}
-		if !ok {
-			return 0
-		}
-		if cut && capped {
-			c.s.noteCut(guard, from.addr, c.now)
-		}
-		c.tally.add(q, a.Rcode(), cut)
-		return c.limitRate(n, msg, q, a.Rcode(), guarded, from)
-	}
-	if q.Type == typeAXFR {
+	case e == nil && c.lacks(q):
+		r.Stale, r.Scope, r.Label = c.own.Stale, 0, fastpath.Label{}
+	default:
 		return 0
 	}
-	label, node, ok := c.live.packed.negative.Split(q)
+	if rcode == rcodeNameError && c.s.guards.unknownExceeded(guard, q.Name(), trusted, from.addr, c.now) {
+		return c.refuse(msg, q, guarded, from)
+	}
+	r.Room.Size -= q.OPTLen(r)
+	var n int
+	var cut, ok bool
+	if a != nil {
+		n, cut, ok = a.Write(msg, q, r)
+	} else {
+		n, ok = c.live.packed.negative.Write(msg, q, r)
+	}
 	if !ok {
 		return 0
 	}
+	if cut && capped {
+		c.s.noteCut(guard, from.addr, c.now)
+	}
+	c.tally.add(q, rcode, cut, r.Stale)
+	if r.Label.Level != 0 {
+		c.tally.addLabel(r.Label)
+	}
+	return c.limitRate(n, msg, q, rcode, guarded, from)
+}
+
+// seed returns the number from which the addresses of an answer are drawn.
+func (c *responder) seed(a fastpath.Answer, q *fastpath.Query, from client) uint64 {
+	switch {
+	case a.Has(fastpath.ByClient):
+		return c.live.zone.ClientKey(fastClientOf(q, from))
+	case c.s.deps.Random != nil:
+		return c.s.deps.Random()
+	}
+	return rand.Uint64()
+}
+
+// lacks reports whether q is for a service or node that the local datacenter is known not to have.
+func (c *responder) lacks(q *fastpath.Query) bool {
+	if q.Type == typeAXFR || c.own.Session == 0 && !c.own.Stale {
+		return false
+	}
+	label, node, ok := c.live.packed.negative.Split(q)
 	kind := view.KindService
 	if node {
 		kind = view.KindNode
 	}
-	if !c.s.fast.source.Lacks("", kind, label) {
-		return 0
-	}
-	if c.s.guards.unknownExceeded(guard, q.Name(), trusted, from.addr, c.now) {
-		return c.refuse(msg, q, guarded, from)
-	}
-	n, ok := c.live.packed.negative.Write(msg, q, r)
-	if !ok {
-		return 0
-	}
-	c.tally.add(q, rcodeNameError, false)
-	return c.limitRate(n, msg, q, rcodeNameError, guarded, from)
+	return ok && c.s.fast.source.Lacks("", kind, label)
 }
 
-// refresh repacks an outdated answer from in-memory data. It returns nil if the query must take
-// the slow path instead.
-func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry) *fastpath.Entry {
-	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.repacked == maxRepacked {
-		return nil
+// refresh repacks an outdated answer from in-memory data, and returns what packedEntry does. The entry is nil if the query must
+// take the slow path instead.
+func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client) (e *fastpath.Entry, localityBits int) {
+	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q) {
+		return nil, 0
+	}
+	// An earlier query of the batch may have repacked it.
+	if e, localityBits = c.s.packedEntry(c.live, q, from); e != nil || c.repacked == maxRepacked {
+		return e, localityBits
 	}
 	c.repacked++
-	c.s.repack(c.s.fast.canceled, c.live, q, fastpath.Answer(old.Answer()).Rcode() == rcodeNameError)
-	if e := c.s.packedEntry(c.live, q); e != nil && c.valid(e) {
-		return e
-	}
-	return nil
+	c.s.repack(c.live, q, from, false)
+	return c.s.packedEntry(c.live, q, from)
 }
 
 // refuse writes a REFUSED reply for a client that has queried too many nonexistent names.
 func (c *responder) refuse(msg []byte, q *fastpath.Query, guarded bool, from client) int {
+	c.reply.Stale, c.reply.Scope = false, 0
 	n := q.Refuse(msg, &c.reply)
 	if n == 0 {
 		return 0
 	}
 	c.s.count.unknownRefused.Add(1)
-	c.tally.add(q, rcodeRefused, false)
+	c.tally.add(q, rcodeRefused, false, false)
 	return c.limitRate(n, msg, q, rcodeRefused, guarded, from)
 }
 
@@ -197,22 +215,6 @@ func (c *responder) limitRate(n int, msg []byte, q *fastpath.Query, rcode int, g
 		}
 	}
 	return n
-}
-
-// valid reports whether the data that e was built from is unchanged and not stale.
-func (c *responder) valid(e *fastpath.Entry) bool {
-	m := e.Validity()
-	if !c.s.fast.versions.Unchanged(&m) || m.Expires != 0 && c.now.Unix() >= m.Expires {
-		return false
-	}
-	if m.Datacenter == 0 {
-		return m.Session == c.ownValidity.Session
-	}
-	if !c.haveValidity[m.Datacenter] {
-		c.haveValidity[m.Datacenter] = true
-		c.validities[m.Datacenter] = c.s.fast.source.Validity((*c.s.fast.datacenters.Load())[m.Datacenter])
-	}
-	return m.Session == c.validities[m.Datacenter].Session
 }
 
 // answerFast answers one query into out. It returns nil if the slow path must answer, and an

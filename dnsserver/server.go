@@ -35,6 +35,7 @@ type Deps struct {
 	Source  zone.Source
 	Logger  *zap.Logger
 	Shuffle zone.Shuffle                                   // optional; the default is math/rand
+	Random  func() uint64                                  // see zone.Options
 	Execute zone.Execute                                   // optional; nil disables prepared queries
 	Hides   func(ctx context.Context, service string) bool // see zone.Options
 	Far     func() bool                                    // see zone.Options
@@ -146,6 +147,10 @@ func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
 	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
+	opt.Random = s.deps.Random
+	if s.fast != nil && opt.Datacenters != nil {
+		opt.Datacenters = s.listDatacenters
+	}
 	if cfg.Sort == sortNear {
 		opt.Near = s.deps.Near
 	}

@@ -11,10 +11,31 @@ import (
 type tally struct {
 	rcodes    [maxPackedRcode + 1]uint32
 	truncated uint32
+	stale     uint32
 	total     uint32
 	types     [len(timedTypes)]uint32
+	// labels[:labelled] counts the answers of steered names.
+	labels   [batch]labelCount
+	labelled int
 	// others counts queries whose type is not in timedTypes; reverse counts reverse lookups.
 	others, reverse uint32
+}
+
+type labelCount struct {
+	fastpath.Label
+	n uint32
+}
+
+// addLabel counts the answer of a steered name.
+func (t *tally) addLabel(l fastpath.Label) {
+	for i := range t.labelled {
+		if t.labels[i].Label == l {
+			t.labels[i].n++
+			return
+		}
+	}
+	t.labels[t.labelled] = labelCount{l, 1}
+	t.labelled++
 }
 
 // arpa is the suffix of reverse-lookup names, in wire format.
@@ -23,11 +44,14 @@ var arpa = []byte("\x04arpa\x00")
 // maxPackedRcode is a mask for the response codes of packed answers.
 const maxPackedRcode = 7
 
-func (t *tally) add(q *fastpath.Query, rcode int, cut bool) {
+func (t *tally) add(q *fastpath.Query, rcode int, cut, stale bool) {
 	t.total++
 	t.rcodes[rcode&maxPackedRcode]++
 	if cut {
 		t.truncated++
+	}
+	if stale {
+		t.stale++
 	}
 	if bytes.HasSuffix(q.Name(), arpa) {
 		t.reverse++
@@ -55,6 +79,12 @@ func (t *tally) flush(s *Server, began time.Time, n int) {
 	}
 	if t.truncated > 0 {
 		s.count.truncated.Add(uint64(t.truncated))
+	}
+	if t.stale > 0 {
+		s.count.stale.Add(uint64(t.stale))
+	}
+	for _, l := range t.labels[:t.labelled] {
+		s.count.steered.add(l.Label, uint64(l.n))
 	}
 	if s.timers.on {
 		took := time.Since(began)

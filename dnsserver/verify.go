@@ -18,11 +18,10 @@ func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
 			swap(i, n-1-i)
 		}
 	}
-	keep := func(int, func(i, j int)) {}
 	if len(a.Answer) < 2 || len(a.Ns) > 0 || p.q.Type == dns.TypeANY || p.q.Type == dns.TypeTXT {
-		return p.matches(answer, a, keep)
+		return p.matches(answer, a, keepOrder)
 	}
-	if !p.matches(answer, a, keep) {
+	if !p.matches(answer, a, keepOrder) {
 		return false
 	}
 	b := *a

@@ -117,6 +117,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers from data that may be behind"
           description: "It does not reach a server that knows a leader. consul_dns_data_age_seconds says of which datacenter."
+      - alert: ConsulServiceOnLastResort
+        expr: sum by (job, service) (rate(consul_dns_last_resort[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} has no healthy instance, and DNS answers with failing ones"
+          description: "The LastResort of its traffic-policy is in use. Run: consul explain {{ $labels.service }}.service.consul"
       - alert: ConsulDatacenterCutOff
         expr: consul_dns_data_age_seconds > 30
         for: 1m

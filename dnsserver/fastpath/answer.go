@@ -9,22 +9,26 @@ import (
 // Answer is the packed part of a reply that follows the question. It is immutable.
 //
 // It begins with a header of two-byte fields at the offsets defined below. The layout of the
-// rest depends on the answer's shape: static, addresses or targets.
+// rest depends on the answer's shape: static, addresses, targets or drawn.
 type Answer []byte
 
 // Offsets of the header's fields.
 const (
-	atShape  = 2 * iota
-	atLower  // 1 if valid only for names in lower case
-	atFlags  // reply flags: AA and the response code
-	atCount  // number of records in the answer section
-	atNs     // static: number of records in the authority section
-	atExtra  // static: number of records in the additional section; targets: number of groups
-	atWidth  // addresses: length of a record
-	atMost   // addresses: maximum records per reply; 0 means no limit
-	atSerial // static: offset of the SOA serial in the body, or noSerial
-	atPlain  // static: uncompressed reply length; targets: uncompressed length of all records, excluding SRV owner names
-	atSize   // static: reply length; targets: total length of all records
+	atShape   = 2 * iota
+	atLower   // 1 if valid only for names in lower case
+	atFlags   // reply flags: AA and the response code
+	atCount   // number of records in the answer section
+	atNs      // static: number of records in the authority section; drawn: number of levels
+	atExtra   // static: number of records in the additional section; targets: number of groups; drawn: see Drawn.Largest
+	atWidth   // addresses, drawn: length of a record
+	atMost    // addresses, drawn: maximum records per reply; 0 means no limit
+	atSerial  // static: offset of the SOA serial in the body, or noSerial
+	atPlain   // static: uncompressed reply length; targets: uncompressed length of all records, excluding SRV owner names
+	atSize    // static: reply length; targets: total length of all records
+	atDomain  // length of the domain at the end of the query name, if the records repeat it; see SetDomain
+	atMarks   // the Marks
+	atLevel   // Label.Level
+	atService // Label.Service
 	atBody
 )
 
@@ -32,6 +36,7 @@ const (
 	shapeStatic = iota
 	shapeAddresses
 	shapeTargets
+	shapeDrawn
 
 	noSerial = 1<<16 - 1
 	// maxPointer is the largest offset that a compression pointer can have (RFC 1035, section
@@ -211,27 +216,70 @@ func (s *Targets) size(name int, plain bool) int {
 	return total
 }
 
+// Marks are properties of an answer that its records do not show.
+type Marks uint16
+
+// The marks of an answer.
+const (
+	Stale    Marks = 1 << iota // see Reply.Stale
+	ByClient                   // the answer holds only for the client's address or subnet
+	// ByLocality marks an answer without records. The name's real answers are stored under Query.LocalKey.
+	ByLocality
+)
+
+// Mark adds marks to an answer that is not in use yet.
+func (a Answer) Mark(m Marks) { a.set(atMarks, a.field(atMarks)|int(m)) }
+
+// Has reports whether the answer has a mark.
+func (a Answer) Has(m Marks) bool { return Marks(a.field(atMarks))&m != 0 }
+
+// Signpost returns the answer with the mark ByLocality.
+func Signpost() Answer {
+	a := head(shapeStatic, 0, false)
+	a.Mark(ByLocality)
+	return a
+}
+
+// Label says how the caller counts a reply. Both numbers are the caller's; 0 means that there is none.
+type Label struct {
+	Level   uint8
+	Service uint16
+}
+
+// SetLabel sets the label of an answer that is not in use yet. A Drawn has a Label.Level for each of its levels instead.
+func (a Answer) SetLabel(l Label) {
+	a.set(atLevel, int(l.Level))
+	a.set(atService, int(l.Service))
+}
+
+// SetDomain gives the length of the zone's domain in wire format, for an answer that is not in use yet. The answer must be the
+// zone's SOA record alone, or SRV records whose targets all end in the domain. It then serves query names in any case.
+func (a Answer) SetDomain(length int) { a.set(atDomain, length) }
+
 // Rcode returns the response code.
 func (a Answer) Rcode() int { return a.field(atFlags) & 0xF }
-
-// OnlySOA reports whether an SOA record is the only record in the reply.
-func (a Answer) OnlySOA() bool {
-	return a.field(atShape) == shapeStatic && a.field(atSerial) != noSerial &&
-		a.field(atCount) == 0 && a.field(atNs) == 1 && a.field(atExtra) == 0
-}
 
 // Write overwrites the query at the start of msg with the reply. It returns the reply's length
 // and whether records were dropped to make it fit. If the slow path must answer, ok is false
 // and msg is unchanged.
 func (a Answer) Write(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
-	if a.field(atLower) != 0 && !q.Lower {
-		return 0, false, false
+	r.Label = Label{uint8(a.field(atLevel)), uint16(a.field(atService))}
+	if !q.Lower && a.field(atLower) != 0 {
+		if a.field(atDomain) == 0 {
+			return 0, false, false
+		}
+		if a.field(atShape) == shapeStatic {
+			n, ok = a.respellSOA(msg, q, r)
+			return n, false, ok
+		}
 	}
 	switch a.field(atShape) {
 	case shapeStatic:
 		return a.writeStatic(msg, q, r)
 	case shapeAddresses:
 		return a.writeAddresses(msg, q, r)
+	case shapeDrawn:
+		return a.writeDrawn(msg, q, r)
 	default:
 		return a.writeTargets(msg, q, r)
 	}
@@ -243,7 +291,7 @@ func (a Answer) writeStatic(msg []byte, q *Query, r *Reply) (n int, cut, ok bool
 		size = a.field(atPlain)
 	}
 	body := a[atBody:]
-	if size > r.Room.Size || a.field(atCount) > r.Room.Answers || q.End+len(body)+q.OPTLen() > len(msg) {
+	if size > r.Room.Size || a.field(atCount) > r.Room.Answers || q.End+len(body)+q.OPTLen(r) > len(msg) {
 		return 0, false, false
 	}
 	q.writeHeader(msg, r, uint16(a.field(atFlags)), a.field(atCount), a.field(atNs), a.field(atExtra))
@@ -254,23 +302,24 @@ func (a Answer) writeStatic(msg []byte, q *Query, r *Reply) (n int, cut, ok bool
 	return q.appendOPT(msg, n, r), false, true
 }
 
+// fitting returns how many address records of a width fit into the reply.
+func (q *Query) fitting(width int, r *Reply) int {
+	if r.Room.Plain {
+		width += len(q.Name()) - len(owner)
+	}
+	return min(r.Room.Answers, (r.Room.Size-q.End)/width)
+}
+
 func (a Answer) writeAddresses(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
 	count, width := a.field(atCount), a.field(atWidth)
 	k := count
 	if most := a.field(atMost); most > 0 {
 		k = min(k, most)
 	}
-	if k > r.Room.Answers {
-		k, cut = r.Room.Answers, true
-	}
-	each := width
-	if r.Room.Plain {
-		each += len(q.Name()) - len(owner)
-	}
-	if fit := (r.Room.Size - q.End) / each; k > fit {
+	if fit := q.fitting(width, r); k > fit {
 		k, cut = fit, true
 	}
-	if k <= 0 || q.End+k*width+q.OPTLen() > len(msg) {
+	if k <= 0 || q.End+k*width+q.OPTLen(r) > len(msg) {
 		return 0, false, false
 	}
 	flags := uint16(a.field(atFlags))

@@ -3,13 +3,14 @@
 // Parse accepts only the common form of query; anything else takes the slow path.
 // An Answer is the part of a reply that follows the question. It is packed once by
 // a DNS library and written many times, each time with its records reshuffled and
-// truncated to the size that the client accepts. A Negative writes replies for
+// truncated to the size that the client accepts. The addresses of a name with a
+// traffic policy are drawn by package steer, as on the slow path. A Negative writes replies for
 // nonexistent names.
 //
 // A Table maps questions to answers. Readers take no lock, since entries are
 // replaced atomically. Each entry is a single pointer-free block, which the garbage
-// collector need not scan. An entry is valid until its counter in Versions changes
-// or the view session that supplied its data goes stale.
+// collector need not scan. An entry has a Dependency for each name that it is
+// made from, with the name's counter in Versions and the state of its datacenter.
 //
 // The package does no I/O and only reproduces decisions that the slow path has
 // already made.

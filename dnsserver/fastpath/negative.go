@@ -22,7 +22,7 @@ type Zone struct {
 // Negative writes replies for services and nodes that do not exist. It is immutable.
 type Negative struct {
 	suffixes []suffix
-	soa      [20]byte // serial, refresh, retry, expire and minimum
+	timers   [timersLen]byte
 	ttl      uint32
 }
 
@@ -41,8 +41,8 @@ var (
 // NewNegative precomputes the name suffixes and SOA record for negative replies in z.
 func NewNegative(z Zone) (*Negative, error) {
 	n := &Negative{ttl: z.TTL}
-	for i, v := range []uint32{0, z.Refresh, z.Retry, z.Expire, z.Minimum} {
-		binary.BigEndian.PutUint32(n.soa[4*i:], v)
+	for i, v := range []uint32{z.Refresh, z.Retry, z.Expire, z.Minimum} {
+		binary.BigEndian.PutUint32(n.timers[4*i:], v)
 	}
 	for _, d := range z.Domains {
 		domain, err := packName(d)
@@ -122,61 +122,60 @@ func (n *Negative) find(rest []byte) int {
 
 // Write overwrites a query that Split has accepted with an NXDOMAIN reply.
 func (n *Negative) Write(msg []byte, q *Query, r *Reply) (length int, ok bool) {
-	return n.WriteSOA(msg, q, r, rcodeNameError)
+	for rest := q.Name(); rest[0] != 0; rest = rest[1+int(rest[0]):] {
+		if i := n.find(rest); i >= 0 {
+			return q.writeSOA(msg, r, rcodeNameError, n.suffixes[i].domain, n.ttl, n.timers[:])
+		}
+	}
+	return 0, false
 }
 
-// WriteSOA overwrites the query in msg with a reply containing only the SOA record. The query
-// must be for a service, a node, or a name directly below either.
-func (n *Negative) WriteSOA(msg []byte, q *Query, r *Reply, rcode int) (length int, ok bool) {
-	name := q.Name()
-	domain := 0
-	for at, tries := 0, 0; domain == 0; tries++ {
-		if tries > 2 || name[at] == 0 {
-			return 0, false
-		}
-		if i := n.find(name[at:]); i >= 0 {
-			domain = n.suffixes[i].domain
-			break
-		}
-		at += 1 + int(name[at])
+// respellSOA writes an answer that is only an SOA record for a query name that is not in lower case.
+func (a Answer) respellSOA(msg []byte, q *Query, r *Reply) (length int, ok bool) {
+	const ttlAt = len(owner) + fixedLen
+	body := a[atBody:]
+	return q.writeSOA(msg, r, a.Rcode(), a.field(atDomain), binary.BigEndian.Uint32(body[ttlAt:]), body[len(body)-timersLen:])
+}
+
+// writeSOA overwrites the query in msg with a reply containing only the SOA record. The zone's name is the last domain bytes of
+// the query name.
+func (q *Query) writeSOA(msg []byte, r *Reply, rcode, domain int, ttl uint32, timers []byte) (length int, ok bool) {
+	// The SOA owner name is lower case. Its labels are written out until the rest is spelled as in the question.
+	name := q.Name()[len(q.Name())-domain:]
+	own := 0
+	for asked := q.spelled(msg, domain); !q.Lower && !bytes.Equal(asked[own:], name[own:]); {
+		own += 1 + int(name[own])
 	}
-	// The SOA owner name is lower case. If the question spells the domain differently, write the
-	// owner out in full instead of pointing to the question.
-	asked := msg[headerLen+len(name)-domain:]
-	own := []byte(nil)
-	if !q.Lower && !bytes.Equal(asked[:domain], name[len(name)-domain:]) {
-		if own = name[len(name)-domain:]; int(own[0])+2 < domain {
-			return 0, false // a suffix of the domain might match in case and be compressible
-		}
+	first := own + len(owner)
+	if name[own] == 0 {
+		first = domain
 	}
-	const rest = 2 + 2 + 4 + 2 + len(Negative{}.soa) // type, class, TTL, data length, serial and timers
-	first := len(owner)
-	if own != nil {
-		first = len(own)
-	}
+	const rest = 2 + 2 + 4 + 2 + 4 + timersLen // type, class, TTL, data length, serial and timers
 	size := q.End + first + len(nsLabel) + len(owner) + len(hostmasterLabel) + len(owner) + rest
 	plain := q.End + domain + len(nsLabel) + domain + len(hostmasterLabel) + domain + rest
-	if size > r.Room.Size || r.Room.Plain && plain > r.Room.Size || size+q.OPTLen() > len(msg) {
+	if size > r.Room.Size || r.Room.Plain && plain > r.Room.Size || size+q.OPTLen(r) > len(msg) {
 		return 0, false
 	}
 	q.writeHeader(msg, r, FlagAA|uint16(rcode), 0, 1, 0)
-	pointer := 0xC000 | uint16(headerLen+len(name)-domain)
-	b := msg[q.End:q.End]
-	if own != nil {
-		b = append(b, own...)
-		pointer = 0xC000 | uint16(q.End)
+	pointer := 0xC000 | uint16(q.End-fixedLen-domain+own)
+	b := append(msg[q.End:q.End], name[:own]...)
+	if name[own] == 0 {
+		b = append(b, 0)
 	} else {
 		b = binary.BigEndian.AppendUint16(b, pointer)
 	}
+	if own > 0 {
+		pointer = 0xC000 | uint16(q.End)
+	}
 	b = append(b, 0, typeSOA, 0, classIN)
-	b = binary.BigEndian.AppendUint32(b, n.ttl)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(nsLabel)+len(hostmasterLabel)+2*len(owner)+len(n.soa)))
+	b = binary.BigEndian.AppendUint32(b, ttl)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(nsLabel)+len(hostmasterLabel)+2*len(owner)+4+timersLen))
 	b = append(b, nsLabel...)
 	b = binary.BigEndian.AppendUint16(b, pointer)
 	b = append(b, hostmasterLabel...)
 	b = binary.BigEndian.AppendUint16(b, pointer)
 	b = binary.BigEndian.AppendUint32(b, r.Serial)
-	b = append(b, n.soa[4:]...)
+	b = append(b, timers...)
 	return q.appendOPT(msg, q.End+len(b), r), true
 }
 
@@ -184,4 +183,5 @@ const (
 	rcodeNameError = 3
 	rcodeRefused   = 5
 	typeSOA        = 6
+	timersLen      = 16 // refresh, retry, expire and minimum of an SOA record
 )

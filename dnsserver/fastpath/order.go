@@ -14,6 +14,7 @@ type Order struct {
 	index   []uint16 // the identity permutation; pick restores it before returning
 	picked  []uint16
 	groups  []uint16
+	swap    func(i, j int) // for Shuffle; made once, because it is allocated
 }
 
 // perGroup returns a zeroed scratch slice with one element for each of n groups.
@@ -38,7 +39,10 @@ func (o *Order) pick(n, k int) []uint16 {
 	}
 	index, picked := o.index[:n], o.picked[:k]
 	if o.Shuffle != nil {
-		o.Shuffle(n, func(i, j int) { index[i], index[j] = index[j], index[i] })
+		if o.swap == nil {
+			o.swap = func(i, j int) { o.index[i], o.index[j] = o.index[j], o.index[i] }
+		}
+		o.Shuffle(n, o.swap)
 		copy(picked, index)
 		for i := range index {
 			index[i] = uint16(i)

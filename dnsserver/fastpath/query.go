@@ -3,6 +3,8 @@ package fastpath
 import (
 	"encoding/binary"
 	"strings"
+
+	"consul.internal/steer"
 )
 
 // DNS message field lengths and header flags (RFC 1035, section 4.1.1).
@@ -21,17 +23,12 @@ const (
 
 	maxName = 255 // RFC 1035, section 3.1
 
+	localityLen = 2 // see LocalKey
+
 	classIN = 1
 	typeOPT = 41
 	// optLen is the length of an OPT record without options (RFC 6891, section 6.1.2).
 	optLen = 11
-
-	// cookieLen is the length of a full DNS cookie (RFC 9018); clientLen is the length of its
-	// client part.
-	cookieLen    = 24
-	clientLen    = 8
-	optionCookie = 10
-	optionHead   = 4
 
 	// plainSize is the largest UDP reply, in bytes, that every client accepts.
 	plainSize = 512
@@ -40,7 +37,7 @@ const (
 // Query is a DNS query decoded by Parse. It can be reused across calls.
 type Query struct {
 	// Key[:KeyLen] is the table key: the case-folded name in wire format, followed by the type.
-	Key    [maxName + typeLen]byte
+	Key    [maxName + typeLen + localityLen]byte
 	KeyLen int
 	End    int    // offset of the end of the question
 	Type   uint16 // query type
@@ -51,10 +48,21 @@ type Query struct {
 	Cookie    [cookieLen]byte
 	CookieLen int
 	Lower     bool // the name is in lower case
+
+	subnet    [maxSubnet]byte // content of the client subnet option
+	subnetLen int             // 0 without the option
 }
 
 // Name returns the name, folded and in wire format.
 func (q *Query) Name() []byte { return q.Key[:q.KeyLen-typeLen] }
+
+// LocalKey returns the table key for the clients of one locality.
+func (q *Query) LocalKey(locality uint16) []byte {
+	return binary.BigEndian.AppendUint16(q.Key[:q.KeyLen], locality)
+}
+
+// spelled returns the last n bytes of the query name in msg, in their original case.
+func (q *Query) spelled(msg []byte, n int) []byte { return msg[q.End-fixedLen-n : q.End-fixedLen] }
 
 // lower maps each byte allowed in fast-path names (letters, digits, hyphen and underscore) to
 // its lower-case form, and every other byte to 0.
@@ -70,8 +78,8 @@ var lower = func() (t [256]byte) {
 }()
 
 // Parse decodes the common form of query into q: one class IN question with a simple name, and
-// an optional OPT record with no option other than a cookie. It reports false for any other
-// message, valid or not.
+// an optional OPT record with no options other than a cookie and a client subnet. It reports false
+// for any other message, valid or not.
 func Parse(msg []byte, q *Query) bool {
 	// The shortest name has one letter.
 	if len(msg) < headerLen+3+fixedLen {
@@ -93,7 +101,7 @@ func Parse(msg []byte, q *Query) bool {
 	q.KeyLen += typeLen
 	rest = rest[fixedLen:]
 	q.End = len(msg) - len(rest)
-	q.EDNS, q.Size, q.CookieLen = counts != oneQuestion, 0, 0
+	q.EDNS, q.Size, q.CookieLen, q.subnetLen = counts != oneQuestion, 0, 0, 0
 	if !q.EDNS {
 		return len(rest) == 0
 	}
@@ -103,21 +111,10 @@ func Parse(msg []byte, q *Query) bool {
 		rest[5] != 0 || rest[6] != 0 || int(binary.BigEndian.Uint16(rest[9:])) != len(rest)-optLen {
 		return false
 	}
-	if len(rest) > optLen && !q.readCookie(rest[optLen:]) {
+	if len(rest) > optLen && !q.readOptions(rest[optLen:]) {
 		return false
 	}
 	q.Size = max(int(binary.BigEndian.Uint16(rest[3:])), plainSize)
-	return true
-}
-
-// readCookie parses a DNS cookie, which must be the only option in b and be clientLen or
-// cookieLen bytes long.
-func (q *Query) readCookie(b []byte) bool {
-	n := len(b) - optionHead
-	if n != clientLen && n != cookieLen || binary.BigEndian.Uint16(b) != optionCookie || int(binary.BigEndian.Uint16(b[2:])) != n {
-		return false
-	}
-	q.CookieLen = copy(q.Cookie[:], b[optionHead:])
 	return true
 }
 
@@ -171,8 +168,14 @@ type Reply struct {
 	TC     bool            // set the TC flag if records are left out
 	Serial uint32          // serial number to put in the SOA record
 	Cookie [cookieLen]byte // cookie to send if the query included one
+	Stale  bool            // add Extended DNS Error 3
+	Scope  uint8           // scope prefix length for the client subnet, if the query has one
+	Seed   uint64          // for steer.Picker.Pick
 	Room   Room
 	Order  Order
+	Label  Label // set by Answer.Write
+
+	picker steer.Picker
 }
 
 // writeHeader rewrites the query header in msg as a reply header.
@@ -188,20 +191,6 @@ func (q *Query) writeHeader(msg []byte, r *Reply, flags uint16, an, ns, ar int) 
 	binary.BigEndian.PutUint16(msg[6:], uint16(an))
 	binary.BigEndian.PutUint16(msg[8:], uint16(ns))
 	binary.BigEndian.PutUint16(msg[10:], uint16(ar))
-}
-
-// appendOPT adds an OPT record if the query has one, and returns the new length.
-func (q *Query) appendOPT(msg []byte, at int, r *Reply) int {
-	if !q.EDNS {
-		return at
-	}
-	opt := [optLen + optionHead]byte{1: 0, 2: typeOPT, 3: byte(q.Size >> 8), 4: byte(q.Size)}
-	if q.CookieLen == 0 {
-		return at + copy(msg[at:], opt[:optLen])
-	}
-	opt[optLen-1], opt[optLen+1], opt[optLen+3] = optionHead+cookieLen, optionCookie, cookieLen
-	at += copy(msg[at:], opt[:])
-	return at + copy(msg[at:], r.Cookie[:])
 }
 
 // Truncate overwrites the query at the start of msg with a truncated reply without records. It
@@ -222,22 +211,11 @@ func (q *Query) authority(rcode int) uint16 {
 }
 
 func (q *Query) writeEmpty(msg []byte, r *Reply, flags uint16) int {
-	if q.End+q.OPTLen() > len(msg) {
+	if q.End+q.OPTLen(r) > len(msg) {
 		return 0
 	}
 	q.writeHeader(msg, r, flags, 0, 0, 0)
 	return q.appendOPT(msg, q.End, r)
-}
-
-// OPTLen returns the length of the reply's OPT record.
-func (q *Query) OPTLen() int {
-	switch {
-	case !q.EDNS:
-		return 0
-	case q.CookieLen == 0:
-		return optLen
-	}
-	return optLen + optionHead + cookieLen
 }
 
 // Text returns the query name in dotted presentation format.

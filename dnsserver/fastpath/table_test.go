@@ -19,8 +19,8 @@ func find(t *fastpath.Table, key string) (string, bool) {
 
 func put(t testing.TB, tab *fastpath.Table, s *fastpath.Versions, key, answer string) {
 	t.Helper()
-	var m fastpath.Validity
-	m.Slot, m.Version = s.Of("", 1, key)
+	slot, version := s.Of("", 1, key)
+	m := fastpath.Validity{Dependencies: []fastpath.Dependency{{Slot: slot, Version: version}}}
 	if err := tab.Put([]byte(key), []byte(answer), m, s.Current); err != nil {
 		t.Fatal(err)
 	}

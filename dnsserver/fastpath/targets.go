@@ -121,18 +121,25 @@ func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok boo
 	k = min(k, r.Room.Size/targetAt)
 	order := r.Order.pick(count, k)
 	p, ok := a.fit(order, k < count, q, r)
-	if !ok || p.bytes+q.OPTLen() > len(msg) {
+	if !ok || p.bytes+q.OPTLen(r) > len(msg) {
 		return 0, false, false
 	}
 	order = order[:p.answers]
 	places := r.Order.perGroup(a.field(atExtra))
 	n = q.End
+	var domain []byte // as the question spells it
+	if !q.Lower {
+		domain = q.spelled(msg, a.field(atDomain))
+	}
 	for _, i := range order {
 		record, g := a.record(int(i))
 		if places[g] == 0 {
 			places[g] = uint16(n + targetAt)
 		}
 		n += copy(msg[n:], record)
+		if len(domain) > 0 {
+			copy(msg[n-len(domain):], domain)
+		}
 	}
 	extra, texts := 0, p.texts
 	names := a.owners(order, q)

@@ -39,8 +39,15 @@ func (s *Versions) Changed(source string, kind uint8, name string) {
 	s.counts[dep].Add(1)
 }
 
-// Unchanged reports whether the version recorded in m is still current.
-func (s *Versions) Unchanged(m *Validity) bool { return s.counts[m.Slot].Load() == m.Version }
+// Unchanged reports whether the version recorded in d is still current.
+func (s *Versions) Unchanged(d *Dependency) bool { return s.counts[d.Slot].Load() == d.Version }
 
-// Current reports whether e's data is unchanged since e was packed.
-func (s *Versions) Current(e *Entry) bool { return s.Unchanged(&e.validity) }
+// Current reports whether e's names are unchanged since e was packed.
+func (s *Versions) Current(e *Entry) bool {
+	for _, d := range e.Dependencies() {
+		if !s.Unchanged(&d) {
+			return false
+		}
+	}
+	return true
+}

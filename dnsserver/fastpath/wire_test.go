@@ -3,6 +3,7 @@ package fastpath_test
 import (
 	"bytes"
 	"encoding/binary"
+	"net/netip"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -24,7 +25,33 @@ func packed(t testing.TB, name string, change func(*dns.Msg)) []byte {
 	return b
 }
 
+// options returns a change that adds an OPT record with the given options.
+func options(list ...dns.EDNS0) func(*dns.Msg) {
+	return func(m *dns.Msg) { m.SetEdns0(1232, false).IsEdns0().Option = list }
+}
+
+// subnet returns a client subnet option with any content.
+func subnet(content ...byte) dns.EDNS0 { return &dns.EDNS0_LOCAL{Code: dns.EDNS0SUBNET, Data: content} }
+
+// subnetOf returns the client subnet of a message, and its scope.
+func subnetOf(m *dns.Msg) (p netip.Prefix, scope uint8) {
+	if m.IsEdns0() == nil {
+		return p, 0
+	}
+	for _, o := range m.IsEdns0().Option {
+		if e, is := o.(*dns.EDNS0_SUBNET); is {
+			addr, _ := netip.AddrFromSlice(e.Address)
+			if e.Family != 2 {
+				addr = addr.Unmap()
+			}
+			return netip.PrefixFrom(addr, int(e.SourceNetmask)), e.SourceScope
+		}
+	}
+	return p, 0
+}
+
 func TestParse(t *testing.T) {
+	cookie := &dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: "0102030405060708"}
 	tests := []struct {
 		what   string
 		name   string
@@ -45,6 +72,17 @@ func TestParse(t *testing.T) {
 			m.SetEdns0(1232, false)
 			m.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_NSID{Code: dns.EDNS0NSID}}
 		}, false},
+		{"a subnet", "web.consul.", options(subnet(0, 1, 24, 0, 10, 1, 2)), true},
+		{"a subnet of IPv6 and a cookie", "web.consul.", options(subnet(0, 2, 17, 0, 0x20, 1, 0x80), cookie), true},
+		{"a cookie and an empty subnet", "web.consul.", options(cookie, subnet(0, 0, 0, 0)), true},
+		{"two cookies", "web.consul.", options(cookie, cookie), false},
+		{"two subnets", "web.consul.", options(subnet(0, 1, 8, 0, 10), subnet(0, 1, 8, 0, 11)), false},
+		{"bits beyond the prefix", "web.consul.", options(subnet(0, 1, 23, 0, 10, 1, 3)), false},
+		{"bytes beyond the prefix", "web.consul.", options(subnet(0, 1, 8, 0, 10, 0)), false},
+		{"a prefix that is too long", "web.consul.", options(subnet(0, 1, 33, 0, 10, 0, 0, 0, 0)), false},
+		{"a scope", "web.consul.", options(subnet(0, 1, 8, 8, 10)), false},
+		{"another family", "web.consul.", options(subnet(0, 3, 0, 0)), false},
+		{"a short subnet", "web.consul.", options(subnet(0, 1, 0)), false},
 	}
 	for _, tt := range tests {
 		var q fastpath.Query
@@ -72,6 +110,9 @@ func TestParse(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(packed(f, "web.service.consul.", nil))
 	f.Add(packed(f, "Web.service.consul.", func(m *dns.Msg) { m.SetEdns0(1232, true) }))
+	f.Add(packed(f, "web.service.consul.", options(subnet(0, 1, 23, 0, 10, 1, 2))))
+	f.Add(packed(f, "web.service.consul.",
+		options(&dns.EDNS0_COOKIE{Code: dns.EDNS0COOKIE, Cookie: "0102030405060708"}, subnet(0, 2, 32, 0, 0x20, 1, 0xd, 0xb8))))
 	negative, err := fastpath.NewNegative(fastpath.Zone{
 		Domains: []string{"consul."}, Services: []string{"service", "service.dc1"}, Nodes: []string{"node"},
 	})
@@ -93,15 +134,22 @@ func FuzzParse(f *testing.F) {
 		if got := binary.BigEndian.Uint16(q.Key[q.KeyLen-2:]); got != q.Type {
 			t.Fatalf("the key says type %d", got)
 		}
+		asked, _ := subnetOf(&m)
+		if q.Subnet() != asked {
+			t.Fatalf("the subnet is %v, want %v", q.Subnet(), asked)
+		}
 		if _, _, ok := negative.Split(&q); !ok {
 			return
 		}
-		r := &fastpath.Reply{Serial: 7, Room: fastpath.Room{Size: 512, Answers: 8}}
+		r := &fastpath.Reply{Serial: 7, Stale: true, Scope: q.SubnetBits(), Room: fastpath.Room{Size: 512, Answers: 8}}
 		out := make([]byte, 600)
 		copy(out, msg)
 		if n, ok := negative.Write(out, &q, r); ok {
 			if err := m.Unpack(out[:n]); err != nil || m.Rcode != dns.RcodeNameError || len(m.Ns) != 1 {
 				t.Fatalf("%v: %v", err, &m)
+			}
+			if echo, scope := subnetOf(&m); echo != asked || int(scope) != max(asked.Bits(), 0) {
+				t.Fatalf("the reply has the subnet %v and the scope %d, want %v", echo, scope, asked)
 			}
 		}
 	})

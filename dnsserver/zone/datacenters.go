@@ -41,6 +41,24 @@ func (q *query) answerFrom(t steer.Target) Reply {
 	return q.endpoints(t.Instances, q.ttl(t.Instances))
 }
 
+// byTarget sorts additional records into the order of the SRV records that they belong to, as in the reply of one datacenter.
+func byTarget(answers, extra []dns.RR) []dns.RR {
+	first := map[string]int{}
+	for n, rr := range slices.Backward(answers) {
+		if srv, is := rr.(*dns.SRV); is {
+			first[srv.Target] = n
+		}
+	}
+	groups, at := make([][]dns.RR, len(answers)), 0
+	for _, rr := range extra {
+		if n, known := first[rr.Header().Name]; known { // other records follow those before them
+			at = n
+		}
+		groups[at] = append(groups[at], rr)
+	}
+	return slices.Concat(groups...)
+}
+
 // merge combines the replies of several datacenters. CNAME records are left out if there are
 // addresses, as a name with an alias must not have other records.
 func (q *query) merge(replies []Reply) Reply {
@@ -62,6 +80,7 @@ func (q *query) merge(replies []Reply) Reply {
 		out.Extra = append(out.Extra, r.Extra...)
 	}
 	q.z.shuffle(len(out.Answer), func(a, b int) { out.Answer[a], out.Answer[b] = out.Answer[b], out.Answer[a] })
+	out.Extra = byTarget(out.Answer, out.Extra)
 	if limit := q.z.opt.ARecordLimit; limit > 0 && q.qtype != dns.TypeSRV && q.qtype != dns.TypeTXT && len(out.Answer) > limit {
 		out.Answer = out.Answer[:limit]
 	}

@@ -75,6 +75,16 @@ func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 	return &other
 }
 
+// WithDatacenters returns a copy of z that has the given functions as Options.Datacenters and Options.Joining. A zone
+// without Options.Datacenters stays as it is.
+func (z *Zone) WithDatacenters(list func() []string, joining func() bool) *Zone {
+	other := *z
+	if z.opt.Datacenters != nil {
+		other.opt.Datacenters, other.opt.Joining = list, joining
+	}
+	return &other
+}
+
 // Reply is the answer to one query.
 type Reply struct {
 	Rcode         int

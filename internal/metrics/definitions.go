@@ -74,6 +74,8 @@ var definitions = append(replications(), []Definition{
 		"1 while failover passes over a datacenter, because its names have been stale; otherwise 0."},
 	{DNSDomainQuery, "timer", "ms", "type", "Duration of DNS queries, by query type."},
 	{DNSDropped, "counter", "queries", "", "DNS messages not answered because too many were in progress."},
+	{DNSLastResort, "counter", "replies", "service",
+		"DNS replies with failing instances, by the LastResort of a traffic policy. Services after the first 256 count as _other."},
 	{DNSLatency, "histogram", "s", "path", "Time from DNS query to reply, by path: fast (prepared answers) or full."},
 	{DNSLimited, "counter", "replies", "", "DNS replies truncated or dropped by response rate limiting."},
 	{DNSObserved, "counter", "exchanges", "to,outcome",
@@ -84,6 +86,9 @@ var definitions = append(replications(), []Definition{
 	{DNSRecursorQuery, "timer", "ms", "", "Duration of DNS queries answered by a recursor."},
 	{DNSResponses, "counter", "replies", "rcode", "DNS replies by response code."},
 	{DNSStale, "counter", "replies", "", "DNS replies from stale data."},
+	{DNSSteered, "counter", "replies", "level",
+		"DNS replies with records for names that have a traffic policy or a drain, by the level that served them: " +
+			"node, zone, region, datacenter, failover, drained, lost or last_resort."},
 	{DNSTopQuestions, "gauge", "questions/s", "name,type",
 		"Query rate for the ten most frequent names in the last ten to twenty minutes, by name and type."},
 	{DNSTransfers, "counter", "transfers", "outcome",

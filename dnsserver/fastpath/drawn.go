@@ -1,0 +1,57 @@
+package fastpath
+
+import "consul.internal/steer"
+
+// Drawn is a reply whose addresses are drawn from a lottery for each query.
+type Drawn struct {
+	Addresses // Records is indexed by steer.Record
+	Lottery   steer.Lottery
+	Levels    []uint8 // Label.Level for each level that steer.Picker.Pick can return
+	Largest   int     // no draw has more records
+}
+
+// Pack encodes the reply. The records are followed by the levels and the lottery.
+func (d *Drawn) Pack() (Answer, error) {
+	a, err := d.Addresses.Pack()
+	if err != nil || len(d.Levels) > maxField {
+		return nil, errUnsupported
+	}
+	a.set(atShape, shapeDrawn)
+	a.set(atNs, len(d.Levels))
+	a.set(atExtra, min(d.Largest, len(d.Records)))
+	return append(append(a, d.Levels...), d.Lottery...), nil
+}
+
+// Draws reports whether Write needs Reply.Seed.
+func (a Answer) Draws() bool { return a.field(atShape) == shapeDrawn }
+
+func (a Answer) writeDrawn(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
+	width := a.field(atWidth)
+	fit := q.fitting(width, r)
+	// Decide before the draw whether the slow path must answer. A second draw there would favour the levels that fit here.
+	if fit <= 0 || q.End+min(fit, a.field(atExtra))*width+q.OPTLen(r) > len(msg) {
+		return 0, false, false
+	}
+	records := a[atBody:]
+	levels := records[a.field(atCount)*width:]
+	room := a.field(atMost)
+	if room == 0 {
+		room = MaxRecords
+	}
+	r.picker.Enough = fit + 1 // one more shows that the reply is cut
+	picked, level := r.picker.Pick(steer.Lottery(levels[a.field(atNs):]), r.Seed, room)
+	r.Label.Level = levels[level]
+	flags := uint16(a.field(atFlags))
+	if cut = len(picked) > fit; cut {
+		picked = picked[:fit]
+	}
+	if cut && r.TC {
+		flags |= FlagTC
+	}
+	q.writeHeader(msg, r, flags, len(picked), 0, 0)
+	n = q.End
+	for _, i := range picked {
+		n += copy(msg[n:n+width], records[int(i)*width:])
+	}
+	return q.appendOPT(msg, n, r), cut, true
+}
