@@ -82,7 +82,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, in
 		Client: h.deps.Agent, Translate: b.Settings().TranslateWANAddrs, translator: b.Translator(),
 	}
 	if h.deps.DNS != nil {
-		q.Client, q.OnlyPassing = h.deps.DNS.ClientAt(edge.ClientAddr(r)), h.deps.DNS.OnlyPassing()
+		q.Client, q.OnlyPassing = h.deps.DNS.ClientAt(edge.ClientAddr(r)), h.deps.DNS.OnlyPassing() && !in.Connect
 	}
 	if err := q.compile(); err != nil {
 		return nil, err

@@ -148,7 +148,12 @@ type attempts struct {
 // find returns the healthy instances of a target, or an error if it has none.
 func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group, error) {
 	if !to.query {
-		return a.resolve(ctx, to, failover)
+		shares := a.p.sharesOf(ctx, to)
+		found, err := a.resolve(ctx, to, failover)
+		if len(shares) == 0 {
+			return found, err
+		}
+		return a.ledBy(shares, found), nil
 	}
 	if known := a.route.lastQuery.Load(); known != nil && len(known.Instances) > 0 {
 		var cancel context.CancelFunc

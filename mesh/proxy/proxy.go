@@ -24,6 +24,7 @@ import (
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 )
 
 // Config configures a Proxy. Durations and limits that are zero take their default values.
@@ -53,6 +54,9 @@ type Deps struct {
 
 	Datacenters func() []string // optional; see resolve.Name
 	Joining     func() bool     // optional; see resolve.Name
+	// Shares returns how the agent divides a service's traffic, or nil. It is for a Source whose endpoints lack policies and
+	// drains. The datacenter is empty unless the upstream spells it out. Optional.
+	Shares func(ctx context.Context, datacenter, service string) []steer.Share
 }
 
 // Proxy acts as the sidecar proxy for any number of local services.
@@ -204,6 +208,7 @@ func (p *Proxy) prepare() {
 		}
 		for _, to := range s.upstreams {
 			if err == nil && !to.query {
+				p.sharesOf(ctx, to)
 				p.routeOf(ctx, s, to).Exhaust(ctx) // errors are reported when a connection is attempted
 			}
 		}

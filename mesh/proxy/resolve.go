@@ -106,3 +106,24 @@ func (p *Proxy) firstGroups(c steer.Choice) (found []group) {
 	}
 	return append(found, shares)
 }
+
+// sharesOf returns the result of Deps.Shares, if that is set.
+func (p *Proxy) sharesOf(ctx context.Context, to target) group {
+	if p.deps.Shares == nil {
+		return nil
+	}
+	return p.deps.Shares(ctx, p.spelled(to), to.name)
+}
+
+// ledBy returns the given shares, followed by the other instances of found.
+func (a *attempts) ledBy(shares group, found []group) []group {
+	first := map[instance]bool{}
+	for _, s := range shares {
+		first[a.p.instanceOf(s.Target, s.Instance)] = true
+	}
+	out := []group{shares}
+	for _, g := range found {
+		out = append(out, slices.DeleteFunc(g, func(s steer.Share) bool { return first[a.p.instanceOf(s.Target, s.Instance)] }))
+	}
+	return out
+}

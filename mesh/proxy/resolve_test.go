@@ -278,3 +278,19 @@ func TestQueryUpstreamIsSteered(t *testing.T) {
 		t.Errorf("with Near it tried %s, want %s", got, want)
 	}
 }
+
+func TestSharesOfTheAgentComeFirst(t *testing.T) {
+	w := newWorld(nil)
+	first := w.add("dc1", "db", "a", 1, catalog.Passing)
+	a := w.caller("")
+	shares := group{{Target: &steer.Target{Datacenter: "dc1", Service: "db"}, Instance: first, Share: 1}}
+	a.p.deps.Shares = func(context.Context, string, string) []steer.Share { return shares }
+	first.Service.Kind = definition.KindProxy
+	if got, want := a.order(target{name: "db"}), "1:db.dc1"; got != want {
+		t.Errorf("tried %s, want %s", got, want)
+	}
+	w.add("dc1", "db", "a", 100, catalog.Passing)
+	if got, want := a.order(target{name: "db"}), "1:db.dc1+ 2:db.dc1"; got != want {
+		t.Errorf("tried %s, want %s", got, want)
+	}
+}

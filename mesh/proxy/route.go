@@ -141,7 +141,7 @@ func (r *route) pick(p *Proxy, found []group, failed map[*endpoint]bool) (best *
 	for _, g := range found {
 		if best != nil {
 			left += len(g)
-			break
+			continue
 		}
 		total := 0.0
 		for n := range g {

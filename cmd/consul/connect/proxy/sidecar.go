@@ -47,7 +47,16 @@ the sidecar of a service with connect.unit or connect.user.
 	o.declare(c.Flags)
 	c.Exclusive("service", "proxy-id")
 	c.Exclusive("service", "sidecar-for")
-	return c.DoWithClient(func(client *api.Client) int {
+	c.Do = func(args []string) int {
+		if !c.NoArguments(args) {
+			return 1
+		}
+		cfg := api.DefaultConfig()
+		client, ok := c.OpenWith(cfg)
+		if !ok {
+			return 1
+		}
+		cfg.HttpClient.Transport = steering{cfg.HttpClient.Transport}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(ctx, stop) // a second signal ends the process at once
@@ -64,7 +73,8 @@ the sidecar of a service with connect.unit or connect.user.
 		}
 		c.Say("Consul Connect proxy shutdown")
 		return 0
-	})
+	}
+	return c
 }
 
 // process is one run of the command.
@@ -165,7 +175,8 @@ func (p *process) run(ctx context.Context, c *command.Command) (err error) {
 		defer server.Close()
 		src.wg.Go(func() { _ = server.Serve(l) })
 	}
-	running := proxy.New(proxy.Config{Datacenter: p.datacenter}, proxy.Deps{Source: src, Log: p.log.Logger, Metrics: registry})
+	running := proxy.New(proxy.Config{Datacenter: p.datacenter},
+		proxy.Deps{Source: src, Shares: src.shares, Log: p.log.Logger, Metrics: registry})
 	src.changed = running.PolicyChanged
 	defer running.Close()
 	set := func() { running.Set(p.svc, p.local, func() string { return "" }) }

@@ -1,0 +1,65 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+)
+
+// sharesWait is how long a connection waits for the first shares of a service. It leaves time for the other lookups.
+const sharesWait = time.Second
+
+// steering is an HTTP transport that adds ?steered to a request whose context has the key steered. The API client has no
+// option for that parameter.
+type steering struct{ http.RoundTripper }
+
+type steered struct{}
+
+// RoundTrip implements http.RoundTripper.
+func (s steering) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Context().Value(steered{}) != nil {
+		r = r.Clone(r.Context())
+		params := r.URL.Query()
+		params.Set("steered", "")
+		r.URL.RawQuery = params.Encode()
+	}
+	return s.RoundTripper.RoundTrip(r)
+}
+
+// shares implements proxy.Deps.Shares. It returns nil if the agent answers with an error or is too old for ?steered, so that
+// the proxy falls back to the result of Endpoints.
+func (s *source) shares(ctx context.Context, datacenter, service string) []steer.Share {
+	ctx, cancel := context.WithTimeout(ctx, sharesWait)
+	defer cancel()
+	key := "shares/" + datacenter + "/" + service
+	list, _ := watched(ctx, s, key, func(q *api.QueryOptions) (*[]steer.Share, *api.QueryMeta, error) {
+		var entries []struct {
+			catalog.Instance
+			Share float64
+		}
+		q = q.WithContext(context.WithValue(q.Context(), steered{}, true))
+		q.Datacenter = datacenter
+		meta, err := s.client.Raw().Query("/v1/health/connect/"+service, &entries, q)
+		var out []steer.Share
+		for _, e := range entries {
+			if e.Share > 0 && e.Node != nil && e.Service != nil {
+				name := catalog.Fold(cmp.Or(e.Service.Proxy.DestinationServiceName, e.Service.Name))
+				to := &steer.Target{Datacenter: e.Node.Datacenter, Service: name}
+				out = append(out, steer.Share{Target: to, Instance: &e.Instance, Share: e.Share})
+			}
+		}
+		return &out, meta, err
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if list == nil || statusOf(s.watches[key].err) != 0 {
+		return nil
+	}
+	return *list
+}
