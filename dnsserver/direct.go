@@ -12,10 +12,13 @@ import (
 
 // Direct answers queries that do not arrive at the server's own sockets, such as DNS over
 // HTTPS.
-type Direct struct{ s *Server }
+type Direct struct {
+	s       *Server
+	assumed Assumption
+}
 
 // NewDirect returns a Direct that answers queries using s.
-func NewDirect(s *Server) Direct { return Direct{s} }
+func NewDirect(s *Server) Direct { return Direct{s: s} }
 
 // ClientAt returns where the client with an address is, by dns_config.client_localities.
 func (d Direct) ClientAt(from netip.Addr) steer.Client { return d.s.live.Load().zone.ClientAt(from) }

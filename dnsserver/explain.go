@@ -28,6 +28,7 @@ type Explanation struct {
 	Stale      bool
 	Views      []ExplainedView     // view entries used to build the answer
 	Targets    []steer.Reason      `json:",omitempty"` // what became of each target, if the name has several
+	Steering   *steer.Account      `json:",omitempty"` // set if a traffic policy or a drain applies
 	Instances  []ExplainedInstance // the service's instances, including those left out of the answer
 	Status     string              // response code, as printed by dig
 	Answer     string              // full reply in dig's format
@@ -47,6 +48,10 @@ type ExplainedInstance struct {
 	Status  string
 	Given   bool   // whether the answer includes the instance
 	Reason  string // why the instance was included or omitted
+
+	// These are set for a steered name.
+	Datacenter, Service, Zone, Level string  `json:",omitempty"`
+	Share                            float64 `json:",omitempty"` // the instance's part of the lookups
 }
 
 // explainedSize is the EDNS UDP size that Explain assumes. Most resolvers advertise this value.
@@ -78,7 +83,9 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	m.SetQuestion(name, t)
 	m.SetEdns0(explainedSize, false)
 	live := *s.live.Load()
-	live.zone = live.zone.With(s.deps.Source, unshuffled) // keep the explanation deterministic
+	seen := &zone.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
+	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
+	d.assumed.addClient(m.IsEdns0())
 	r := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap()})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
@@ -100,7 +107,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 		out.By = "recursors"
 		return out, nil
 	}
-	s.trace(ctx, &live, parsed, t, from, r, out)
+	trace(ctx, &live, seen, parsed, t, cmp.Or(d.assumed.Client, from).Unmap(), r, out)
 	return out, nil
 }
 
@@ -108,10 +115,10 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 func unshuffled(int, func(i, j int)) {}
 
 // trace repeats the query against a recording source and adds the recorded lookups to out.
-func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, out *Explanation) {
+func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, out *Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()
-	w := &zone.Tracer{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
+	w := &zone.Tracer{Source: seen, Datacenter: live.cfg.Datacenter}
 	z := live.zone.With(w, unshuffled)
 	a := z.AnswerTo(ctx, name, qtype, from)
 	out.Stale, out.Views = a.Stale, append(out.Views, w.Lookups...)
@@ -122,7 +129,16 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 		out.Targets = a.Choice.Reasons()
 	}
 	if name.Kind == zone.Query {
-		traceQuery(ctx, z, name, qtype, from, r, &a, out)
+		traceQuery(ctx, z, seen, name, qtype, from, r, &a, out)
+		return
+	}
+	switch c := &a.Choice; {
+	case !c.Steered():
+	case c.Targets[0].Service == "": // the name obeys only drains, as those of the mesh do
+		out.Steering = rulesAccount(catalog.Target{Service: name.Label, Datacenter: out.Datacenter}, nil, c.Targets[0].Drains)
+	default:
+		traceSteering(ctx, z, seen, name, qtype, r, &a, out)
+		return
 	}
 	if name.Kind != zone.Service && !name.IsConnect() || w.FirstService == nil {
 		return
@@ -136,7 +152,7 @@ func (s *Server) trace(ctx context.Context, live *live, name zone.Name, qtype ui
 
 // traceQuery adds the result of a prepared query to out. The whole argument is the untruncated
 // form of the reply r.
-func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16,
+func traceQuery(ctx context.Context, z *zone.Zone, src zone.Source, name zone.Name, qtype uint16,
 	from netip.Addr, r *dns.Msg, whole *zone.Reply, out *Explanation) {
 	res, err := z.Prepared(ctx, name, from)
 	instances, datacenter := res.Instances, catalog.Fold(res.Datacenter)
@@ -146,6 +162,11 @@ func traceQuery(ctx context.Context, z *zone.Zone, name zone.Name, qtype uint16,
 		out.Note = `No answer: no prepared query or template has this name; see "consul query list"`
 	case err != nil:
 		out.Note = "No answer: " + err.Error()
+	}
+	if err == nil && res.Service != "" {
+		if svc, _, _ := src.Service(ctx, datacenter, res.Service); svc != nil && svc.Rules != nil {
+			out.Steering = rulesAccount(catalog.Target{Service: res.Service, Datacenter: datacenter}, svc.Rules.Policy, svc.Rules.Drains)
+		}
 	}
 	name.Datacenter = datacenter
 	for _, i := range instances[:min(len(instances), MaxExplained)] {

@@ -191,7 +191,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			edge.Plain(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
 			return
 		}
-		if r.Method != http.MethodGet && rt.Path != dns.QueryPath &&
+		if r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != dns.ExplainPath &&
 			rt.Path != lacksPath && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
 			edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
 			return

@@ -88,7 +88,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/internal/connect/proxy", grd.agentRead(agt.proxyStatus)),
 		edge.Put("/v1/internal/service-virtual-ip", cat.assignVirtual),
 		edge.Put(lacksPath, agt.lacks),
-		edge.Get("/v1/internal/dns/explain", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
+		edge.GetPut(dns.ExplainPath, grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/explain/", grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top", grd.agentRead(dns.Top(s.deps.DNS))),
 		edge.Get("/v1/internal/dns/top/", grd.agentRead(dns.Top(s.deps.DNS))),

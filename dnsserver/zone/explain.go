@@ -64,7 +64,17 @@ func (z *Zone) Excluded(name Name, svc *view.Service, i *catalog.Instance) strin
 			return fmt.Sprintf("check %q is %s", c.CheckID, c.Status)
 		}
 	}
-	name = name.among(svc.Instances)
+	return z.mismatch(name.among(svc.Instances), i)
+}
+
+// Reasons why a healthy instance is not in a reply.
+const (
+	noRecord       = "it has no record of this type"
+	hostNameUnused = "it has a host name, which is used only if no instance has an IP address"
+)
+
+// mismatch returns the reason why an instance lacks the tag, the port or the instance name of a query, or "".
+func (z *Zone) mismatch(name Name, i *catalog.Instance) string {
 	q := &query{z: z, name: name}
 	switch {
 	case name.Tag != "" && !i.HasTag(name.Tag):
@@ -87,7 +97,7 @@ func (z *Zone) records(ctx context.Context, name Name, qtype uint16, i *catalog.
 // is the reply before truncation.
 func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16,
 	svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
-	if why := z.Excluded(name, svc, i); why != "" {
+	if why := cmp.Or(z.Excluded(name, svc, i), whyDrained(&whole.Choice, i)); why != "" {
 		return false, why
 	}
 	return z.CandidateVerdict(ctx, name, qtype, i, r, whole)
@@ -113,18 +123,20 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {
-			return slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
+			return whole.Source != "" && hasRecord(list, rr) || slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
 		})
 	}
 	switch {
 	case name.Instance != "" || qtype == dns.TypePTR:
 		return len(r.Answer) > 0, "it is healthy"
 	case len(records) == 0:
-		return false, "it has no record of this type"
+		return false, noRecord
 	case in(r.Answer):
 		return true, "it is healthy"
+	case whole.Draw != nil:
+		return false, "it is healthy; the traffic policy has drawn others for this answer"
 	case records[0].Header().Rrtype == dns.TypeCNAME && !in(whole.Answer):
-		return false, "it has a host name, which is used only if no instance has an IP address"
+		return false, hostNameUnused
 	case whole.Limited:
 		return false, fmt.Sprintf("the service's definition allows %d answers; others were selected", len(r.Answer))
 	case r.Truncated || in(whole.Answer) && len(whole.Answer) > len(r.Answer):

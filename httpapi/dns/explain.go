@@ -29,17 +29,26 @@ const hiddenReason = "the DNS token of this agent (acl.tokens.dns, or else defau
 // request's token may read them.
 func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype string) (*dnsserver.Explanation, error) {
 	e, err := dns.Explain(r.Context(), name, qtype, edge.ClientAddr(r))
-	if err == nil && e.Kind == "query" && e.By == "zone" && e.Note == "" {
+	if err != nil {
+		return nil, err
+	}
+	addHidden(r, b, e)
+	withhold(r, b, e)
+	return e, nil
+}
+
+func addHidden(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
+	if e.Kind == "query" && e.By == "zone" && e.Note == "" {
 		if err := explainQuery(r, b, e); err != nil {
 			e.Note = "Could not find out which instances the query leaves out: " + edge.TextOf(r, err)
 		}
-		return e, nil
+		return
 	}
-	if err != nil || e.Kind != "service" || e.By != "zone" || e.Note != "" || !b.Settings().ACLs {
-		return e, err
+	if e.Kind != "service" || e.By != "zone" || e.Note != "" || !b.Settings().ACLs {
+		return
 	}
 	if e.Datacenter == "any" || e.Datacenter == "all" {
-		return e, nil // instances in several datacenters cannot be distinguished
+		return // instances in several datacenters cannot be distinguished
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
@@ -48,10 +57,9 @@ func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype
 	}})
 	if err != nil {
 		e.Note = "Could not find out which instances the ACLs hide: " + edge.TextOf(r, err)
-		return e, nil
+		return
 	}
 	addMissing(e, out.Instances, func(*catalog.Instance) string { return hiddenReason })
-	return e, nil
 }
 
 // addMissing adds the instances that e does not list yet, each with the reason it was left out
@@ -59,7 +67,9 @@ func ExplainWithHidden(r *http.Request, b *edge.Base, dns Explainer, name, qtype
 func addMissing(e *dnsserver.Explanation, all []*catalog.Instance, reason func(*catalog.Instance) string) {
 	known := map[[2]string]bool{}
 	for _, i := range e.Instances {
-		known[[2]string{catalog.Fold(i.Node), i.ID}] = true
+		if i.Datacenter == "" || catalog.EqualFold(i.Datacenter, e.Datacenter) {
+			known[[2]string{catalog.Fold(i.Node), i.ID}] = true
+		}
 	}
 	for _, i := range all {
 		if known[[2]string{catalog.Fold(i.Node.Name), i.Service.ID}] || len(e.Instances) >= dnsserver.MaxExplained {

@@ -33,6 +33,10 @@ func explainQuery(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error
 	}
 	hidden := hiddenReason
 	switch {
+	case e.Steering != nil && !b.Settings().ACLs:
+		hidden = "it matches, but a drain or the traffic policy leaves it out"
+	case e.Steering != nil:
+		hidden = "it matches, but a drain, the traffic policy or the rights of the query leave it out"
 	case !b.Settings().ACLs || e.Stale:
 		hidden = "it matches now, but the agent's result is older"
 	case def.Query.Token != "":

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 )
@@ -18,6 +19,7 @@ type Server interface {
 	Message(query []byte, from netip.Addr) (reply []byte, ttl uint32)
 	Top(n int) observe.Summary
 	Explainer
+	Assuming(dnsserver.Assumption) dnsserver.Direct
 }
 
 const (
@@ -106,14 +108,17 @@ func checkSize(msg []byte) ([]byte, error) {
 // Explain returns a handler that explains a DNS answer. The explanation reveals data that DNS
 // does not, so the caller must enforce authorization.
 func Explain(b *edge.Base, dns Server) edge.Handler {
-	return func(_ http.ResponseWriter, r *http.Request) (any, error) { return handlers{dns}.explain(b, r) }
+	return func(w http.ResponseWriter, r *http.Request) (any, error) { return handlers{dns}.explain(w, r, b) }
 }
 
 // explain explains the DNS answer for a name and type, given either as NAME/TYPE in the path or
 // as query parameters.
-func (a handlers) explain(b *edge.Base, r *http.Request) (any, error) {
+func (a handlers) explain(w http.ResponseWriter, r *http.Request, b *edge.Base) (any, error) {
 	if err := a.checkEnabled(); err != nil {
 		return nil, err
+	}
+	if r.Method == http.MethodPut {
+		return a.whatIf(w, r, b)
 	}
 	q := r.URL.Query()
 	name, qtype := q.Get("name"), q.Get("type")

@@ -38,6 +38,8 @@ func (echo) Explain(_ context.Context, name, qtype string, _ netip.Addr) (*dnsse
 	return &dnsserver.Explanation{Name: name, Type: qtype}, nil
 }
 
+func (echo) Assuming(dnsserver.Assumption) dnsserver.Direct { return dnsserver.Direct{} }
+
 func TestQuery(t *testing.T) {
 	msg := []byte("a message of more than twelve bytes")
 	get := "/dns-query?dns=" + base64.RawURLEncoding.EncodeToString(msg)
@@ -87,7 +89,7 @@ func TestExplain(t *testing.T) {
 	} {
 		r := httptest.NewRequest("GET", "/v1/internal/dns/explain"+tt.query, nil)
 		r.SetPathValue("item", tt.item)
-		v, err := handlers{echo{}}.explain(&edge.Base{Settings: func() edge.Settings { return edge.Settings{} }}, r)
+		v, err := handlers{echo{}}.explain(nil, r, &edge.Base{Settings: func() edge.Settings { return edge.Settings{} }})
 		if tt.name == "" {
 			if edge.StatusOf(err) != http.StatusBadRequest {
 				t.Errorf("%+v: %v, %v", tt, v, err)

@@ -10,6 +10,8 @@ import (
 // Guard resolves a token secret to its permissions. An empty secret means the anonymous token.
 type Guard interface {
 	Principal(ctx context.Context, secret string) (*acl.Principal, error)
+	// PrincipalIn returns the permissions in a datacenter, which must exist.
+	PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 }
 
 // Principal resolves the request's token. If ACLs are disabled, it returns a principal with

@@ -76,6 +76,10 @@ func newBackend(t *testing.T) *backend {
 // rules let everybody do what they give.
 type rules string
 
+func (g rules) PrincipalIn(ctx context.Context, _, secret string) (*acl.Principal, error) {
+	return g.Principal(ctx, secret)
+}
+
 func (g rules) Principal(context.Context, string) (*acl.Principal, error) {
 	r, err := acl.Parse(string(g))
 	if err != nil {

@@ -33,6 +33,7 @@ func (a *app) funcs() template.FuncMap {
 		"asset":   func(name string) string { return a.path + ".static/" + a.version + "/" + name },
 		"scripts": func() []string { return a.scripts },
 		"short":   func(s string) string { return shorten(s, shortText) },
+		"percent": func(part float64) string { return fmt.Sprintf("%.3g%%", 100*part) },
 		"pairs":   pairs,
 		"when":    when,
 		"rtt":     rtt,

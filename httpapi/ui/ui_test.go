@@ -31,6 +31,7 @@ import (
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/steer"
 	"consul.internal/test/harness"
 	"go.uber.org/zap/zaptest"
 )
@@ -259,10 +260,11 @@ func (w *world) List(ctx context.Context, _ string, _ func(*kv.Event) bool, min 
 func (w *world) Explain(_ context.Context, name, qtype string, _ netip.Addr) (*dnsserver.Explanation, error) {
 	e := &dnsserver.Explanation{
 		Name: name, Type: qtype, By: w.name + w.news(), Status: "NOERROR", Answer: strings.Repeat(w.name, w.many),
-		Views: []dnsserver.ExplainedView{{Name: w.name, Source: w.name}},
+		Views:    []dnsserver.ExplainedView{{Name: w.name, Source: w.name}},
+		Steering: &steer.Account{Policy: &catalog.Policy{}, Drains: []steer.DrainAccount{{Datacenter: w.name, Drain: catalog.Drain{Zone: w.name}}}},
 	}
 	w.names(func(n string) {
-		e.Instances = append(e.Instances, dnsserver.ExplainedInstance{Node: n, ID: n, Address: n, Status: n, Reason: n})
+		e.Instances = append(e.Instances, dnsserver.ExplainedInstance{Node: n, ID: n, Address: n, Status: n, Reason: n, Datacenter: n, Share: 0.5})
 	})
 	if w.shuffled {
 		lines := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4", "192.0.2.5", "192.0.2.6"}

@@ -44,7 +44,7 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 			rules = svc.Rules
 		}
 		if policy == nil || !policy.Own {
-			policy = cmp.Or(n.policyOf(at.Service, rules), policy)
+			policy = cmp.Or(n.policyOf(at.Service, svc), policy)
 		}
 		f = found{Target: st.Target(err), at: at}
 		f.Datacenter, f.Service, f.Policy, f.Err = cmp.Or(at.Datacenter, n.Client.Datacenter), at.Service, policy, err
@@ -80,12 +80,15 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	return f
 }
 
-func (n *Name) policyOf(service string, rules *view.Rules) (p *catalog.Policy) {
-	if rules != nil {
-		p = rules.Policy
+func (n *Name) policyOf(service string, svc *view.Service) (p *catalog.Policy) {
+	if svc != nil && svc.Rules != nil {
+		p = svc.Rules.Policy
 	}
 	if n.Policy != nil {
-		return n.Policy(service, p)
+		p = n.Policy(service, p)
+	}
+	if svc == nil && p != nil && !p.Own {
+		return nil // the entry "*" creates no names
 	}
 	return p
 }

@@ -38,6 +38,15 @@ func load(c *command.Command, name string) ([]byte, error) {
 	return text, nil
 }
 
+// Read decodes the config entry in a file, or in standard input for "-".
+func Read(c *command.Command, name string) (*configentry.Entry, error) {
+	text, err := load(c, name)
+	if err != nil {
+		return nil, err
+	}
+	return parse(name, text)
+}
+
 // parse decodes a config entry in HCL or JSON.
 func parse(name string, text []byte) (*configentry.Entry, error) {
 	root, err := hclconf.Parse(name, text)

@@ -10,24 +10,37 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/config"
 	"consul.internal/cmd/consul/intention"
+	"consul.internal/model/configentry"
 	"consul.internal/steer"
 )
 
+const explainPath = "/v1/internal/dns/explain"
+
+// whatIf is the request for an explanation with assumptions.
+type whatIf struct {
+	Name, Type, Zone, Region, Client string
+	Policy                           *configentry.Entry `json:",omitempty"`
+}
+
 // explanation is the part of the agent's answer that is printed.
 type explanation struct {
-	Kind, Datacenter, Label, Tag, By string
-	Views                            []struct {
+	Type, Kind, Datacenter, Label, Tag, By string
+	Views                                  []struct {
 		Kind, Datacenter, Name, Source, Error string
 		Index                                 uint64
 		Stale                                 bool
 		AgeMillis                             int64
 	}
 	Targets   []steer.Reason
+	Steering  *steer.Account
 	Instances []struct {
 		Node, ID, Address, Status, Reason string
 		Port                              int
 		Given                             bool
+		Datacenter, Zone, Level           string
+		Share                             float64
 	}
 	Answer, Note string
 }
@@ -43,6 +56,12 @@ used, with its age and source; and the answer as dig prints it. The type is A by
     $ consul explain web.service.dc2.consul SRV
     $ consul explain web.query.consul
 
+For a name with a traffic policy or a drain it shows each step, and every instance's share
+of the lookups. It can do so for another client, and for a policy that is not written yet.
+
+    $ consul explain -from-zone=b web.service.consul
+    $ consul explain -policy=web.hcl web.service.consul
+
 With two services it shows whether the first may connect to the second, and which
 intention decides. Write default/NAME for a service that looks like a DNS name or type.
 
@@ -52,7 +71,16 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 
     $ consul explain -top=20`).WithClient(true)
 	most := c.Flags.Int("top", 0, "List this many of the most queried names.")
+	var assumed whatIf
+	c.Flags.StringVar(&assumed.Zone, "from-zone", "", "Explain for a client in this zone.")
+	c.Flags.StringVar(&assumed.Region, "from-region", "", "Explain for a client in this region; with -from-zone, the default is the agent's.")
+	c.Flags.StringVar(&assumed.Client, "from-addr", "", "Explain for the client with this IP address, by client_localities and Sticky.")
+	policy := c.Flags.String("policy", "", "Explain as if the traffic-policy in this file (HCL or JSON; - for standard input) were written.")
 	c.Do = func(args []string) int {
+		assumes := assumed != whatIf{} || *policy != ""
+		if assumes && (*most != 0 || namesConnection(args)) {
+			return c.UsageError("-from-zone, -from-region, -from-addr and -policy need a DNS name, such as web.service.consul.")
+		}
 		if *most != 0 {
 			return showTop(c, *most, args)
 		}
@@ -67,8 +95,20 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 			return intention.Explain(c, client, args)
 		}
 		var e explanation
-		path := "/v1/internal/dns/explain/" + url.PathEscape(args[0]) + "/" + strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
-		if _, err := client.Raw().Query(path, &e, &api.QueryOptions{}); err != nil {
+		var err error
+		assumed.Name, assumed.Type = args[0], strings.ToUpper(cmp.Or(strings.Join(args[1:], ""), "A"))
+		if *policy != "" {
+			if assumed.Policy, err = config.Read(c, *policy); err != nil {
+				c.Fail("Error reading the policy: %s", err)
+				return 1
+			}
+		}
+		if assumes {
+			_, err = client.Raw().Write(explainPath, &assumed, &e, nil)
+		} else {
+			_, err = client.Raw().Query(explainPath+"/"+url.PathEscape(assumed.Name)+"/"+assumed.Type, &e, &api.QueryOptions{})
+		}
+		if err != nil {
 			c.Fail("Error explaining the DNS query for %s: %s", args[0], err)
 			return 1
 		}
@@ -92,7 +132,7 @@ func namesConnection(args []string) bool {
 
 func printExplanation(c *command.Command, e *explanation) {
 	rows := [][]string{{"Kind", e.Kind}, {"Datacenter", e.Datacenter}, {"Asks for", e.Label}, {"Tag", e.Tag}, {"Answered by", e.By}}
-	for _, r := range rows {
+	for _, r := range append(rows, steeringFacts(e)...) {
 		if r[1] != "" {
 			c.Say("%-12s %s", r[0], r[1])
 		}
@@ -107,6 +147,19 @@ func printExplanation(c *command.Command, e *explanation) {
 		}
 		c.Table(table)
 	}
+	if e.Steering != nil && len(e.Steering.Legs) > 0 {
+		printShares(c, e)
+	} else {
+		printSelection(c, e)
+	}
+	if e.Note != "" {
+		c.Say("\n%s", e.Note)
+	}
+	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
+}
+
+// printSelection prints the targets and the instances of a name without shares.
+func printSelection(c *command.Command, e *explanation) {
 	if len(e.Targets) > 0 {
 		c.Say("")
 		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "State", "Healthy", "Reason"}}
@@ -124,10 +177,6 @@ func printExplanation(c *command.Command, e *explanation) {
 		}
 		c.Table(table)
 	}
-	if e.Note != "" {
-		c.Say("\n%s", e.Note)
-	}
-	c.Say("\n%s", command.Lines(strings.TrimSpace(e.Answer)))
 }
 
 func yesOrNo(yes bool) string {

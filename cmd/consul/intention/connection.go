@@ -16,6 +16,9 @@ import (
 // explainInstances prints the instances of service that accept mesh connections.
 func explainInstances(c *command.Command, client *api.Client, service string) {
 	all, _, err := client.Health().Connect(service, "", false, c.Query())
+	if err == nil {
+		defer explainShares(c, service, all)
+	}
 	switch {
 	case err != nil:
 		c.Say("\nThe instances of %s could not be read: %s", service, err)

@@ -1,0 +1,66 @@
+package intention
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+)
+
+// steeredTransport adds ?steered to each request. The official client has no option for it.
+type steeredTransport struct{ http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t steeredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	query := r.URL.Query()
+	query.Set("steered", "")
+	r.URL.RawQuery = query.Encode()
+	return t.RoundTripper.RoundTrip(r)
+}
+
+// explainShares prints where connections go, unless the usable instances among all get equal parts of them.
+func explainShares(c *command.Command, service string, all []*api.ServiceEntry) {
+	const mostShown = 10
+	cfg := api.DefaultConfig()
+	client, ok := c.OpenWith(cfg)
+	if !ok {
+		return
+	}
+	cfg.HttpClient.Transport = steeredTransport{cfg.HttpClient.Transport}
+	var shares []struct {
+		api.ServiceEntry
+		Share float64
+	}
+	if _, err := client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query()); err != nil {
+		c.Say("\nThe shares of the instances could not be read: %s", err)
+		return
+	}
+	if len(shares) == 0 || shares[0].Share == 0 { // earlier releases ignore the parameter
+		return
+	}
+	name := func(e *api.ServiceEntry) string {
+		return fmt.Sprintf("%s on %s in %s", e.Service.ID, e.Node.Node, e.Node.Datacenter)
+	}
+	usable := map[string]bool{}
+	for _, e := range all {
+		if status := e.Checks.AggregatedStatus(); status == api.HealthPassing || status == api.HealthWarning {
+			usable[name(e)] = true
+		}
+	}
+	even := len(shares) == len(usable)
+	var parts []string
+	for _, s := range shares {
+		even = even && usable[name(&s.ServiceEntry)] && s.Service.Weights == shares[0].Service.Weights
+		parts = append(parts, fmt.Sprintf("%.3g%% to %s", 100*s.Share, name(&s.ServiceEntry)))
+	}
+	if len(parts) > mostShown {
+		parts = append(parts[:mostShown], fmt.Sprintf("the rest to %d more", len(parts)-mostShown))
+	}
+	if !even {
+		c.Say("\nWeights, a resolver, a traffic policy or a drain steer the connections: %s.", strings.Join(parts, ", "))
+	}
+}

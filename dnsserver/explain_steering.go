@@ -1,0 +1,96 @@
+package dnsserver
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/zone"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+)
+
+// Assumption is what an explanation takes for granted in place of the facts. Each field is optional.
+type Assumption struct {
+	Client   netip.Addr        // the client's address, for client_localities and Sticky
+	Locality *catalog.Locality // where the client is; see zone.Zone.Explaining
+	// Policy returns the policy to use in place of the stored one of a service.
+	Policy func(service string, stored *catalog.Policy) *catalog.Policy
+}
+
+// Assuming returns a Direct whose explanations rest on a.
+func (d Direct) Assuming(a Assumption) Direct {
+	d.assumed = a
+	return d
+}
+
+// addClient sends the assumed address as the client subnet. It must not replace the source address, which decides who may
+// use the recursors.
+func (a *Assumption) addClient(opt *dns.OPT) {
+	if addr := a.Client.Unmap(); addr.IsValid() {
+		subnet := &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 2, SourceNetmask: uint8(addr.BitLen()), Address: addr.AsSlice()}
+		if addr.Is4() {
+			subnet.Family = 1
+		}
+		opt.Option = append(opt.Option, subnet)
+	}
+}
+
+// traceSteering adds the steps and the shares of a steered name to out. The whole argument is the untruncated form of r.
+func traceSteering(ctx context.Context, z *zone.Zone, seen *zone.Pinned, name zone.Name, qtype uint16,
+	r *dns.Msg, whole *zone.Reply, out *Explanation) {
+	out.Steering = whole.Choice.Account()
+	if svc := seen.Found(name.Datacenter, name.Label); svc != nil && svc.Rules != nil {
+		out.Steering.Redirect = svc.Rules.Redirect
+	}
+	out.Steering.AddService(seen.Datacenter, name.Label) // config entries are the same in all datacenters
+	if len(out.Views) > 0 {                              // legs and failover targets are looked up concurrently
+		slices.SortStableFunc(out.Views[1:], func(a, b ExplainedView) int {
+			return cmp.Or(cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+		})
+		out.Views = slices.Compact(out.Views)
+	}
+	outcomes := z.Outcomes(ctx, name, qtype, seen, r, whole)
+	blameType(out.Steering, outcomes)
+	slices.SortStableFunc(outcomes, func(a, b zone.Outcome) int { return cmp.Compare(b.Share, a.Share) })
+	for _, o := range outcomes[:min(len(outcomes), MaxExplained)] {
+		e := ExplainedOf(o.Instance)
+		e.Given, e.Reason, e.Share, e.Level = o.Given, o.Reason, o.Share, o.Level
+		e.Datacenter, e.Service, e.Zone = o.Datacenter, o.Instance.Service.Name, o.Instance.Locality().Zone
+		out.Instances = append(out.Instances, e)
+	}
+}
+
+// blameType corrects the reason of a target whose healthy instances all lack the queried type. The choice does not know types.
+func blameType(a *steer.Account, outcomes []zone.Outcome) {
+	for l := range a.Legs {
+		leg := &a.Legs[l]
+		for n := range leg.Targets {
+			t := &leg.Targets[n]
+			answers := func(o zone.Outcome) bool {
+				return o.Healthy && !o.NoRecord && catalog.EqualFold(o.Datacenter, t.Datacenter) && catalog.EqualFold(o.Instance.Service.Name, t.Service)
+			}
+			if t.Used || t.Healthy == 0 || slices.ContainsFunc(outcomes, answers) {
+				continue
+			}
+			t.Why = "none of its healthy instances has a record of this type"
+			if n == 0 && leg.Weight > 0 && leg.Share == 0 {
+				leg.Why = t.Why
+			}
+		}
+	}
+}
+
+// rulesAccount returns the policy and the drains of a service, or nil if it has neither. It is for names whose shares the
+// zone does not compute.
+func rulesAccount(of catalog.Target, p *catalog.Policy, drains []*catalog.Drain) *steer.Account {
+	a := &steer.Account{Policy: p, Services: []catalog.Target{of}}
+	if a.AddDrains(of.Datacenter, steer.InEffect(drains, time.Now(), false)); p == nil && a.Drains == nil {
+		return nil
+	}
+	return a
+}

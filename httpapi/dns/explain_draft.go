@@ -1,0 +1,175 @@
+package dns
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+
+	"consul.internal/dnsserver"
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/rpc"
+)
+
+// ExplainPath is the path of explanations. A PUT to it changes nothing.
+const ExplainPath = "/v1/internal/dns/explain"
+
+// WhatIf is the body of a PUT to ExplainPath. Only the name is required.
+type WhatIf struct {
+	Name, Type   string
+	Zone, Region string          // where the client is
+	Client       string          // the client's IP address
+	Policy       json.RawMessage `json:",omitempty"` // a traffic-policy entry, as if it had been written
+}
+
+// whatIf explains an answer for another client, or under a policy that is not written yet.
+func (a handlers) whatIf(w http.ResponseWriter, r *http.Request, b *edge.Base) (any, error) {
+	var in WhatIf
+	if err := edge.Decode(r, &in); err != nil {
+		return nil, err
+	}
+	if in.Name == "" {
+		return nil, edge.BadRequest("Missing name")
+	}
+	var assumed dnsserver.Assumption
+	var err error
+	if in.Client != "" {
+		if assumed.Client, err = netip.ParseAddr(in.Client); err != nil {
+			return nil, edge.BadRequest("the client must be an IP address: " + err.Error())
+		}
+	}
+	if in.Zone+in.Region != "" {
+		assumed.Locality = &catalog.Locality{Region: in.Region, Zone: in.Zone}
+	}
+	var d *draft
+	if len(in.Policy) > 0 {
+		if d, err = newDraft(r, b, in.Policy); err != nil {
+			return nil, err
+		}
+		assumed.Policy = d.policy
+	}
+	e, err := ExplainWithHidden(r, b, a.dns.Assuming(assumed), in.Name, cmp.Or(in.Type, "A"))
+	if err != nil {
+		return nil, err
+	}
+	var warnings warning.List
+	if d != nil {
+		warnings = d.warnings(r, b, e)
+	}
+	switch {
+	case e.Kind != "service" && (d != nil || assumed.Locality != nil):
+		warnings.Addf("a zone, region or policy is assumed only for the name of a service, such as web.service.consul")
+	case d != nil && !d.used.Load():
+		warnings.Addf("the name does not lead to %.64q, so its traffic-policy has no effect here", d.entry.Name)
+	}
+	warnings.AddTo(w.Header())
+	return e, nil
+}
+
+// draft is a traffic policy that is not written yet. As a configentry.Set, it has the entries as they would be afterwards.
+type draft struct {
+	entry  *configentry.Entry
+	stored []*configentry.Entry // the policies and resolvers that the request's token may read
+	used   atomic.Bool          // the name has led to a service that the entry applies to
+}
+
+// newDraft decodes an entry, and refuses it as a write would.
+func newDraft(r *http.Request, b *edge.Base, text []byte) (*draft, error) {
+	e, err := configentry.DecodeJSON(text)
+	if err == nil && e.Kind != configentry.KindTrafficPolicy {
+		return nil, edge.BadRequest("the policy must have the Kind " + configentry.KindTrafficPolicy + ", not " + e.Kind)
+	}
+	if err == nil {
+		err = e.CheckShape()
+	}
+	if err == nil {
+		err = e.Prepare()
+	}
+	if err != nil {
+		return nil, edge.BadRequest("the policy is not valid: " + err.Error())
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	defer cancel()
+	d := &draft{entry: e}
+	for _, kind := range []string{configentry.KindTrafficPolicy, configentry.KindServiceResolver} {
+		out, err := rpc.Call(ctx, b.Caller, rpc.ConfigList, &rpc.ConfigListRequest{Kind: kind, ReadOptions: staleRead(r)})
+		if err != nil {
+			return nil, fmt.Errorf("could not read the entries that the policy is merged with: %w", err)
+		}
+		d.stored = append(d.stored, out.Entries...)
+	}
+	if err := configentry.Admit(d, e.Kind, e.Name, e); err != nil {
+		return nil, edge.BadRequest("the policy is not valid: " + err.Error())
+	}
+	return d, nil
+}
+
+func staleRead(r *http.Request) rpc.ReadOptions {
+	return rpc.ReadOptions{Target: rpc.Target{Token: edge.Token(r)}, Consistency: rpc.Stale}
+}
+
+// Get implements configentry.Set.
+func (d *draft) Get(kind, name string) *configentry.Entry {
+	for e := range d.List(kind) {
+		if catalog.EqualFold(e.Name, name) {
+			return e
+		}
+	}
+	return nil
+}
+
+// List implements configentry.Set.
+func (d *draft) List(kind string) iter.Seq[*configentry.Entry] {
+	return func(yield func(*configentry.Entry) bool) {
+		if kind == d.entry.Kind && !yield(d.entry) {
+			return
+		}
+		for _, e := range d.stored {
+			replaced := kind == d.entry.Kind && catalog.EqualFold(e.Name, d.entry.Name)
+			if e.Kind == kind && !replaced && !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// policy is the Policy of a dnsserver.Assumption.
+func (d *draft) policy(service string, stored *catalog.Policy) *catalog.Policy {
+	if d.entry.Name != catalog.AllServices && !catalog.EqualFold(d.entry.Name, service) {
+		return stored
+	}
+	d.used.Store(true)
+	const kind = configentry.KindTrafficPolicy
+	return configentry.DraftPolicy(service, d.entry, d.Get(kind, service), d.Get(kind, catalog.AllServices))
+}
+
+// warnings returns what a write of the entry would warn of. It leaves out what the servers cannot be asked about.
+func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation) warning.List {
+	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	defer cancel()
+	s := configentry.Surroundings{Entries: d}
+	if out, err := rpc.Call(ctx, b.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: staleRead(r)}); err == nil {
+		s.Datacenters = out.Datacenters
+	}
+	s.Located = func() (zone, region bool) {
+		out, err := rpc.Call(ctx, b.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: staleRead(r)})
+		if err != nil || out.Filtered || slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return i.Zone != "" }) {
+			return true, true
+		}
+		for _, n := range out.Nodes {
+			if n.Locality != nil {
+				zone, region = zone || n.Locality.Zone != "", region || n.Locality.Region != ""
+			}
+		}
+		return zone, region
+	}
+	return d.entry.WarningsIn(s)
+}
