@@ -407,7 +407,7 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		err = w.checkAge(st)
 	}
 	if err == nil && v == nil && !connected(ctx, r.mirror, st) {
-		if view.IsNoWait(ctx) && !st.Stale && !st.Lost {
+		if view.IsNoWait(ctx) && !st.Stale {
 			return nil, st, view.ErrWouldWait
 		}
 		// A known name can be served stale, but a missing name may have been registered since the

@@ -186,6 +186,9 @@ func TestAbsentNameDuringMove(t *testing.T) {
 		denies("after the repair", true)
 		r.end <- struct{}{}
 		synctest.Wait()
+		if _, _, err := w.Service(view.NoWait(), "dc2", "none"); !errors.Is(err, view.ErrWouldWait) {
+			t.Errorf("a lookup for a cache: %v, want ErrWouldWait", err)
+		}
 		denies("between two sessions", true)
 	})
 }
