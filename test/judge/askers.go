@@ -81,7 +81,11 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 
 // dig fills in the answer to a DNS query.
 func dig(agent *Agent, a *model.Answer) error {
-	query, err := new(dns.Msg).SetQuestion(a.Name.Text, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false).Pack()
+	kind := dns.TypeA
+	if a.Name.SRV {
+		kind = dns.TypeSRV
+	}
+	query, err := new(dns.Msg).SetQuestion(a.Name.Text, kind).SetEdns0(dns.DefaultMsgSize, false).Pack()
 	if err != nil {
 		return err
 	}
@@ -101,12 +105,32 @@ func dig(agent *Agent, a *model.Answer) error {
 			a.Status += fmt.Sprintf(" (%d %s)", e.InfoCode, e.ExtraText)
 		}
 	}
+	if a.Name.SRV {
+		return readSRV(&reply, a)
+	}
 	for _, rr := range reply.Answer {
 		record, ok := rr.(*dns.A)
 		if !ok {
 			return fmt.Errorf("unexpected record %v", rr)
 		}
 		a.Addrs = append(a.Addrs, netip.AddrFrom4([4]byte(record.A.To4())))
+	}
+	return nil
+}
+
+// readSRV fills in the addresses of the SRV records' targets, and their weights.
+func readSRV(reply *dns.Msg, a *model.Answer) error {
+	a.Weights = map[netip.Addr]int{}
+	for _, rr := range reply.Answer {
+		srv, ok := rr.(*dns.SRV)
+		i := slices.IndexFunc(reply.Extra, func(e dns.RR) bool {
+			return ok && e.Header().Name == srv.Target && e.Header().Rrtype == dns.TypeA
+		})
+		if i < 0 {
+			return fmt.Errorf("%v is not an SRV record with an address", rr)
+		}
+		addr := netip.AddrFrom4([4]byte(reply.Extra[i].(*dns.A).A.To4()))
+		a.Addrs, a.Weights[addr] = append(a.Addrs, addr), int(srv.Weight)
 	}
 	return nil
 }

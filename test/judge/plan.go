@@ -29,6 +29,17 @@ func (w *world) torture() {
 	w.standStill()
 }
 
+// tortureWide adds a quarter of the faults while policies and drains also affect the services that are not steered.
+func (w *world) tortureWide() {
+	w.note("        policies and drains may now affect all services")
+	w.wide.Store(true)
+	(&changer{world: w, ctx: w.t.Context()}).writePolicy(w.random, model.AllServices)
+	w.sleep(8, 9)
+	for goal := total(w.faults) + w.opts.Faults/4; total(w.faults) < goal; w.rest() {
+		w.randomEpisode()()
+	}
+}
+
 // openings returns the episodes that every seed has: situations that chance would reach too seldom.
 func (w *world) openings() []func() {
 	return []func(){w.loseFailoverTarget, w.isolateServer, w.restartWithoutPrimary, w.disaster}

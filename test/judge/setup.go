@@ -99,6 +99,6 @@ func (w *world) setToken(m *machine, secret string) {
 func (w *world) backUp() {
 	for dc := range model.Datacenters {
 		w.backups[dc] = w.must(w.servers(dc)[0], http.MethodGet, "/v1/snapshot", nil)
-		w.change(func() { w.truth[dc].backup = w.truth[dc].catalog })
+		w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })
 	}
 }

@@ -26,13 +26,14 @@ const (
 // committed is the newest state that any server of a datacenter has applied.
 type committed struct {
 	// cluster grows when the servers lose their disks, because the index may then go back.
-	cluster   int
-	index     uint64
-	epoch     uint64 // grows with each restore
-	catalog   model.Catalog
-	backup    model.Catalog   // as in the last backup
-	tokens    map[string]bool // by secret
-	resolvers int
+	cluster                  int
+	index                    uint64
+	epoch                    uint64 // grows with each restore
+	catalog                  model.Catalog
+	backup                   model.Catalog // as in the last backup
+	steering, steeringBackup model.Steering
+	tokens                   map[string]bool // by secret
+	resolvers                int
 }
 
 // watchCatalog records each state that a server applies, until its store closes. It reads the tables
@@ -69,8 +70,9 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	if cluster != former.cluster || index == 0 || epoch < former.epoch || epoch == former.epoch && index <= former.index {
 		return
 	}
-	next := committed{cluster: cluster, index: index, epoch: epoch, catalog: readCatalog(s), tokens: map[string]bool{}}
-	next.backup = former.backup
+	_, nodes := s.Inventory(nil).Nodes("")
+	next := committed{cluster: cluster, index: index, epoch: epoch, catalog: readCatalog(s, nodes), tokens: map[string]bool{}}
+	next.backup, next.steeringBackup, next.steering = former.backup, former.steeringBackup, w.readSteering(s, nodes)
 	_, tokens := s.ACLs(nil).Tokens()
 	for _, token := range tokens {
 		next.tokens[token.SecretID] = true
@@ -82,6 +84,7 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 		w.recordScene()
 	}
 	restored := epoch > former.epoch && former.index > 0 || former.index == 0 && cluster > 0
+	w.recordSteering(dc, former, next, restored)
 	if restored { // the agents repair the backup's state so quickly that it may not be read here
 		c := former.backup
 		c.At, c.Restored, c.Batch = w.now(), true, true
@@ -95,9 +98,8 @@ func (w *world) commit(dc model.Datacenter, cluster int, index uint64, s *state.
 	}
 }
 
-func readCatalog(s *state.State) model.Catalog {
+func readCatalog(s *state.State, nodes []*catalog.Inventory) model.Catalog {
 	c := model.Catalog{Healthy: map[string][]model.Instance{}, Nodes: map[string]netip.Addr{}, Queries: map[string]bool{}}
-	_, nodes := s.Inventory(nil).Nodes("")
 	for _, n := range nodes {
 		c.Nodes[n.Name] = netip.MustParseAddr(n.Address)
 		for _, service := range n.Services {

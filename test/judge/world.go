@@ -47,6 +47,7 @@ type world struct {
 	tokens   int            // number of tokens issued
 
 	paused   atomic.Bool  // the workload changes nothing
+	wide     atomic.Bool  // policies and drains may affect all services, so only steered names are asked for
 	newNames atomic.Int64 // number of the newest service of newService
 	watchers sync.WaitGroup
 	unwatch  context.CancelFunc
@@ -57,6 +58,7 @@ type world struct {
 	rebuilding [model.Datacenters]bool
 	truth      [model.Datacenters]committed
 	due        [model.Datacenters]uint64 // the indexes that were committed a sceneInterval ago
+	policies   map[string]*model.Policy  // all that were written, by their number
 	record     model.Record
 	events     []model.Event
 }
@@ -83,7 +85,8 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 	w := &world{
 		t: t, opts: opts, dir: dir, began: time.Now(), random: rand.New(rand.NewPCG(opts.Seed, 0)), net: memnet.New(opts.Seed),
 		large: model.Datacenter(opts.Seed % uint64(model.Datacenters)), faults: map[string]int{}, cuts: map[cut]int{},
-		record: model.Record{Replication: opts.Seed%2 == 0, Reports: map[netip.Addr][]time.Duration{}},
+		policies: map[string]*model.Policy{},
+		record:   model.Record{Replication: opts.Seed%2 == 0, Reports: map[netip.Addr][]time.Duration{}},
 	}
 	w.log = w.newLogger()
 	for dc := range model.Datacenters {
@@ -116,6 +119,7 @@ func (w *world) newLogger() *zap.Logger {
 func (w *world) add(a model.Agent) {
 	m := &machine{Agent: a, index: len(w.machines), token: sharedToken}
 	m.ip = fmt.Sprintf("10.0.%d.%d", a.DC+1, m.index+1)
+	m.Region, m.Zone = region(a.DC), [...]string{"a", "b"}[(uint64(m.index)+w.opts.Seed)%2]
 	m.host = w.net.Host(m.ip)
 	m.Presence = address(a.DC, presenceBlock, m.index+1)
 	w.machines = append(w.machines, m)
@@ -205,7 +209,9 @@ func (w *world) arguments(m *machine) []string {
 			}
 		}
 		services { name = %q, address = "%s" }
-		%s`, model.Primary, w.record.Replication, rootToken, m.token, serverTokens, model.PresenceService, m.Presence, job))
+		locality { region = %q, zone = %q }
+		%s`, model.Primary, w.record.Replication, rootToken, m.token, serverTokens,
+		model.PresenceService, m.Presence, m.Region, m.Zone, job))
 }
 
 // start starts the agent of a machine.

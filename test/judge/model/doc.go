@@ -1,4 +1,4 @@
-// Package model judges recorded answers by the rules R1 to R5, G1 and G2.
+// Package model judges recorded answers by the rules R1 to R5, G1 and G2, and by the rules of traffic policies and drains.
 //
 // A Record holds what was true during a run: every committed catalog, and the state of the
 // machines and of the network. Judge compares each answer with it. The package imports nothing of

@@ -17,10 +17,13 @@ const (
 	R3 Rule = "R3" // nothing freezes
 	R4 Rule = "R4" // history does not matter
 	R5 Rule = "R5" // alive is alive
+
+	Shares Rule = "shares" // a steered name follows its policy and the drains
+	Sticky Rule = "sticky" // a client keeps its instance
 )
 
-// Rules returns all rules.
-func Rules() []Rule { return []Rule{G1, G2, R1, R2, R3, R4, R5} }
+// Rules returns the rules that apply to some answers of every run.
+func Rules() []Rule { return []Rule{G1, G2, R1, R2, R3, R4, R5, Shares} }
 
 // Breach is one way to break a rule.
 type Breach struct {
@@ -51,6 +54,7 @@ func Judge(r *Record) *Verdict {
 		values: map[Target]series[addrs]{}, memories: map[asked]*memory{}, agreed: map[peers]*Answer{},
 		reorders: map[peers]*Answer{},
 		wanted:   map[interest]time.Duration{},
+		services: map[serviceIn]series[service]{}, homes: homes(r),
 	}
 	v := &Verdict{Judged: map[Rule]int{}, judge: j}
 	for i := range r.Answers {
@@ -78,6 +82,8 @@ type judge struct {
 	agents   []circumstances
 	changes  series[int] // grows with every change of a catalog or a scene
 	values   map[Target]series[addrs]
+	services map[serviceIn]series[service]
+	homes    map[netip.Addr]serviceIn
 	memories map[asked]*memory
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters
@@ -103,18 +109,11 @@ func (j *judge) history(t Target) series[addrs] {
 	return s
 }
 
-// mixtures returns the lists that have what a and b share, and any part of the rest.
+// mixtures returns the blends of two lists, each sorted.
 func mixtures(a, b addrs) []addrs {
-	all := []addrs{nil}
-	for _, addr := range slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(a, b)), netip.Addr.Compare)) {
-		var with []addrs
-		for _, list := range all {
-			with = append(with, append(slices.Clone(list), addr))
-		}
-		if slices.Contains(a, addr) && slices.Contains(b, addr) {
-			all = nil
-		}
-		all = append(all, with...)
+	all := blends(a, b)
+	for _, list := range all {
+		slices.SortFunc(list, netip.Addr.Compare)
 	}
 	return all
 }

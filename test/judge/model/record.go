@@ -25,6 +25,7 @@ type Record struct {
 	// Replication reports whether the secondary datacenters have copies of the tokens.
 	Replication bool
 	Catalogs    [Datacenters][]Catalog
+	Steering    [Datacenters][]Steering
 	Scenes      []Scene
 	// Reports has the times at which the program behind an address reported to its TTL check.
 	Reports map[netip.Addr][]time.Duration
@@ -36,6 +37,8 @@ type Agent struct {
 	Name   string
 	DC     Datacenter
 	Server bool
+	// Region and Zone are its locality.
+	Region, Zone string
 	// OwnToken reports that no other agent has the same DNS token.
 	OwnToken bool
 	// Presence is the address of its instance of PresenceService.
@@ -106,6 +109,7 @@ const (
 	InOrder Mode = iota // the first target that has instances
 	Nearest             // the first target, else the others in the order of their distance
 	Union               // all targets
+	Steered             // as the traffic policy and the drains of the first target say
 )
 
 // Name is a DNS name or an HTTP path, with its meaning at one agent.
@@ -121,6 +125,10 @@ type Name struct {
 	Redirect bool
 	// HTTP reports that the answer cannot be marked as stale, and that it needs a leader.
 	HTTP bool
+	// Spelled reports that a steered name has its datacenter in it.
+	Spelled bool
+	// SRV reports that the question is for SRV records instead of A records.
+	SRV bool
 }
 
 // Target selects a node or instances of a service in one datacenter.
@@ -139,14 +147,18 @@ type Answer struct {
 	Asked, Done time.Duration
 	Failed      bool // SERVFAIL, or an error of HTTP other than 404
 	Stale       bool
-	Addrs       []netip.Addr // sorted
-	Status      string       // as the agent gave it, for people
+	Addrs       []netip.Addr       // sorted
+	Weights     map[netip.Addr]int // of SRV records
+	Status      string             // as the agent gave it, for people
 }
 
 func (a *Answer) String() string {
 	mark := ""
 	if a.Stale {
 		mark = " stale"
+	}
+	if len(a.Weights) > 0 {
+		mark += fmt.Sprint(" SRV ", a.Weights)
 	}
 	return fmt.Sprintf("%s%s %v after %v", a.Status, mark, a.Addrs, (a.Done - a.Asked).Round(time.Millisecond))
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -28,6 +29,14 @@ func (v *Verdict) Timeline(a *Answer, since time.Duration) []Event {
 	for _, x := range a.Name.Targets {
 		if !slices.Contains(shown, x.DC) {
 			shown = append(shown, x.DC)
+		}
+		if a.Name.Mode == Steered {
+			for _, sp := range j.states(serviceIn{x.Service, x.DC}).between(since, a.Done) {
+				policies, _ := json.Marshal([]*Policy{sp.value.own, sp.value.defaults}) // cannot fail
+				add(sp.from, "truth   %s in %s has %v, the drains %v, the policies %s",
+					x.Service, x.DC, sp.value.members, sp.value.drains, policies)
+			}
+			continue
 		}
 		for _, sp := range j.history(x).between(since, a.Done) {
 			add(sp.from, "truth   %s has %v", x.DC, sp.value)

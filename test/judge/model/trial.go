@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -37,6 +38,7 @@ type memory struct {
 	shown map[Target]time.Duration
 	// askedSettled has for each datacenter the time of the last query that needed it while it was settled.
 	askedSettled map[Datacenter]time.Duration
+	draw         draw
 }
 
 // target is a Target with what the model knows about it at the time of an answer.
@@ -52,6 +54,8 @@ type target struct {
 	forgotten, gone bool
 	// heard is a time at which the agent certainly knew the target as it was then.
 	heard time.Duration
+	// options caches the result of trial.options.
+	options []knowledge
 }
 
 func (j *judge) newTrial(a *Answer) *trial {
@@ -122,6 +126,12 @@ func (t *trial) remember(right bool) {
 	if t.Failed {
 		return
 	}
+	if t.Name.Mode == Steered {
+		if right {
+			t.rememberSteered()
+		}
+		return
+	}
 	t.memory.answered = always
 	if notEmpty(t.Addrs) {
 		t.memory.answered = t.Asked
@@ -168,6 +178,9 @@ func (t *trial) wrong(rule Rule, what, detail string) *Violation {
 
 // run returns the first violation of the answer, or nil.
 func (t *trial) run() *Violation {
+	if t.Name.Mode == Steered {
+		return cmp.Or(t.steered(), t.duration())
+	}
 	content := t.choice
 	switch {
 	case t.Failed:

@@ -1,0 +1,344 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+)
+
+// This file judges the answers for steered names. It searches for a scenario that explains an answer: a state of each
+// target that the agent may have, and a verdict on each datacenter.
+
+// The parts of the rule Shares. They only show in the statistics what a run has covered.
+const (
+	splitRule     Rule = "shares: Split"
+	preferRule    Rule = "shares: Prefer"
+	spillRule     Rule = "shares: SpillBelow or MinHealthy passes a share on"
+	failoverRule  Rule = "shares: Failover"
+	defaultsRule  Rule = "shares: with the policy *"
+	drainRule     Rule = "shares: a drain covers an instance"
+	drainedRule   Rule = "shares: only drained instances are left"
+	lastKnownRule Rule = "shares: only a lost datacenter is left"
+	resortRule    Rule = "shares: LastResort"
+	maxStaleRule  Rule = "shares: MaxStale"
+)
+
+// scenarios counts through all combinations of choices. Later choices may depend on earlier ones.
+type scenarios struct {
+	taken, options []int
+	next           int
+}
+
+// choose returns the present scenario's choice among n options.
+func (s *scenarios) choose(n int) int {
+	if s.next == len(s.taken) {
+		s.taken, s.options = append(s.taken, 0), append(s.options, n)
+	}
+	s.next++
+	return s.taken[s.next-1]
+}
+
+// advance moves to the next scenario. It returns false after the last one.
+func (s *scenarios) advance() bool {
+	for n := len(s.taken); n > 0; n-- {
+		if s.taken[n-1]++; s.taken[n-1] < s.options[n-1] {
+			s.taken, s.options, s.next = s.taken[:n], s.options[:n], 0
+			return true
+		}
+	}
+	return false
+}
+
+// steered judges an answer for a steered name.
+func (t *trial) steered() *Violation {
+	t.apply(Shares)
+	calm := !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || x.mayBeLost && !t.Name.Spelled })
+	if calm && t.Stale {
+		return t.wrong(R3, "stale, although a current server can be reached", "")
+	}
+	var s scenarios
+	var first outcome
+	explained, certain := false, calm
+	for n := 0; n == 0 || (!explained || certain) && s.advance(); n++ {
+		out, used, possible := t.play(&s)
+		if n == 0 || first.failed && !certain {
+			first = out
+		}
+		certain = certain && reflect.DeepEqual(out, first)
+		if possible && !explained && out.permits(t.Answer) {
+			explained = true
+			for _, rule := range used {
+				t.apply(rule)
+			}
+		}
+	}
+	switch {
+	case explained && certain:
+		return t.sticky(first)
+	case explained:
+		return nil
+	case t.Failed:
+		return t.wrong(Shares, "an error for a steered name that the agent can answer", first.String())
+	case empty(t.Addrs):
+		return t.wrong(Shares, "no instances for a steered name that has some, or that the agent cannot know", first.String())
+	}
+	return t.wrong(Shares, "the instances, their number or their weights do not follow the policy and the drains", first.String())
+}
+
+// play returns the outcome of a scenario. It is impossible if it rests on a state that the answer rules out.
+func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
+	first := t.targets[0]
+	d := &division{agent: t.Agents[t.Agent], first: first.Target, spelled: t.Name.Spelled, now: t.Asked}
+	if t.Done.Truncate(time.Second) > t.Asked && s.choose(2) == 1 { // drains end at whole seconds
+		d.now = t.Done
+	}
+	options := t.options(first)
+	home := options[s.choose(len(options))]
+	if home.unknown {
+		return outcome{failed: true}, nil, true
+	}
+	if home.own != nil || len(home.members) > 0 { // the defaults create no names
+		d.settings = merge(home.own, home.defaults)
+	}
+	d.nearest = []Datacenter{t.own}
+	for dc := range Datacenters {
+		if dc != t.own {
+			d.nearest = append(d.nearest, dc)
+		}
+	}
+	if slices.Contains(d.failover, "nearest") && s.choose(2) == 1 {
+		slices.Reverse(d.nearest[1:])
+	}
+	possible = true
+	seen := map[serviceIn]knowledge{}
+	d.look = func(of serviceIn) knowledge {
+		if k, ok := seen[of]; ok {
+			return k
+		}
+		x := t.targets[slices.IndexFunc(t.targets, func(x *target) bool { return x.Service == of.name && x.DC == of.dc })]
+		k := home
+		if x != first {
+			options := t.options(x)
+			k = options[s.choose(len(options))]
+		}
+		if !k.unknown && t.tooOld(x, d.maxStale, s) {
+			k.unknown, d.used = true, append(d.used, maxStaleRule)
+		}
+		// Only a stale answer may deny a name on the strength of an old state.
+		if !k.unknown && empty(t.Addrs) && !t.Failed && !t.Stale && !x.forgotten {
+			possible = possible && t.states(of).some(t.Asked-fresh, t.Done, k.equal)
+		}
+		k.lost = !k.unknown && !d.spelled && (x.mustBeLost || x.mayBeLost && s.choose(2) == 1)
+		seen[of] = k
+		return k
+	}
+	out = d.divide()
+	out.cold = t.cold(out)
+	if home.defaults != nil {
+		d.used = append(d.used, defaultsRule)
+	}
+	return out, d.used, possible
+}
+
+// cold returns the members of an outcome that have become healthy within its Warmup.
+func (t *trial) cold(o outcome) (list addrs) {
+	if o.warmup == 0 {
+		return nil
+	}
+	for _, p := range o.pools {
+		for _, m := range p.members {
+			lacks := func(s service) bool { return !slices.Contains(s.members, m) || m.Health != Passing }
+			if t.states(t.homes[m.Addr]).some(t.Asked-o.warmup, t.Done, lacks) {
+				list = append(list, m.Addr)
+			}
+		}
+	}
+	return list
+}
+
+// tooOld reports whether the agent's state of x is older than limit in the scenario.
+func (t *trial) tooOld(x *target, limit time.Duration, s *scenarios) bool {
+	switch {
+	case limit == 0, x.settled, t.Done-x.heard+fresh <= limit:
+		return false
+	case !x.forgotten && holds(t.self.reach[x.DC], unreachable, t.Asked-limit-transit, t.Done):
+		return true
+	}
+	return s.choose(2) == 1
+}
+
+// options returns what the agent may know of a target, the latest state first.
+func (t *trial) options(x *target) []knowledge {
+	if x.options != nil {
+		return x.options
+	}
+	states := t.states(serviceIn{x.Service, x.DC})
+	shown, known := t.memory.shown[x.Target]
+	known = known && t.undisturbed(shown) && holds(t.self.forgotten[x.DC], false, shown-catchUp, t.Done) &&
+		!states.some(shown-fresh, t.Done, func(s service) bool { return len(s.members) == 0 })
+	if known { // the agent has followed the target since, for as long as it could
+		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(t.Asked, shown+followLimit)))
+	}
+	part := t.partOf(x)
+	since := x.heard
+	if notEmpty(part) && !t.Stale {
+		since = t.Asked
+	}
+	if !x.settled && !known {
+		x.options = append(x.options, knowledge{unknown: true})
+		// No state of a further target permits more answers than the lack of one, except for a denial.
+		if x != t.targets[0] && empty(part) && (t.Failed || notEmpty(t.Addrs)) {
+			return x.options
+		}
+	}
+	if x.forgotten {
+		x.options = append(x.options, knowledge{})
+	}
+	if !x.gone {
+		for _, sp := range slices.Backward(states.between(since-fresh, t.Done)) {
+			if x.settled || includes(sp.value.members, part) {
+				x.options = append(x.options, knowledge{service: sp.value})
+			}
+		}
+	}
+	if x.options == nil {
+		x.options = []knowledge{{unknown: true}} // no state has the answer's instances, so this cannot explain them
+	}
+	return x.options
+}
+
+// partOf returns the answer's addresses that belong to a target.
+func (t *trial) partOf(x *target) addrs {
+	return slices.DeleteFunc(slices.Clone(t.Addrs), func(addr netip.Addr) bool { return t.homes[addr] != serviceIn{x.Service, x.DC} })
+}
+
+// homes returns the service and datacenter of each member.
+func homes(r *Record) map[netip.Addr]serviceIn {
+	found := map[netip.Addr]serviceIn{}
+	for dc := range Datacenters {
+		for _, c := range r.Steering[dc] {
+			for name, members := range c.Members {
+				for _, m := range members {
+					found[m.Addr] = serviceIn{name, dc}
+				}
+			}
+		}
+	}
+	return found
+}
+
+// rememberSteered notes the targets that a right answer shows the agent to know.
+func (t *trial) rememberSteered() {
+	for i, x := range t.targets {
+		shown := notEmpty(t.partOf(x))
+		if x.settled && (i == 0 || shown) {
+			t.memory.askedSettled[x.DC] = t.Asked
+		}
+		if shown && !t.mayBeOld(x) {
+			t.memory.shown[x.Target] = t.Asked
+		}
+	}
+}
+
+func includes(members []Member, list addrs) bool {
+	return !slices.ContainsFunc(list, func(addr netip.Addr) bool {
+		return !slices.ContainsFunc(members, func(m Member) bool { return m.Addr == addr })
+	})
+}
+
+func addrsOf(members []Member) (list addrs) {
+	for _, m := range members {
+		list = append(list, m.Addr)
+	}
+	return list
+}
+
+// permits reports whether an answer is right.
+func (o outcome) permits(a *Answer) bool {
+	switch {
+	case a.Failed || o.failed:
+		return a.Failed == o.failed
+	case empty(a.Addrs) || len(o.pools) == 0:
+		return len(a.Addrs)+len(o.pools) == 0
+	case len(slices.Compact(slices.Clone(a.Addrs))) < len(a.Addrs):
+		return false
+	case a.Name.SRV:
+		return o.permitsSRV(a)
+	}
+	return slices.ContainsFunc(o.pools, func(p pool) bool {
+		// A reply is full, unless it lacks only members that warm up.
+		missing := func(m Member) bool { return !slices.Contains(a.Addrs, m.Addr) && !slices.Contains(o.cold, m.Addr) }
+		most := cmp.Or(o.answers, len(p.members))
+		return includes(p.members, a.Addrs) && (len(a.Addrs) == most || len(a.Addrs) < most && !slices.ContainsFunc(p.members, missing))
+	})
+}
+
+// permitsSRV reports whether a reply has every instance with a share, and weights that follow the shares.
+func (o outcome) permitsSRV(a *Answer) bool {
+	const largestWeight = 65535
+	shares, largest := map[netip.Addr]float64{}, 0.0
+	for _, p := range o.pools {
+		var sum float64
+		for _, m := range p.members {
+			sum += float64(m.Weight)
+		}
+		for _, m := range p.members {
+			shares[m.Addr] += p.share * float64(m.Weight) / sum
+			largest = max(largest, shares[m.Addr])
+		}
+	}
+	for _, addr := range a.Addrs {
+		share, ok := shares[addr]
+		exact := !o.fallback && empty(o.cold) && o.inEffect()
+		if !ok || a.Weights[addr] < 1 || exact && math.Abs(float64(a.Weights[addr])-share/largest*largestWeight) > 1.5 {
+			return false
+		}
+	}
+	return o.fallback || len(a.Addrs) == len(shares)
+}
+
+// String describes the outcome of the first scenario, for a violation.
+func (o outcome) String() string {
+	text := "one right answer is SERVFAIL"
+	if !o.failed {
+		text = "the levels with a share may be:"
+	}
+	for _, p := range o.pools {
+		text += fmt.Sprintf(" %.3g for %v", p.share, addrsOf(p.members))
+	}
+	return text
+}
+
+// draw is an answer with Sticky, and the only outcome that it can have come from.
+type draw struct {
+	outcome
+	*Answer
+}
+
+// sticky compares an answer with the agent's last one whose outcome was certain. It must be the same if the outcome is,
+// or if a single level has only lost other instances.
+func (t *trial) sticky(now outcome) *Violation {
+	if !now.sticky || notEmpty(now.cold) || now.fallback || t.Name.SRV {
+		return nil
+	}
+	last := t.memory.draw
+	t.memory.draw = draw{now, t.Answer}
+	if last.Answer == nil || !reflect.DeepEqual(last.settings, now.settings) {
+		return nil
+	}
+	gained := func(m Member) bool { return !slices.Contains(last.pools[0].members, m) }
+	shrunk := len(last.pools) == 1 && len(now.pools) == 1 && !slices.ContainsFunc(now.pools[0].members, gained)
+	if !reflect.DeepEqual(last.pools, now.pools) && !(shrunk && includes(now.pools[0].members, last.Addrs)) {
+		return nil
+	}
+	t.apply(Sticky)
+	if !slices.Equal(last.Addrs, t.Addrs) {
+		former := fmt.Sprintf("it had %v at %s", last.Addrs, Clock(last.Asked))
+		return t.wrong(Sticky, "a client has moved away from a healthy instance", former)
+	}
+	return nil
+}
