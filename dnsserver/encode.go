@@ -3,6 +3,7 @@ package dnsserver
 import (
 	"bytes"
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -48,27 +49,47 @@ func (p *packer) encode(name zone.Name, a *zone.Reply, literal bool) (answer fas
 	if repeatsDomain(name, a, literal) {
 		answer.SetDomain(len(name.Zone) + 1)
 	}
-	if len(a.Answer) <= sample || !several {
-		return answer, p.verify(answer, a)
+	some, trial := a, answer
+	if len(a.Answer) > sample && several {
+		part := p.targets
+		if p.q.Type != dns.TypeSRV {
+			part = p.addresses
+		}
+		some = withAnswers(a, a.Answer[:sample])
+		trial, err = part(some)
 	}
-	some := firstOf(a, sample)
-	part := p.targets
-	if p.q.Type != dns.TypeSRV {
-		part = p.addresses
+	if err != nil || !p.verify(trial, some) {
+		return nil, false
 	}
-	trial, err := part(some)
-	return answer, err == nil && p.verify(trial, some)
+	if several && !a.Choice.Policy.All && len(a.Origins.Addresses) > len(a.Answer) {
+		answer, err = answer.WithInstances(numbered(a.Origins.Addresses))
+	}
+	return answer, err == nil
 }
 
-// fair reports whether a shuffle of a service's records gives each instance the same chance as the slow path does.
+// numbered returns the index of each address among the distinct valid ones, or -1.
+func numbered(addrs []netip.Addr) []int {
+	out, numbers := make([]int, len(addrs)), map[netip.Addr]int{{}: -1}
+	for i, addr := range addrs {
+		if _, known := numbers[addr]; !known {
+			numbers[addr] = len(numbers) - 1
+		}
+		out[i] = numbers[addr]
+	}
+	return out
+}
+
+// fair reports whether a shuffle of a service's records or instances gives each instance the same chance as the slow path does.
 func (p *packer) fair(a *zone.Reply) bool {
 	c, srv := &a.Choice, p.q.Type == dns.TypeSRV
 	limited := func(t steer.Target) bool { return len(t.Instances) > p.live.cfg.ARecordLimit }
 	switch {
 	case srv && c.Policy.Traffic != nil && !c.Policy.All:
 		return true // the slow path shuffles the records too
-	case !srv && len(a.Answer) > 1 && len(c.Used) > 1 && p.live.cfg.ARecordLimit > 0 && slices.ContainsFunc(c.Used, limited):
-		return false // the limit applies to each datacenter first
+	case !srv && len(a.Answer) > 1 && c.Policy.All && p.live.cfg.ARecordLimit > 0 && slices.ContainsFunc(c.Used, limited):
+		return len(c.Used) == 1 && instancesOf(a) == len(a.Answer) // the limit applies to each datacenter first
+	case len(a.Origins.Addresses) > 0 && len(a.Answer) > 1:
+		return true // "all" shuffles the records, and other names shuffle the instances; see Answer.WithInstances
 	case len(a.Answer) > 1:
 		return instancesOf(a) == len(a.Answer) // otherwise some instances have no record or share one
 	case len(a.Answer) == 1 && (srv || p.q.Type == dns.TypeSVCB || p.q.Type == dns.TypeHTTPS):
@@ -99,23 +120,28 @@ func repeatsDomain(name zone.Name, a *zone.Reply, literal bool) bool {
 	})
 }
 
-// sample is how many records of a large answer are verified. All records have the same form,
-// and names beyond the range of compression pointers are written in full.
+// sample is how many records of a large answer are verified. All records have the same form.
 const sample = 32
 
-// firstOf returns a copy of the reply reduced to its first n answers and their additional records.
-func firstOf(a *zone.Reply, n int) *zone.Reply {
-	b := *a
-	b.Answer, b.Extra = a.Answer[:n], nil
-	targets := map[string]bool{}
-	for _, rr := range b.Answer {
-		if srv, is := rr.(*dns.SRV); is {
-			targets[srv.Target] = true
-		}
+// withAnswers returns a copy of the reply with some of its answers, and with their additional records in their order.
+func withAnswers(a *zone.Reply, answers []dns.RR) *zone.Reply {
+	type set struct {
+		owner string
+		text  bool
 	}
+	left := map[set][]dns.RR{}
 	for _, rr := range a.Extra {
-		if targets[rr.Header().Name] {
-			b.Extra = append(b.Extra, rr)
+		s := set{rr.Header().Name, rr.Header().Rrtype == dns.TypeTXT}
+		left[s] = append(left[s], rr)
+	}
+	b := *a
+	b.Answer, b.Extra = answers, nil
+	for _, rr := range answers {
+		if srv, is := rr.(*dns.SRV); is {
+			for _, s := range []set{{srv.Target, false}, {a.Origins.Nodes[srv], true}} {
+				b.Extra = append(b.Extra, left[s]...)
+				delete(left, s)
+			}
 		}
 	}
 	return &b
@@ -193,9 +219,10 @@ func packPlain(rr dns.RR) ([]byte, error) {
 
 // targets packs an SRV answer that has addresses for all targets.
 func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
-	out := fastpath.Targets{Flags: fastpath.FlagAA, Lower: true}
-	groups := map[string]int{} // index in out.Groups, keyed by target name
+	out := fastpath.Targets{Flags: fastpath.FlagAA, Name: p.q.Name(), MostExtra: zone.MaxExtra}
+	groups := map[string]int{"": fastpath.NoGroup} // index in out.Groups, keyed by name
 	folded := map[string]bool{}
+	var wire [256]byte
 	for _, rr := range a.Answer {
 		srv, is := rr.(*dns.SRV)
 		if !is {
@@ -205,18 +232,19 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 		if err != nil {
 			return nil, err
 		}
-		g, known := groups[srv.Target]
-		if !known {
-			fold := catalog.Fold(srv.Target)
-			if folded[fold] {
-				return nil, errUnsupported // two targets differ only in case
+		node := a.Origins.Nodes[srv]
+		for _, name := range []string{srv.Target, node} {
+			if _, known := groups[name]; known {
+				continue
 			}
-			folded[fold] = true
-			g = len(groups)
-			groups[srv.Target] = g
-			out.Groups = append(out.Groups, fastpath.Group{})
+			n, err := dns.PackDomainName(name, wire[:], 0, nil, false)
+			if err != nil || folded[catalog.Fold(name)] { // two names differ only in case
+				return nil, errUnsupported
+			}
+			groups[name], folded[catalog.Fold(name)] = len(out.Groups), true
+			out.Groups = append(out.Groups, fastpath.Group{Name: bytes.Clone(wire[:n])})
 		}
-		out.Records = append(out.Records, fastpath.Target{Record: r, Group: g})
+		out.Records = append(out.Records, fastpath.Target{Record: r, Group: groups[srv.Target], Node: groups[node]})
 	}
 	for _, rr := range a.Extra {
 		g, known := groups[rr.Header().Name]
@@ -236,8 +264,8 @@ func (p *packer) targets(a *zone.Reply) (fastpath.Answer, error) {
 			return nil, errUnsupported
 		}
 	}
-	for _, g := range out.Groups {
-		if len(g.Addresses) == 0 {
+	for _, r := range out.Records {
+		if len(out.Groups[r.Group].Addresses) == 0 {
 			return nil, errUnsupported // the slow path may resolve this target through the recursors
 		}
 	}

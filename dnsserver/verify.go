@@ -24,24 +24,9 @@ func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
 	if !p.matches(answer, a, keepOrder) {
 		return false
 	}
-	b := *a
-	b.Answer = slices.Clone(a.Answer)
-	slices.Reverse(b.Answer)
-	b.Extra = nil
-	seen := map[string]bool{}
-	for _, rr := range b.Answer {
-		srv, is := rr.(*dns.SRV)
-		if !is || seen[srv.Target] {
-			continue
-		}
-		seen[srv.Target] = true
-		for _, e := range a.Extra {
-			if e.Header().Name == srv.Target {
-				b.Extra = append(b.Extra, e)
-			}
-		}
-	}
-	return p.matches(answer, &b, reverse)
+	answers := slices.Clone(a.Answer)
+	slices.Reverse(answers)
+	return p.matches(answer, withAnswers(a, answers), reverse)
 }
 
 func (p *packer) matches(answer fastpath.Answer, a *zone.Reply, order zone.Shuffle) bool {
@@ -65,11 +50,12 @@ func (p *packer) matches(answer fastpath.Answer, a *zone.Reply, order zone.Shuff
 	}
 	q := *p.q
 	q.EDNS, q.Flags, q.Lower = false, 0, true
-	got := make([]byte, len(want)+plainOPT)
+	size := 2 * len(want) // the library counts the escapes in TXT records
+	got := make([]byte, size+plainOPT)
 	copy(got, want[:p.questionEnd()])
 	r := p.s.fast.replies.Get().(*fastpath.Reply)
 	defer p.s.fast.replies.Put(r)
-	r.Serial, r.Room, r.Order.Shuffle = serial, fastpath.Room{Size: 1 << 16, Answers: fastpath.MaxRecords}, order
+	r.Serial, r.Room, r.Order.Shuffle = serial, fastpath.Room{Size: size, Answers: fastpath.MaxRecords}, order
 	n, cut, ok := answer.Write(got, &q, r)
 	return ok && !cut && bytes.Equal(got[:n], want)
 }

@@ -18,13 +18,13 @@ const (
 	atLower   // 1 if valid only for names in lower case
 	atFlags   // reply flags: AA and the response code
 	atCount   // number of records in the answer section
-	atNs      // static: number of records in the authority section; drawn: number of levels
+	atNs      // static: number of records in the authority section; drawn: number of levels; addresses: see WithInstances
 	atExtra   // static: number of records in the additional section; targets: number of groups; drawn: see Drawn.Largest
 	atWidth   // addresses, drawn: length of a record
-	atMost    // addresses, drawn: maximum records per reply; 0 means no limit
+	atMost    // addresses, drawn: maximum records per reply; 0 means no limit; targets: see Targets.MostExtra
 	atSerial  // static: offset of the SOA serial in the body, or noSerial
-	atPlain   // static: uncompressed reply length; targets: uncompressed length of all records, excluding SRV owner names
-	atSize    // static: reply length; targets: total length of all records
+	atPlain   // static: uncompressed reply length; targets: uncompressed length of all records
+	atSize    // static: reply length; targets: uncompressed length of the TXT records
 	atDomain  // length of the domain at the end of the query name, if the records repeat it; see SetDomain
 	atMarks   // the Marks
 	atLevel   // Label.Level
@@ -68,25 +68,6 @@ type Addresses struct {
 	// Records lists the wire-format records in catalog order. Each owner name is a compression
 	// pointer to the question.
 	Records [][]byte
-}
-
-// Targets is a reply consisting of SRV records plus their targets' address and TXT records.
-type Targets struct {
-	Flags   uint16
-	Lower   bool
-	Records []Target
-	Groups  []Group
-}
-
-// Target is an SRV record. Several records may have the same target.
-type Target struct {
-	Record []byte // wire format; the owner name points to the question, and the target is uncompressed
-	Group  int    // index in Targets.Groups
-}
-
-// Group holds the additional records for one SRV target, with their owner names omitted.
-type Group struct {
-	Addresses, Texts [][]byte
 }
 
 var errUnsupported = fault.Newf(fault.Invalid, "this DNS answer cannot be cached in encoded form; it is built for each query instead")
@@ -140,80 +121,17 @@ func (s *Addresses) Pack() (Answer, error) {
 	return a, nil
 }
 
-// Entry sizes of the two tables that follow a Targets answer's header. A record entry stores
-// the record's offset, length and group; a group entry stores the group's offset and record counts.
-const (
-	recordEntry = 8
-	groupEntry  = 8
-	// targetAt is the offset of the target in an SRV record, after the owner, type, class, TTL,
-	// length, priority, weight and port.
-	targetAt = 2 + 10 + 6
-)
-
-// Pack encodes the reply.
-func (s *Targets) Pack() (Answer, error) {
-	if len(s.Records) == 0 || len(s.Records) > MaxRecords || len(s.Groups) > MaxRecords {
+// WithInstances returns an Addresses answer whose replies follow a random order of instances instead of records. The argument has
+// the index of each instance's record, or -1. Each record must have an instance.
+func (a Answer) WithInstances(records []int) (Answer, error) {
+	if len(records) > MaxRecords {
 		return nil, errUnsupported
 	}
-	a := head(shapeTargets, int(s.Flags), s.Lower)
-	a.set(atCount, len(s.Records))
-	a.set(atExtra, len(s.Groups))
-	records := len(a)
-	groups := records + recordEntry*len(s.Records)
-	a = append(a, make([]byte, recordEntry*len(s.Records)+groupEntry*len(s.Groups))...)
-	for i, r := range s.Records {
-		if len(r.Record) <= targetAt || len(r.Record) > maxField || [2]byte(r.Record) != owner || r.Group < 0 || r.Group >= len(s.Groups) {
-			return nil, errUnsupported
-		}
-		e := a[records+recordEntry*i:]
-		binary.LittleEndian.PutUint32(e, uint32(len(a)))
-		binary.LittleEndian.PutUint16(e[4:], uint16(len(r.Record)))
-		binary.LittleEndian.PutUint16(e[6:], uint16(r.Group))
-		a = append(a, r.Record...)
-	}
-	a.set(atSize, min(s.size(len(owner), false), maxField))
-	a.set(atPlain, min(s.size(0, true), maxField))
-	for i, g := range s.Groups {
-		e := a[groups+groupEntry*i:]
-		binary.LittleEndian.PutUint32(e, uint32(len(a)))
-		binary.LittleEndian.PutUint16(e[4:], uint16(len(g.Addresses)))
-		binary.LittleEndian.PutUint16(e[6:], uint16(len(g.Texts)))
-		for _, list := range [][][]byte{g.Addresses, g.Texts} {
-			if len(list) > maxField {
-				return nil, errUnsupported
-			}
-			for _, r := range list {
-				if len(r) > maxField {
-					return nil, errUnsupported
-				}
-				a = binary.LittleEndian.AppendUint16(a, uint16(len(r)))
-				a = append(a, r...)
-			}
-		}
+	a.set(atNs, len(records))
+	for _, i := range records {
+		a = binary.LittleEndian.AppendUint16(a, uint16(i))
 	}
 	return a, nil
-}
-
-// size returns the total length of all records, given the length of the SRV owner name. If
-// plain is set, names in the additional section are counted uncompressed.
-func (s *Targets) size(name int, plain bool) int {
-	total := 0
-	targets := make([]int, len(s.Groups))
-	for _, r := range s.Records {
-		total += len(r.Record) - len(owner) + name
-		targets[r.Group] = len(owner)
-		if plain {
-			targets[r.Group] = len(r.Record) - targetAt
-		}
-	}
-	for i, g := range s.Groups {
-		for _, list := range [][][]byte{g.Addresses, g.Texts} {
-			for _, r := range list {
-				total += targets[i] + len(r)
-			}
-		}
-	}
-	return total
 }
 
 // Marks are properties of an answer that its records do not show.
@@ -333,7 +251,7 @@ func (a Answer) writeAddresses(msg []byte, q *Query, r *Reply) (n int, cut, ok b
 		n += copy(msg[n:], records)
 		return q.appendOPT(msg, n, r), cut, true
 	}
-	for _, i := range r.Order.pick(count, k) {
+	for _, i := range r.Order.distinct(count, k, records[count*width:][:2*a.field(atNs)]) {
 		n += copy(msg[n:n+width], records[int(i)*width:])
 	}
 	return q.appendOPT(msg, n, r), cut, true

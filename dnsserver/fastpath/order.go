@@ -1,6 +1,9 @@
 package fastpath
 
-import "math/rand/v2"
+import (
+	"encoding/binary"
+	"math/rand/v2"
+)
 
 // MaxRecords is the maximum number of records in an Answer. The slow path answers for services
 // with more instances.
@@ -13,14 +16,14 @@ type Order struct {
 	Shuffle func(n int, swap func(i, j int))
 	index   []uint16 // the identity permutation; pick restores it before returning
 	picked  []uint16
-	groups  []uint16
+	groups  []place
 	swap    func(i, j int) // for Shuffle; made once, because it is allocated
 }
 
 // perGroup returns a zeroed scratch slice with one element for each of n groups.
-func (o *Order) perGroup(n int) []uint16 {
+func (o *Order) perGroup(n int) []place {
 	if len(o.groups) < n {
-		o.groups = make([]uint16, roundUp(n))
+		o.groups = make([]place, roundUp(n))
 		return o.groups[:n]
 	}
 	p := o.groups[:n]
@@ -60,6 +63,24 @@ func (o *Order) pick(n, k int) []uint16 {
 		index[i], index[v] = uint16(i), v
 	}
 	return picked
+}
+
+// distinct returns the first k of n records that appear in a random order of instances. Each instance has the two-byte index of
+// its record; see Answer.WithInstances. Without instances, distinct is pick.
+func (o *Order) distinct(n, k int, instances []byte) []uint16 {
+	count := len(instances) / 2
+	if count == 0 {
+		return o.pick(n, k)
+	}
+	order, seen := o.pick(count, k+count-n), o.perGroup(n) // count-n instances add no record
+	picked := order[:0]
+	for _, i := range order {
+		if r := binary.LittleEndian.Uint16(instances[2*i:]); int(r) < n && !seen[r].addresses {
+			seen[r].addresses = true
+			picked = append(picked, r)
+		}
+	}
+	return picked[:k]
 }
 
 // roundUp rounds n up to a power of two, at least 64, which is enough for most services.

@@ -1,60 +1,67 @@
 package fastpath
 
-import (
-	"bytes"
-	"encoding/binary"
-)
+import "encoding/binary"
 
-// owners writes the owner names of additional records as compression pointers to SRV targets.
-// A target beyond pointer range is written out again, compressing any suffix that it shares
-// with the first target (RFC 1035, section 4.1.4).
+// owners compresses the names of one Targets reply as the DNS library does. A name ends in a pointer to the first place of its
+// longest suffix that is within pointer range (RFC 1035, section 4.1.4).
 type owners struct {
-	first   []byte // target of the first SRV record
-	firstAt int    // message offset of the first target
+	a      Answer
+	table  []byte // the entries of the groups
+	places []place
+	same   int // offset from which the question is spelled like the names in the records
 }
 
-func (a Answer) owners(order []uint16, q *Query) owners {
-	if len(order) == 0 {
-		return owners{}
-	}
-	record, _ := a.record(int(order[0]))
-	return owners{record[targetAt:], q.End + targetAt}
+// place is the state of a group in one reply.
+type place struct {
+	at               uint16 // offset of the name, or 0
+	addresses, texts bool   // the reply has these records already
 }
 
-// common finds the longest suffix that name shares with the first target. It returns the length
-// of the unshared prefix and the suffix's message offset, which is 0 if only the root is shared.
-func (o *owners) common(name []byte) (own, at int) {
-	for own = 0; name[own] != 0; own += 1 + int(name[own]) {
-		for at := 0; o.first[at] != 0; at += 1 + int(o.first[at]) {
-			if len(o.first)-at == len(name)-own && bytes.Equal(o.first[at:], name[own:]) {
-				return own, o.firstAt + at
-			}
+// owners returns the state for a reply that has only its question so far.
+func (a Answer) owners(msg []byte, q *Query, r *Reply) owners {
+	same := headerLen
+	if !q.Lower {
+		same = q.End - fixedLen - a.field(atDomain)
+		for name := q.Name(); same > headerLen && msg[same-1] == name[same-1-headerLen]; {
+			same--
 		}
 	}
-	return len(name), 0
+	return owners{a, a[atBody+recordEntry*a.field(atCount):], r.Order.perGroup(a.field(atExtra)), same}
 }
 
-// size returns the encoded length of an owner name that refers to target at the given offset.
-func (o *owners) size(target []byte, at int) int {
-	if at <= maxPointer {
-		return len(owner)
-	}
-	own, end := o.common(target)
-	if end == 0 {
-		return own
-	}
-	return own + len(owner)
+func (o *owners) field(group, at int) int { return Answer(o.table).field(groupEntry*group + at) }
+
+// group returns the name of a group and its records, the addresses first.
+func (o *owners) group(g int) (name, records []byte) {
+	return next(o.a[binary.LittleEndian.Uint32(o.table[groupEntry*g:]):])
 }
 
-// write encodes target into msg as an owner name and returns the number of bytes written.
-func (o *owners) write(msg, target []byte, at int) int {
-	own := 0
-	if at > maxPointer {
-		if own, at = o.common(target); at == 0 {
-			return copy(msg, target)
+// add notes that the name of a group begins at an offset. It returns the compressed length of the name, and the offset that its
+// pointer has. The offset is 0 if the name shares no suffix.
+func (o *owners) add(g, at int) (size, pointer int) {
+	for ; g != NoGroup; g = o.field(g, groupParent) {
+		p := &o.places[g]
+		if p.at != 0 {
+			return size + len(owner), int(p.at)
 		}
-		copy(msg, target[:own])
+		if asked := o.field(g, groupAsked); asked >= o.same {
+			return size + len(owner), asked
+		}
+		if at+size <= maxPointer {
+			p.at = uint16(at + size)
+		}
+		size += o.field(g, groupLabel)
 	}
-	binary.BigEndian.PutUint16(msg[own:], 0xC000|uint16(at))
-	return own + len(owner)
+	return size + 1, 0
+}
+
+// write copies a record to msg. The size and the pointer of its owner name are the results of add.
+func write(msg, name []byte, size, pointer int, record []byte) int {
+	if size > len(owner) || pointer == 0 {
+		copy(msg[:size], name)
+	}
+	if pointer != 0 {
+		binary.BigEndian.PutUint16(msg[size-len(owner):], 0xC000|uint16(pointer))
+	}
+	return size + copy(msg[size:], record)
 }

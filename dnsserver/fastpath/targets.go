@@ -1,170 +1,250 @@
 package fastpath
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+)
 
-func (a Answer) record(i int) (record []byte, group int) {
-	e := a[atBody+recordEntry*i:]
-	at, n := binary.LittleEndian.Uint32(e), binary.LittleEndian.Uint16(e[4:])
-	return a[at : at+uint32(n)], int(binary.LittleEndian.Uint16(e[6:]))
+// Targets is a reply consisting of SRV records, the addresses of their targets and the TXT records of their nodes.
+type Targets struct {
+	Flags     uint16
+	Name      []byte // the query name in wire format and lower case
+	Records   []Target
+	Groups    []Group
+	MostExtra int // no further node gets TXT records once there are that many additional records
 }
 
-// group returns the encoded records of group i and its address and TXT record counts.
-func (a Answer) group(i int) (records []byte, addresses, texts int) {
-	e := a[atBody+recordEntry*a.field(atCount)+groupEntry*i:]
-	at := binary.LittleEndian.Uint32(e)
-	return a[at:], int(binary.LittleEndian.Uint16(e[4:])), int(binary.LittleEndian.Uint16(e[6:]))
+// Target is an SRV record. Several records may have the same target or the same node.
+type Target struct {
+	Record      []byte // wire format; the owner name points to the question, and the target is uncompressed
+	Group, Node int    // indexes in Targets.Groups: for the target's addresses, and for the TXT records
 }
 
-// next splits a group's length-prefixed records into the first record and the rest.
-func next(records []byte) (record, rest []byte) {
-	n := 2 + int(binary.LittleEndian.Uint16(records))
-	return records[2:n], records[n:]
+// NoGroup is the Target.Node of a record without TXT records.
+const NoGroup = maxField
+
+// Group holds the additional records of one name, with their owner names omitted.
+type Group struct {
+	Name             []byte // wire format
+	Addresses, Texts [][]byte
 }
 
-// plan says which parts of an Answer fit into the reply.
-type plan struct {
-	answers int
-	texts   int // number of TXT records to include, taken in group order
-	cut     bool
-	bytes   int // maximum length of the reply, without OPT
+// Two tables follow a Targets answer's header. Each of their entries begins with the four-byte offset of its data, in which
+// each name and each record follows its two-byte length. Every suffix of a name has a group too.
+const (
+	recordGroup = 4
+	recordNode  = 6
+	recordEntry = 8
+
+	groupAddresses = 4  // number of address records
+	groupTexts     = 6  // number of TXT records
+	groupParent    = 8  // the group of the name without its first label, or NoGroup
+	groupLabel     = 10 // encoded length of the first label
+	groupAsked     = 12 // offset of the name in the question, or 0
+	groupEntry     = 14
+
+	// targetAt is the offset of the target in an SRV record, after the owner, type, class, TTL,
+	// length, priority, weight and port.
+	targetAt = 2 + 10 + 6
+)
+
+// withSuffixes returns the groups followed by an empty one for each further suffix of their names, and the parent of each.
+func (s *Targets) withSuffixes() (groups []Group, parents []int) {
+	groups = slices.Clone(s.Groups)
+	index := map[string]int{"\x00": NoGroup}
+	for i, g := range groups {
+		index[string(g.Name)] = i
+	}
+	for i := 0; i < len(groups); i++ {
+		suffix := groups[i].Name[1+int(groups[i].Name[0]):]
+		if _, known := index[string(suffix)]; !known {
+			index[string(suffix)] = len(groups)
+			groups = append(groups, Group{Name: suffix})
+		}
+		parents = append(parents, index[string(suffix)])
+	}
+	return groups, parents
 }
 
-// fit decides which records fit, using the slow path's rules: it drops TXT records from the end
-// first, then SRV records along with their targets' addresses. The more flag means that order
-// covers only some of the records, in which case all TXT records are omitted. fit reports
-// false if no SRV record fits.
-func (a Answer) fit(order []uint16, more bool, q *Query, r *Reply) (p plan, ok bool) {
-	whole := q.End + a.field(atSize)
-	size := whole
+// Pack encodes the reply.
+func (s *Targets) Pack() (Answer, error) {
+	root := func(g Group) bool { return len(g.Name) < 2 }
+	if len(s.Records) == 0 || len(s.Records) > MaxRecords || slices.ContainsFunc(s.Groups, root) {
+		return nil, errUnsupported
+	}
+	groups, parents := s.withSuffixes()
+	a := head(shapeTargets, int(s.Flags), true)
+	a = append(a, make([]byte, recordEntry*len(s.Records)+groupEntry*len(groups))...)
+	entry, largest, plain, texts := atBody, len(groups), 0, 0
+	add := func(size int, data [][]byte, fields ...int) {
+		binary.LittleEndian.PutUint32(a[entry:], uint32(len(a)))
+		for i, v := range fields {
+			a.set(entry+4+2*i, v)
+			largest = max(largest, v)
+		}
+		for _, b := range data {
+			a = append(binary.LittleEndian.AppendUint16(a, uint16(len(b))), b...)
+			largest = max(largest, len(b))
+		}
+		entry += size
+	}
+	for _, r := range s.Records {
+		if len(r.Record) <= targetAt || [2]byte(r.Record) != owner {
+			return nil, errUnsupported
+		}
+		add(recordEntry, [][]byte{r.Record}, r.Group, r.Node)
+		plain += len(s.Name) + len(r.Record) - len(owner)
+	}
+	for i, g := range groups {
+		asked := 0
+		for at := 0; s.Name[at] != 0; at += 1 + int(s.Name[at]) {
+			if bytes.Equal(s.Name[at:], g.Name) {
+				asked = headerLen + at
+			}
+		}
+		data := slices.Concat([][]byte{g.Name}, g.Addresses, g.Texts)
+		add(groupEntry, data, len(g.Addresses), len(g.Texts), parents[i], 1+int(g.Name[0]), asked)
+		for _, r := range g.Addresses {
+			plain += len(g.Name) + len(r)
+		}
+		for _, r := range g.Texts {
+			texts += len(g.Name) + len(r)
+		}
+	}
+	if largest > maxField {
+		return nil, errUnsupported
+	}
+	a.set(atCount, len(s.Records))
+	a.set(atExtra, len(groups))
+	a.set(atMost, s.MostExtra)
+	a.set(atPlain, min(plain+texts, maxField))
+	a.set(atSize, min(texts, maxField))
+	return a, nil
+}
+
+func (a Answer) record(i uint16) (record []byte, group, node int) {
+	e := a[atBody+recordEntry*int(i):]
+	record, _ = next(a[binary.LittleEndian.Uint32(e):])
+	return record, e.field(recordGroup), e.field(recordNode)
+}
+
+// next splits length-prefixed data into the first part and the rest.
+func next(data []byte) (first, rest []byte) {
+	n := 2 + int(binary.LittleEndian.Uint16(data))
+	return data[2:n], data[n:]
+}
+
+// counted returns how many bytes of the room a name takes.
+func (r *Reply) counted(name []byte, compressed int) int {
 	if r.Room.Plain {
-		size = q.End + a.field(atPlain) + len(order)*len(q.Name())
+		return len(name)
 	}
-	if !more && max(whole, size) <= min(r.Room.Size, maxPointer) {
-		return plan{answers: len(order), texts: maxField, bytes: whole}, true // everything fits, which is the usual case
-	}
-	p = plan{cut: more, bytes: q.End}
-	places := r.Order.perGroup(a.field(atExtra))
-	names := a.owners(order, q)
+	return compressed
+}
+
+// fit returns how many SRV records fit along with their targets' addresses, and how much of the room that reply takes.
+func (a Answer) fit(msg []byte, order []uint16, q *Query, r *Reply) (answers, size int) {
+	names := a.owners(msg, q, r)
 	size = q.End
 	at := q.End // offset of the record
-	for _, i := range order {
-		record, g := a.record(int(i))
-		pointer := names.size(record[targetAt:], at+targetAt)
+	for n, i := range order {
+		record, g, _ := a.record(i)
+		names.add(g, at+targetAt)
 		at += len(record)
-		bytes := len(record)
-		plain := bytes - len(owner) + len(q.Name())
-		if places[g] == 0 {
-			places[g] = 1
-			rest, n, _ := a.group(g)
-			for range n {
+		more := r.counted(q.Name(), len(owner)) + len(record) - len(owner)
+		if p := &names.places[g]; !p.addresses {
+			p.addresses = true
+			name, rest := names.group(g)
+			compressed, _ := names.add(g, at)
+			for range names.field(g, groupAddresses) {
 				var rr []byte
 				rr, rest = next(rest)
-				bytes += pointer + len(rr)
-				plain += len(record) - targetAt + len(rr)
+				more += r.counted(name, compressed) + len(rr)
 			}
 		}
-		if r.Room.Plain {
-			size += plain
-		} else {
-			size += bytes
+		if size+more > r.Room.Size {
+			return n, size
 		}
-		if size > r.Room.Size {
-			p.cut = true
-			return p, p.answers > 0
-		}
-		p.answers++
-		p.bytes += bytes
+		size += more
 	}
-	if !more {
-		a.fitTexts(&p, order, size, q, r)
-	}
-	return p, true
+	return len(order), size
 }
 
-// fitTexts adds to p as many TXT records as fit in the space left after all answers.
-func (a Answer) fitTexts(p *plan, order []uint16, size int, q *Query, r *Reply) {
-	places := r.Order.perGroup(a.field(atExtra))
-	names := a.owners(order, q)
-	at := q.End
-	for _, i := range order {
-		record, g := a.record(int(i))
-		pointer := names.size(record[targetAt:], at+targetAt)
-		at += len(record)
-		if places[g] != 0 {
-			continue
-		}
-		places[g] = 1
-		target := pointer
-		if r.Room.Plain {
-			target = len(record) - targetAt
-		}
-		rest, addresses, texts := a.group(g)
-		for n := range addresses + texts {
-			var rr []byte
-			rr, rest = next(rest)
-			if n < addresses {
-				continue
-			}
-			if size += target + len(rr); size > r.Room.Size {
-				return
-			}
-			p.texts++
-			p.bytes += pointer + len(rr)
-		}
-	}
-}
-
+// writeTargets follows the slow path's rules for a reply that is too large. It drops TXT records from the end first, and then
+// SRV records along with their targets' addresses.
 func (a Answer) writeTargets(msg []byte, q *Query, r *Reply) (n int, cut, ok bool) {
-	count := a.field(atCount)
-	k := min(count, r.Room.Answers)
+	count, capacity := a.field(atCount), len(msg)-q.OPTLen(r)
 	// Do not shuffle more records than could possibly fit.
-	k = min(k, r.Room.Size/targetAt)
-	order := r.Order.pick(count, k)
-	p, ok := a.fit(order, k < count, q, r)
-	if !ok || p.bytes+q.OPTLen(r) > len(msg) {
-		return 0, false, false
+	order := r.Order.pick(count, min(count, r.Room.Answers, r.Room.Size/targetAt))
+	spare := r.Room.Size // for TXT records
+	// Usually everything fits even without compression.
+	if len(order) < count || q.End+a.field(atPlain) > min(r.Room.Size, capacity) {
+		answers, size := a.fit(msg, order, q, r)
+		order, cut, spare = order[:answers], answers < count, min(spare-size, a.field(atSize))
+		if cut {
+			spare = 0
+		}
+		if answers == 0 || size+spare > capacity {
+			return 0, false, false
+		}
 	}
-	order = order[:p.answers]
-	places := r.Order.perGroup(a.field(atExtra))
+	names := a.owners(msg, q, r)
 	n = q.End
 	var domain []byte // as the question spells it
 	if !q.Lower {
 		domain = q.spelled(msg, a.field(atDomain))
 	}
 	for _, i := range order {
-		record, g := a.record(int(i))
-		if places[g] == 0 {
-			places[g] = uint16(n + targetAt)
-		}
+		record, g, _ := a.record(i)
+		names.add(g, n+targetAt)
 		n += copy(msg[n:], record)
 		if len(domain) > 0 {
 			copy(msg[n-len(domain):], domain)
 		}
 	}
-	extra, texts := 0, p.texts
-	names := a.owners(order, q)
+	n, extra := names.writeExtra(msg, n, order, spare, r)
+	flags := uint16(a.field(atFlags))
+	if cut && r.TC {
+		flags |= FlagTC
+	}
+	q.writeHeader(msg, r, flags, len(order), 0, extra)
+	return q.appendOPT(msg, n, r), cut, true
+}
+
+// writeExtra writes the additional records from offset n on. The TXT records take at most spare bytes of the room. It returns
+// the end and the number of the records.
+func (o *owners) writeExtra(msg []byte, n int, order []uint16, spare int, r *Reply) (end, extra int) {
+	var rr []byte
 	for _, i := range order {
-		record, g := a.record(int(i))
-		at := places[g]
-		if at == 0 {
-			continue // already written
+		_, g, node := o.a.record(i)
+		if p := &o.places[g]; !p.addresses {
+			p.addresses = true
+			name, rest := o.group(g)
+			size, pointer := o.add(g, n)
+			for range o.field(g, groupAddresses) {
+				rr, rest = next(rest)
+				n += write(msg[n:], name, size, pointer, rr)
+				extra++
+			}
 		}
-		places[g] = 0
-		rest, na, nt := a.group(g)
-		nt = min(nt, texts)
-		texts -= nt
-		for range na + nt {
-			var rr []byte
+		if node == NoGroup || o.places[node].texts || spare <= 0 || extra >= o.a.field(atMost) {
+			continue
+		}
+		o.places[node].texts = true
+		name, rest := o.group(node)
+		for range o.field(node, groupAddresses) {
+			_, rest = next(rest)
+		}
+		for range o.field(node, groupTexts) {
 			rr, rest = next(rest)
-			n += names.write(msg[n:], record[targetAt:], int(at))
-			n += copy(msg[n:], rr)
+			size, pointer := o.add(node, n)
+			if spare -= r.counted(name, size) + len(rr); spare < 0 {
+				break
+			}
+			n += write(msg[n:], name, size, pointer, rr)
 			extra++
 		}
 	}
-	flags := uint16(a.field(atFlags))
-	if p.cut && r.TC {
-		flags |= FlagTC
-	}
-	q.writeHeader(msg, r, flags, p.answers, 0, extra)
-	return q.appendOPT(msg, n, r), p.cut, true
+	return n, extra
 }

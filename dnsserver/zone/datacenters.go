@@ -31,6 +31,7 @@ func (q *query) answerFromAll(targets []steer.Target) Reply {
 		part := *q
 		replies[i] = part.answerFrom(t)
 		q.stale, q.scoped = q.stale || part.stale, q.scoped || part.scoped
+		q.limit = max(q.limit, part.limit)
 	}
 	return q.merge(replies)
 }
@@ -51,7 +52,7 @@ func byTarget(answers, extra []dns.RR) []dns.RR {
 	}
 	groups, at := make([][]dns.RR, len(answers)), 0
 	for _, rr := range extra {
-		if n, known := first[rr.Header().Name]; known { // other records follow those before them
+		if n, known := first[rr.Header().Name]; known && rr.Header().Rrtype != dns.TypeTXT { // others follow those before them
 			at = n
 		}
 		groups[at] = append(groups[at], rr)

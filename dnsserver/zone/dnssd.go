@@ -111,7 +111,7 @@ func (q *query) instances() Reply {
 			break
 		}
 		r.Answer = append(r.Answer, &dns.PTR{Hdr: header(q.name.Owner, dns.TypePTR, ttl), Ptr: target})
-		if len(r.Extra) < maxExtra {
+		if len(r.Extra) < MaxExtra {
 			sub := *q
 			sub.name.Owner = target
 			one := sub.srv([]*catalog.Instance{i}, ttl)

@@ -156,6 +156,9 @@ func (q *query) addresses(insts []*catalog.Instance, fam family, ttl uint32) []d
 	seen := newDedup[netip.Addr](len(insts))
 	for _, i := range insts {
 		e := q.endpoint(i, fam)
+		if q.origins != nil {
+			q.origins.Addresses = append(q.origins.Addresses, e.addr)
+		}
 		if !e.addr.IsValid() || !seen.add(e.addr) {
 			continue
 		}
@@ -194,7 +197,7 @@ func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 	places := newDedup[place](len(insts))
 	targets := newDedup[string](len(insts))
 	nodes := newDedup[string](len(insts))
-	most, mostExtra := q.z.recordLimit(maxSRV), q.z.recordLimit(maxExtra)
+	most, mostExtra := q.z.recordLimit(maxSRV), q.z.recordLimit(MaxExtra)
 	for _, entry := range insts {
 		i := entry.instance
 		q.name.Datacenter = catalog.Fold(entry.datacenter)
@@ -207,13 +210,14 @@ func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 		if len(r.Answer) > most || q.limit > 0 && len(r.Answer) == q.limit {
 			break // limit reached; one record beyond the maximum makes Fit report truncation
 		}
-		r.Answer = append(r.Answer, &dns.SRV{
+		srv := &dns.SRV{
 			Hdr:      header(q.name.Owner, dns.TypeSRV, ttl),
 			Priority: 1, // the same for all instances; the weights differ
 			Weight:   clamp16(entry.weight),
 			Port:     p.port,
 			Target:   target,
-		})
+		}
+		r.Answer = append(r.Answer, srv)
 		if owner := catalog.Fold(target); targets.add(owner) {
 			if e.addr.IsValid() {
 				r.Extra = append(r.Extra, addrRR(target, e.addr, ttl))
@@ -223,7 +227,11 @@ func (q *query) srvOf(insts []srvEntry, ttl uint32) Reply {
 			}
 		}
 		if q.z.opt.NodeMetaTXT && len(i.Node.Meta) > 0 && len(r.Extra) < mostExtra {
-			if owner := nodeName(i.Node.Name, q.z.datacenterOf(q.name), q.name.Domain); owner != "" && nodes.add(owner) {
+			owner := nodeName(i.Node.Name, q.z.datacenterOf(q.name), q.name.Domain)
+			if q.origins != nil {
+				q.origins.Nodes[srv] = owner
+			}
+			if owner != "" && nodes.add(owner) {
 				r.Extra = append(r.Extra, textRRs(owner, i.Node.Meta, ttl)...)
 			}
 		}
@@ -242,9 +250,9 @@ func (z *Zone) recordLimit(n int) int {
 	return n
 }
 
-// maxExtra is the number of additional records after which no more metadata is added and no
+// MaxExtra is the number of additional records after which no more metadata is added and no
 // more targets are followed. It is twice the number of addresses in the largest answer.
-const maxExtra = 2 * maxSRV
+const MaxExtra = 2 * maxSRV
 
 // appendOwners appends a target's records to extra, skipping owner names that an earlier target
 // already contributed. It adds each new owner to the names set.

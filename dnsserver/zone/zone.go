@@ -103,6 +103,14 @@ type Reply struct {
 	Until      time.Time // when the answer changes although the catalog does not; zero for never
 	Draw       *Draw     // set if the addresses were drawn
 	Source     string    // steer.Choice.Source of the level that answers, or of the largest; empty unless the name is steered
+
+	Origins *Origins // set for Options.Unbounded
+}
+
+// Origins says which instances the records of a reply come from. The fast path needs that to give them in another order.
+type Origins struct {
+	Nodes     map[*dns.SRV]string // the owner of the TXT records that an SRV record brings along
+	Addresses []netip.Addr        // the address of each instance in order; zero if it has none of the type
 }
 
 // Answer builds the reply to a class IN query for a parsed name.
@@ -124,8 +132,11 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 		defer cancel()
 		q.ctx = near
 	}
+	if z.opt.Unbounded {
+		q.origins = &Origins{Nodes: map[*dns.SRV]string{}}
+	}
 	r := q.answer()
-	r.Scoped = q.scoped
+	r.Scoped, r.Origins = q.scoped, q.origins
 	r.Authoritative = true // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
 	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
@@ -158,6 +169,7 @@ type query struct {
 	sticky, byLocality bool // see Reply
 	draw               *Draw
 	source             string
+	origins            *Origins
 
 	result *Result // of a prepared query
 	sorted bool    // the query's Near has ordered the chosen instances
