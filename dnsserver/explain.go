@@ -115,7 +115,8 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 func unshuffled(int, func(i, j int)) {}
 
 // trace repeats the query against a recording source and adds the recorded lookups to out.
-func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, qtype uint16, from netip.Addr, r *dns.Msg, out *Explanation) {
+func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, qtype uint16,
+	from netip.Addr, r *dns.Msg, out *Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()
 	w := &zone.Tracer{Source: seen, Datacenter: live.cfg.Datacenter}

@@ -72,7 +72,8 @@ func blameType(a *steer.Account, outcomes []zone.Outcome) {
 		for n := range leg.Targets {
 			t := &leg.Targets[n]
 			answers := func(o zone.Outcome) bool {
-				return o.Healthy && !o.NoRecord && catalog.EqualFold(o.Datacenter, t.Datacenter) && catalog.EqualFold(o.Instance.Service.Name, t.Service)
+				return o.Healthy && !o.NoRecord && catalog.EqualFold(o.Datacenter, t.Datacenter) &&
+					catalog.EqualFold(o.Instance.Service.Name, t.Service)
 			}
 			if t.Used || t.Healthy == 0 || slices.ContainsFunc(outcomes, answers) {
 				continue

@@ -123,7 +123,8 @@ func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
 	records := z.records(ctx, name, qtype, i)
 	in := func(list []dns.RR) bool {
 		return slices.ContainsFunc(records, func(rr dns.RR) bool {
-			return whole.Source != "" && hasRecord(list, rr) || slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
+			return whole.Source != "" && hasRecord(list, rr) || // steering changes the weights
+				slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
 		})
 	}
 	switch {

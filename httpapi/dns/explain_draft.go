@@ -161,7 +161,8 @@ func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation
 	}
 	s.Located = func() (zone, region bool) {
 		out, err := rpc.Call(ctx, b.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: staleRead(r)})
-		if err != nil || out.Filtered || slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return i.Zone != "" }) {
+		zoned := slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return i.Zone != "" })
+		if err != nil || out.Filtered || zoned {
 			return true, true
 		}
 		for _, n := range out.Nodes {

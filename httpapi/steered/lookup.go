@@ -73,7 +73,9 @@ func (l *lookup) readable() *view.Service {
 // equal reports whether two lookups of a service lead to the same shares.
 func (l *lookup) equal(o lookup) bool {
 	switch {
-	case l.state.Stale != o.state.Stale, l.state.Lost != o.state.Lost, (l.err == nil) != (o.err == nil), fault.Of(l.err) != fault.Of(o.err):
+	case l.state.Stale != o.state.Stale, l.state.Lost != o.state.Lost:
+		return false
+	case (l.err == nil) != (o.err == nil), fault.Of(l.err) != fault.Of(o.err):
 		return false
 	case (l.who == nil) != (o.who == nil), l.who != nil && (l.who.Rules != o.who.Rules || l.who.DefaultAllow() != o.who.DefaultAllow()):
 		return false
@@ -102,7 +104,8 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 		}
 		dns, err := h.deps.Rights(acl.Hurry(ctx), l.datacenter, h.deps.DNSToken())
 		if err != nil {
-			return fault.Newf(fault.Unavailable, "could not check what the DNS token of this agent may read in %s: %s", l.datacenter, err.Error())
+			return fault.Newf(fault.Unavailable, "could not check what the DNS token of this agent may read in %s: %s",
+				l.datacenter, err.Error())
 		}
 		if l.err != nil || !readsAll(dns, q, l.service) {
 			return fault.Newf(fault.Unavailable, "this agent sees no instance of %s in %s, but its DNS token (acl.tokens.dns, or else "+
@@ -115,5 +118,6 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 // readsAll reports whether a token may read every instance that a service can have. Its proxies can have any name.
 func readsAll(who *acl.Principal, q *question, service string) bool {
 	a := who.Authorizer
-	return a.Allowed(acl.Service, service, acl.Read) && a.Under(acl.Node, "", acl.Read) && (!q.Connect || a.Under(acl.Service, "", acl.Read))
+	return a.Allowed(acl.Service, service, acl.Read) && a.Under(acl.Node, "", acl.Read) &&
+		(!q.Connect || a.Under(acl.Service, "", acl.Read))
 }

@@ -85,7 +85,8 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	res.until, res.stale, res.confirmed = c.Until, c.Stale, n.Now
 	for _, l := range res.lookups {
 		res.filtered = res.filtered || l.filtered && slices.ContainsFunc(c.Targets, l.isOf)
-		if l.who == nil && h.deps.Rights != nil && fault.Of(l.err) == fault.Denied && catalog.EqualFold(l.datacenter, q.Client.Datacenter) {
+		refused := l.who == nil && h.deps.Rights != nil && fault.Of(l.err) == fault.Denied
+		if refused && catalog.EqualFold(l.datacenter, q.Client.Datacenter) {
 			res.err = l.err // the token has become invalid
 		}
 		if at := n.Now.Add(-l.state.Age); l.state.Stale && l.err == nil && at.Before(res.confirmed) {

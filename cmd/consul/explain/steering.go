@@ -20,7 +20,11 @@ func steeringFacts(e *explanation) (rows [][]string) {
 		return nil
 	}
 	if p := a.Policy; p != nil {
-		rows = append(rows, []string{"Policy", describePolicy(p)})
+		text := describePolicy(p)
+		if e.Kind == "query" && len(p.Split)+len(p.Failover) > 0 {
+			text += "; a prepared query ignores Split and keeps its own Failover"
+		}
+		rows = append(rows, []string{"Policy", text})
 		if p.Prefer != "" && len(a.Legs) > 0 {
 			at := a.Client.Locality
 			rows = append(rows, []string{"Client", fmt.Sprintf("node %s, zone %s, region %s",
