@@ -72,7 +72,8 @@ func Weights(shares []Share) []int {
 	}
 	out := make([]int, len(shares))
 	for i, s := range shares {
-		out[i] = max(1, int(math.Round(s.Share/largest*MaxWeight)))
+		const noise = 1e-6 // the last bits of a share depend on the order of the instances, and must not decide a tie
+		out[i] = max(1, int(math.Round(s.Share/largest*MaxWeight+noise)))
 	}
 	return out
 }

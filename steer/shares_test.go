@@ -243,3 +243,12 @@ func kindsOf(text string) (out []string) {
 	}
 	return out
 }
+
+// TestWeightsIgnoreNoise checks a tenth of MaxWeight, which lies exactly between two weights.
+func TestWeightsIgnoreNoise(t *testing.T) {
+	for _, tenth := range []float64{0.1 - 1e-16, 0.1, 0.1 + 1e-16} {
+		if got := steer.Weights([]steer.Share{{Share: 1}, {Share: tenth}}); got[1] != 6554 {
+			t.Errorf("%v has the weight %d", tenth, got[1])
+		}
+	}
+}
