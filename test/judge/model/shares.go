@@ -12,6 +12,7 @@ import (
 type knowledge struct {
 	service
 	unknown bool // the agent has nothing, or only what is older than MaxStale
+	tooOld  bool
 	lost    bool
 }
 
@@ -194,13 +195,15 @@ func (d *division) spill(leg Leg) (pools []pool) {
 	return pools
 }
 
-// fallBack returns the outcome for a name without a usable instance.
-func (d *division) fallBack(legs []Leg) outcome {
-	out := outcome{fallback: true, settings: d.settings}
-	for _, step := range []struct {
-		rule Rule
-		of   func(level) []Member
-	}{
+// fallback is a kind of members that is answered if there is no better one.
+type fallback struct {
+	rule Rule
+	of   func(level) []Member
+}
+
+// fallbacks returns the kinds in their order.
+func fallbacks() []fallback {
+	return []fallback{
 		{drainedRule, func(l level) []Member { return only(!l.lost, l.drained) }},
 		{lastKnownRule, func(l level) []Member { return l.usable }},
 		{lastKnownRule, func(l level) []Member { return l.drained }},
@@ -208,7 +211,39 @@ func (d *division) fallBack(legs []Leg) outcome {
 		{resortRule, func(l level) []Member { return only(!l.lost, l.drainedResort) }},
 		{resortRule, func(l level) []Member { return l.resort }},
 		{resortRule, func(l level) []Member { return l.drainedResort }},
-	} {
+	}
+}
+
+// weigh reports whether a target keeps only a part of its traffic, as the first of a leg and as a failover target. The
+// weakness grows the less the target has to offer.
+func (d division) weigh(of serviceIn, k knowledge) (spills [2]bool, weakness int) {
+	d.look, d.used = func(serviceIn) knowledge { return k }, nil
+	var most [2]float64
+	var whole []level
+	for i, first := range []bool{true, false} {
+		whole = d.levels(of, first)
+		for _, l := range whole {
+			most[i] = max(most[i], d.keeps(l))
+		}
+		spills[i] = most[i] > 0 && most[i] < 1
+	}
+	steps := fallbacks()
+	switch {
+	case k.unknown:
+		return spills, len(steps) + 2
+	case most[0] > 0:
+		return spills, 0
+	}
+	if i := slices.IndexFunc(steps, func(f fallback) bool { return len(f.of(whole[0])) > 0 }); i >= 0 {
+		return spills, i + 1
+	}
+	return spills, len(steps) + 1
+}
+
+// fallBack returns the outcome for a name without a usable instance.
+func (d *division) fallBack(legs []Leg) outcome {
+	out := outcome{fallback: true, settings: d.settings}
+	for _, step := range fallbacks() {
 		for _, leg := range legs {
 			for _, target := range d.targets(leg) {
 				out.failed = out.failed || d.look(target).unknown

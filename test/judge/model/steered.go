@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"net/netip"
 	"reflect"
@@ -56,7 +57,7 @@ func (s *scenarios) advance() bool {
 // steered judges an answer for a steered name.
 func (t *trial) steered() *Violation {
 	t.apply(Shares)
-	calm := !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || x.mayBeLost && !t.Name.Spelled })
+	calm := t.calm()
 	if calm && t.Stale {
 		return t.wrong(R3, "stale, although a current server can be reached", "")
 	}
@@ -87,6 +88,11 @@ func (t *trial) steered() *Violation {
 		return t.wrong(Shares, "no instances for a steered name that has some, or that the agent cannot know", first.String())
 	}
 	return t.wrong(Shares, "the instances, their number or their weights do not follow the policy and the drains", first.String())
+}
+
+// calm reports whether the agent must have the current state of all targets, and must count them.
+func (t *trial) calm() bool {
+	return !slices.ContainsFunc(t.targets, func(x *target) bool { return !x.settled || x.mayBeLost && !t.Name.Spelled })
 }
 
 // play returns the outcome of a scenario. It is impossible if it rests on a state that the answer rules out.
@@ -120,19 +126,19 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 			return k
 		}
 		x := t.targets[slices.IndexFunc(t.targets, func(x *target) bool { return x.Service == of.name && x.DC == of.dc })]
-		k := home
-		if x != first {
-			options := t.options(x)
-			k = options[s.choose(len(options))]
+		var options []knowledge
+		if x == first {
+			options = t.variants(x, d, []knowledge{home})
+		} else {
+			options = t.further(x, d, home)
 		}
-		if !k.unknown && t.tooOld(x, d.maxStale, s) {
-			k.unknown, d.used = true, append(d.used, maxStaleRule)
+		k := options[s.choose(len(options))]
+		if k.tooOld {
+			d.used = append(d.used, maxStaleRule)
 		}
-		// Only a stale answer may deny a name on the strength of an old state.
-		if !k.unknown && empty(t.Addrs) && !t.Failed && !t.Stale && !x.forgotten {
-			possible = possible && t.states(of).some(t.Asked-fresh, t.Done, k.equal)
+		if x == first && !k.unknown && t.deniesFirmly(x) {
+			possible = t.states(of).some(t.Asked-fresh, t.Done, k.equal)
 		}
-		k.lost = !k.unknown && !d.spelled && (x.mustBeLost || x.mayBeLost && s.choose(2) == 1)
 		seen[of] = k
 		return k
 	}
@@ -160,15 +166,63 @@ func (t *trial) cold(o outcome) (list addrs) {
 	return list
 }
 
-// tooOld reports whether the agent's state of x is older than limit in the scenario.
-func (t *trial) tooOld(x *target, limit time.Duration, s *scenarios) bool {
-	switch {
-	case limit == 0, x.settled, t.Done-x.heard+fresh <= limit:
-		return false
-	case !x.forgotten && holds(t.self.reach[x.DC], unreachable, t.Asked-limit-transit, t.Done):
-		return true
+// deniesFirmly reports whether the answer is a denial that only a current state of x may explain.
+func (t *trial) deniesFirmly(x *target) bool {
+	return empty(t.Addrs) && !t.Failed && !t.Stale && !x.forgotten
+}
+
+// variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
+func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
+	if limit := d.maxStale; limit > 0 && !x.settled && t.Done-x.heard+fresh > limit {
+		all = append(all, knowledge{unknown: true, tooOld: true})
+		if !x.forgotten && holds(t.self.reach[x.DC], unreachable, t.Asked-limit-transit, t.Done) {
+			return all
+		}
 	}
-	return s.choose(2) == 1
+	for _, k := range states {
+		if !x.mustBeLost || d.spelled {
+			all = append(all, k)
+		}
+		if k.lost = true; (x.mustBeLost || x.mayBeLost) && !d.spelled {
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// circumstance is what the options of a further target depend on.
+type circumstance struct {
+	own, defaults *Policy
+	registered    bool
+	now           time.Duration
+}
+
+// further returns the options of a target other than the first. If the answer has no instance of it, the options that
+// leave the most to other targets are enough. Without that limit, a long outage has billions of scenarios.
+func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
+	key := circumstance{home.own, home.defaults, len(home.members) > 0, d.now}
+	if x.further[key] != nil {
+		return x.further[key]
+	}
+	options := t.variants(x, d, t.options(x))
+	if !t.calm() && empty(t.partOf(x)) {
+		kept, weakness := map[[2]bool]knowledge{}, map[[2]bool]int{}
+		for _, k := range options {
+			spills, n := d.weigh(serviceIn{x.Service, x.DC}, k)
+			if k.unknown && empty(t.Addrs) && !t.Failed {
+				n = 0 // it cannot explain a denial
+			}
+			if former, ok := weakness[spills]; !ok || n > former {
+				kept[spills], weakness[spills] = k, n
+			}
+		}
+		options = slices.Collect(maps.Values(kept))
+	}
+	if x.further == nil {
+		x.further = map[circumstance][]knowledge{}
+	}
+	x.further[key] = options
+	return options
 }
 
 // options returns what the agent may know of a target, the latest state first.
@@ -185,15 +239,11 @@ func (t *trial) options(x *target) []knowledge {
 	}
 	part := t.partOf(x)
 	since := x.heard
-	if notEmpty(part) && !t.Stale {
+	if notEmpty(part) && !t.Stale || x != t.targets[0] && t.deniesFirmly(x) {
 		since = t.Asked
 	}
 	if !x.settled && !known {
 		x.options = append(x.options, knowledge{unknown: true})
-		// No state of a further target permits more answers than the lack of one, except for a denial.
-		if x != t.targets[0] && empty(part) && (t.Failed || notEmpty(t.Addrs)) {
-			return x.options
-		}
 	}
 	if x.forgotten {
 		x.options = append(x.options, knowledge{})

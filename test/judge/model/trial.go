@@ -54,8 +54,9 @@ type target struct {
 	forgotten, gone bool
 	// heard is a time at which the agent certainly knew the target as it was then.
 	heard time.Duration
-	// options caches the result of trial.options.
+	// options and further cache the results of the trial's methods with these names.
 	options []knowledge
+	further map[circumstance][]knowledge
 }
 
 func (j *judge) newTrial(a *Answer) *trial {
