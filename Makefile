@@ -125,8 +125,8 @@ interop-identity: build ## have OpenSSL, go-spiffe and HAProxy judge the mesh's 
 interop-traefik: build ## have Traefik reach a native service (TRAEFIK=binary; otherwise one long build, which is cached)
 	@GO=$(GO) scripts/interop-identity.sh traefik $(BINARY)
 
-.PHONY: interop-nomad interop-haproxy interop-migration
-interop: interop-nomad interop-vault interop-haproxy interop-migration
+.PHONY: interop-nomad interop-haproxy interop-migration interop-steering
+interop: interop-nomad interop-vault interop-haproxy interop-migration interop-steering
 PROGRAMS = $(WITH_BINARY) GO=$(GO) scripts/interop-programs.sh
 
 interop-nomad: build ## have Nomad register, check, deploy and render, also with workload identities (root; NOMAD=binary, RUN=regexp)
@@ -137,6 +137,9 @@ interop-vault: build ## have Vault store its data and fail over, and use it as t
 
 interop-haproxy: build ## have HAProxy find 120 instances by DNS (root; RUN=regexp)
 	@$(PROGRAMS) haproxy '$(RUN)'
+
+interop-steering: build ## count how glibc, Go, Node, dnsmasq and unbound follow weights and splits; zones, Sticky, drains (root; RUN=regexp)
+	@$(PROGRAMS) steering '$(RUN)'
 
 interop-migration: build ## follow docs/migration.md from a real Consul, with Patroni moving over (root; OLD_CONSUL=binary, RUN=regexp)
 	@$(PROGRAMS) migration '$(RUN)'
@@ -209,7 +212,7 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 	@mkdir -p $(BUILD)
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) ./... | tee $(BUILD)/bench.txt
 
-bench-dns: build ## measure DNS beside NSD and a bare echo: CPU, latency, floods (root for installing NSD; ROUNDS, NAMES, PARTS)
+bench-dns: build ## measure DNS beside NSD, gdnsd and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
 bench-mesh: build ## measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)

@@ -2,7 +2,7 @@
 # Runs the tests of test/interop/NAME against a real program, in a network namespace that has
 # only loopback. It needs root.
 #
-#   scripts/interop-programs.sh nomad|vault|haproxy|migration [REGEXP]
+#   scripts/interop-programs.sh nomad|vault|haproxy|migration|steering [REGEXP]
 #
 # A program comes from its variable (NOMAD, VAULT, OLD_CONSUL) or from PATH. Otherwise it is
 # installed: with apt-get, or from conda-forge with micromamba into the user's cache.
@@ -24,32 +24,18 @@ conda() {
 	export "$1=$path"
 }
 
-# debian PACKAGE...: installs the packages that are missing, without starting their services.
-debian() {
-	local package missing=() policy=/usr/sbin/policy-rc.d
-	for package; do
-		command -v "$package" >/dev/null || dpkg -s "$package" >/dev/null 2>&1 || missing+=("$package")
-	done
-	[ ${#missing[@]} -gt 0 ] || return 0
-	if [ ! -e $policy ]; then
-		printf '#!/bin/sh\nexit 101\n' >$policy
-		chmod 755 $policy
-		trap 'rm -f '$policy EXIT
-	fi
-	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-}
-
+. scripts/debian.sh
 debian iproute2
 case $1 in
 nomad) conda NOMAD nomad nomad=1.11 ;;
 vault) conda VAULT vault vault=1.21.4 ;;
 haproxy) debian haproxy ;;
+steering) debian dnsmasq-base unbound nodejs ;;
 migration)
 	conda OLD_CONSUL consul consul=1.7.3
 	debian patroni postgresql python3-consul
 	;;
-*) echo "unknown program $1: use nomad, vault, haproxy or migration" >&2 && exit 1 ;;
+*) echo "unknown program $1: use nomad, vault, haproxy, migration or steering" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' -" "./test/interop/$1" | grep --line-buffered -v '^=== '

@@ -81,6 +81,24 @@ func TestServerTemplate(t *testing.T) {
 	}
 }
 
+// TestShares checks that HAProxy follows the SRV weights of a traffic policy.
+func TestShares(t *testing.T) {
+	network(t)
+	agent := startAgent(t, true, "")
+	put(t, agent, "/v1/config", `{"Kind": "service-resolver", "Name": "web", "Subsets": {
+		"stable": {"Filter": "Service.ID == \"web-0\" or Service.ID == \"web-1\""}, "canary": {"Filter": "Service.ID == \"web-2\""}}}`)
+	put(t, agent, "/v1/config", `{"Kind": "traffic-policy", "Name": "web",
+		"Split": [{"Weight": 90, "ServiceSubset": "stable"}, {"Weight": 10, "ServiceSubset": "canary"}]}`)
+	p := startProxy(t)
+	p.await(t, addresses()[:3])
+	const requests = 10_000
+	got := p.request(t, requests)
+	canary := 100 * float64(len(got)-slices.Index(got, addresses()[2])) / requests
+	if t.Logf("the canary got %.1f %% of the requests", canary); canary < 8 || canary > 12 {
+		t.Error("want 10 %")
+	}
+}
+
 // TestLimited checks that the agent's log names a HAProxy that max_udp_size applies to.
 func TestLimited(t *testing.T) {
 	network(t)
@@ -255,9 +273,16 @@ func (p *proxy) awaitAnswers(t *testing.T, n int) {
 // reaches checks that requests through HAProxy reach all of these instances, and no other.
 func (p *proxy) reaches(t *testing.T, want []string) {
 	t.Helper()
+	if got := slices.Compact(p.request(t, 3*instances)); !slices.Equal(got, want) {
+		t.Fatalf("requests reached %d instances, want %d: %q", len(got), len(want), got)
+	}
+}
+
+// request sends n requests through HAProxy, and returns the instance of each, sorted.
+func (p *proxy) request(t *testing.T, n int) (got []string) {
+	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	var got []string
-	for range 3 * instances {
+	for range n {
 		res, err := client.Get("http://" + host)
 		if err != nil {
 			t.Fatal(err)
@@ -269,7 +294,5 @@ func (p *proxy) reaches(t *testing.T, want []string) {
 		got = append(got, string(body))
 	}
 	slices.Sort(got)
-	if got = slices.Compact(got); !slices.Equal(got, want) {
-		t.Fatalf("requests reached %d instances, want %d: %q", len(got), len(want), got)
-	}
+	return got
 }
