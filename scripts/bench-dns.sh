@@ -6,11 +6,11 @@
 # go on meanwhile are paid by the same process: what they cost alone is printed.
 #
 #   scripts/bench-dns.sh BINARY     SECONDS_EACH, ROUNDS, NAMES (0 = not the large
-#                                   catalog) and PARTS (one, latency, cluster) in the environment
+#                                   catalog) and PARTS (steering, one, latency, cluster) in the environment
 set -euo pipefail
 
 binary=$(readlink -f "$1")
-seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-one latency cluster}
+seconds=${SECONDS_EACH:-3} rounds=${ROUNDS:-3} names=${NAMES:-200000} parts=${PARTS:-steering one latency cluster}
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$(mktemp -d)
 dns=18600 http=18500 rpc=18300 serf=18301 nsd=18053 echo=18007
@@ -25,8 +25,9 @@ trap end EXIT
 for tool in gcc curl; do
 	command -v "$tool" >/dev/null || { echo "bench-dns needs $tool" >&2; exit 1; }
 done
-if ! command -v nsd >/dev/null && command -v apt-get >/dev/null && [ "$(id -u)" = 0 ]; then
-	apt-get install -y -qq --no-install-recommends nsd >/dev/null
+PATH=$PATH:/usr/sbin
+if command -v apt-get >/dev/null && [ "$(id -u)" = 0 ]; then
+	(. "$here/debian.sh" && debian nsd gdnsd)
 fi
 gcc -O2 -o "$dir/gen" "$here/bench-dns/gen.c"
 gcc -O2 -o "$dir/echo" "$here/bench-dns/echo.c"
@@ -58,6 +59,12 @@ medians() { # field of the line after what: 1 = CPU in all, or p99
 		END { show() }'
 	: >"$dir/rows"
 }
+ratio() { # two rows: the median of their ratios within each round; call it before medians
+	paste <(grep -F -- "$(printf '%-34s ' "$1")" "$dir/rows" | cut -c36- | cut -d' ' -f1) \
+		<(grep -F -- "$(printf '%-34s ' "$2")" "$dir/rows" | cut -c36- | cut -d' ' -f1) |
+		awk '{ print $1 / $2 }' | sort -n |
+		awk -v what="$1 / $2" '{ v[NR] = $1 } END { printf "%s: %.2f of %d rounds, %.2f to %.2f\n", what, v[int(NR / 2) + 1], NR, v[1], v[NR] }'
+}
 
 # Agents of more than one part stand on loopback each at an address of its own, where
 # the ports are the usual ones.
@@ -86,6 +93,7 @@ at() { # what, last byte, seconds, options of gen, then type, name, count, proce
 	shown "$what" "$dir/gen" -a "$net.$host" $1 8600 "$long" "$2" "$3" "$4" "$5"
 }
 
+if [[ $parts == *steering* ]]; then . "$here/bench-dns/steering.sh"; fi
 if [[ $parts == *one* ]]; then . "$here/bench-dns/one.sh"; fi
 if [[ $parts == *latency* ]]; then . "$here/bench-dns/latency.sh"; fi
 if [[ $parts == *cluster* ]]; then . "$here/bench-dns/cluster.sh"; fi

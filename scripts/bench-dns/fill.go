@@ -26,18 +26,20 @@ func main() {
 	names := flag.Int("names", 0, "write so many names of three instances, or change some of them")
 	changes := flag.Int("changes", 0, "change so many instances a second")
 	long := flag.Duration("for", 0, "change them for so long")
+	site := flag.Int("site", 0, "the third byte of the addresses of the three nodes of -fixed")
 	flag.Parse()
 	switch {
 	case *fixed:
 		var ops []object
 		for i := 1; i <= 3; i++ {
-			ops = append(ops, node(i), service(i, "web", 8080))
+			ops = append(ops, node(*site, i), service(i, "web", 8080), weighted(fmt.Sprint("n", i), "weighted", i))
 		}
 		for i := range 500 {
 			n := fmt.Sprintf("m%d", i)
 			ops = append(ops, object{"Node": object{"Verb": "set",
 				"Node": object{"Node": n, "Address": fmt.Sprintf("10.1.%d.%d", i/250, i%250)}}},
-				object{"Service": object{"Verb": "set", "Node": n, "Service": object{"Service": "many", "ID": "many", "Port": 8080}}})
+				object{"Service": object{"Verb": "set", "Node": n, "Service": object{"Service": "many", "ID": "many", "Port": 8080}}},
+				weighted(n, "weighted-many", i))
 		}
 		put(*addr, ops)
 	case *changes > 0:
@@ -63,13 +65,20 @@ func main() {
 	}
 }
 
-func node(i int) object {
-	return object{"Node": object{"Verb": "set", "Node": object{"Node": fmt.Sprintf("n%d", i), "Address": fmt.Sprintf("10.0.0.%d", i)}}}
+func node(site, i int) object {
+	address := fmt.Sprintf("10.0.%d.%d", site, i)
+	return object{"Node": object{"Verb": "set", "Node": object{"Node": fmt.Sprintf("n%d", i), "Address": address}}}
 }
 
 func service(i int, name string, port int) object {
 	return object{"Service": object{
 		"Verb": "set", "Node": fmt.Sprintf("n%d", i), "Service": object{"Service": name, "ID": name, "Port": port},
+	}}
+}
+
+func weighted(node, name string, i int) object {
+	return object{"Service": object{"Verb": "set", "Node": node,
+		"Service": object{"Service": name, "ID": name, "Port": 8080, "Weights": object{"Passing": 1 + i%9, "Warning": 1}},
 	}}
 }
 

@@ -90,4 +90,5 @@ for ((r = 1; r <= rounds; r++)); do
 	echo "the changes alone take $(awk "BEGIN{printf \"%.0f%%\", ($b - $a) / 2 * 100}") of a CPU"
 	wait $fill || true
 done
+ratio "the same, 1,000 changes/s: consul" "$names names, A: consul"
 medians 1 "us of CPU a query"
