@@ -1,7 +1,7 @@
 #!/bin/bash
 # demo.sh BINARY DIR: two datacenters on loopback addresses of this machine, each
 # with SERVERS servers (default 3) and a client that has services; asks a name of
-# the one at the other, prints what to try, and stays until Ctrl-C. Linux only:
+# the one at the other, shows a split and a drain, prints what to try, and stays until Ctrl-C. Linux only:
 # elsewhere loopback has one address.
 set -euo pipefail
 binary=$1 dir=$2 servers=${SERVERS:-3}
@@ -66,6 +66,10 @@ service {
     }
   }
 }
+service {
+  name = "shop"
+  port = 8080
+}
 HCL
 	# This machine has one redirect, and it leads to the client of dc1.
 	if [ $n = 1 ]; then cat <<HCL; else echo 'connect { builtin_proxy = true, redirect_port = -1 }'; fi >"$dir/dc$n/client/config/mesh.hcl"
@@ -93,6 +97,12 @@ Name     = "web"
 Failover = { "*" = { Datacenters = ["dc2"] } }
 HCL
 
+cat >"$dir/split.hcl" <<'HCL'
+Kind  = "traffic-policy"
+Name  = "shop"
+Split = [{ Weight = 90, Datacenter = "dc1" }, { Weight = 10, Datacenter = "dc2" }]
+HCL
+
 # across FROM TO: asks the client of one datacenter for the service of the other.
 across() { dig +short +time=2 +tries=1 "@127.0.$1.100" -p 8600 "web.service.dc$2.consul" SRV 2>/dev/null | grep -v '^;' || true; }
 ready=
@@ -116,6 +126,19 @@ if [ -z "$ready" ]; then
 	exit 1
 fi
 
+# count: asks the client of dc1 for the shop 200 times, and counts the answers.
+count() { dig +short @127.0.1.100 -p 8600 $(printf 'shop.service.consul %.0s' $(seq 200)) | sort | uniq -c; }
+at=-http-addr=127.0.1.100:8500
+"$binary" config write $at "$dir/split.hcl" >/dev/null
+for _ in $(seq 50); do
+	split=$(count)
+	[[ $split != *127.0.2.100* ]] || break
+	sleep 0.2
+done
+"$binary" drain $at -datacenter=dc1 -service=shop -for=3s -reason=demo >/dev/null
+sleep 0.5
+drained=$(count)
+
 cat <<TEXT
 Two datacenters run on this machine, after $SECONDS seconds:
   dc1: $servers servers at 127.0.1.1 and on, a client at 127.0.1.100
@@ -125,7 +148,13 @@ The client of dc1, asked for a service of dc2:
   dig +short @127.0.1.100 -p 8600 web.service.dc2.consul SRV
 $(across 1 2 | sed 's/^/    /')
 
+A traffic policy ($dir/split.hcl) splits the service "shop" 90:10. These are 200 lookups:
+$split
+The same during "consul drain -datacenter=dc1 -service=shop -for=3s":
+$drained
+
 Try in a second shell:
+  $binary explain $at shop.service.consul
   dig @127.0.2.100 -p 8600 web.service.dc1.consul SRV
   dig @127.0.1.100 -p 8600 +short web.service.all.consul
   $binary members -wan -http-addr=127.0.1.1:8500
