@@ -37,6 +37,8 @@ type saved struct {
 	Name       string `cbor:"n"`
 	Owner      string `cbor:"o,omitempty"` // as in Cache.owner
 	Answer     Answer `cbor:"a"`
+	// Confirmed is Answer.Confirmed in Unix milliseconds, or 0. It keeps a lagging server from replacing the result.
+	Confirmed int64 `cbor:"c,omitempty"`
 }
 
 // Timing of cache file writes.
@@ -63,6 +65,9 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 		if list[i].Owner != owner {
 			c.markDirty() // removes the result from the file
 			continue
+		}
+		if at := list[i].Confirmed; at > 0 {
+			list[i].Answer.Confirmed = time.UnixMilli(at)
 		}
 		c.set(key{list[i].Datacenter, list[i].Name}, list[i].Answer)
 	}
@@ -129,7 +134,7 @@ func (c *Cache) write(path string) error {
 	all := make([]saved, 0, len(c.entries))
 	for el := c.lru.Front(); el != nil; el = el.Next() {
 		e := el.Value.(*entry)
-		all = append(all, saved{e.datacenter, e.name, c.owner, e.answer})
+		all = append(all, saved{e.datacenter, e.name, c.owner, e.answer, max(0, e.answer.Confirmed.UnixMilli())})
 	}
 	c.mu.Unlock()
 	raw, err := cbor.Marshal(all)

@@ -194,3 +194,33 @@ func TestSavedFailover(t *testing.T) {
 		}
 	})
 }
+
+// TestSavedResultKeepsItsAge restarts an agent that then reaches only a server without a leader. The server's result
+// replaces the saved one unless it is older.
+func TestSavedResultKeepsItsAge(t *testing.T) {
+	for offset, want := range map[time.Duration]string{-5 * time.Second: "saved", 5 * time.Second: "server's"} {
+		path := filepath.Join(t.TempDir(), "queries")
+		synctest.Test(t, func(t *testing.T) {
+			run := func(node string, confirmed time.Time, stale bool) string {
+				c := New(DefaultConfig(), func(context.Context, zone.PreparedQuery, uint64) (Answer, error) {
+					instances := []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{}}}
+					return Answer{Confirmed: confirmed, Result: zone.Result{Datacenter: "dc1", Instances: instances, Stale: stale}}, nil
+				})
+				if err := c.Open(t.Context(), path, "", zaptest.NewLogger(t)); err != nil {
+					t.Fatal(err)
+				}
+				r, err := c.Execute(t.Context(), zone.PreparedQuery{Name: "q", Datacenter: "dc1"})
+				if err := errors.Join(err, c.Close()); err != nil {
+					t.Fatal(err)
+				}
+				return r.Instances[0].Node.Name
+			}
+			began := time.Now()
+			run("saved", began, false)
+			time.Sleep(time.Minute)
+			if got := run("server's", began.Add(offset), true); got != want {
+				t.Errorf("the server's result is %v newer: got the %s one, want the %s one", offset, got, want)
+			}
+		})
+	}
+}
