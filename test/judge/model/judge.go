@@ -54,7 +54,7 @@ func Judge(r *Record) *Verdict {
 		values: map[Target]series[addrs]{}, memories: map[asked]*memory{}, agreed: map[peers]*Answer{},
 		reorders: map[peers]*Answer{},
 		wanted:   map[interest]time.Duration{},
-		services: map[serviceIn]series[service]{}, homes: homes(r),
+		services: map[serviceIn]series[service]{}, homes: homes(r), repairs: repairs(r),
 	}
 	v := &Verdict{Judged: map[Rule]int{}, judge: j}
 	for i := range r.Answers {
@@ -84,6 +84,7 @@ type judge struct {
 	values   map[Target]series[addrs]
 	services map[serviceIn]series[service]
 	homes    map[netip.Addr]serviceIn
+	repairs  series[int]
 	memories map[asked]*memory
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters

@@ -175,7 +175,9 @@ func (t *trial) deniesFirmly(x *target) bool {
 func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
 	if limit := d.maxStale; limit > 0 && !x.settled && t.Done-x.heard+fresh > limit {
 		all = append(all, knowledge{unknown: true, tooOld: true})
-		if !x.forgotten && holds(t.self.reach[x.DC], unreachable, t.Asked-limit-transit, t.Done) {
+		since := t.Asked - limit - transit
+		// A new connection may bring a later state from a server that was cut off later.
+		if !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done) && t.repairs.at(t.Done).from < since {
 			return all
 		}
 	}
@@ -279,6 +281,19 @@ func homes(r *Record) map[netip.Addr]serviceIn {
 		}
 	}
 	return found
+}
+
+// repairs counts the moments at which any agent can connect to another server than before.
+func repairs(r *Record) series[int] {
+	s := newSeries[int]()
+	for i := 1; i < len(r.Scenes); i++ {
+		for a, m := range r.Scenes[i].Machines {
+			if m.Calls&^r.Scenes[i-1].Machines[a].Calls != 0 {
+				s.put(r.Scenes[i].At, i, equal)
+			}
+		}
+	}
+	return s
 }
 
 // rememberSteered notes the targets that a right answer shows the agent to know.

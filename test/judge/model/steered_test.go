@@ -125,6 +125,11 @@ func TestSteered(t *testing.T) {
 		{"LastResort in a lost datacenter", remote, steps{later(1, dc2, "a-", resort), cut(30, s2)}, "21 stale", "stale"},
 		{"within MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(58, s2)}, "21 stale", "SERVFAIL"},
 		{"beyond MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(54, s2)}, "SERVFAIL", "21 stale|stale"},
+		{
+			"a relay with a later state", remote,
+			steps{later(1, dc2, "a+", limit), said(40, remote, "21"), cut(50, client), cut(58, s2)},
+			"21 stale|SERVFAIL", "stale",
+		},
 		{"without MaxStale", remote, steps{said(20, remote, "21"), cut(30, s2)}, "21 stale", "SERVFAIL"},
 		{"Sticky", web, steps{is("a+ a+", sticky), said(50, web, "11")}, "11", "12"},
 		{
