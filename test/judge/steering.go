@@ -59,10 +59,18 @@ func places(service string) int {
 	return 0
 }
 
+// paced returns a pause of the steered services. It is longer in the short form, which has no random faults.
+func (w *world) paced(pause time.Duration) time.Duration {
+	if w.opts.Faults == 0 {
+		return 3 * pause
+	}
+	return pause
+}
+
 // startSteering changes the steered services, their policies and the drains until ctx is done.
 func (w *world) startSteering(ctx context.Context, wg *sync.WaitGroup) {
 	unlessPaused := func(pause time.Duration, do func(*rand.Rand)) {
-		w.every(ctx, wg, pause, func(r *rand.Rand) {
+		w.every(ctx, wg, w.paced(pause), func(r *rand.Rand) {
 			if !w.paused.Load() {
 				do(r)
 			}
@@ -226,7 +234,7 @@ func (n namer) steered() []*model.Name {
 func (w *world) startSteeredAskers(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
 		names, turn := namer{m.DC}.steered(), m.index
-		w.every(ctx, wg, steeredPause, func(*rand.Rand) {
+		w.every(ctx, wg, w.paced(steeredPause), func(*rand.Rand) {
 			turn++
 			name := names[turn%len(names)]
 			srv := *name
