@@ -301,7 +301,7 @@ func (t *trial) rememberSteered() {
 	for i, x := range t.targets {
 		shown := notEmpty(t.partOf(x))
 		if x.settled && (i == 0 || shown) {
-			t.memory.askedSettled[x.DC] = t.Asked
+			t.memory.askedSettled[x.Target] = t.Asked
 		}
 		if shown && !t.mayBeOld(x) {
 			t.memory.shown[x.Target] = t.Asked

@@ -36,8 +36,8 @@ type memory struct {
 	answered time.Duration
 	// shown has for each target the time of the last answer from it that was not marked as stale.
 	shown map[Target]time.Duration
-	// askedSettled has for each datacenter the time of the last query that needed it while it was settled.
-	askedSettled map[Datacenter]time.Duration
+	// askedSettled has for each target the time of the last query that needed it while it was settled.
+	askedSettled map[Target]time.Duration
 	draw         draw
 }
 
@@ -63,7 +63,7 @@ func (j *judge) newTrial(a *Answer) *trial {
 	t := &trial{judge: j, Answer: a, own: j.Agents[a.Agent].DC, self: &j.agents[a.Agent]}
 	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.Text}
 	if j.memories[key] == nil {
-		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Datacenter]time.Duration{}}
+		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Target]time.Duration{}}
 	}
 	t.memory = j.memories[key]
 	for _, of := range a.Name.Targets {
@@ -97,7 +97,7 @@ func (t *trial) examine(of Target) *target {
 	if _, ok := t.wanted[key]; !ok {
 		t.wanted[key] = t.Asked
 	}
-	asked, ok := t.memory.askedSettled[dc]
+	asked, ok := t.memory.askedSettled[of]
 	if !ok {
 		asked = t.wanted[key]
 	}
@@ -141,7 +141,7 @@ func (t *trial) remember(right bool) {
 		// An agent need not look at the targets after the one that has instances.
 		needed := t.source == nil || x == t.source || i == 0 || t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source)
 		if x.settled && needed {
-			t.memory.askedSettled[x.DC] = t.Asked
+			t.memory.askedSettled[x.Target] = t.Asked
 		}
 	}
 	if right && t.source != nil && !t.mayBeOld(t.source) {
