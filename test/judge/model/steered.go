@@ -173,8 +173,8 @@ func (t *trial) deniesFirmly(x *target) bool {
 
 // variants returns each state of x as it is, as lost, and as older than MaxStale, as far as that is possible.
 func (t *trial) variants(x *target, d *division, states []knowledge) (all []knowledge) {
-	// A server that has restarted cannot tell the age of its log until it has a leader.
-	ageless := t.Agents[t.Agent].Server && x.DC == t.own && t.self.starts.at(t.Done).from > x.heard
+	// After a restart, a server cannot tell the age of its log, and a saved name is as old as its last write.
+	ageless := t.self.starts.at(t.Done).from > x.heard
 	if limit := d.maxStale; limit > 0 && !x.settled && (ageless || t.Done-x.heard+fresh > limit) {
 		all = append(all, knowledge{unknown: true, tooOld: true})
 		since := t.Asked - limit - transit
