@@ -151,6 +151,9 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	if a.Stale {
 		answer.Mark(fastpath.Stale)
 	}
+	if a.Whole {
+		answer.Mark(fastpath.Whole)
+	}
 	if a.Sticky {
 		answer.Mark(fastpath.ByClient)
 	}

@@ -237,7 +237,7 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 			if a.ByLocality {
 				_, bits = live.zone.Locate(clientOf(opt, from))
 			}
-			e.SourceScope = scopeOf(e.SourceNetmask, bits, a.Scoped || a.Sticky)
+			e.SourceScope = scopeOf(e.SourceNetmask, clientOf(opt, from), bits, a.Scoped || a.Sticky)
 		}
 		room.Size -= dns.Len(own)
 	}
@@ -249,7 +249,7 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 		s.noteCut(&live.cfg.Guard, from.addr, time.Now())
 	}
 	// Without the TC flag an empty reply would mean that there are no records.
-	r.Truncated = cut && (live.cfg.EnableTruncate || capped) || empty
+	r.Truncated = cut && (live.cfg.EnableTruncate || capped || a.Whole) || empty
 	if own != nil {
 		r.Extra = append(r.Extra, own)
 	}
@@ -257,7 +257,10 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 
 // scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1). The client's locality
 // is the same within localityBits, which is 0 if it does not matter.
-func scopeOf(source uint8, localityBits int, byClient bool) uint8 {
+func scopeOf(source uint8, client netip.Addr, localityBits int, byClient bool) uint8 {
+	if source > 32 && client.Is4() && localityBits > 0 { // the subnet is an IPv4 address within IPv6
+		localityBits += 96
+	}
 	switch {
 	case source == 0:
 		return 0

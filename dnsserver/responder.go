@@ -114,7 +114,8 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	case e != nil && len(e.Answer()) > 0:
 		a = e.Answer()
 		rcode, r.Stale = a.Rcode(), a.Has(fastpath.Stale)
-		r.Scope = scopeOf(q.SubnetBits(), localityBits, a.Has(fastpath.ByClient))
+		r.Scope = scopeOf(q.SubnetBits(), fastClientOf(q, from), localityBits, a.Has(fastpath.ByClient))
+		r.TC = r.TC || a.Has(fastpath.Whole)
 		if a.Draws() {
 			r.Seed = c.seed(a, q, from)
 		}

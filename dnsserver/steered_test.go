@@ -321,6 +321,32 @@ func TestFastLocalities(t *testing.T) {
 	})
 }
 
+func TestScopeOfAMappedSubnet(t *testing.T) {
+	client := netip.MustParseAddr("10.8.1.0")
+	if v4, mapped := scopeOf(24, client, 16, false), scopeOf(120, client, 16, false); v4 != 16 || mapped != 112 {
+		t.Errorf("scopes %d and %d", v4, mapped)
+	}
+}
+
+// TestTruncatedSharesSaySo checks that a client learns to ask again over TCP, although enable_truncate is off.
+func TestTruncatedSharesSaySo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFederation(t, func(c *Config) { c.UDPAnswerLimit = 2 })
+		f.zoned(catalog.Passing)
+		for _, p := range []*catalog.Policy{nil, {Weighted: true}} {
+			f.rules("dc1", &catalog.Resolver{Service: "shop", Policy: p})
+			req, from := wireOf(t, question(shop, dns.TypeSRV)), client{addr: local}
+			if !samePaths(t, f.s, req, from) {
+				t.Fatal("not on the fast path")
+			}
+			var r dns.Msg
+			if err := r.Unpack(f.s.respond(req, make([]byte, udpBuffer), from)); err != nil || len(r.Answer) != 2 || r.Truncated != (p != nil) {
+				t.Errorf("with %+v: %v\n%s", p, err, &r)
+			}
+		}
+	})
+}
+
 func TestLastResortSeriesAreBounded(t *testing.T) {
 	var c steeredCounts
 	for n := range 2 * maxLastResorts {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"consul.internal/model/catalog"
 )
@@ -48,6 +49,9 @@ type LevelAccount struct {
 // Account explains the choice.
 func (c *Choice) Account() *Account {
 	a := &Account{Policy: c.Policy.Traffic, Client: c.Policy.Client, Resort: c.Resort.describe()}
+	if c.Unsplit {
+		a.Resort = strings.TrimSuffix("the whole service, because no leg of its split has an instance; "+a.Resort, "; ")
+	}
 	total := 0.0
 	for n, reason := range c.Reasons() {
 		t := &c.Targets[n]

@@ -31,11 +31,12 @@ type Choice struct {
 	Targets []Target // the targets that were considered, in order
 	// Used has the targets that answer, in order, with those of their instances that have a share. It is empty if there is
 	// no instance.
-	Used   []Target
-	Levels []Level // the levels that were reached, also those without a share
-	Resort Resort
-	Stale  bool      // the outcome rests on data that may be outdated
-	Until  time.Time // when the outcome changes although the targets do not; zero for never
+	Used    []Target
+	Levels  []Level // the levels that were reached, also those without a share
+	Resort  Resort
+	Unsplit bool      // the legs of the policy's split have nothing to answer, so the targets are those of the whole service
+	Stale   bool      // the outcome rests on data that may be outdated
+	Until   time.Time // when the outcome changes although the targets do not; zero for never
 	// Err is set if nothing is used and a target is unknown. The name may have instances, so the
 	// caller must not say that it has none.
 	Err error
@@ -67,7 +68,7 @@ func Choose(p Policy, targets []Target) Choice {
 		p.Traffic = &catalog.Policy{LastResort: p.Traffic.LastResort, MaxStale: p.Traffic.MaxStale}
 	}
 	c := Choice{Policy: p, Targets: targets}
-	if p.traffic().MaxStale > 0 {
+	if slices.ContainsFunc(targets, func(t Target) bool { return p.maxStale(&t) > 0 }) {
 		c.Targets = make([]Target, len(targets))
 		for i, t := range targets {
 			c.Targets[i] = p.unlessTooOld(t)
@@ -122,9 +123,18 @@ func (p *Policy) traffic() (t catalog.Policy) {
 	return t
 }
 
+// maxStale returns the limit on the age of a stale target, or 0.
+func (p *Policy) maxStale(t *Target) time.Duration {
+	if t.State != Stale {
+		return 0
+	}
+	limit := p.traffic().MaxStale
+	return min(cmp.Or(limit, t.MaxStale), cmp.Or(t.MaxStale, limit))
+}
+
 // unlessTooOld returns t, or an unknown target if t is older than MaxStale.
 func (p *Policy) unlessTooOld(t Target) Target {
-	if limit := p.traffic().MaxStale; limit > 0 && t.State == Stale && t.Age > limit {
+	if limit := p.maxStale(&t); limit > 0 && t.Age > limit {
 		t.State, t.Instances, t.Others = Unknown, nil, nil
 		t.Err = fault.Newf(fault.Unavailable, "what this agent knows of %s in %s is older than the MaxStale of its traffic-policy (%s)",
 			t.Service, t.Datacenter, limit)
@@ -155,7 +165,7 @@ func (c *Choice) findEnd() {
 		for _, d := range t.Drains {
 			end(d.Until)
 		}
-		if limit := p.traffic().MaxStale; limit > 0 && t.State == Stale {
+		if limit := p.maxStale(&t); limit > 0 {
 			end(p.Now.Add(limit - t.Age))
 		}
 	}

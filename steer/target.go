@@ -27,6 +27,7 @@ type Target struct {
 	Instances []*catalog.Instance // the healthy instances that match the name and are not drained
 	Others    []Other             // the other instances that match the name
 	Policy    *catalog.Policy     // the service's; see Policy.Adopt
+	MaxStale  time.Duration       // a limit of the target's own, beside that of the name's policy
 	Drains    []*catalog.Drain    // those in effect
 
 	State State

@@ -66,6 +66,7 @@ func (q *query) sharesAsSRV(c *steer.Choice, ttl uint32) Reply {
 	if !q.byDistance() { // the levels are in order, and a truncated reply must not lack the later ones
 		q.z.shuffle(len(entries), func(a, b int) { entries[a], entries[b] = entries[b], entries[a] })
 	}
+	q.limit, q.whole = 0, true
 	return q.srvOf(entries, ttl)
 }
 

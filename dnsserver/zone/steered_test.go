@@ -115,6 +115,8 @@ func TestSteeredAnswers(t *testing.T) {
 		{to(catalog.Target{Subset: "v2"}), nil, "web.service", home + "=90 10.1.0.2=10"},
 		{to(catalog.Target{Service: "api"}), nil, "web.service", home + "=90 10.1.0.5=5 www.example.com.=5"},
 		{to(catalog.Target{Service: "old"}), nil, "web.service", home}, // leads back
+		{&policy{Split: []catalog.Leg{{Weight: 1, To: catalog.Target{Subset: "deleted"}}}}, nil, "web.service", home},
+		{&policy{Split: []catalog.Leg{{Weight: 1, To: catalog.Target{Datacenter: "dc4"}}}}, nil, "web.service", "SERVFAIL"},
 
 		{standby, nil, "web.service AAAA", "NOERROR"},
 		{standby, nil, "v3.web.service", "10.2.0.1"},
@@ -137,6 +139,41 @@ func TestSteeredAnswers(t *testing.T) {
 	} {
 		if got := replies(t, steeredZone(tt.policy, tt.drains, nil), tt.question, netip.Addr{}); got != tt.want {
 			t.Errorf("%s with %+v and %v:\ngot  %s\nwant %s", tt.question, tt.policy, tt.drains, got, tt.want)
+		}
+	}
+}
+
+// TestPolicyOfTheTarget checks that no name gets around the policy of the service that it leads to.
+func TestPolicyOfTheTarget(t *testing.T) {
+	all := &catalog.Policy{Failover: []string{"dc1", "dc3"}, DefaultFailover: true}
+	to := func(dc string) catalog.Target { return catalog.Target{Service: "db", Datacenter: dc} }
+	for _, tt := range []struct {
+		db   catalog.Policy
+		want string
+	}{
+		{catalog.Policy{MaxStale: 5 * time.Second}, "SERVFAIL"},
+		{catalog.Policy{MaxStale: 5 * time.Second, Failover: []string{"dc3"}}, "10.3.0.1"},
+	} {
+		for _, dc := range []string{"dc2", "dc4"} { // too old, and never known
+			tt.db.Own = true
+			db := &catalog.Resolver{Service: "db", Policy: &tt.db}
+			split := *all
+			split.Own, split.Split = true, []catalog.Leg{{Weight: 1, To: to(dc)}}
+			z := zone.New(options(), planet{
+				"dc1": ruled("dc1", []*catalog.Resolver{
+					db, {Service: "alias", Redirect: new(to(dc)), Policy: all}, {Service: "split", Policy: &split},
+					{Service: "standby", Failover: map[string][]catalog.Target{"*": {to("dc2")}}},
+				}, inst("d1", "10.1.0.1", "db", "", 1)),
+				"dc2": ruled("dc2", []*catalog.Resolver{db}, inst("d2", "10.2.0.1", "db", "", 1)).
+					Aging(func() time.Duration { return time.Minute }, time.Second),
+				"dc3": ruled("dc3", []*catalog.Resolver{db}, inst("d3", "10.3.0.1", "db", "", 1)),
+				"dc4": nil,
+			}, keepOrder)
+			for name, want := range map[string]string{"alias": tt.want, "split": tt.want, "standby": "SERVFAIL"} {
+				if got := replies(t, z, name+".service", netip.Addr{}); got != want {
+					t.Errorf("%s to %s with %+v: %s, want %s", name, dc, tt.db, got, want)
+				}
+			}
 		}
 	}
 }

@@ -98,6 +98,7 @@ type Reply struct {
 	Err           error        // reason for SERVFAIL
 	Choice        steer.Choice // how a service's name was steered
 
+	Whole      bool      // a part of the records would give wrong shares, so a truncated reply has the TC flag
 	Sticky     bool      // the answer was drawn by the client's key
 	ByLocality bool      // the answer depends on the client's locality; see Zone.Locate
 	Until      time.Time // when the answer changes although the catalog does not; zero for never
@@ -139,6 +140,7 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 	r.Scoped, r.Origins = q.scoped, q.origins
 	r.Authoritative = true // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
+	r.Whole = q.whole
 	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
 	return r
 }
@@ -166,10 +168,10 @@ type query struct {
 	choice    steer.Choice
 	limit     int // maximum number of answers from service metadata; 0 means no limit
 
-	sticky, byLocality bool // see Reply
-	draw               *Draw
-	source             string
-	origins            *Origins
+	whole, sticky, byLocality bool // see Reply
+	draw                      *Draw
+	source                    string
+	origins                   *Origins
 
 	result *Result // of a prepared query
 	sorted bool    // the query's Near has ordered the chosen instances

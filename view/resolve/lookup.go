@@ -17,8 +17,9 @@ const maxRedirects = 8
 // found is a target after its redirects.
 type found struct {
 	steer.Target
-	at    catalog.Target
-	rules *view.Rules // those whose failover applies, or nil
+	at      catalog.Target
+	rules   *view.Rules // those whose failover applies, or nil
+	missing bool        // the service is absent or unknown
 }
 
 // behind marks f as stale if the rules that have led to it are.
@@ -27,6 +28,24 @@ func (f found) behind(from found) found {
 		f.State = steer.Stale
 	}
 	return f
+}
+
+// own returns the policy of f's own entry if f is another service than from, and else nil.
+func (f *found) own(from *found) *catalog.Policy {
+	if f.Policy == nil || !f.Policy.Own || catalog.EqualFold(f.Service, from.Service) {
+		return nil
+	}
+	return f.Policy
+}
+
+// limited returns the target of f, to which from has led. No name gets around the MaxStale of another service.
+func (f found) limited(from *found) steer.Target {
+	if p := f.own(from); p != nil {
+		f.MaxStale = p.MaxStale
+	} else if catalog.EqualFold(f.Service, from.Service) {
+		f.MaxStale = from.MaxStale
+	}
+	return f.Target
 }
 
 // lookUp follows the redirects of a target; the subset "" selects the default. The policy of the result is that of the first
@@ -44,9 +63,9 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 			rules = svc.Rules
 		}
 		if policy == nil || !policy.Own {
-			policy = cmp.Or(n.policyOf(at.Service, svc), policy)
+			policy = n.policyOf(at.Service, svc)
 		}
-		f = found{Target: st.Target(err), at: at}
+		f = found{Target: st.Target(err), at: at, missing: svc == nil}
 		f.Datacenter, f.Service, f.Policy, f.Err = cmp.Or(at.Datacenter, n.Client.Datacenter), at.Service, policy, err
 		if svc == nil {
 			return f
@@ -77,6 +96,17 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 		return f
 	}
 	f.Err = fmt.Errorf("the service-resolver of %s redirects in a circle: remove one Redirect", f.Service)
+	return f
+}
+
+// start is lookUp for the first target of a name or a leg. If that is a remote service which is not known, it gets the policy
+// that the service has here, because config entries are the same everywhere.
+func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rules) found {
+	f := n.lookUp(ctx, far, at, home)
+	if f.missing && f.Policy == nil && n.datacenter(f.Datacenter) != n.datacenter("") && n.Datacenter == "" {
+		svc, _, _ := n.Source(far, "", f.Service) // after an error the policy is unknown too
+		f.Policy = n.policyOf(f.Service, svc)
+	}
 	return f
 }
 

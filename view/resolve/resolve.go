@@ -53,40 +53,77 @@ type Route struct {
 	Policy steer.Policy
 	Legs   []steer.Leg
 	Rules  *view.Rules // of the service at the end of the name's redirects, or nil
+
+	unsplit func() steer.Leg // the service itself, if it has a split
 }
 
 // Choose looks up the failover targets that matter and divides the traffic.
-func (r *Route) Choose(ctx context.Context) steer.Choice { return steer.Split(ctx, r.Policy, r.Legs) }
+func (r *Route) Choose(ctx context.Context) steer.Choice {
+	return r.orUnsplit(func(legs []steer.Leg) steer.Choice { return steer.Split(ctx, r.Policy, legs) })
+}
 
 // Exhaust is like Choose, but also looks up the failover targets that get no traffic, for steer.Choice.Retries.
 func (r *Route) Exhaust(ctx context.Context) steer.Choice {
 	all := r.Policy
 	all.All = true
-	return steer.Choose(r.Policy, steer.Split(ctx, all, r.Legs).Targets)
+	return r.orUnsplit(func(legs []steer.Leg) steer.Choice {
+		return steer.Choose(r.Policy, steer.Split(ctx, all, legs).Targets)
+	})
+}
+
+// orUnsplit chooses among the legs. If they are known to have nothing to answer, as after the deletion of their subsets, it
+// chooses as if the name had no split.
+func (r *Route) orUnsplit(choose func([]steer.Leg) steer.Choice) steer.Choice {
+	c := choose(r.Legs)
+	if len(c.Used) > 0 || c.Err != nil || r.unsplit == nil {
+		return c
+	}
+	whole := choose([]steer.Leg{r.unsplit()})
+	if len(whole.Used) == 0 && whole.Err == nil {
+		return c
+	}
+	whole.Stale, whole.Unsplit = whole.Stale || c.Stale, true
+	if !c.Until.IsZero() && (whole.Until.IsZero() || c.Until.Before(whole.Until)) {
+		whole.Until = c.Until
+	}
+	return whole
 }
 
 // Route looks up the name and its legs. The context near bounds lookups in the name's own datacenter, and far all others.
 func (n *Name) Route(near, far context.Context) *Route {
-	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
+	home := n.start(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
 	r := &Route{Policy: steer.Policy{Traffic: home.Policy, Client: n.Client, Now: n.Now}, Rules: home.rules}
-	parts := []part{{1, home}}
-	if n.Datacenter == "" && home.Policy != nil && len(home.Policy.Split) > 0 {
-		parts = n.split(far, parts[0], nil)
+	if n.Datacenter != "" || home.Policy == nil || len(home.Policy.Split) == 0 {
+		r.Legs = []steer.Leg{n.leg(part{1, home}, home)}
+		return r
 	}
-	for _, p := range parts {
-		if n.spells(p.Datacenter) {
-			p.Lost = false // a name that spells out its datacenter keeps its last known answer
-		}
-		r.Legs = append(r.Legs, steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.found, home.Policy)})
+	for _, p := range n.split(far, part{1, home}, nil) {
+		r.Legs = append(r.Legs, n.leg(p, home))
 	}
+	r.unsplit = func() steer.Leg { return n.leg(part{1, home}, home) }
 	return r
+}
+
+// leg adds the failover targets to a part of the service home. Another service fails over by its own entry, unless the entry of
+// home has a failover.
+func (n *Name) leg(p part, home found) steer.Leg {
+	if n.spells(p.Datacenter) {
+		p.Lost = false // a name that spells out its datacenter keeps its last known answer
+	}
+	policy := home.Policy
+	if own := p.own(&home); own != nil && (policy.DefaultFailover || len(policy.Failover) == 0) {
+		policy = own
+	}
+	p.Target = p.limited(&home)
+	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.found, policy)}
 }
 
 // Everywhere looks up the name in the local datacenter, to be followed by all others, the nearest first. If all is set, every
 // one that has instances answers. Name.Datacenter must be empty.
 func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
-	others := n.inDatacenters(catalog.Target{Service: n.Service}, []string{catalog.Nearest}, len(n.datacenters()), nil)
+	from := found{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
+	others := n.inDatacenters(from, []string{catalog.Nearest}, len(n.datacenters()))
 	return &Route{
 		Policy: steer.Policy{Client: n.Client, Now: n.Now, All: all, Adopt: true},
 		Legs:   []steer.Leg{{Weight: 1, First: home.Target, Further: others}},
@@ -110,7 +147,7 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 		total += l.Weight
 		waits[i] = func() found { return whole.found }
 		if to := view.Redirect(whole.at, l.To); !n.same(to, whole.at) {
-			waits[i] = future.Go(&wg, func() found { return n.lookUp(ctx, ctx, to, whole.rules).behind(whole.found) })
+			waits[i] = future.Go(&wg, func() found { return n.start(ctx, ctx, to, whole.rules).behind(whole.found) })
 		}
 	}
 	above = append(slices.Clip(above), catalog.Fold(whole.Service))
@@ -129,18 +166,18 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 // failover returns the failover targets of a leg: those of its resolver, or else those of the name's policy.
 func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
-		return n.lookups(targets, from.rules)
+		return n.lookups(targets, from)
 	}
 	if p == nil || n.Datacenter != "" || p.DefaultFailover && n.Tagged {
 		return nil
 	}
-	return n.inDatacenters(from.at, p.Failover, maxFailovers, from.rules)
+	return n.inDatacenters(from, p.Failover, maxFailovers)
 }
 
 // inDatacenters returns the lookups of a target in at most limit datacenters other than its own.
-func (n *Name) inDatacenters(from catalog.Target, names []string, limit int, home *view.Rules) []steer.Lookup {
+func (n *Name) inDatacenters(from found, names []string, limit int) []steer.Lookup {
 	var targets []catalog.Target
-	seen := map[string]bool{n.datacenter(from.Datacenter): true}
+	seen := map[string]bool{n.datacenter(from.at.Datacenter): true}
 	for _, name := range names {
 		list := []string{name}
 		if name == catalog.Nearest {
@@ -149,21 +186,21 @@ func (n *Name) inDatacenters(from catalog.Target, names []string, limit int, hom
 		for _, dc := range list {
 			if dc = catalog.Fold(dc); !seen[dc] && len(targets) < limit {
 				seen[dc] = true
-				targets = append(targets, catalog.Target{Service: from.Service, Subset: from.Subset, Datacenter: dc})
+				targets = append(targets, catalog.Target{Service: from.at.Service, Subset: from.at.Subset, Datacenter: dc})
 			}
 		}
 	}
-	out := n.lookups(targets, home)
+	out := n.lookups(targets, from)
 	if n.Joining != nil && slices.Contains(names, catalog.Nearest) && n.Joining() {
 		out = append(out, view.Unlisted)
 	}
 	return out
 }
 
-func (n *Name) lookups(targets []catalog.Target, home *view.Rules) []steer.Lookup {
+func (n *Name) lookups(targets []catalog.Target, from found) []steer.Lookup {
 	out := make([]steer.Lookup, len(targets))
 	for i, t := range targets {
-		out[i] = func(ctx context.Context) steer.Target { return n.lookUp(ctx, ctx, t, home).Target }
+		out[i] = func(ctx context.Context) steer.Target { return n.lookUp(ctx, ctx, t, from.rules).limited(&from) }
 	}
 	return out
 }

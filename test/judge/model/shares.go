@@ -58,9 +58,18 @@ func (d *division) divide() outcome {
 	if len(legs) == 0 || d.spelled {
 		legs = []Leg{{Weight: 1}}
 	}
-	if len(legs) > 1 {
-		d.used = append(d.used, splitRule)
+	if len(legs) == 1 {
+		return d.among(legs)
 	}
+	d.used = append(d.used, splitRule)
+	if out := d.among(legs); len(out.pools) > 0 || out.failed {
+		return out
+	}
+	return d.among([]Leg{{Weight: 1}}) // no leg has anything to answer
+}
+
+// among divides the traffic among legs.
+func (d *division) among(legs []Leg) outcome {
 	for _, reserve := range []bool{false, true} { // the legs without a weight are the reserve
 		group := slices.DeleteFunc(slices.Clone(legs), func(l Leg) bool { return (l.Weight == 0) != reserve })
 		if usable := slices.DeleteFunc(slices.Clone(group), d.unusable); len(usable) > 0 {
