@@ -112,17 +112,11 @@ func (s drainOps) cancel(ctx context.Context, in *rpc.DrainCancelRequest) (*rpc.
 	if err := s.authorize(ctx, in.Target); err != nil {
 		return nil, err
 	}
-	out := new(rpc.DrainReply)
-	_, all := s.store.State().Drains(nil)
-	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == in.ID }) {
-		return out, nil // without a log entry, which servers of an earlier release could not apply
-	}
-	var err error
-	out.Drain, err = s.endDrain(ctx, in.ID, "a drain was cancelled")
-	return out, err
+	d, err := s.endDrain(ctx, in.ID, "a drain was cancelled")
+	return &rpc.DrainReply{Drain: d}, err
 }
 
-// endDrain deletes a drain and logs the message. It returns nil if the drain was deleted meanwhile.
+// endDrain deletes a drain and logs the message. It returns nil if no drain has the ID.
 func (s *Server) endDrain(ctx context.Context, id, message string) (d *catalog.Drain, err error) {
 	err = s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		d, err = s.store.EndDrain(ctx, id)

@@ -45,6 +45,11 @@ func Apply(ctx context.Context, s *Store, t fsm.Type, body any) (any, uint64, er
 // result and index. It works only on the leader; other servers return fault.NotLeader or
 // fault.NoLeader. With fault.Unknown the command may or may not be applied later.
 func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, error) {
+	return s.applyAtLeast(ctx, fsm.FirstLevel, t, body)
+}
+
+// applyAtLeast is like apply, but assumes that all servers have the given level. The stored data must need that level already.
+func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, body any) (any, uint64, error) {
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
 	}
@@ -52,9 +57,8 @@ func (s *Store) apply(ctx context.Context, t fsm.Type, body any) (any, uint64, e
 	if t.ChangesHealth() && s.state.UsesWarmup() {
 		now = time.Now().UnixMilli()
 	}
-	shared := uint16(fsm.FirstLevel)
 	if now != 0 || max(s.fsm.LevelFor(t, body), s.fsm.NewestField(t)) > shared { // otherwise every release understands the whole command
-		shared = s.sharedLevel()
+		shared = max(shared, s.sharedLevel())
 	}
 	body, left, err := s.fsm.Trim(body, shared)
 	if err != nil {

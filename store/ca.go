@@ -8,7 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/version"
 	"consul.internal/model/ca"
+	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
 )
 
@@ -49,8 +51,8 @@ func (s *Store) CaughtUp() bool {
 }
 
 // RequireLevel returns an error unless every server is known to support the given command level.
-// Unlike the check made on each write, it also fails if a member is missing from the gossip pool,
-// as happens just after startup. Call it before the first write that needs the level.
+// Unlike the check made on each write, it also fails if neither the gossip pool nor the catalog has
+// a member's release. Call it before the first write that needs the level.
 func (s *Store) RequireLevel(level uint16) error {
 	n, err := s.running()
 	if err != nil || s.deps.Pool == nil {
@@ -60,7 +62,25 @@ func (s *Store) RequireLevel(level uint16) error {
 	if err := f.Error(); err != nil {
 		return s.classify(err)
 	}
-	return requireLevel(level, s.cfg.NodeID, f.Configuration().Servers, s.deps.Pool())
+	pool := s.deps.Pool()
+	members := slices.DeleteFunc(slices.Clone(f.Configuration().Servers), func(sv raft.Server) bool {
+		id := string(sv.ID)
+		missing := id != s.cfg.NodeID && !slices.ContainsFunc(pool, func(c Candidate) bool { return c.ID == id })
+		return missing && s.registeredLevel(id) >= level
+	})
+	return requireLevel(level, s.cfg.NodeID, members, pool)
+}
+
+// registeredLevel returns a command level that a server had at least when it was last alive, or 0. A restarted server's
+// gossip pool lacks the dead servers, but the catalog still has their versions.
+func (s *Store) registeredLevel(id string) uint16 {
+	_, servers := s.state.CatalogService(nil, catalog.ServiceConsul, false)
+	for _, i := range servers {
+		if i.Node.ID == id && i.Service.ID == catalog.ServiceConsul && version.NamesRelease(i.Service.Meta["version"]) {
+			return fsm.SteeringLevel // the level of release 0.3.0
+		}
+	}
+	return 0
 }
 
 func requireLevel(level uint16, self string, members []raft.Server, pool []Candidate) error {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 
 	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
@@ -13,9 +14,14 @@ func (s *Store) StartDrain(ctx context.Context, d *catalog.Drain) (uint64, error
 	return index, err
 }
 
-// EndDrain deletes a drain and returns it, or nil if no drain has the ID.
+// EndDrain deletes a drain and returns it, or nil if no drain has the ID. A server of an earlier release does not
+// prevent it, because that server cannot read the stored drain either.
 func (s *Store) EndDrain(ctx context.Context, id string) (*catalog.Drain, error) {
-	result, _, err := s.apply(ctx, fsm.TypeDrain, &fsm.ChangeDrain{End: id})
+	_, all := s.state.Drains(nil)
+	if !slices.ContainsFunc(all, func(d *catalog.Drain) bool { return d.ID == id }) {
+		return nil, nil // without a log entry, which servers of an earlier release could not apply
+	}
+	result, _, err := s.applyAtLeast(ctx, fsm.SteeringLevel, fsm.TypeDrain, &fsm.ChangeDrain{End: id})
 	d, _ := result.(*catalog.Drain)
 	return d, err
 }

@@ -27,6 +27,9 @@ var (
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 
+// NamesRelease reports whether a Version includes a Release, as it does since 0.3.0. Earlier releases report "1.21.0-dev".
+func NamesRelease(version string) bool { return strings.Contains(version, "+") }
+
 func shortRevision() string {
 	r := strings.TrimSpace(Revision)
 	return r[:min(len(r), 8)] // 8 digits identify a commit
