@@ -43,7 +43,7 @@ func (a configHandlers) write(w http.ResponseWriter, r *http.Request) (any, erro
 	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in)
 	if err != nil {
-		return nil, edge.Remote(err)
+		return nil, edge.Remote(configentry.ExplainOldServer(err))
 	}
 	out.Warnings.AddTo(w.Header())
 	return out.Done, nil
@@ -65,7 +65,7 @@ func cas(r *http.Request) (*uint64, error) {
 func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, error) {
 	kind, name, both := strings.Cut(r.PathValue("item"), "/")
 	if r.Method == http.MethodDelete {
-		return a.remove(r, kind, name)
+		return a.remove(w, r, kind, name)
 	}
 	opts, err := a.ReadOptions(r)
 	if err != nil {
@@ -79,7 +79,7 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true}
 		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in, meta)
 		if err != nil {
-			return nil, err
+			return nil, configentry.ExplainOldServer(err)
 		}
 		omitConsistency(w)
 		return edge.List(out.Entries), nil
@@ -89,7 +89,7 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 		return nil, edge.Failed(http.StatusNotFound, err.Error())
 	}
 	if err != nil {
-		return nil, err
+		return nil, configentry.ExplainOldServer(err)
 	}
 	omitConsistency(w)
 	return out.Entries[0], nil
@@ -102,7 +102,7 @@ func omitConsistency(w http.ResponseWriter) { w.Header().Del("X-Consul-Effective
 
 // remove deletes a config entry. With ?cas, the response reports whether the entry was deleted;
 // otherwise it is an empty object.
-func (a configHandlers) remove(r *http.Request, kind, name string) (any, error) {
+func (a configHandlers) remove(w http.ResponseWriter, r *http.Request, kind, name string) (any, error) {
 	if kind == "" || name == "" {
 		return nil, edge.Failed(http.StatusNotFound, "Must provide both a kind and name to delete")
 	}
@@ -112,10 +112,11 @@ func (a configHandlers) remove(r *http.Request, kind, name string) (any, error) 
 		return nil, err
 	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in)
-	switch {
-	case err != nil:
-		return nil, edge.Remote(err)
-	case in.CAS != nil:
+	if err != nil {
+		return nil, edge.Remote(configentry.ExplainOldServer(err))
+	}
+	out.Warnings.AddTo(w.Header())
+	if in.CAS != nil {
 		return out.Done, nil
 	}
 	return struct{}{}, nil

@@ -99,8 +99,11 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		out.Done, err = store.ChangeConfig(ctx, s.store, change)
-		if out.Done && in.Put != nil {
+		switch {
+		case out.Done && in.Put != nil:
 			out.Warnings = s.warnings(in.Put)
+		case out.Done:
+			out.Warnings = configentry.DeletionWarnings(s.store.State().ConfigEntries().Set(), kind, name)
 		}
 		return 0, err
 	})
@@ -113,6 +116,10 @@ func (s configOps) warnings(e *configentry.Entry) warning.List {
 	st := s.store.State()
 	list := e.WarningsIn(configentry.Surroundings{
 		Datacenters: s.knownDatacenters(), Entries: st.ConfigEntries().Set(), Located: st.Located,
+		Registered: func(service string) bool {
+			_, instances := st.CatalogService(nil, service, false)
+			return len(instances) > 0
+		},
 	})
 	if isPolicy(e) {
 		s.outdatedWarning(&list, "traffic policies")

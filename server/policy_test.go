@@ -142,3 +142,21 @@ func TestLeaderStampsInstances(t *testing.T) {
 		}
 	})
 }
+
+func TestWarningsOfLegs(t *testing.T) {
+	s, st := open(t, true, time.Second)
+	do(t, s, rpc.CatalogRegister, register("api", 80))
+	do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"service-resolver","Name":"web","Subsets":{"v1":{}}}`)})
+	got := do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"web","Split":[
+		{"Weight":1,"ServiceSubset":"v1"},{"Weight":0,"Service":"API"},{"Weight":1,"Service":"wbe"}]}`)}).Warnings
+	if len(got) != 1 || !strings.Contains(fmt.Sprint(got), `"wbe" has no instance`) {
+		t.Errorf("after the write: %q", got)
+	}
+	if got := st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "web").Warnings(nil); got != nil {
+		t.Errorf("the stored entry has lost its weight of 0: %q", got)
+	}
+	got = do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Kind: configentry.KindServiceResolver, Name: "web"}).Warnings
+	if len(got) != 1 || !strings.Contains(fmt.Sprint(got), `has no subset "v1"`) {
+		t.Errorf("after the deletion: %q", got)
+	}
+}

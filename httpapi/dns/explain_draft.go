@@ -172,5 +172,9 @@ func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation
 		}
 		return zone, region
 	}
+	s.Registered = func(service string) bool {
+		out, err := rpc.Call(ctx, b.Caller, rpc.CatalogService, &rpc.ServiceRequest{ReadOptions: staleRead(r), Service: service})
+		return err != nil || out.Filtered || len(out.Instances) > 0
+	}
 	return d.entry.WarningsIn(s)
 }

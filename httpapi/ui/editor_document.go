@@ -57,7 +57,7 @@ func entryDraft(c *call) (*draft, error) {
 		if err == nil {
 			out.Warnings.AddTo(c.w.Header())
 		}
-		return err
+		return configentry.ExplainOldServer(err)
 	}
 	d.remove = func() error { return apply(nil) }
 	d.save = func(f url.Values) (string, error) {

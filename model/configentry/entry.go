@@ -153,6 +153,16 @@ func CheckKind(name string) error {
 	return nil
 }
 
+// ExplainOldServer adds the cause to the error with which a server of release 0.2.0 refuses a traffic policy. It returns
+// other errors unchanged. Only the text identifies that refusal.
+func ExplainOldServer(err error) error {
+	if err == nil || !strings.HasSuffix(err.Error(), "invalid config entry kind: "+KindTrafficPolicy) {
+		return err
+	}
+	return fmt.Errorf("a server of this or the primary datacenter runs a release without traffic policies: "+
+		"upgrade all servers first (%w)", err)
+}
+
 func (e *Entry) definition() definition {
 	k, ok := kinds()[e.Kind]
 	if !ok {

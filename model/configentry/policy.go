@@ -26,10 +26,10 @@ type TrafficPolicy struct {
 
 // Leg is one part of a traffic policy's split.
 type Leg struct {
-	Weight        float64 `cbor:",omitempty" level:"5"`
-	Service       string  `json:",omitempty" level:"5"`
-	ServiceSubset string  `json:",omitempty" level:"5"`
-	Datacenter    string  `json:",omitempty" level:"5"`
+	Weight        *float64 `json:",omitempty" level:"5"` // nil counts as 0, with a warning
+	Service       string   `json:",omitempty" level:"5"`
+	ServiceSubset string   `json:",omitempty" level:"5"`
+	Datacenter    string   `json:",omitempty" level:"5"`
 }
 
 // target returns the destination of a leg in the split of a service.
@@ -80,7 +80,7 @@ func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
 		MaxStale:   time.Duration(valueOf(cmp.Or(o.MaxStale, d.MaxStale))),
 	}
 	for _, leg := range valueOf(o.Split) {
-		p.Split = append(p.Split, catalog.Leg{Weight: leg.Weight, To: leg.target(service)})
+		p.Split = append(p.Split, catalog.Leg{Weight: valueOf(leg.Weight), To: leg.target(service)})
 	}
 	if reflect.ValueOf(*p).IsZero() {
 		return nil

@@ -116,7 +116,7 @@ func (p *TrafficPolicy) checkSplit(service string) error {
 		}
 		seen[to] = i
 	}
-	if !slices.ContainsFunc(legs, func(l Leg) bool { return l.Weight > 0 }) {
+	if !slices.ContainsFunc(legs, func(l Leg) bool { return valueOf(l.Weight) > 0 }) {
 		return fmt.Errorf("Split has only weights of 0: give at least one leg a Weight above 0")
 	}
 	return nil
@@ -124,9 +124,9 @@ func (p *TrafficPolicy) checkSplit(service string) error {
 
 // check returns an error that begins with the name of the wrong field.
 func (l Leg) check() error {
-	switch {
-	case !(l.Weight >= 0 && l.Weight <= maxLegWeight): // also true for NaN
-		return fmt.Errorf("Weight is %v: use a number from 0 to %d", l.Weight, maxLegWeight)
+	switch weight := valueOf(l.Weight); {
+	case !(weight >= 0 && weight <= maxLegWeight): // also true for NaN
+		return fmt.Errorf("Weight is %v: use a number from 0 to %d", weight, maxLegWeight)
 	case strings.Contains(l.Service, catalog.AllServices) || len(l.Service) > maxName || !catalog.Printable(l.Service):
 		return fmt.Errorf("Service: %.64q is not the name of one service", l.Service)
 	case !subsetName(l.ServiceSubset):

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,9 @@ func (l entryList) Get(kind, name string) (found *Entry) {
 	return found
 }
 
-func (entryList) List(string) iter.Seq[*Entry] { return func(func(*Entry) bool) {} }
+func (l entryList) List(kind string) iter.Seq[*Entry] {
+	return slices.Values(slices.DeleteFunc(slices.Clone(l), func(e *Entry) bool { return e.Kind != kind }))
+}
 
 const everyDefault = `Weighted = true, Answers = 2, Prefer = "zone", Failover = ["dc2", "Nearest"], spill_below = 70, min_healthy = 2
 	Sticky = true, Warmup = "30s", last_resort = "unreachable", max_stale = "5s"`
@@ -198,6 +201,17 @@ func TestPolicyWarnings(t *testing.T) {
 		{entryList{policy("web", canary)}, `Split[0].ServiceSubset: the service-resolver of "web" has no subset "v1"`},
 		{entryList{resolver(subsets), policy("web", canary)}, ""},
 		{entryList{resolver(subsets + meshOnly), policy("web", canary)}, "for the mesh only"},
+		{entryList{policy("web", canary), resolver(subsets)}, ""},
+		{entryList{policy("web", canary), resolver("")}, `traffic-policy "web": Split[0].ServiceSubset`},
+		{entryList{policy("web", canary), resolver(subsets + meshOnly)}, "for the mesh only"},
+		{entryList{policy("db", canary), resolver("")}, ""},
+		{entryList{policy("db", `Split { Weight = 1, Service = "Web", ServiceSubset = "v1" }`), resolver("")}, `traffic-policy "db"`},
+		{entryList{policy("db", `Split { Weight = 1, Service = "web" }`)}, `Split[0].Service: "web" has no instance`},
+		{entryList{resolver(""), policy("db", `Split { Weight = 1, Service = "web" }`)}, ""},
+		{entryList{policy("web", ""), policy("db", `Split { Weight = 1, Service = "web" }`)}, ""},
+		{entryList{policy("db", `Split { Weight = 1, Service = "web", Datacenter = "dc2" }`)}, ""},
+		{entryList{policy("db", `Split = [{ Weight = 1 }, { Service = "api" }]`)}, "Split[1] has no Weight"},
+		{entryList{policy("db", `Split = [{ Weight = 1 }, { Weight = 0, Service = "api" }]`)}, ""},
 		{entryList{policy("*", `Prefer = "region"`)}, "no node or service of this datacenter has a region"},
 		{entryList{policy("*", `Prefer = "zone"`)}, ""},
 		{entryList{resolver(failover), policy("web", `Failover = ["dc2"]`)}, "Failover of the traffic-policy has no effect"},
@@ -211,7 +225,8 @@ func TestPolicyWarnings(t *testing.T) {
 		{entryList{resolver(`PrioritizeByLocality { Mode = "failover" }`)}, "in a traffic-policy"},
 	} {
 		zones := func() (zone, region bool) { return true, false }
-		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones})
+		registered := func(service string) bool { return service == "api" }
+		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones, registered})
 		if len(got) != min(1, len(tt.want)) || tt.want != "" && !strings.Contains(string(got[0]), tt.want) {
 			t.Errorf("case %d: %q, want %q", i, got, tt.want)
 		}

@@ -1,6 +1,7 @@
 package configentry
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -14,6 +15,8 @@ type Surroundings struct {
 	Entries     Set      // with the written entry
 	// Located reports whether any node or service has a zone, and whether any has a region.
 	Located func() (zone, region bool)
+	// Registered reports whether a service has an instance in the datacenter.
+	Registered func(service string) bool
 }
 
 // WarningsIn is like Warnings, but also reports what has no effect because of other entries or the catalog.
@@ -22,9 +25,12 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 	switch e.Kind {
 	case KindServiceResolver:
 		w.hiddenFailover(s.Entries)
+		w.list = brokenLegs(w.list, s.Entries, e.Name)
 	case KindTrafficPolicy:
 		w.hiddenFailover(s.Entries)
-		w.subsets(s.Entries)
+		for i, leg := range valueOf(e.policy().Split) {
+			w.leg(s, i, leg)
+		}
 		w.spill(s.Entries)
 		w.prefer(s.Located)
 	}
@@ -42,6 +48,10 @@ func (w *inspector) policy(p *TrafficPolicy) {
 	}
 	for i, leg := range valueOf(p.Split) {
 		w.datacenter(fmt.Sprintf("Split[%d].Datacenter", i), leg.Datacenter)
+		if leg.Weight == nil {
+			w.addf("Split[%d] has no Weight, so it gets traffic only if no other leg has an instance; "+
+				"set a Weight, which is 0 for such a standby", i)
+		}
 	}
 }
 
@@ -63,26 +73,57 @@ func (w *inspector) hiddenFailover(s Set) {
 	}
 }
 
-func (w *inspector) subsets(s Set) {
-	for i, leg := range valueOf(w.entry.policy().Split) {
-		if leg.ServiceSubset == "" {
-			continue
+// emptyLeg says what happens to the traffic of a leg without instances.
+const emptyLeg = "the other legs get this share, or the split is ignored if no leg is usable"
+
+// DeletionWarnings returns what has no effect in s since an entry was deleted from it.
+func DeletionWarnings(s Set, kind, name string) warning.List {
+	if kind != KindServiceResolver {
+		return nil
+	}
+	return brokenLegs(nil, s, name)
+}
+
+// brokenLegs adds a warning to list for each leg of any policy whose subset the resolver of a service lacks.
+func brokenLegs(list warning.List, s Set, service string) warning.List {
+	for e := range s.List(KindTrafficPolicy) {
+		w := &inspector{entry: e, list: list}
+		for i, leg := range valueOf(e.policy().Split) {
+			if catalog.EqualFold(cmp.Or(leg.Service, e.Name), service) {
+				w.subset(s, i, leg)
+			}
 		}
-		service := leg.Service
-		if service == "" {
-			service = w.entry.Name
-		}
-		e, r := resolverOf(s, service)
-		_, defined := r.Subsets[leg.ServiceSubset]
-		switch {
-		case r.Redirect != nil: // the subset is that of the target
-		case !defined:
-			w.addf("Split[%d].ServiceSubset: the service-resolver of %.64q has no subset %q, so the other legs get this share; "+
-				"define it in Subsets", i, service, leg.ServiceSubset)
-		case !e.AffectsDNS():
-			w.addf("Split[%d].ServiceSubset: the service-resolver of %.64q is for the mesh only, so in DNS the other legs get "+
-				"this share; remove %s from its Meta", i, service, MetaAffectsDNS)
-		}
+		list = w.list
+	}
+	return list
+}
+
+// leg warns if leg i of the policy leads nowhere.
+func (w *inspector) leg(s Surroundings, i int, leg Leg) {
+	to := leg.target(w.entry.Name)
+	local := to.Service != "" && to.Datacenter == ""
+	if local && s.Entries.Get(KindServiceResolver, to.Service) == nil && s.Entries.Get(KindTrafficPolicy, to.Service) == nil &&
+		!s.Registered(to.Service) {
+		w.addf("Split[%d].Service: %.64q has no instance, service-resolver or traffic-policy in this datacenter, so %s; "+
+			"check the spelling", i, to.Service, emptyLeg)
+	}
+	w.subset(s.Entries, i, leg)
+}
+
+// subset warns if leg i of the policy names a subset that DNS does not have.
+func (w *inspector) subset(s Set, i int, leg Leg) {
+	service := cmp.Or(leg.Service, w.entry.Name)
+	e, r := resolverOf(s, service)
+	_, defined := r.Subsets[leg.ServiceSubset]
+	switch {
+	case leg.ServiceSubset == "":
+	case r.Redirect != nil: // the subset is that of the target
+	case !defined:
+		w.addf("Split[%d].ServiceSubset: the service-resolver of %.64q has no subset %q, so %s; define it in Subsets",
+			i, service, leg.ServiceSubset, emptyLeg)
+	case !e.AffectsDNS():
+		w.addf("Split[%d].ServiceSubset: the service-resolver of %.64q is for the mesh only, so in DNS %s; "+
+			"remove %s from its Meta", i, service, emptyLeg, MetaAffectsDNS)
 	}
 }
 
