@@ -28,7 +28,7 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	if err := body.decode(r); err != nil {
 		return nil, err
 	}
-	in := &rpc.DrainRequest{Target: edge.Target(r), Order: body.DrainOrder}
+	in := &rpc.DrainRequest{Target: drainTarget(r), Order: body.DrainOrder}
 	if err := s.drainable(r.Context(), cmp.Or(in.Datacenter, s.config().Datacenter)); err != nil {
 		return nil, err
 	}
@@ -47,6 +47,13 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	out.Warnings.AddTo(w.Header())
 	return out.Drain, nil
+}
+
+// drainTarget is like edge.Target, but accepts the name of the datacenter in any case, as traffic policies do.
+func drainTarget(r *http.Request) rpc.Target {
+	t := edge.Target(r)
+	t.Datacenter = catalog.Fold(t.Datacenter)
+	return t
 }
 
 // drainBody is the body of PUT /v1/drain.
@@ -102,7 +109,7 @@ func (s operatorAPI) drainError(r *http.Request, err error) error {
 		return err
 	}
 	where := s.config().Datacenter
-	if dc := edge.Target(r).Datacenter; dc != "" && dc != where {
+	if dc := drainTarget(r).Datacenter; dc != "" && dc != where {
 		if s.leaderless(r.Context(), dc) { // the refusal came from a server that was tried as a relay
 			return fault.Newf(fault.NoRoute, "datacenter %s has no leader or does not answer: see \"consul members -wan\"", dc)
 		}
@@ -117,7 +124,7 @@ func (s operatorAPI) cancelDrain(_ http.ResponseWriter, r *http.Request) (any, e
 	if err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: edge.Target(r), ID: id})
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: drainTarget(r), ID: id})
 	if err != nil {
 		return nil, s.drainError(r, err)
 	}
@@ -133,6 +140,7 @@ func (s operatorAPI) drains(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	opts.Datacenter = catalog.Fold(opts.Datacenter)
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: opts},
 		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
 	if err != nil {

@@ -38,7 +38,9 @@ func (s drainOps) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.Drain
 	}
 	effects := s.effects(d)
 	s.followAll(ctx, d, effects)
-	order := []catalog.DrainOutcome{catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainStays}
+	order := []catalog.DrainOutcome{
+		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
+	}
 	slices.SortStableFunc(effects, func(a, b catalog.DrainEffect) int {
 		return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome)
 	})
@@ -103,10 +105,46 @@ func (s drainOps) followAll(ctx context.Context, d *catalog.Drain, effects []cat
 	}
 }
 
-// follow sets the outcome of e: it resolves the service's name as DNS would during the drain.
+// follow sets the outcome of e: it compares how DNS resolves the service's name before and during the drain.
 func (s drainOps) follow(ctx context.Context, d *catalog.Drain, e *catalog.DrainEffect) {
+	var before steer.Choice
+	var wg sync.WaitGroup
+	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since) }) // a slow target must not use up the time of the other lookup
+	c := s.choose(ctx, e.Service, d, d.Since)
+	wg.Wait()
+	own := func(t steer.Target) bool {
+		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.cfg.Datacenter)
+	}
+	healthy := c.Resort == steer.ResortNone && len(c.Used) > 0
+	switch {
+	case healthy && slices.ContainsFunc(c.Used, own):
+		const rounding = 1e-9
+		was, is := targetShares(&before), targetShares(&c)
+		gains := func(t steer.Target) bool { return is[targetName(t)] > was[targetName(t)]+rounding }
+		e.MovesTo = targetNames(slices.DeleteFunc(slices.Clone(c.Used), func(t steer.Target) bool {
+			return !gains(t) || own(t) && t.Subset == ""
+		}))
+		switch {
+		case len(e.MovesTo) == 0:
+			e.Outcome = catalog.DrainStays
+		case slices.ContainsFunc(c.Used, func(t steer.Target) bool { return own(t) && !slices.Contains(e.MovesTo, targetName(t)) }):
+			e.Outcome = catalog.DrainPartly
+		default:
+			e.Outcome = catalog.DrainMoves
+		}
+	case healthy:
+		e.Outcome, e.MovesTo = catalog.DrainMoves, targetNames(c.Used)
+	case slices.ContainsFunc(c.Targets, func(t steer.Target) bool { return t.State == steer.Unknown && !t.Lost }):
+		e.Outcome = catalog.DrainUnknown
+	default:
+		e.Outcome = catalog.DrainNowhere
+	}
+}
+
+// choose resolves the name of a service as DNS would after the start of d, which may be nil.
+func (s drainOps) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time) steer.Choice {
 	name := resolve.Name{
-		Service: e.Service, Client: steer.Client{Datacenter: s.cfg.Datacenter}, Now: d.Since,
+		Service: service, Client: steer.Client{Datacenter: s.cfg.Datacenter}, Now: now,
 		Datacenters: s.knownDatacenters, Joining: s.joining,
 		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 			if dc == "" || catalog.EqualFold(dc, s.cfg.Datacenter) {
@@ -115,33 +153,40 @@ func (s drainOps) follow(ctx context.Context, d *catalog.Drain, e *catalog.Drain
 			return s.remoteService(ctx, dc, service)
 		},
 	}
-	c := name.Route(ctx, ctx).Choose(ctx)
-	own := func(t steer.Target) bool {
-		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.cfg.Datacenter)
-	}
-	healthy := c.Resort == steer.ResortNone && len(c.Used) > 0
-	switch {
-	case healthy && slices.ContainsFunc(c.Used, own):
-		e.Outcome = catalog.DrainStays
-	case healthy:
-		e.Outcome = catalog.DrainMoves
-		for _, t := range c.Used {
-			if to := t.Service + " in " + t.Datacenter; !slices.Contains(e.MovesTo, to) {
-				e.MovesTo = append(e.MovesTo, to)
-			}
-		}
-	case slices.ContainsFunc(c.Targets, func(t steer.Target) bool { return t.State == steer.Unknown && !t.Lost }):
-		e.Outcome = catalog.DrainUnknown
-	default:
-		e.Outcome = catalog.DrainNowhere
-	}
+	return name.Route(ctx, ctx).Choose(ctx)
 }
 
-// drained returns a local service as the views will have it after the start of d.
+// targetShares returns each target's part of the traffic, by targetName.
+func targetShares(c *steer.Choice) map[string]float64 {
+	shares := map[string]float64{}
+	for _, l := range c.Levels {
+		shares[targetName(c.Targets[l.Target])] += l.Share
+	}
+	return shares
+}
+
+func targetName(t steer.Target) string {
+	if t.Subset != "" {
+		return t.Service + " (subset " + t.Subset + ") in " + t.Datacenter
+	}
+	return t.Service + " in " + t.Datacenter
+}
+
+// targetNames returns the distinct names of the targets.
+func targetNames(targets []steer.Target) (names []string) {
+	for _, t := range targets {
+		if name := targetName(t); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// drained returns a local service as the views will have it after the start of d, which may be nil.
 func (s drainOps) drained(d *catalog.Drain, service string) *view.Service {
 	st := s.store.State()
 	rules := cmp.Or(st.Rules(service), &catalog.Resolver{Service: service})
-	if d.Affects(service) {
+	if d != nil && d.Affects(service) {
 		rules.Drains = append(rules.Drains, d)
 	}
 	_, instances := st.ServiceInstances(nil, service, false)

@@ -161,6 +161,25 @@ func TestDrainPreview(t *testing.T) {
 	}
 }
 
+func TestDrainPreviewComparesShares(t *testing.T) {
+	s := openWith(t, func(d *server.Deps) { d.Names = remoteNames{} })
+	for _, service := range []string{"spills", "split", "steady"} {
+		placeInZones(t, s, service, "a", "b")
+	}
+	for _, text := range []string{
+		`{"Kind":"traffic-policy","Name":"spills","MinHealthy":2,"Failover":["dc2"]}`,
+		`{"Kind":"traffic-policy","Name":"steady","Split":[{"Weight":9},{"Weight":1,"Datacenter":"dc2"}]}`,
+		`{"Kind":"traffic-policy","Name":"split","Split":[{"Weight":9,"ServiceSubset":"b"},{"Weight":1,"ServiceSubset":"a"}]}`,
+		`{"Kind":"service-resolver","Name":"split","Subsets":{"a":{"Filter":"Node.Meta.rack == a"},"b":{"Filter":"Node.Meta.rack == b"}}}`,
+	} {
+		do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+	}
+	const want = "[{split 1 1 moves [split (subset a) in dc1]} {spills 1 1 partly [spills in dc2]} {steady 1 1 stays []}]"
+	if got := fmt.Sprint(do(t, s, rpc.DrainPreview, drainOfZone(nil, "")).Preview.Services); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
 func TestDrainPreviewIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openWith(t, func(d *server.Deps) { d.Names = remoteNames{} })

@@ -16,7 +16,7 @@ type DrainEffect struct {
 	Keeps   int // healthy instances that no drain covers
 	Loses   int // healthy instances that this drain covers
 	Outcome DrainOutcome
-	MovesTo []string `json:",omitempty"` // for DrainMoves, such as "web in dc2"
+	MovesTo []string `json:",omitempty"` // for DrainMoves and DrainPartly, such as "web in dc2"
 }
 
 // DrainOutcome says where the traffic of a drained service goes.
@@ -25,6 +25,7 @@ type DrainOutcome string
 // Values of DrainEffect.Outcome.
 const (
 	DrainStays   DrainOutcome = "stays"   // to the instances that the service keeps
+	DrainPartly  DrainOutcome = "partly"  // in part to the instances that the service keeps, and in part as for DrainMoves
 	DrainMoves   DrainOutcome = "moves"   // to a failover target, or to another leg of a split
 	DrainNowhere DrainOutcome = "nowhere" // to the drained instances, because there are no others
 	DrainUnknown DrainOutcome = "unknown" // a target could not be looked up

@@ -13,8 +13,9 @@ import (
 	"consul.internal/internal/warning"
 )
 
-const preview = `{"Datacenter":"dc1","Affected":4,"Nowhere":1,"Services":[{"Service":"db","Loses":1,"Outcome":"nowhere"},
-	{"Service":"api","Loses":2,"Outcome":"moves","MovesTo":["api in dc2"]},{"Service":"w\u001beb","Keeps":2,"Loses":1,"Outcome":"stays"}]}`
+const preview = `{"Datacenter":"dc1","Affected":5,"Nowhere":1,"Services":[{"Service":"db","Loses":1,"Outcome":"nowhere"},
+	{"Service":"api","Loses":2,"Outcome":"moves","MovesTo":["api in dc2"]},{"Service":"w\u001beb","Keeps":2,"Loses":1,"Outcome":"stays"},
+	{"Service":"app","Keeps":1,"Loses":1,"Outcome":"partly","MovesTo":["app in dc2"]}]}`
 
 // agent starts a fake agent of dc1 and dc2, of "old" without drains, and of the unreachable "far". The result returns the
 // writes since its last call.
@@ -63,16 +64,17 @@ func TestOutput(t *testing.T) {
 	agent(t)
 	for _, c := range []commandtest.Case{{
 		Args: strings.Fields("drain -zone=b -for=2h"), Errs: "Warning: careful\n",
-		Out: `Draining zone b (dc1) affects 4 services.
+		Out: `Draining zone b (dc1) affects 5 services.
 Service    Keeps  Loses  Traffic
 db         0      1      has nowhere to go
 api        0      2      moves to api in dc2
 w\u001beb  2      1      stays
+app        1      1      moves in part to app in dc2
 Not shown: 1 service, because the list is limited or the token lacks service:read.
 Nowhere to go: 1 service. The drained instances stay in those answers.
 Drain ab10 has started, and ends at 2001-01-01T00:00:00Z.
 `}, {
-		Args: strings.Fields("drain list"), Code: 2, Errs: "Error reading the drains of datacenter far", ErrsPrefix: true,
+		Args: strings.Fields("drain list"), Code: 2, Errs: "Datacenter far did not answer, so its drains are unknown.", ErrsPrefix: true,
 		Out: `ID    Datacenter  Drains  Ends                  Left  Reason
 ab10  dc1         zone b  2001-01-01T00:00:00Z  0s    a\u001bb
 ab20  dc2         zone b  2001-01-01T00:00:00Z  0s    a\u001bb
@@ -99,6 +101,12 @@ func TestWhatIsWritten(t *testing.T) {
 		{"-datacenter=dc2 -service= -for=1h", "", "-service"},
 		{"-datacenter=dc2 -for=1h list", "", "Too many arguments"},
 		{"-zone=b", "", "-for is missing"},
+		{"-zone=b -for=0s", "", "give a positive duration"},
+		{"-zone=b -for=1d", "", "24h for a day"},
+		{"-zone=a -zone=b -for=1h", "", "-zone is given 2 times"},
+		{"-zone=a -service=web -service=db -for=1h", "", "-service is given 2 times"},
+		{"-datacenter=dc1 -datacenter=dc2 -for=1h", "", "-datacenter is given 2 times"},
+		{"cancel -datacenter=DC1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[] false   0s} ", ""},
 		{"-zone=b -for=73h", "", "the limit is 72h"},
 		{"-datacenter=old -for=1h", "", "upgrade all servers first"},
 		{"cancel AB2", "DELETE /v1/drain/ab20?dc=dc2 { map[] false   0s} ", ""},
@@ -110,6 +118,24 @@ func TestWhatIsWritten(t *testing.T) {
 		if got := written(); got != tt.want || code != min(len(tt.refusal), 1) || !strings.Contains(errs, tt.refusal) {
 			t.Errorf("%s: exit %d, wrote %q: %s", tt.line, code, got, errs)
 		}
+	}
+}
+
+func TestIncompleteEmptyList(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Query().Get("dc") {
+		case "":
+			fmt.Fprint(w, `["dc1","far"]`)
+		case "dc1":
+			fmt.Fprint(w, `[]`)
+		default:
+			http.Error(w, "connection refused", http.StatusInternalServerError)
+		}
+	}))
+	defer s.Close()
+	code, out, errs := commandtest.Run(t, Commands(), "drain", "list", "-http-addr="+s.URL)
+	if code != 2 || !strings.Contains(out, "in the datacenters that answer") || !strings.Contains(errs, "far did not answer") {
+		t.Errorf("exit %d: %s%s", code, out, errs)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -29,7 +30,7 @@ type located struct {
 // readAll returns the drains of the datacenter that -datacenter names, or else of all. It prints an error for each
 // datacenter that does not answer, and returns their number.
 func readAll(c *command.Command, client *api.Client) (all []located, failed int, err error) {
-	names := []string{c.Query().Datacenter}
+	names := []string{catalog.Fold(c.Query().Datacenter)}
 	if names[0] == "" {
 		if names, err = client.Catalog().Datacenters(); err != nil {
 			return nil, 0, err
@@ -60,13 +61,15 @@ func readAll(c *command.Command, client *api.Client) (all []located, failed int,
 			continue
 		case errors.Is(errs[i], context.DeadlineExceeded):
 			c.Fail("Datacenter %s did not answer within %s. If it has no leader, -stale reads its drains.", dc, listWait)
+		case status.Code >= http.StatusInternalServerError:
+			c.Fail("Datacenter %s did not answer, so its drains are unknown. \"consul members -wan\" shows its servers.", dc)
 		default:
 			c.Fail("Error reading the drains of datacenter %s: %s", dc, explained(errs[i]))
 		}
 		failed++
 	}
 	if failed == len(names) {
-		err = errors.New("no datacenter has answered")
+		err = fmt.Errorf("no datacenter has answered: %w", errs[0])
 	}
 	return all, failed, err
 }
@@ -88,6 +91,9 @@ Exit code 0: the list is complete; 1: an error; 2: a datacenter did not answer.`
 		switch {
 		case *asJSON:
 			return cmp.Or(c.JSON(all, "    "), code)
+		case len(all) == 0 && failed > 0:
+			c.Say("No active drain was found in the datacenters that answer.")
+			return code
 		case len(all) == 0:
 			c.Say("No active drain was found.")
 			return code

@@ -33,24 +33,26 @@ with nowhere to go is still answered with its drained instances.
     $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m
     $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
 	var o catalog.DrainOrder
-	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this zone.")
+	var zone, dc, service, lasts once
+	c.Flags.Var(&zone, "zone", "Drain the instances in this zone.")
 	c.Flags.Var((*command.Map)(&o.NodeMeta), "node-meta",
 		"Drain the nodes with this metadata, as key=value. If it is repeated, a node must have all pairs.")
-	dc := c.Flags.String("datacenter", "",
+	c.Flags.Var(&dc, "datacenter",
 		"Datacenter of -zone and -node-meta, by default the agent's. Without those flags, all of this datacenter is drained.")
-	c.Flags.StringVar(&o.Service, "service", "", "Drain only this service.")
-	c.Flags.DurationVar(&o.For, "for", 0, "How long the drain lasts, at most 72h. Required.")
+	c.Flags.Var(&service, "service", "Drain only this service.")
+	c.Flags.Var(&lasts, "for", "How long the drain lasts, at most 72h. Required.")
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
 	return c.DoWithClient(func(client *api.Client) int {
+		o.Zone, o.Service = zone.text, service.text
 		o.WholeDatacenter = o.Zone == "" && len(o.NodeMeta) == 0
-		if err := check(c, &o, *dc); err != nil {
+		if err := check(c, &o, dc.text, lasts.text); err != nil {
 			c.Fail("Error! %s", err)
 			return 1
 		}
 		body := order{DrainOrder: o, For: o.For.String(), DryRun: true}
 		var preview catalog.DrainPreview
-		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: *dc}); err != nil {
+		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: dc.text}); err != nil {
 			c.Fail("Error starting the drain: %s", explained(err))
 			return 1
 		}
@@ -61,7 +63,7 @@ with nowhere to go is still answered with its drained instances.
 		}
 		body.DryRun = false
 		var d catalog.Drain
-		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: *dc}); err != nil {
+		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc.text}); err != nil {
 			c.Fail("Error starting the drain: %s", err)
 			return 1
 		}
@@ -78,16 +80,38 @@ func explained(err error) error {
 	return err
 }
 
-// check refuses wrong flags. Only the flag -datacenter selects a whole datacenter, and never a default.
-func check(c *command.Command, o *catalog.DrainOrder, dc string) error {
+// once is a flag that counts its uses. Set returns no error for a repetition, because the flag package would add the whole help.
+type once struct {
+	text  string
+	given int
+}
+
+func (o *once) String() string { return o.text }
+
+func (o *once) Set(text string) error {
+	o.text = text
+	o.given++
+	return nil
+}
+
+// check refuses wrong flags and sets o.For. Only the flag -datacenter selects a whole datacenter, and never a default.
+func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err error) {
 	if err := c.RefuseEmpty("zone", "datacenter", "service"); err != nil {
 		return err
+	}
+	for _, name := range []string{"zone", "datacenter", "service", "for"} {
+		if v, ok := c.Flags.Lookup(name).Value.(*once); ok && v.given > 1 {
+			return fmt.Errorf("-%s is given %d times, but a drain has only one: start a drain for each", name, v.given)
+		}
 	}
 	if o.WholeDatacenter && dc == "" {
 		return errors.New("nothing is selected: give -zone, -node-meta, or -datacenter for a whole datacenter")
 	}
-	if o.For == 0 {
+	if lasts == "" {
 		return errors.New("-for is missing: a drain must end, so give a duration such as -for=2h")
+	}
+	if o.For, err = time.ParseDuration(lasts); err != nil || o.For <= 0 {
+		return fmt.Errorf("-for is %.40q: give a positive duration in h, m or s, such as 90m, or 24h for a day", lasts)
 	}
 	return o.Validate()
 }
@@ -116,6 +140,8 @@ func traffic(e catalog.DrainEffect) string {
 	switch e.Outcome {
 	case catalog.DrainMoves:
 		return "moves to " + strings.Join(e.MovesTo, ", ")
+	case catalog.DrainPartly:
+		return "moves in part to " + strings.Join(e.MovesTo, ", ")
 	case catalog.DrainNowhere:
 		return "has nowhere to go"
 	}
