@@ -30,6 +30,9 @@ func (s *Service) sum() uint64 {
 		if i.HealthySince != 0 { // release 0.2.0 drops the stamp, so its copy must not match
 			b = binary.AppendVarint(b, i.HealthySince)
 		}
+		if i.DestinationInMaintenance { // it changes no index of the instance
+			b = append(b, 1)
+		}
 		h.Write(b)
 	}
 	return binary.BigEndian.Uint64(h.Sum(b[:0]))

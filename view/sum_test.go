@@ -27,6 +27,8 @@ func TestMirrorResumesService(t *testing.T) {
 	}
 	type changes = []changefeed.Change
 	a, b := web("a", 1, 2, 3), web("b", 1, 2, 3)
+	maintained := web("a", 1, 2, 3)
+	maintained.Instance.DestinationInMaintenance = true
 	for name, tt := range map[string]struct {
 		before, after   changes
 		restored, whole bool
@@ -37,6 +39,7 @@ func TestMirrorResumesService(t *testing.T) {
 		"node changed":     {before: changes{a}, after: changes{web("a", 7, 2, 3)}, whole: true},
 		"service changed":  {before: changes{a}, after: changes{web("a", 1, 7, 3)}, whole: true},
 		"check changed":    {before: changes{a}, after: changes{web("a", 1, 2, 7)}, whole: true},
+		"maintenance":      {before: changes{a}, after: changes{maintained}, whole: true},
 		"check removed":    {before: changes{a}, after: changes{web("a", 1, 2)}, whole: true},
 		"instance removed": {before: changes{a, b}, after: changes{a}, whole: true},
 		"other instance":   {before: changes{a}, after: changes{b}, whole: true},

@@ -14,6 +14,8 @@ type Instance struct {
 	// HealthySince is the Unix time in milliseconds at which the instance became healthy, by the leader's clock. It is 0
 	// unless the service's policy had a warmup then.
 	HealthySince int64 `json:"-" bexpr:"-" cbor:"HealthySince,omitempty"`
+	// DestinationInMaintenance is set for a sidecar whose service is in maintenance mode. The state derives it from the checks.
+	DestinationInMaintenance bool `json:"-" bexpr:"-" cbor:"DestinationInMaintenance,omitempty"`
 }
 
 // Locality returns the region and zone of the service, or else those of its node.
@@ -27,9 +29,9 @@ func (i *Instance) Locality() (l Locality) {
 	return l
 }
 
-// InMaintenance reports whether the instance or its node is in maintenance mode.
+// InMaintenance reports whether the instance, its node or the service behind a sidecar is in maintenance mode.
 func (i *Instance) InMaintenance() bool {
-	return slices.ContainsFunc(i.Checks, func(c *Check) bool {
+	return i.DestinationInMaintenance || slices.ContainsFunc(i.Checks, func(c *Check) bool {
 		return c.CheckID == NodeMaintenance || strings.HasPrefix(c.CheckID, ServiceMaintenancePrefix)
 	})
 }

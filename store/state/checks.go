@@ -134,6 +134,7 @@ func (t *Txn) checkChanged(c *catalog.Check) {
 	t.raise(keyChecks)
 	t.raise(keyNodeChecks + catalog.Fold(c.Node))
 	if c.ServiceID != "" {
+		t.maintenanceChanged(c)
 		t.raise(keyOwnChecks + catalog.Fold(c.ServiceName))
 		if row, ok := get[*serviceRow](t, tableServices, serviceKey(c.Node, c.ServiceID)); ok {
 			t.instanceChanged(row, false)

@@ -52,6 +52,7 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 		for rows.ok && catalog.EqualFold(rows.rec.Node, n.Name) {
 			i := &catalog.Instance{Node: n, Service: rows.rec.Service, HealthySince: rows.rec.HealthySince}
 			i.Checks = slices.AppendSeq(own, checksAt(checks, n.Name, i.Service.ID))
+			i.DestinationInMaintenance = destinationInMaintenance(tx, rows.rec)
 			instances = append(instances, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 			rows.next()
 		}

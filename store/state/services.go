@@ -126,7 +126,7 @@ func bareInstance(tx *memdb.Txn, row *serviceRow) *catalog.Instance {
 // instance joins a service, its node and the checks of both.
 func instance(tx *memdb.Txn, row *serviceRow) *catalog.Instance {
 	i := bareInstance(tx, row)
-	i.Checks = checksOf(tx, row)
+	i.Checks, i.DestinationInMaintenance = checksOf(tx, row), destinationInMaintenance(tx, row)
 	return i
 }
 

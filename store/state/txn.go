@@ -138,7 +138,8 @@ func (t *Txn) changes() []changefeed.Change {
 	for _, key := range t.instances.list {
 		if row, ok := get[*serviceRow](t, tableServices, key); ok {
 			i := t.bareInstance(row)
-			i.Checks = checksOf(t.reader(tableChecks), row)
+			checks := t.reader(tableChecks)
+			i.Checks, i.DestinationInMaintenance = checksOf(checks, row), destinationInMaintenance(checks, row)
 			changes = append(changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
 	}

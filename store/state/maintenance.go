@@ -1,0 +1,33 @@
+package state
+
+import (
+	"strings"
+
+	"github.com/hashicorp/go-memdb"
+
+	"consul.internal/model/catalog"
+)
+
+// destinationInMaintenance reports whether row is a sidecar whose service is in maintenance mode. The sidecar's own alias
+// check is only critical then, as after any failure.
+func destinationInMaintenance(tx *memdb.Txn, row *serviceRow) bool {
+	id := row.Service.Proxy.DestinationServiceID
+	if id == "" {
+		return false
+	}
+	_, found := first[*catalog.Check](tx, tableChecks, primary, checkKey(row.Node, catalog.ServiceMaintenancePrefix+id))
+	return found
+}
+
+// maintenanceChanged publishes the sidecars of a service, if c is its maintenance check.
+func (t *Txn) maintenanceChanged(c *catalog.Check) {
+	id, ok := strings.CutPrefix(catalog.Fold(c.CheckID), catalog.ServiceMaintenancePrefix)
+	if !ok {
+		return
+	}
+	for row := range withPrefix[*serviceRow](t.reader(tableServices), tableServices, primary, nodeKey(c.Node)) {
+		if catalog.EqualFold(row.Service.Proxy.DestinationServiceID, id) {
+			t.instanceChanged(row, false)
+		}
+	}
+}
