@@ -117,11 +117,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers from data that may be behind"
           description: "It does not reach a server that knows a leader. consul_dns_data_age_seconds says of which datacenter."
+      # A service's series begins with its first episode, which rate() cannot see. A new series therefore counts too,
+      # if the agent was scraped before.
       - alert: ConsulServiceOnLastResort
-        expr: sum by (job, service) (rate(consul_dns_last_resort[5m])) > 0
+        expr: >-
+          sum by (job, service) (rate(consul_dns_last_resort[5m]) > 0 or rate(consul_mesh_proxy_last_resort[5m]) > 0
+          or ((consul_dns_last_resort > 0 unless consul_dns_last_resort offset 5m)
+          or (consul_mesh_proxy_last_resort > 0 unless consul_mesh_proxy_last_resort offset 5m))
+          and on (job, instance) consul_dns_steered offset 5m)
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} has no healthy instance, and DNS answers with failing ones"
+          summary: "{{ $labels.service }} has no healthy instance, and failing ones get its traffic"
           description: "The LastResort of its traffic-policy is in use. Run: consul explain {{ $labels.service }}.service.consul"
       - alert: ConsulDatacenterCutOff
         expr: consul_dns_data_age_seconds > 30

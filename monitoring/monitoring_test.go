@@ -23,6 +23,7 @@ import (
 var absent = map[string]string{
 	"consul_client_rpc_exceeded":      "an agent asked too often",
 	"consul_dns_last_resort":          "a service without a healthy instance",
+	"consul_mesh_proxy_last_resort":   "an upstream without a healthy instance",
 	"consul_raft_leader_lastContact":  "a leader with followers",
 	"consul_serf_member_failed":       "a failure",
 	"consul_serf_member_flap":         "a failure that passes",

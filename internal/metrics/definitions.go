@@ -127,6 +127,8 @@ var definitions = append(replications(), []Definition{
 	{MeshConnect, "timer", "ms", "side,source,destination", "Time from accepting a connection until it is ready to carry data."},
 	{MeshConnections, "counter", "connections", "side,source,destination", "Connections that the built-in proxy has set up."},
 	{MeshErrors, "counter", "connections", "side,source,destination,reason", "Connections that the built-in proxy has refused or closed."},
+	{MeshLastResort, "counter", "connections", "service",
+		"Connections that the built-in proxy has made to failing instances, by the LastResort of a traffic policy."},
 	{MeshOpen, "gauge", "connections", "side,source,destination", "Open connections of the built-in proxy."},
 	{MeshReceived, "counter", "bytes", "side,source,destination", "Bytes that local applications have received through the proxy."},
 	{MeshSent, "counter", "bytes", "side,source,destination", "Bytes that local applications have sent through the proxy."},

@@ -77,6 +77,7 @@ const (
 	MeshConnect          = "mesh.proxy.connect_time"
 	MeshConnections      = "mesh.proxy.connections"
 	MeshErrors           = "mesh.proxy.errors"
+	MeshLastResort       = "mesh.proxy.last_resort"
 	MeshOpen             = "mesh.proxy.open"
 	MeshReceived         = "mesh.proxy.received_bytes"
 	MeshSent             = "mesh.proxy.sent_bytes"

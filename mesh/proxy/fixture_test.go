@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/configentry"
@@ -64,7 +65,9 @@ func newFixture(t *testing.T, cfg Config) *fixture {
 	f.roots.AddCert(f.root.Leaf)
 	f.leaves = map[string]*tls.Certificate{"web": issue(f.root, uri("web"), 0), "db": issue(f.root, uri("db"), 0)}
 	cfg.Datacenter, cfg.Bind, cfg.Park = "dc1", "127.0.0.1", time.Millisecond // so that all tests park and resume
-	f.Proxy = New(cfg, Deps{Source: f, Log: zap.New(core)})
+	counted := metrics.DefaultConfig()
+	counted.Retention = time.Hour
+	f.Proxy = New(cfg, Deps{Source: f, Log: zap.New(core), Metrics: metrics.New(counted)})
 	f.write()
 	must(0, f.Open(t.Context()))
 	t.Cleanup(func() {

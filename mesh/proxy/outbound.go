@@ -140,6 +140,7 @@ type attempts struct {
 	limits limits
 
 	reserve    bool // there are further instances than find has returned
+	lastResort bool // find has returned failing instances
 	failed     map[*endpoint]bool
 	rejections int
 	last       error
@@ -168,7 +169,7 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group,
 		a.route.lastQuery.Store(nil) // a later outage must not bring the instances back
 	default:
 		if known := a.route.lastQuery.Load(); known != nil {
-			res, err = *known, nil
+			res, err = known.shuffled(), nil
 		}
 	}
 	if err == nil && len(res.Instances) == 0 {
@@ -220,6 +221,9 @@ func (a *attempts) try(found []group) error {
 		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))
 		a.route.report(e, err)
 		if err == nil {
+			if a.lastResort {
+				a.p.traffic.onLastResort(a.pair)
+			}
 			return nil
 		}
 		if a.failed == nil {

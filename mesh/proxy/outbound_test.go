@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/steer"
 )
 
 // queryAnswer is a Source with one answer for all prepared queries.
@@ -33,4 +34,35 @@ func TestOutageKeepsTheLastAnswerOfAQuery(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOutageSpreadsTheConnectionsOfAQuery(t *testing.T) {
+	w := newWorld(nil)
+	for range 3 {
+		w.add("dc1", "db", "a", 1, catalog.Passing)
+	}
+	w.drain("dc1", "elsewhere")
+	all := w.instances[[2]string{"dc1", "db"}]
+	sites := []steer.Site{{Datacenter: "dc1", Instances: all, Drains: w.drains["dc1"]}}
+	for name, tt := range map[string]struct {
+		last Result
+		want int // instances that get connections
+	}{
+		"plain":             {Result{Instances: all}, 3},
+		"Near":              {Result{Instances: all, Sorted: true}, 1},
+		"a drain":           {Result{Instances: all, Candidates: &steer.Candidates{Sites: sites}}, 3},
+		"a drain, and Near": {Result{Instances: all, Sorted: true, Candidates: &steer.Candidates{Sites: sites, Sorted: true}}, 1},
+	} {
+		a, got := w.caller(""), map[int]bool{}
+		a.p.deps.Source = queryAnswer{err: fault.Unavailable}
+		a.route.lastQuery.Store(&tt.last)
+		for range 200 {
+			for port := range a.firstAttempts(target{name: "q", query: true}, 1) {
+				got[port] = true
+			}
+		}
+		if len(got) != tt.want || !got[1] {
+			t.Errorf("%s: the connections went to %v, want %d instances", name, got, tt.want)
+		}
+	}
 }

@@ -82,6 +82,7 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 		return nil, cmp.Or(c.Err, home.Err,
 			fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
 	}
+	a.lastResort = c.Resort >= steer.ResortLast
 	found, retries := p.firstGroups(c), c.Retries()
 	if a.reserve = !all && len(retries) > 0; all {
 		found = append(found, retries...)

@@ -255,7 +255,7 @@ type queryOf struct {
 }
 
 func (q queryOf) Query(context.Context, string, string, string) (Result, error) {
-	return Result{"dc1", "db", q.found.Sites[0].Instances, q.found}, nil
+	return Result{"dc1", "db", q.found.Sites[0].Instances, q.found, q.found.Sorted}, nil
 }
 
 func TestQueryUpstreamIsSteered(t *testing.T) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"math/rand/v2"
 	"net/netip"
+	"slices"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -33,6 +35,27 @@ type Result struct {
 	Datacenter, Service string
 	Instances           []*catalog.Instance
 	Candidates          *steer.Candidates // optional; see rpc.QueryExecuteReply
+	Sorted              bool              // the query's Near has sorted Instances
+}
+
+// shuffled returns r in a new order, as a server would. Instances that Near has sorted keep theirs.
+func (r Result) shuffled() Result {
+	shuffle := func(list []*catalog.Instance, sorted bool) []*catalog.Instance {
+		if !sorted {
+			list = slices.Clone(list)
+			rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+		}
+		return list
+	}
+	r.Instances = shuffle(r.Instances, r.Sorted)
+	if r.Candidates != nil {
+		c := *r.Candidates
+		c.Sites, r.Candidates = slices.Clone(c.Sites), &c
+		for n, s := range c.Sites {
+			c.Sites[n].Instances = shuffle(s.Instances, c.Sorted && n == 0)
+		}
+	}
+	return r
 }
 
 // Identity holds a service's certificate and the roots used to verify its peers.

@@ -89,6 +89,7 @@ type failure struct {
 // counts holds the statistics for one Pair. Sent and received are relative to this machine.
 type counts struct {
 	labels                        []metrics.Label
+	destination                   string // as in labels
 	setup                         *metrics.Timer
 	open                          atomic.Int64
 	total, failed, sent, received atomic.Uint64
@@ -109,7 +110,7 @@ func (t *traffic) of(p Pair) *counts {
 	}
 	c := t.pairs[p]
 	if c == nil {
-		c = &counts{labels: []metrics.Label{{Name: "side", Value: p.Side},
+		c = &counts{destination: p.Destination, labels: []metrics.Label{{Name: "side", Value: p.Side},
 			{Name: "source", Value: p.Source}, {Name: "destination", Value: p.Destination}}}
 		c.setup = t.metrics.Timer(metrics.MeshConnect, c.labels...)
 		if t.pairs == nil {
@@ -136,6 +137,11 @@ func (t *traffic) fail(p Pair, err error) {
 	if t.first(kind) {
 		t.log.Warn(message, append(p.fields(), zap.String("reason", kind.reason), zap.String("error", text))...)
 	}
+}
+
+// onLastResort counts a connection to a failing instance.
+func (t *traffic) onLastResort(p Pair) {
+	t.metrics.Counter(metrics.MeshLastResort, metrics.Label{Name: "service", Value: t.of(p).destination}).Inc()
 }
 
 // first reports whether a failure should be logged.

@@ -113,7 +113,7 @@ func (s *AgentSource) Query(ctx context.Context, datacenter, name, token string)
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{out.Datacenter, out.Service, out.Instances, out.Candidates}, nil
+	return Result{out.Datacenter, out.Service, out.Instances, out.Candidates, out.Sorted}, nil
 }
 
 // Owner returns the service that owns a virtual address. It satisfies OwnerFunc.

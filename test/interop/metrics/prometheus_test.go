@@ -56,6 +56,14 @@ func TestRulesAreAccepted(t *testing.T) {
 	}
 }
 
+// TestAlertsFire has promtool evaluate the rules over the series in testdata.
+func TestAlertsFire(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), program(t, "promtool"), "test", "rules", filepath.Join("testdata", "alerts_test.yml"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // style are promtool's complaints about metric names that must not change, because
 // existing dashboards use them.
 var style = []string{
