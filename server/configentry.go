@@ -142,10 +142,8 @@ func (s configOps) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.Conf
 	out := new(rpc.ConfigEntriesReply)
 	err := s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, e := s.store.State().ConfigEntries().Get(ws, in.Kind, in.Name)
-		if take := authz.ConfigRead(in.Kind, in.Name); !take.None {
-			if err := v.Need(take.Resource, take.Name, acl.Read); err != nil {
-				return 0, err
-			}
+		if take := authz.ConfigRead(in.Kind, in.Name); !v.Has(take) {
+			return 0, v.Need(take.Resource, take.Name, acl.Read)
 		}
 		if e == nil {
 			return 0, fault.Newf(fault.NotFound, "Config entry not found for %q / %q", in.Kind, in.Name)

@@ -104,8 +104,7 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	case history.Session:
 		return v.MayRead(acl.Session, c.Node)
 	case history.Config:
-		need := authz.ConfigRead(c.ID, c.Name)
-		return need.None || v.MayRead(need.Resource, need.Name)
+		return v.Has(authz.ConfigRead(c.ID, c.Name))
 	case history.Drain:
 		return v.MayRead(acl.Operator, "")
 	case history.Query:

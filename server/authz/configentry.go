@@ -11,6 +11,7 @@ type Right struct {
 	Resource acl.Resource
 	Name     string
 	None     bool // no permission is required
+	Any      bool // the permission for any one name is enough, and so is operator:read
 }
 
 // ConfigRead returns the permission required to read a config entry. For acl.Mesh, the operator
@@ -23,7 +24,7 @@ func ConfigRead(kind, name string) Right {
 	case configentry.KindServiceIntentions:
 		return Right{Resource: acl.Intention, Name: name}
 	case configentry.KindTrafficPolicy:
-		return Right{Resource: acl.Service, Name: name, None: name == catalog.AllServices} // "*" travels with every name
+		return Right{Resource: acl.Service, Name: name, Any: name == catalog.AllServices} // "*" travels with every name
 	case configentry.KindProxyDefaults:
 		return Right{None: true}
 	case configentry.KindRequestLimit:
@@ -51,7 +52,12 @@ func ConfigWrite(kind, name string) Right {
 }
 
 // Entry reports whether a config entry may be read.
-func (v *Filter) Entry(e *configentry.Entry) bool {
-	n := ConfigRead(e.Kind, e.Name)
-	return n.None || v.MayRead(n.Resource, n.Name)
+func (v *Filter) Entry(e *configentry.Entry) bool { return v.Has(ConfigRead(e.Kind, e.Name)) }
+
+// Has reports whether the token has a right that ConfigRead has returned.
+func (v *Filter) Has(r Right) bool {
+	if r.Any {
+		return v.Any(r.Resource, "", acl.Read) || v.MayRead(acl.Operator, "")
+	}
+	return r.None || v.MayRead(r.Resource, r.Name)
 }
