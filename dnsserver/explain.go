@@ -136,7 +136,8 @@ func trace(ctx context.Context, live *live, seen *zone.Pinned, name zone.Name, q
 	switch c := &a.Choice; {
 	case !c.Steered():
 	case c.Targets[0].Service == "": // the name obeys only drains, as those of the mesh do
-		out.Steering = rulesAccount(catalog.Target{Service: name.Label, Datacenter: out.Datacenter}, nil, c.Targets[0].Drains)
+		t := &c.Targets[0]
+		out.Steering = rulesAccount(catalog.Target{Service: name.Label, Datacenter: out.Datacenter}, nil, t.Drains, t.Drained())
 	default:
 		traceSteering(ctx, z, seen, name, qtype, r, &a, out)
 		return
@@ -166,7 +167,8 @@ func traceQuery(ctx context.Context, z *zone.Zone, src zone.Source, name zone.Na
 	}
 	if err == nil && res.Service != "" {
 		if svc, _, _ := src.Service(ctx, datacenter, res.Service); svc != nil && svc.Rules != nil {
-			out.Steering = rulesAccount(catalog.Target{Service: res.Service, Datacenter: datacenter}, svc.Rules.Policy, svc.Rules.Drains)
+			of := catalog.Target{Service: res.Service, Datacenter: datacenter}
+			out.Steering = rulesAccount(of, svc.Rules.Policy, svc.Rules.Drains, svc.Instances)
 		}
 	}
 	name.Datacenter = datacenter

@@ -88,9 +88,9 @@ func blameType(a *steer.Account, outcomes []zone.Outcome) {
 
 // rulesAccount returns the policy and the drains of a service, or nil if it has neither. It is for names whose shares the
 // zone does not compute.
-func rulesAccount(of catalog.Target, p *catalog.Policy, drains []*catalog.Drain) *steer.Account {
+func rulesAccount(of catalog.Target, p *catalog.Policy, drains []*catalog.Drain, instances []*catalog.Instance) *steer.Account {
 	a := &steer.Account{Policy: p, Services: []catalog.Target{of}}
-	if a.AddDrains(of.Datacenter, steer.InEffect(drains, time.Now(), false)); p == nil && a.Drains == nil {
+	if a.AddDrains(of.Datacenter, steer.InEffect(drains, time.Now(), false), instances); p == nil && a.Drains == nil {
 		return nil
 	}
 	return a

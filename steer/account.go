@@ -20,10 +20,11 @@ type Account struct {
 	Legs     []LegAccount     `json:",omitempty"`
 }
 
-// DrainAccount is a drain that is in effect for a target.
+// DrainAccount is a drain that covers an instance of a target.
 type DrainAccount struct {
 	Datacenter string
 	catalog.Drain
+	Nodes []string `json:"-"` // of the instances that it covers
 }
 
 // LegAccount says what a leg is meant to get, and what it gets.
@@ -55,7 +56,7 @@ func (c *Choice) Account() *Account {
 	total := 0.0
 	for n, reason := range c.Reasons() {
 		t := &c.Targets[n]
-		a.AddDrains(t.Datacenter, t.Drains)
+		a.AddDrains(t.Datacenter, t.Drains, t.Drained())
 		if len(t.Instances)+len(t.Others)+len(t.Drains) > 0 {
 			a.AddService(t.Datacenter, t.Service)
 		}
@@ -90,11 +91,18 @@ func (a *Account) AddService(datacenter, service string) {
 	}
 }
 
-// AddDrains adds the drains of a datacenter that a does not have yet.
-func (a *Account) AddDrains(datacenter string, drains []*catalog.Drain) {
+// AddDrains adds those drains of a datacenter that cover one of the instances.
+func (a *Account) AddDrains(datacenter string, drains []*catalog.Drain, instances []*catalog.Instance) {
 	for _, d := range drains {
-		if !slices.ContainsFunc(a.Drains, func(o DrainAccount) bool { return o.ID == d.ID && o.Datacenter == datacenter }) {
-			a.Drains = append(a.Drains, DrainAccount{datacenter, *d})
+		at := slices.IndexFunc(a.Drains, func(o DrainAccount) bool { return o.ID == d.ID && o.Datacenter == datacenter })
+		for _, i := range instances {
+			if !d.Covers(i) {
+				continue
+			}
+			if at < 0 {
+				at, a.Drains = len(a.Drains), append(a.Drains, DrainAccount{Datacenter: datacenter, Drain: *d})
+			}
+			a.Drains[at].Nodes = append(a.Drains[at].Nodes, i.Node.Name)
 		}
 	}
 }

@@ -49,6 +49,8 @@ func (c *Choice) why(n int, used bool) string {
 		return "it has healthy instances"
 	case t.State == Unknown:
 		return t.Err.Error()
+	case t.Undefined:
+		return "the service-resolver does not define this subset"
 	case len(t.Instances) == 0 && drained:
 		return "its healthy instances are drained"
 	case len(t.Instances) == 0:

@@ -29,6 +29,7 @@ type Target struct {
 	Policy    *catalog.Policy     // the service's; see Policy.Adopt
 	MaxStale  time.Duration       // a limit of the target's own, beside that of the name's policy
 	Drains    []*catalog.Drain    // those in effect
+	Undefined bool                // no resolver defines the Subset
 
 	State State
 	Age   time.Duration // time since the instances were confirmed
@@ -92,6 +93,16 @@ func (t *Target) DrainOf(i *catalog.Instance) *catalog.Drain {
 		}
 	}
 	return nil
+}
+
+// Drained returns the instances of t that a drain covers.
+func (t *Target) Drained() (list []*catalog.Instance) {
+	for _, o := range t.Others {
+		if o.Drained {
+			list = append(list, o.Instance)
+		}
+	}
+	return list
 }
 
 // InEffect returns the drains that have not ended. A name that spells out the datacenter ignores drains of the whole of it.

@@ -55,12 +55,18 @@ func (r *Rules) FailoverOf(home catalog.Target) []catalog.Target {
 // Defining returns the rules that define a subset of a failover target: r, which are the target's, or else those of
 // the same service at home. Datacenters without a common primary do not share their resolvers.
 func (r *Rules) Defining(subset string, home *Rules) *Rules {
-	if r != nil {
-		if _, ok := r.Subsets[subset]; ok {
-			return r
-		}
+	if r.Defines(subset) {
+		return r
 	}
 	return cmp.Or(home, r)
+}
+
+// Defines reports whether r, which may be nil, has a subset.
+func (r *Rules) Defines(subset string) (ok bool) {
+	if r != nil {
+		_, ok = r.Subsets[subset]
+	}
+	return ok
 }
 
 // Redirect returns where a redirect or a failover leads. What it does not name stays as it is in from, except that

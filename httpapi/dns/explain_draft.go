@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"consul.internal/acl"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/warning"
@@ -64,9 +65,12 @@ func (a handlers) whatIf(w http.ResponseWriter, r *http.Request, b *edge.Base) (
 	if d != nil {
 		warnings = d.warnings(r, b, e)
 	}
+	if assumed.Locality != nil && e.Kind != "service" && e.Kind != "query" {
+		warnings.Addf("a zone or region is assumed only for the name of a service or of a prepared query")
+	}
 	switch {
-	case e.Kind != "service" && (d != nil || assumed.Locality != nil):
-		warnings.Addf("a zone, region or policy is assumed only for the name of a service, such as web.service.consul")
+	case d != nil && e.Kind != "service":
+		warnings.Addf("a policy is assumed only for the name of a service, such as web.service.consul")
 	case d != nil && !d.used.Load():
 		warnings.Addf("the name does not lead to %.64q, so its traffic-policy has no effect here", d.entry.Name)
 	}
@@ -156,6 +160,8 @@ func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
 	s := configentry.Surroundings{Entries: d}
+	who, err := b.Principal(r)
+	s.Hidden = func(service string) bool { return err != nil || !who.Allowed(acl.Service, service, acl.Read) }
 	if out, err := rpc.Call(ctx, b.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: staleRead(r)}); err == nil {
 		s.Datacenters = out.Datacenters
 	}

@@ -10,12 +10,14 @@ import (
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
 )
 
-// withhold removes from the explanation of a steered name what the request's token may not read. Policies and drains need
-// service:read for each service that the name leads to.
+// withhold removes from an explanation what the request's token may not read. Policies and drains need service:read for each
+// service that the name leads to. A drain also needs node:read for an instance that it covers.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
-	if e.Steering == nil || b.Guard == nil {
+	if b.Guard == nil || e.Steering == nil && e.Kind != "service" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
@@ -25,18 +27,47 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 		who, err := b.Guard.PrincipalIn(ctx, cmp.Or(datacenter, own), edge.Token(r))
 		return err == nil && who.Allowed(what, name, acl.Read)
 	}
-	listed := len(e.Instances)
+	hidesTarget := func(t steer.Reason) bool {
+		if t.Service == "" || e.Steering == nil && catalog.EqualFold(t.Service, e.Label) {
+			return false
+		}
+		if t.Healthy == 0 {
+			t.Datacenter = own // the target's datacenter may not exist
+		}
+		return !reads(t.Datacenter, acl.Service, t.Service)
+	}
+	parts := func() int { return len(e.Instances) + len(e.Targets) + len(e.Views) }
+	listed := parts()
 	e.Instances = slices.DeleteFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool {
 		return i.Service != "" && !(reads(i.Datacenter, acl.Service, i.Service) && reads(i.Datacenter, acl.Node, i.Node))
 	})
+	e.Targets = slices.DeleteFunc(slices.Clone(e.Targets), hidesTarget) // those of a prepared query belong to its cache
+	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
+		return v.Kind == "service" && !catalog.EqualFold(v.Name, e.Label) && !reads(own, acl.Service, v.Name)
+	})
+	withheld := parts() < listed
+	a := e.Steering
+	if a == nil {
+		if withheld {
+			e.Note = strings.TrimSpace(e.Note + " The name leads to a service for which your token lacks service:read.")
+		}
+		return
+	}
 	allowed := true
-	for _, t := range e.Steering.Services {
+	for _, t := range a.Services {
 		allowed = allowed && reads(t.Datacenter, acl.Service, t.Service)
 	}
+	for _, leg := range a.Legs {
+		allowed = allowed && !slices.ContainsFunc(leg.Targets, func(t steer.TargetAccount) bool { return hidesTarget(t.Reason) })
+	}
+	drains := len(a.Drains)
+	a.Drains = slices.DeleteFunc(a.Drains, func(d steer.DrainAccount) bool {
+		return !slices.ContainsFunc(d.Nodes, func(node string) bool { return reads(d.Datacenter, acl.Node, node) })
+	})
 	if !allowed {
 		e.Steering = nil
 	}
-	if !allowed || len(e.Instances) < listed {
+	if !allowed || withheld || len(a.Drains) < drains {
 		e.Note = strings.TrimSpace(e.Note + " A traffic policy or a drain applies. To see all of it, your token needs service:read " +
 			"and node:read for what the name leads to.")
 	}

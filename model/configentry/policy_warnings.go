@@ -17,7 +17,11 @@ type Surroundings struct {
 	Located func() (zone, region bool)
 	// Registered reports whether a service has an instance in the datacenter.
 	Registered func(service string) bool
+	// Hidden reports whether Entries may lack the entries of a service. Optional.
+	Hidden func(service string) bool
 }
+
+func (s *Surroundings) hides(service string) bool { return s.Hidden != nil && s.Hidden(service) }
 
 // WarningsIn is like Warnings, but also reports what has no effect because of other entries or the catalog.
 func (e *Entry) WarningsIn(s Surroundings) warning.List {
@@ -31,7 +35,9 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 		for i, leg := range valueOf(e.policy().Split) {
 			w.leg(s, i, leg)
 		}
-		w.spill(s.Entries)
+		if !s.hides(e.Name) {
+			w.spill(s.Entries)
+		}
 		w.prefer(s.Located)
 	}
 	return w.list
@@ -100,6 +106,9 @@ func brokenLegs(list warning.List, s Set, service string) warning.List {
 
 // leg warns if leg i of the policy leads nowhere.
 func (w *inspector) leg(s Surroundings, i int, leg Leg) {
+	if s.hides(cmp.Or(leg.Service, w.entry.Name)) {
+		return
+	}
 	to := leg.target(w.entry.Name)
 	local := to.Service != "" && to.Datacenter == ""
 	if local && s.Entries.Get(KindServiceResolver, to.Service) == nil && s.Entries.Get(KindTrafficPolicy, to.Service) == nil &&

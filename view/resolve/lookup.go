@@ -126,6 +126,7 @@ func (n *Name) policyOf(service string, svc *view.Service) (p *catalog.Policy) {
 // classify adds the instances to t that match its subset and the name.
 func (n *Name) classify(t *steer.Target, all []*catalog.Instance, rules *view.Rules) {
 	if t.Subset != "" {
+		t.Undefined = !rules.Defines(t.Subset)
 		all = slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool { return !rules.In(t.Subset, i) })
 	}
 	if n.Narrow != nil {

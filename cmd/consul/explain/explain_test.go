@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/acl"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/zone"
@@ -75,14 +76,15 @@ func instance(service, node, addr, zone string, weight int, status catalog.Statu
 }
 
 // agent serves explanations at node n1 in zone a of dc1.
-func agent(t *testing.T) (addr string) {
+func agent(t *testing.T, guard edge.Guard) (addr string) {
 	policy := &catalog.Policy{
 		Own: true, Weighted: true, Prefer: catalog.PreferZone, SpillBelow: 100,
 		Split: []catalog.Leg{{Weight: 90}, {Weight: 10, To: catalog.Target{Datacenter: "dc2"}}},
 	}
 	drain := &catalog.Drain{ID: "d1", Zone: "c", Reason: "power\nwork", Until: time.Date(2200, 1, 2, 3, 0, 0, 0, time.UTC)}
+	unrelated := &catalog.Drain{ID: "d2", NodeMeta: map[string]string{"rack": "7"}, Until: drain.Until}
 	src := sites{
-		site("dc1", &catalog.Resolver{Service: "web", Policy: policy, Drains: []*catalog.Drain{drain}},
+		site("dc1", &catalog.Resolver{Service: "web", Policy: policy, Drains: []*catalog.Drain{drain, unrelated}},
 			instance("web", "n1", "10.1.0.1", "a", 1, catalog.Passing), instance("web", "n2", "10.1.0.2", "a", 1, catalog.Critical),
 			instance("web", "n3", "10.1.0.3", "b", 1, catalog.Passing), instance("web", "n4", "10.1.0.4", "b", 0, catalog.Passing),
 			instance("web", "n5", "10.1.0.5", "c", 1, catalog.Passing), instance("db", "n6", "10.1.0.6", "a", 1, catalog.Passing)),
@@ -99,7 +101,8 @@ func agent(t *testing.T) (addr string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Close() })
-	handle := dns.Explain(&edge.Base{Caller: src, Settings: func() edge.Settings { return edge.Settings{} }}, dnsserver.NewDirect(s))
+	base := &edge.Base{Caller: src, Guard: guard, Settings: func() edge.Settings { return edge.Settings{} }}
+	handle := dns.Explain(base, dnsserver.NewDirect(s))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.SetPathValue("item", strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, dns.ExplainPath), "/"))
 		v, err := handle(w, r)
@@ -154,7 +157,7 @@ no     -      dc1         a     n2    web  10.1.0.2:80  -           check "http"
 no     -      dc1         b     n4    web  10.1.0.4:80  datacenter  its weight is 0
 no     -      dc1         c     n5    web  10.1.0.5:80  -           it is drained by d1
 `
-	addr := agent(t)
+	addr := agent(t, nil)
 	first, _ := run(addr, "", "web.service.consul")
 	if !strings.HasPrefix(first, want) {
 		t.Errorf("got:\n%s", first)
@@ -167,7 +170,7 @@ no     -      dc1         c     n5    web  10.1.0.5:80  -           it is draine
 }
 
 func TestAssumptions(t *testing.T) {
-	addr := agent(t)
+	addr := agent(t, nil)
 	for _, tt := range []struct {
 		args, name, fields string // the draft is for web unless name is set
 		code               int
@@ -178,6 +181,11 @@ func TestAssumptions(t *testing.T) {
 		{args: "-from-addr=nowhere web.service.consul", code: 1, want: []string{"must be an IP address"}},
 		{args: "-from-zone=b web db", code: 1, want: []string{"need a DNS name"}},
 		{args: "-from-zone=b n1.node.consul", want: []string{"only for the name of a service"}},
+		{args: "-from-zone=b q.query.consul", want: []string{"Kind query", "!is assumed only"}},
+		{args: "-policy=- q.query.consul", fields: `Sticky = true`, want: []string{"a policy is assumed only"}},
+		{args: "-policy=- web.service.consul", fields: `Split = [{Weight = 1}, {Weight = 1, ServiceSubset = "v9"}]`, want: []string{
+			"2 50% 0% the service-resolver does not define this subset", `has no subset "v9"`, "!no healthy instance",
+		}},
 		{args: "web.service.consul SRV", want: []string{"yes 45% dc1 a n1", "yes 45% dc1 b n3", "yes 10% dc2 a n1", "no - dc1 b n4"}},
 		{args: "web.service.consul AAAA", want: []string{"no - dc1 a n1 web 10.1.0.1:80 - it has no record of this type"}},
 		{args: "c.web.service.consul", want: []string{
@@ -203,6 +211,44 @@ func TestAssumptions(t *testing.T) {
 			if code != tt.code || strings.Contains(strings.Join(strings.Fields(out), " "), text) == absent {
 				t.Errorf("%s with %s: exit code %d, want %q in:\n%s", tt.args, tt.fields, code, want, out)
 			}
+		}
+	}
+}
+
+// rights is an edge.Guard that gives these rules to every token.
+type rights string
+
+func (r rights) Principal(context.Context, string) (*acl.Principal, error) {
+	rules, err := acl.Parse(string(r))
+	if err != nil {
+		return nil, err
+	}
+	return &acl.Principal{Authorizer: acl.NewAuthorizer(rules, acl.Options{})}, nil
+}
+
+func (r rights) PrincipalIn(ctx context.Context, _, secret string) (*acl.Principal, error) {
+	return r.Principal(ctx, secret)
+}
+
+func TestExplanationShowsOnlyWhatTheTokenMayRead(t *testing.T) {
+	const web = `agent_prefix "" { policy = "read" } service "web" { policy = "read" } `
+	const nodes, db = `node_prefix "" { policy = "read" } `, `service "db" { policy = "read" } `
+	for _, tt := range []struct {
+		rules        rights
+		leg          string
+		want, absent string
+	}{
+		{web + nodes + db, `Service = "db"`, "db in dc1 current", "your token"},
+		{web + nodes, `Service = "db"`, "your token needs", " db "},
+		{web + nodes + db, `Service = "db", ServiceSubset = "v9"`, "has no subset", "your token"},
+		{web + nodes, `Service = "db", ServiceSubset = "v9"`, "your token needs", "subset"},
+		{web + `node "n5" { policy = "read" }`, `Datacenter = "dc2"`, "Drain d1", "d2"},
+		{web + `node "n1" { policy = "read" }`, `Datacenter = "dc2"`, "your token needs", "power"},
+	} {
+		draft := "Kind = \"traffic-policy\"\nName = \"web\"\nSplit = [{Weight = 1}, {Weight = 1, " + tt.leg + "}]"
+		out, _ := run(agent(t, tt.rules), draft, "-policy=-", "web.service.consul")
+		if text := strings.Join(strings.Fields(out), " "); !strings.Contains(text, tt.want) || strings.Contains(text, tt.absent) {
+			t.Errorf("%s with %s: want %q and not %q in:\n%s", tt.rules, tt.leg, tt.want, tt.absent, out)
 		}
 	}
 }
