@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
@@ -27,6 +28,7 @@ type overviewData struct {
 	Partial     bool // the token cannot read some nodes or services
 	Voters      int
 	Autopilot   *rpc.AutopilotStateReply // nil if there is no leader or the token lacks operator:read
+	Drains      []*catalog.Drain         // the active ones; nil in the same cases
 }
 
 // Quorum returns the number of votes needed to elect a leader.
@@ -75,6 +77,10 @@ func overview(c *call, pg *page) error {
 		// Ignore errors: without the autopilot state, the page just shows less detail.
 		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState,
 			&rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
+		in := &rpc.DrainListRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}}
+		if out, err := rpc.Call(ctx, c.Caller, rpc.DrainList, in); err == nil {
+			d.Drains = out.Drains
+		}
 	}
 	wg.Wait()
 	pg.waited = time.Since(began)
