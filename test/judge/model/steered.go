@@ -210,14 +210,16 @@ func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
 	}
 	options := t.variants(x, d, t.options(x))
 	if !t.calm() && empty(t.partOf(x)) {
-		kept, weakness := map[[2]bool]knowledge{}, map[[2]bool]int{}
+		type kind struct {
+			spills  [2]bool
+			unknown bool // explains an error, but neither a denial nor an answer that ignores the split
+		}
+		kept, weakness := map[kind]knowledge{}, map[kind]int{}
 		for _, k := range options {
 			spills, n := d.weigh(serviceIn{x.Service, x.DC}, k)
-			if k.unknown && empty(t.Addrs) && !t.Failed {
-				n = 0 // it cannot explain a denial
-			}
-			if former, ok := weakness[spills]; !ok || n > former {
-				kept[spills], weakness[spills] = k, n
+			of := kind{spills, k.unknown}
+			if former, ok := weakness[of]; !ok || n > former {
+				kept[of], weakness[of] = k, n
 			}
 		}
 		options = slices.Collect(maps.Values(kept))
