@@ -127,7 +127,7 @@ type Mirror struct {
 	judge         judge
 	distance      distance
 	unserved      error    // why the last server could not serve the token; nil once a server has served it
-	floor         Position // highest position seen from any server; a new name's first answer must not be older
+	floor         Position // highest position seen from any server; see entry.floor
 	rightsVersion uint64   // incremented by each Relay.Reauthorize call
 	open          bool
 	opened        bool
@@ -217,6 +217,7 @@ type entry struct {
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
 	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent
+	floor    Position      // the mirror's floor when that Ask was sent; a new name's first answer must not be older
 	waiters  int           // number of lookups waiting for an answer
 	pins     int           // number of holders keeping the subscription alive, even if the name does not exist
 	since    time.Time     // time of the first lookup

@@ -87,7 +87,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 		return nil, m.handleIndex(session, whole, asOf)
 	}
 	old := en.value.Load()
-	if old == nil && whole.Position.before(m.floor) || old != nil && whole.Position.before(old.resume()) {
+	if old == nil && whole.Position.before(en.floor) || old != nil && whole.Position.before(old.resume()) {
 		m.stats.Dropped++
 		return nil, fault.Newf(fault.Unavailable,
 			"the server has an older state of %s than this agent, which tries another server", e.Subject)

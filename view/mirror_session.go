@@ -369,7 +369,7 @@ func (c *connector) nextAsk() (Ask, bool) {
 		switch {
 		case subscribed && e.seq == 0: // replaces an earlier subscription too
 			c.seq++
-			e.seq, e.stop, e.asked = c.seq, false, time.Time{}
+			e.seq, e.stop, e.asked, e.floor = c.seq, false, time.Time{}, c.m.floor
 			if c.measures(e) {
 				e.asked = time.Now()
 			}

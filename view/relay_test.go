@@ -338,3 +338,47 @@ func TestRelayConfirms(t *testing.T) {
 		}
 	})
 }
+
+// slowAsks is a view.Source whose sessions call a function while an Ask is on its way.
+type slowAsks struct {
+	view.Source
+	meanwhile func(view.Ask)
+}
+
+type slowSession struct {
+	view.Session
+	meanwhile func(view.Ask)
+}
+
+func (s slowAsks) Session(ctx context.Context, datacenter string) (view.Session, error) {
+	session, err := s.Source.Session(ctx, datacenter)
+	return slowSession{session, s.meanwhile}, err
+}
+
+func (s slowSession) Send(a view.Ask) error {
+	s.meanwhile(a)
+	return s.Session.Send(a)
+}
+
+// TestFirstAnswerOvertaken checks that a change of one name does not make a relay's first answer for another look outdated. That
+// answer has the position of the relay's last heartbeat.
+func TestFirstAnswerOvertaken(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""), set("a", "d", "db", ""))
+		rs := newRelays(t, 1, newNetwork(s))
+		want(t, "another agent", ask(t, newMirror(t, rs, remote), "db"), "db: a/d")
+		m := newMirror(t, slowAsks{rs, func(a view.Ask) {
+			if a.Subject == svc("db") {
+				s.apply(6, set("b", "w", "web", ""))
+				time.Sleep(time.Millisecond)
+			}
+		}}, remote)
+		want(t, "web", ask(t, m, "web"), "web: a/w")
+		time.Sleep(1010 * time.Millisecond)
+		want(t, "db", ask(t, m, "db"), "db: a/d")
+		if st := m.Stats(); st.Sessions != 1 || st.Dropped != 0 {
+			t.Errorf("%+v", st)
+		}
+	})
+}
