@@ -32,7 +32,9 @@ func (t *trial) failure() *Violation {
 	x := t.targets[0]
 	// A server that has restarted has lost the rights of the token, and needs its leader to trust its log.
 	restarted := t.Agents[t.Agent].Server && t.self.starts.at(t.Done).from > since
-	if restarted || x.forgotten || !holds(t.self.accepted, true, since-catchUp, t.Done) || x.history.some(since, t.Done, empty) {
+	// After a stale answer, the agent can learn of a time without instances that lies before that answer.
+	emptied := x.history.some(min(since, x.heard), t.Done, empty)
+	if restarted || x.forgotten || !holds(t.self.accepted, true, since-catchUp, t.Done) || emptied {
 		return nil
 	}
 	return t.wrong(G2, "an error for a name that the agent has answered before", "")
