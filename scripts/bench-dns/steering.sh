@@ -49,9 +49,12 @@ fi
 
 steered() { at "$1" 11 "$seconds" "" "${3:-1}" "$2.consul" 0 "${pid[home]}"; } # what, name, type
 weighted() { # instances, suffix of the weighted name, plain name
-	[ -z "$gdnsd" ] || at "weighted, $1: gdnsd" 14 "$seconds" "" 1 "weighted$2.service.consul" 0 $gdnsd
-	steered "weighted, $1: consul" "weighted$2.service"
-	steered "plain, $1: consul" "$3.service"
+	local seconds=0.4 # the servers differ less than the machine does within seconds, so they take many short turns
+	for _ in $(seq 10); do
+		[ -z "$gdnsd" ] || at "weighted, $1: gdnsd" 14 $seconds "" 1 "weighted$2.service.consul" 0 $gdnsd
+		steered "weighted, $1: consul" "weighted$2.service"
+		steered "plain, $1: consul" "$3.service"
+	done
 }
 for ((r = 1; r <= rounds; r++)); do
 	echo "round $r: steering"
@@ -71,6 +74,5 @@ for n in 3 500; do
 	[ -z "$gdnsd" ] || ratio "weighted, $n: consul" "weighted, $n: gdnsd"
 	ratio "weighted, $n: consul" "plain, $n: consul"
 done
-ratio "weighted, 500: consul" "plain, 3: consul"
 medians 1 "us of CPU a query"
 kill "${pid[home]}" "${pid[far]}" $gdnsd
