@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/model/catalog"
+	"consul.internal/view"
 )
 
 var benchQuestions = []struct {
@@ -147,5 +148,23 @@ func BenchmarkUDP(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// BenchmarkRepack measures what a changed name costs its next query.
+func BenchmarkRepack(b *testing.B) {
+	s := benchServer(b)
+	req, err := question("web.service.consul.", dns.TypeA).Pack()
+	if err != nil {
+		b.Fatal(err)
+	}
+	out := make([]byte, udpBuffer)
+	s.respond(req, out, client{addr: local})
+	b.ReportAllocs()
+	for b.Loop() {
+		s.fast.versions.Changed("", uint8(view.KindService), "web")
+		if s.answerFast(req, out, client{addr: local}) == nil {
+			b.Fatal("no reply")
+		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // verify reports whether the packed answer matches the DNS library's encoding, with the records
-// in both catalog order and reverse order.
+// in catalog order. It also tries SRV records in reverse order, because only their encoding depends on their position.
 func (p *packer) verify(answer fastpath.Answer, a *zone.Reply) bool {
 	reverse := func(n int, swap func(i, j int)) {
 		for i := range n / 2 {
 			swap(i, n-1-i)
 		}
 	}
-	if len(a.Answer) < 2 || len(a.Ns) > 0 || p.q.Type == dns.TypeANY || p.q.Type == dns.TypeTXT {
+	if len(a.Answer) < 2 || p.q.Type != dns.TypeSRV {
 		return p.matches(answer, a, keepOrder)
 	}
 	if !p.matches(answer, a, keepOrder) {

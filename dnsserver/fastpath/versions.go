@@ -12,8 +12,9 @@ type Versions struct {
 	counts []atomic.Uint32
 }
 
-// versionSlots is about the number of names in a large catalog. The counters take 1 MB.
-const versionSlots = 1 << 18
+// versionSlots is several times the number of names in a large catalog, so that a change rarely causes a repack of another
+// name. The counters take 4 MB, of which only the pages that are written take memory.
+const versionSlots = 1 << 20
 
 // NewVersions returns Versions with all counters at 0.
 func NewVersions() *Versions {

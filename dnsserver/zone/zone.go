@@ -128,7 +128,8 @@ func (z *Zone) AnswerTo(ctx context.Context, name Name, qtype uint16, client net
 		return Reply{Rcode: dns.RcodeNotImplemented, Authoritative: true}
 	}
 	q := &query{z: z, ctx: ctx, remoteCtx: ctx, name: name, qtype: qtype, client: client, chain: maxChain}
-	if limit := z.opt.LocalTimeout; limit > 0 && name.Kind != Query && !z.Remote(name) && (z.opt.Far == nil || !z.opt.Far()) {
+	local := name.Kind != Query && !z.Remote(name) && (z.opt.Far == nil || !z.opt.Far())
+	if limit := z.opt.LocalTimeout; limit > 0 && local && ctx.Err() == nil {
 		near, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		q.ctx = near
