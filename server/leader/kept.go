@@ -81,7 +81,7 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 			r.keep(m)
 			return true
 		}
-		if time.Since(w.since) >= pingWait+pingTick || !sleep.For(ctx, pingTick/4) {
+		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers()) || !sleep.For(ctx, pingTick/4) {
 			break
 		}
 	}

@@ -27,6 +27,7 @@ type pinged struct {
 	gossip            bool // reaches the members
 	silent            map[string]bool
 	unsynced          bool
+	frozen            bool // there is a second server, which does not reply
 	calls, nodesAsked int
 }
 
@@ -46,6 +47,22 @@ func (p pingServer) Call(_ context.Context, _ string, in, out any) error {
 	return nil
 }
 
+type frozenServer struct{}
+
+func (frozenServer) Call(ctx context.Context, _ string, _, _ any) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (p *pinged) servers() map[string]rpc.Caller {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.frozen {
+		return map[string]rpc.Caller{"s": pingServer{p}, "frozen": frozenServer{}}
+	}
+	return map[string]rpc.Caller{"s": pingServer{p}}
+}
+
 // newPinged registers the members c0, c1 and so on as passing.
 func newPinged(t *testing.T, members int, pings bool) *pinged {
 	p := &pinged{fakeCluster: newWorld(), t: t, changed: make(chan struct{}, 1), gossip: true, silent: map[string]bool{}}
@@ -56,7 +73,7 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 	}
 	r := &leader.Reconciler{
 		Caller: p.fakeCluster, PoolStarted: time.Now(), Log: zap.NewNop(), Changed: p.changed,
-		Servers: func() map[string]rpc.Caller { return map[string]rpc.Caller{"s": pingServer{p}} },
+		Servers: p.servers,
 		Members: func() []leader.Member { p.mu.Lock(); defer p.mu.Unlock(); return slices.Clone(p.members) },
 		Reachable: func(ctx context.Context, _ leader.Member) bool {
 			p.mu.Lock()
@@ -121,6 +138,29 @@ func TestManyKept(t *testing.T) {
 		})
 		p.after(time.Second, "c7 passing")
 	})
+}
+
+// TestAgentOfAFrozenServer checks that an agent gets the time to move to another server while gossip is blocked, and only then.
+func TestAgentOfAFrozenServer(t *testing.T) {
+	for blocked, want := range map[bool]string{true: "", false: "c1 critical"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPinged(t, 2, true)
+			fail := func(member int) {
+				p.set(func() { p.members[member].Status, p.gossip = leader.Failed, false })
+				p.changed <- struct{}{}
+			}
+			if blocked {
+				fail(0)
+				p.after(3*time.Second, "")
+			}
+			p.set(func() { p.frozen, p.silent["c1"] = true, true })
+			fail(1)
+			p.after(1800*time.Millisecond, want)
+			if blocked {
+				p.after(2*time.Second, "c1 critical")
+			}
+		})
+	}
 }
 
 // TestPingsEnd checks that nothing is pinged once gossip works again.

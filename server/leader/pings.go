@@ -132,6 +132,26 @@ func (p *pings) withinMove(lost time.Time) bool {
 	return time.Since(lost) < p.moveTime()
 }
 
+// mayMove reports whether a node's agent may be on its way from a silent server to another one. That counts only while gossip
+// is known to miss live members, so that a machine which dies together with a server leaves the answers no later.
+func (p *pings) mayMove(w watched, servers map[string]rpc.Caller) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	silent := false
+	for id := range servers {
+		silent = silent || id != w.ID && p.replied[id].Before(w.since)
+	}
+	if !silent || time.Since(w.since) >= pingWait+p.moveTime() {
+		return false
+	}
+	for _, other := range p.nodes {
+		if other.kept {
+			return true
+		}
+	}
+	return false
+}
+
 // timeLeft returns how much longer a kept node may be silent. mu must be held.
 func (p *pings) timeLeft(w *watched) time.Duration {
 	left := pingSilence - time.Since(w.heard)
