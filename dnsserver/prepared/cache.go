@@ -46,6 +46,7 @@ type Cache struct {
 
 	mu         sync.Mutex
 	entries    map[key]*list.Element // element values are *entry
+	emptied    map[key]Answer        // the results without instances that have replaced entries; at most Config.Names
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
@@ -77,6 +78,7 @@ type entry struct {
 // New returns an empty Cache.
 func New(cfg Config, fetch Fetch) *Cache {
 	c := &Cache{cfg: cfg, fetch: fetch, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
+	c.emptied = map[key]Answer{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -117,6 +119,7 @@ func (c *Cache) entry(k key) *entry {
 // full.
 func (c *Cache) set(k key, a Answer) *entry {
 	a.Instances = slices.Clip(a.Instances)
+	delete(c.emptied, k)
 	el, ok := c.entries[k]
 	if !ok {
 		el = c.lru.PushFront(&entry{key: k})
@@ -132,6 +135,16 @@ func (c *Cache) set(k key, a Answer) *entry {
 		c.drop(last)
 	}
 	return e
+}
+
+// empty drops the entry of a query that has the given result now. It remembers that result, so that a lagging server cannot
+// bring the instances back.
+func (c *Cache) empty(k key, a Answer) {
+	c.drop(c.entries[k])
+	if len(c.emptied) >= c.cfg.Names {
+		clear(c.emptied)
+	}
+	c.emptied[k] = Answer{Result: zone.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed}
 }
 
 func (c *Cache) drop(el *list.Element) {
@@ -185,6 +198,7 @@ func (c *Cache) Forget(owner string) {
 	defer c.mu.Unlock()
 	c.owner = owner
 	c.generation++
+	clear(c.emptied)
 	c.markDirty() // rewrite the file for the new owner even if the cache is empty
 	for el := c.lru.Front(); el != nil; el = c.lru.Front() {
 		c.drop(el)

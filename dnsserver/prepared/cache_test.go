@@ -23,9 +23,10 @@ type servers struct {
 	nodes   map[string]string
 	varies  bool
 	sorted  bool
-	down    bool // calls fail immediately
-	frozen  bool // calls do not return
-	refused bool // calls fail because of the ACL token
+	down    bool          // calls fail immediately
+	frozen  bool          // calls do not return
+	refused bool          // calls fail because of the ACL token
+	lag     time.Duration // the age of the results
 	index   uint64
 	changed chan struct{}
 	calls   int
@@ -79,6 +80,7 @@ func (s *servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 			return prepared.Answer{}, fault.Newf(fault.NotFound, "Query not found")
 		}
 		a := prepared.Answer{Index: s.index, Lasts: !s.varies, Sorted: s.sorted, Cluster: "lost"}
+		a.Confirmed, a.Stale = time.Now().Add(-s.lag), s.lag > 0
 		for _, n := range strings.Fields(list) {
 			a.Instances = append(a.Instances, &catalog.Instance{Node: &catalog.Node{Name: n}, Service: &catalog.Service{}})
 		}
@@ -204,6 +206,23 @@ func TestStale(t *testing.T) {
 }
 
 // TestRefused tests that cached results are not used when the ACL token is refused.
+// TestEmptyResultStays checks that a lagging server does not bring back the instances of a result that has become empty.
+func TestEmptyResultStays(t *testing.T) {
+	for _, varies := range []bool{false, true} {
+		bubble(t, prepared.DefaultConfig(), func(t *testing.T, s *servers, ask func(string) string) {
+			s.set(func() { s.nodes["q"], s.varies = "a", varies })
+			want(t, "at first", ask("q"), "a")
+			s.set(func() { s.nodes["q"] = "" })
+			time.Sleep(time.Second)
+			want(t, "empty", ask("q"), "")
+			s.set(func() { s.nodes["q"], s.lag = "a", 10*time.Second })
+			want(t, "from a lagging server", ask("q"), "stale ")
+			s.set(func() { s.nodes["q"], s.lag = "b", 0 })
+			want(t, "from a current server", ask("q"), "b")
+		})
+	}
+}
+
 func TestRefused(t *testing.T) {
 	for _, varies := range []bool{false, true} {
 		bubble(t, prepared.DefaultConfig(), func(t *testing.T, s *servers, ask func(string) string) {

@@ -199,7 +199,9 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case e != nil && err == nil && a.behind(&e.answer):
 		r.useOld = true
 	case e != nil && gone(a, err):
-		c.drop(c.entries[r.key])
+		c.empty(r.key, a)
+	case err == nil && a.behind(new(c.emptied[r.key])):
+		r.result = zone.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)
 		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(r.version), r.abandoned

@@ -55,7 +55,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, version uint64) 
 		return false
 	case kept:
 	case lost:
-		c.drop(c.entries[e.key])
+		c.empty(e.key, a)
 	case err == nil:
 		c.set(e.key, a)
 		e.asOf, e.version = time.Now(), a.witnessed(version)
