@@ -27,6 +27,7 @@ weights() { for ((i = 0; i < $1; i++)); do echo "i$i => [10.1.0.$i, $((1 + i % 9
 cat >"$dir/gdnsd/config" <<CONF
 options => {
   listen => $net.14:8600, udp_threads => 1, tcp_threads => 1, disable_cookies => true
+  udp_rcvbuf => 1048576 # its maximum; with the default it drops queries, and works on a shorter queue than consul
   run_dir => $dir/gdnsd/run, state_dir => $dir/gdnsd/state
 }
 plugins => { weighted => { few => { $(weights 3) }, many => { $(weights 64) } } }
