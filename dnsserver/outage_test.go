@@ -112,6 +112,7 @@ func (f *federation) want(name, want string) {
 		if !sameNow(f.t, f.s, req, from) {
 			f.t.Fatalf("want %q on the fast path for\n%s", want, unpacked(req))
 		}
+		synctest.Wait() // the slow path has started lookups that it did not wait for, and their results cause a repack
 		if n := fastAllocs(f.t, f.s, req, local); n != 0 {
 			f.t.Errorf("%v allocations for\n%s", n, unpacked(req))
 		}

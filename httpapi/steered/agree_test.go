@@ -154,7 +154,7 @@ func (w *world) check() (kinds []string) {
 		}
 		return e, shares
 	}
-	z := zone.New(zone.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, w.rand.Shuffle)
+	z := zone.New(zone.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, rand.Shuffle)
 	srv := z.Answer(t.Context(), z.Parse(name), dns.TypeSRV)
 	e, explained := explain("SRV")
 	if len(got.entries) == 0 {

@@ -161,7 +161,7 @@ func TestProxyAndDNSAgree(t *testing.T) {
 			z := zone.New(zone.Options{
 				Settings: zone.Settings{Domain: "consul.", Datacenter: "dc1"}, Random: r.Uint64,
 				Agent: zone.Agent{Node: "n1", ID: id, Locality: catalog.Locality{Zone: "a"}},
-			}, w, r.Shuffle)
+			}, w, func(int, func(i, j int)) {})
 			name, to := z.Parse("db.service.consul."), target{name: "db"}
 			if seed%5 == 0 {
 				name, to.home = z.Parse("db.service.dc1.consul."), true
