@@ -71,10 +71,12 @@ func TestDrainWithoutThePrimary(t *testing.T) {
 	sites[2].register(t, "web", "10.3.0.1", "a", 1)
 	sites[0].put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Failover": ["dc2", "dc3"],
 		"Split": [{"Weight": 1, "Datacenter": "dc2"}]}`)
+	// In dc2 the policy of web changes no answer yet, so a later one shows that it has been replicated.
+	sites[0].put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "later", "Split": [{"Weight": 1, "Service": "web", "Datacenter": "dc3"}]}`)
 	agents := []*harness.Agent{sites[1].server, sites[1].client, sites[2].server, sites[2].client}
 	for _, a := range agents {
 		await(t, a, web, "10.2.0.1")
-		await(t, a, "web.service.dc3.consul", "10.3.0.1")
+		await(t, a, "later.service.consul", "10.3.0.1")
 	}
 	sites[0].server.Kill(t)
 	sites[0].client.Kill(t)
