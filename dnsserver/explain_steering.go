@@ -28,8 +28,7 @@ func (d Direct) Assuming(a Assumption) Direct {
 	return d
 }
 
-// addClient sends the assumed address as the client subnet. It must not replace the source address, which decides who may
-// use the recursors.
+// addClient sends the assumed address as the client subnet. The source address stays, because access to the recursors depends on it.
 func (a *Assumption) addClient(opt *dns.OPT) {
 	if addr := a.Client.Unmap(); addr.IsValid() {
 		subnet := &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 2, SourceNetmask: uint8(addr.BitLen()), Address: addr.AsSlice()}

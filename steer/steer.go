@@ -19,7 +19,7 @@ type Policy struct {
 	Adopt   bool // without Traffic, use the policy of the first target that has one
 }
 
-// Client says where a lookup comes from. What is not known is empty.
+// Client says where a lookup comes from. Unknown fields are empty.
 type Client struct {
 	Datacenter, Node string
 	Locality         catalog.Locality

@@ -104,8 +104,8 @@ func (n *Name) Route(near, far context.Context) *Route {
 	return r
 }
 
-// leg adds the failover targets to a part of the service home. Another service fails over by its own entry, unless the entry of
-// home has a failover.
+// leg adds the failover targets to a part of a split. If the part is another service with a policy of its own, that policy's
+// Failover applies, unless the entry of the queried service lists datacenters.
 func (n *Name) leg(p part, home found) steer.Leg {
 	if n.spells(p.Datacenter) {
 		p.Lost = false // a name that spells out its datacenter keeps its last known answer
