@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,7 @@ func configRoutes(b *edge.Base) []edge.Route {
 	return []edge.Route{
 		edge.Put("/v1/config", a.write),
 		edge.On("/v1/config/", a.below, http.MethodGet, http.MethodDelete),
+		edge.Get("/v1/internal/config/waiting/", a.waiting),
 	}
 }
 
@@ -93,6 +95,19 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 	}
 	omitConsistency(w)
 	return out.Entries[0], nil
+}
+
+// waiting lists the entries of a kind whose settings for connections act only after they are written again.
+func (a configHandlers) waiting(w http.ResponseWriter, r *http.Request) (any, error) {
+	opts, err := a.ReadOptions(r)
+	if err != nil {
+		return nil, err
+	}
+	out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, Kind: r.PathValue("item")}, meta)
+	if err != nil {
+		return nil, err
+	}
+	return edge.List(slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool { return !e.Waits() })), nil
 }
 
 func meta(out *rpc.ConfigEntriesReply) *rpc.ReadMeta { return &out.ReadMeta }

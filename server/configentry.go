@@ -90,10 +90,11 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	}
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
+		change.Put = s.activated(in.Put)
 		out.Done, err = store.ChangeConfig(ctx, s.store, change)
 		switch {
 		case out.Done && in.Put != nil:
-			out.Warnings = s.warnings(in.Put)
+			out.Warnings = s.warnings(change.Put)
 		case out.Done:
 			out.Warnings = configentry.DeletionWarnings(s.store.State().ConfigEntries().Set(), kind, name)
 		}
@@ -115,6 +116,13 @@ func (s configOps) warnings(e *configentry.Entry) warning.List {
 	})
 	if isPolicy(e) {
 		s.outdatedWarning(&list, "traffic policies")
+	}
+	switch {
+	case e.Active:
+		s.outdatedWarning(&list, "splitters, PrioritizeByLocality and LoadBalancer")
+	case e.Waits():
+		list.Addf("%s %.100q does not yet split, place or balance connections: write it again when all servers run release 0.3.0",
+			e.Kind, e.Name)
 	}
 	return list
 }

@@ -59,8 +59,8 @@ func TestConfigEntries(t *testing.T) {
 		t.Errorf("at a wrong index: %v, %v", done, err)
 	}
 	for text, want := range map[string]string{
-		`{"Kind":"service-defaults"}`:                                      "Name is required",
-		`{"Kind":"service-splitter","Name":"x","Splits":[{"Weight":100}]}`: "does not permit advanced routing",
+		`{"Kind":"service-defaults"}`:          "Name is required",
+		`{"Kind":"service-router","Name":"x"}`: "does not permit advanced routing",
 	} {
 		if _, err := put(text, nil); !errors.Is(err, fault.Invalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)

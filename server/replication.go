@@ -147,6 +147,13 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 	for _, e := range out.Entries {
 		key := [2]string{e.Kind, e.Name}
 		delete(gone, key)
+		if e.Active && !known[key].IsActive() {
+			if err := s.store.CanWritePolicies(); err != nil {
+				waiting := *e
+				waiting.Active = false
+				e, tooOld = &waiting, err
+			}
+		}
 		if old := known[key]; old != nil && old.Same(e) {
 			continue
 		}
@@ -163,6 +170,7 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 		if err != nil {
 			return 0, fault.Newf(fault.Invalid, "config entry %s/%s: %w", e.Kind, e.Name, err)
 		}
+		own.Active = e.Active
 		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Put: own}); err != nil {
 			return 0, err
 		}
@@ -201,7 +209,7 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 		e := left[0]
 		none := uint64(0)
 		err := s.write(ctx, func(ctx context.Context) (uint64, error) {
-			if stored := s.store.State().ConfigEntries().Set(); isPolicy(e) {
+			if stored := s.store.State().ConfigEntries().Set(); isPolicy(e) || e.Routes() {
 				if stored.Get(e.Kind, e.Name) != nil {
 					return 0, nil
 				}
@@ -209,7 +217,7 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 					return 0, err
 				}
 			}
-			_, err := store.ChangeConfig(ctx, s.store, &fsm.ChangeConfig{Put: e, CAS: &none})
+			_, err := store.ChangeConfig(ctx, s.store, &fsm.ChangeConfig{Put: s.activated(e), CAS: &none})
 			return 0, err
 		})
 		switch {

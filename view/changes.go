@@ -158,6 +158,11 @@ func weigh(c changefeed.Change) int {
 	}
 	if m := c.Mesh; m != nil {
 		n += sizeNode + len(m.Service) + len(m.Virtual) + weighResolver(cmp.Or(m.Resolver, new(catalog.Resolver)))
+		if m.Routing != nil {
+			for _, leg := range m.Routing.Split {
+				n += sizeEntry + len(leg.To.Service) + len(leg.To.Subset)
+			}
+		}
 	}
 	if c.Patch != nil {
 		for _, s := range c.Patch.Sets {

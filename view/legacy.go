@@ -67,11 +67,12 @@ type legacyResolver struct {
 // legacyMesh has the fields of changefeed.Mesh, Policy and Owner.
 type legacyMesh struct {
 	Service          string
-	Virtual          string        `cbor:",omitempty"`
-	ConnectTimeout   time.Duration `cbor:",omitempty"`
-	Entries          string        `cbor:",omitempty"` // a JSON list of config entries
-	DefaultIntention string        `cbor:",omitempty"`
-	ACLDeny          bool          `cbor:",omitempty"`
+	Virtual          string           `cbor:",omitempty"`
+	ConnectTimeout   time.Duration    `cbor:",omitempty"`
+	Routing          *catalog.Routing `cbor:",omitempty"` // release 0.2.0 skips it
+	Entries          string           `cbor:",omitempty"` // a JSON list of config entries
+	DefaultIntention string           `cbor:",omitempty"`
+	ACLDeny          bool             `cbor:",omitempty"`
 }
 
 // ToLegacy returns a subject and its changes in the form of release 0.2.0.
@@ -99,7 +100,7 @@ func legacyPayload(c changefeed.Change) LegacyChange {
 		if c.Mesh.Resolver != nil {
 			r.Resolver = *c.Mesh.Resolver
 		}
-		r.Mesh = &legacyMesh{Service: c.Mesh.Service, Virtual: c.Mesh.Virtual, ConnectTimeout: c.Mesh.ConnectTimeout}
+		r.Mesh = &legacyMesh{Service: c.Mesh.Service, Virtual: c.Mesh.Virtual, ConnectTimeout: c.Mesh.ConnectTimeout, Routing: c.Mesh.Routing}
 	case c.Op != changefeed.DocumentSet:
 		return LegacyChange{changefeed.Change{Op: changefeed.ResolverGone}, r}
 	case c.Document.Policy != nil:
@@ -147,7 +148,7 @@ func (c LegacyChange) payload(s Subject) changefeed.Change {
 		}
 		r := c.Resolver.Resolver
 		r.Service = s.Name
-		mesh := &changefeed.Mesh{Service: s.Name, Virtual: m.Virtual, ConnectTimeout: m.ConnectTimeout, Resolver: &r}
+		mesh := &changefeed.Mesh{Service: s.Name, Virtual: m.Virtual, ConnectTimeout: m.ConnectTimeout, Resolver: &r, Routing: m.Routing}
 		return changefeed.Change{Op: changefeed.MeshSet, Mesh: mesh}
 	case KindPolicy:
 		d.Policy = &changefeed.Policy{Service: s.Name, DefaultIntention: m.DefaultIntention, ACLDeny: m.ACLDeny}

@@ -65,6 +65,14 @@ func (r *Rules) Default() string {
 	return r.DefaultSubset
 }
 
+// Routing returns what Consul's config entries say about connections, or nil. The rules of a name in DNS have none.
+func (r *Rules) Routing() *catalog.Routing {
+	if r == nil || r.Mesh == nil {
+		return nil
+	}
+	return r.Mesh.Routing
+}
+
 // equal reports whether r and o were compiled from equal resolvers.
 func (r *Rules) equal(o *Rules) bool {
 	if r == nil || o == nil {
@@ -86,11 +94,14 @@ func (s *Service) rulesChange() changefeed.Change {
 	return changefeed.Change{Op: changefeed.ResolverSet, Resolver: s.Rules.Resolver}
 }
 
-// withSteering adds the rules of s to the changes for a subscriber that resumes, if they have a policy or drains. Release
-// 0.2.0 drops both, so an agent that was just upgraded lacks them although its position is current. s may be nil.
+// withSteering adds the rules of s to the changes for a subscriber that resumes, if they have a policy, drains or routing.
+// Release 0.2.0 drops these, so an agent that was just upgraded lacks them although its position is current. s may be nil.
 func (s *Service) withSteering(changes []changefeed.Change) []changefeed.Change {
 	isRules := func(c changefeed.Change) bool { return c.Op == changefeed.ResolverSet || c.Op == changefeed.MeshSet }
-	if s == nil || s.Rules == nil || s.Rules.Policy == nil && len(s.Rules.Drains) == 0 || slices.ContainsFunc(changes, isRules) {
+	if s == nil || s.Rules == nil || slices.ContainsFunc(changes, isRules) {
+		return changes
+	}
+	if s.Rules.Policy == nil && len(s.Rules.Drains) == 0 && s.Rules.Routing() == nil {
 		return changes
 	}
 	return append(changes, s.rulesChange())

@@ -26,8 +26,9 @@ func TestSteeringSurvivesLegacyForm(t *testing.T) {
 	stamped := set("a", "w", "web", "")
 	stamped.Instance.HealthySince = 7
 	for subject, c := range map[view.Subject]changefeed.Change{
-		svc("web"):                   {Op: changefeed.ResolverSet, Resolver: steeredRules()},
-		view.EndpointsSubject("web"): {Op: changefeed.MeshSet, Mesh: &changefeed.Mesh{Service: "web", Resolver: steeredRules()}},
+		svc("web"): {Op: changefeed.ResolverSet, Resolver: steeredRules()},
+		view.EndpointsSubject("web"): {Op: changefeed.MeshSet, Mesh: &changefeed.Mesh{Service: "web", Resolver: steeredRules(),
+			Routing: &catalog.Routing{Split: []catalog.Leg{{Weight: 1}}, Nearby: true, Balance: catalog.SourceHash}}},
 	} {
 		old, sent := view.ToLegacy(subject, []changefeed.Change{c, stamped})
 		var received []view.LegacyChange

@@ -15,6 +15,7 @@ type Mesh struct {
 	Virtual        string            `cbor:",omitempty"` // the virtual address
 	ConnectTimeout time.Duration     `cbor:",omitempty"` // from the service-resolver
 	Resolver       *catalog.Resolver `cbor:",omitempty"` // nil if the service-resolver selects no instances
+	Routing        *catalog.Routing  `cbor:",omitempty"`
 }
 
 // Document is pushed data that is replaced as a whole. Exactly one field is set, and each field has a view.Kind.

@@ -119,7 +119,9 @@ func (c *chain) walk() error {
 	if err := c.descend(c.name, ""); err != nil {
 		return err
 	}
-	advanced := c.set.Get(KindServiceRouter, c.name) != nil || c.set.Get(KindServiceSplitter, c.name) != nil
+	// Only an active splitter may divide TCP connections. Release 0.2.0 has refused the others, and its log must replay alike.
+	splitter := c.set.Get(KindServiceSplitter, c.name)
+	advanced := c.set.Get(KindServiceRouter, c.name) != nil || splitter != nil && !splitter.Active
 	if advanced && !protocolOfHTTP(c.protocol) {
 		return fault.Newf(fault.Invalid,
 			"discovery chain %q uses a protocol %q that does not permit advanced routing or splitting behavior: "+

@@ -52,6 +52,9 @@ type Entry struct {
 	Hash        uint64 `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64
+	// Active says that the entry was written when splitters, PrioritizeByLocality and LoadBalancer took effect. Release 0.2.0
+	// only stored them, and an upgrade must not move traffic. The servers set it, and the API does not show it. See Routes.
+	Active bool `json:",omitempty" level:"5"`
 }
 
 // Body is the content of an entry. Only the field for its kind is set.
@@ -242,9 +245,9 @@ func (e *Entry) Clone() (*Entry, error) {
 	return DecodeJSON(raw)
 }
 
-// Same reports whether two entries have the same content, regardless of their indexes.
+// Same reports whether two entries have the same content and effect, regardless of their indexes.
 func (e *Entry) Same(o *Entry) bool {
-	return o != nil && e.Kind == o.Kind && e.Name == o.Name && e.Sum() == o.Sum()
+	return o != nil && e.Kind == o.Kind && e.Name == o.Name && e.Active == o.Active && e.Sum() == o.Sum()
 }
 
 // Sum returns a hash of all fields that users set.

@@ -221,8 +221,12 @@ func TestPolicyWarnings(t *testing.T) {
 		{entryList{policy("web", `MinHealthy = 2`)}, "MinHealthy has no effect"},
 		{entryList{policy("*", `Prefer = "node"`), policy("web", `MinHealthy = 2`)}, ""},
 		{entryList{resolver(failover), policy("web", `MinHealthy = 2`)}, ""},
-		{entryList{mustHCL(t, KindServiceSplitter, "web", `Splits { Weight = 100 }`)}, "use the Split of a traffic-policy"},
-		{entryList{resolver(`PrioritizeByLocality { Mode = "failover" }`)}, "in a traffic-policy"},
+		{entryList{mustHCL(t, KindServiceSplitter, "web", `Splits { Weight = 100 }`)}, ""},
+		{entryList{mustHCL(t, KindTrafficPolicy, "web", `Split = []`), mustHCL(t, KindServiceSplitter, "web", `Splits { Weight = 100 }`)},
+			"service-splitter has no effect, because a traffic-policy sets Split"},
+		{entryList{mustHCL(t, KindTrafficPolicy, "*", `Sticky = true`), resolver(`LoadBalancer { Policy = "least_request" }`)},
+			"LoadBalancer has no effect, because a traffic-policy sets Sticky"},
+		{entryList{resolver(`PrioritizeByLocality { Mode = "failover" }`)}, ""},
 	} {
 		zones := func() (zone, region bool) { return true, false }
 		registered := func(service string) bool { return service == "api" }

@@ -27,11 +27,15 @@ func (s *Surroundings) hides(service string) bool { return s.Hidden != nil && s.
 func (e *Entry) WarningsIn(s Surroundings) warning.List {
 	w := &inspector{entry: e, list: e.Warnings(s.Datacenters)}
 	switch e.Kind {
+	case KindServiceSplitter:
+		w.overruled(s.Entries)
 	case KindServiceResolver:
 		w.hiddenFailover(s.Entries)
+		w.overruled(s.Entries)
 		w.list = brokenLegs(w.list, s.Entries, e.Name)
 	case KindTrafficPolicy:
 		w.hiddenFailover(s.Entries)
+		w.overruled(s.Entries)
 		for i, leg := range valueOf(e.policy().Split) {
 			w.leg(s, i, leg)
 		}

@@ -19,7 +19,8 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 	case KindServiceDefaults:
 		w.serviceDefaults(b.ServiceDefaults)
 	case KindProxyDefaults:
-		w.only("", b.ProxyDefaults, "Config", "Expose")
+		w.only("", b.ProxyDefaults, "Config", "Expose", "PrioritizeByLocality")
+		w.locality()
 		w.only("Expose.", &b.ProxyDefaults.Expose, "Paths")
 		w.protocol("Config.protocol", b.ProxyDefaults.Protocol())
 		for _, key := range slices.Sorted(maps.Keys(b.ProxyDefaults.Config)) {
@@ -40,7 +41,7 @@ func (e *Entry) Warnings(datacenters []string) warning.List {
 			w.only("TLS.Outgoing.", tls.Outgoing, "TLSMinVersion")
 		}
 	case KindServiceSplitter:
-		w.addf("entries of this kind are stored, but have no effect; use the Split of a traffic-policy, see docs/steering.md")
+		w.splitter(b.ServiceSplitter)
 	default:
 		w.addf("entries of this kind are stored, but have no effect; docs/mesh.md says what the built-in proxy obeys")
 	}
@@ -120,10 +121,9 @@ func (w *inspector) resolver(r *ServiceResolver) {
 	if w.entry.Name == catalog.AllServices {
 		w.addf("the name is no wildcard, so the entry has no effect; write a resolver for each service")
 	}
-	w.only("", r, "DefaultSubset", "Subsets", "Redirect", "Failover", "ConnectTimeout", "PrioritizeByLocality")
-	if valueOf(r.PrioritizeByLocality) != (ByLocality{}) {
-		w.addf(`PrioritizeByLocality is stored, but has no effect; use Prefer = "zone" in a traffic-policy, see docs/steering.md`)
-	}
+	w.only("", r, "DefaultSubset", "Subsets", "Redirect", "Failover", "ConnectTimeout", "PrioritizeByLocality", "LoadBalancer")
+	w.locality()
+	w.loadBalancer(r.LoadBalancer)
 	if r.Redirect != nil {
 		w.only("Redirect.", r.Redirect, "Service", "ServiceSubset", "Datacenter")
 		w.datacenter("Redirect", r.Redirect.Datacenter)

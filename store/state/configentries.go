@@ -66,13 +66,20 @@ func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 	return slices.Values(all)
 }
 
-// HasPolicies reports whether there is a traffic policy, which release 0.2.0 cannot read.
+// HasPolicies reports whether there is a traffic policy or an active entry, which release 0.2.0 cannot read.
 func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
-// HasSteering reports whether the snapshot contains a traffic policy or a drain. Release 0.2.0 cannot read either.
+// HasSteering reports whether the snapshot contains a drain, or what HasPolicies looks for. Release 0.2.0 cannot read them.
 func (s *Snapshot) HasSteering() bool { return hasPolicies(s.tx) || s.HasDrains() }
 
 func hasPolicies(tx *memdb.Txn) bool {
+	for _, kind := range configentry.RoutingKinds() {
+		for e := range withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(kind)) {
+			if e.Active {
+				return true
+			}
+		}
+	}
 	_, some := first[any](tx, tableConfig, primary+"_prefix", joinKey(configentry.KindTrafficPolicy))
 	return some
 }
@@ -98,6 +105,9 @@ func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool
 		e.CreateIndex = old.CreateIndex
 	}
 	t.put(tableConfig, key, &e)
+	if e.Active || old.IsActive() {
+		t.routingChanged(e.Kind, e.Name)
+	}
 	return true, t.changed(e.Kind, e.Name, copied)
 }
 
@@ -113,6 +123,9 @@ func (t ConfigWriter) Delete(kind, name string, cas *uint64, copied bool) (bool,
 		return false, nil
 	}
 	t.remove(tableConfig, key, old)
+	if old.Active {
+		t.routingChanged(kind, name)
+	}
 	return true, t.changed(kind, name, copied)
 }
 

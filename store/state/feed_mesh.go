@@ -29,6 +29,16 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 	}
 }
 
+// routingChanged is like entryChanged, for an entry that is or was active.
+func (t ConfigWriter) routingChanged(kind, name string) {
+	switch kind {
+	case configentry.KindServiceSplitter:
+		t.entryChanged(configentry.KindServiceResolver, name) // both keep a service in the mesh, and are part of its rules
+	case configentry.KindProxyDefaults:
+		t.allRulesChanged()
+	}
+}
+
 // changes returns what the feed says about r's service in the mesh. r may be nil.
 func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 	if r == nil {
@@ -54,6 +64,7 @@ func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 // meshChange returns the change that says how the mesh reaches r's service.
 func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
 	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address(), Resolver: rules.rules(r.Service, true)}
+	mesh.Routing = configentry.RoutingOf(rules.entry, r.Service)
 	if e := rules.entry(configentry.KindServiceResolver, r.Service); e != nil {
 		mesh.ConnectTimeout = time.Duration(e.Body.ServiceResolver.ConnectTimeout)
 	}

@@ -74,12 +74,18 @@ func (t *Txn) EnableVirtual() {
 			t.assignVirtual(e.Name)
 		}
 	}
+	for _, e := range slices.Collect(configSet{ConfigWriter{t}}.List(configentry.KindServiceSplitter)) {
+		if e.Active {
+			t.assignVirtual(e.Name)
+		}
+	}
 }
 
 // routed reports whether a config entry keeps a service in the mesh, even without instances.
 func (t *Txn) routed(service string) bool {
 	entries := configSet{ConfigWriter{t}}
-	return entries.Get(configentry.KindServiceResolver, service) != nil || entries.Get(configentry.KindTrafficPolicy, service).Leads()
+	return entries.Get(configentry.KindServiceResolver, service) != nil || entries.Get(configentry.KindTrafficPolicy, service).Leads() ||
+		entries.Get(configentry.KindServiceSplitter, service).IsActive()
 }
 
 // assignVirtual returns a service's row, creating it with the lowest free number if necessary. It

@@ -1,0 +1,31 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/model/configentry"
+)
+
+// waitingEntries lists the config entries whose settings for connections act only after they are written again.
+func (p *checker) waitingEntries(ctx context.Context) {
+	if !p.hasLeader {
+		return
+	}
+	for _, kind := range configentry.RoutingKinds() {
+		var waiting []*configentry.Entry
+		q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx)
+		if _, err := p.client.Raw().Query("/v1/internal/config/waiting/"+kind, &waiting, q); err != nil {
+			return // the agent runs an earlier release
+		}
+		for _, e := range waiting {
+			name := "'" + strings.ReplaceAll(e.Name, "'", `'\''`) + "'"
+			p.advise("routing", fmt.Sprintf("to start it: consul config read -kind %s -name %s | consul config write -", kind, name),
+				"%s %q was stored before all servers ran release 0.3.0, so it does not yet split, place or balance connections",
+				kind, e.Name)
+		}
+	}
+}
