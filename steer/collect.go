@@ -40,7 +40,7 @@ func Split(ctx context.Context, p Policy, legs []Leg) Choice {
 		first := p.unlessTooOld(l.First)
 		return l.Weight > 0 && first.usable()
 	}
-	some := slices.ContainsFunc(legs, serves)
+	some := !p.Fixed && slices.ContainsFunc(legs, serves)
 	waits := make([][]func() Target, len(legs))
 	for n, l := range legs {
 		if some && !serves(l) || p.keepsAll(l.First, true) {

@@ -89,7 +89,7 @@ func (c *Choice) divide() {
 	c.Levels, c.matters = nil, make([]bool, len(c.Targets))
 	for _, l := range legs {
 		for n := l.first; n <= l.reached; n++ {
-			c.matters[n] = l.rank == best || best != rankOwn || n == l.first && c.Targets[n].Weight > 0
+			c.matters[n] = l.rank == best || best != rankOwn || c.Policy.Fixed || n == l.first && c.Targets[n].Weight > 0
 		}
 		for _, level := range l.levels {
 			level.Share *= l.weight / total
@@ -136,7 +136,7 @@ func (c *Choice) leg(first, end int, answering [][]*catalog.Instance) leg {
 	for i := range l.levels {
 		l.levels[i].Share /= kept
 	}
-	if len(answering[first]) == 0 {
+	if len(answering[first]) == 0 && !c.Policy.Fixed {
 		l.rank = rankFailover
 	}
 	if l.weight <= 0 {
@@ -178,6 +178,9 @@ func (c *Choice) use() {
 // which nothing is registered.
 func (p *Policy) levels(t *Target, answering []*catalog.Instance, first bool) []Level {
 	traffic := p.traffic()
+	if t.Nearby && traffic.Prefer == "" {
+		traffic.Prefer = catalog.PreferZone
+	}
 	place := func(*catalog.Instance) Place { return Failover }
 	if first {
 		place = func(i *catalog.Instance) Place { return p.Client.place(traffic.Prefer, t.Datacenter, i) }

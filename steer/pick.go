@@ -65,7 +65,7 @@ func (p *Picker) best(first, end int, seed uint64, free bool) int {
 		if free && !p.free(n) {
 			continue
 		}
-		u, weight := (float64(Mix(seed^p.l.key(n))>>12)+0.5)/(1<<52), p.l.weight(n)
+		u, weight := uniform(seed^p.l.key(n)), p.l.weight(n)
 		if 1-u >= earliest*weight { // 1-u is at most -log(u), so most nodes need no logarithm
 			continue
 		}

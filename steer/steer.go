@@ -17,6 +17,9 @@ type Policy struct {
 	Now     time.Time
 	All     bool // use every target that has instances; of Traffic, only LastResort and MaxStale apply
 	Adopt   bool // without Traffic, use the policy of the first target that has one
+	// Fixed makes a leg without healthy instances use its failover targets before it gives its share to the other legs, as
+	// the legs of Consul's splitters do.
+	Fixed bool
 }
 
 // Client says where a lookup comes from. Unknown fields are empty.

@@ -30,6 +30,8 @@ type Target struct {
 	MaxStale  time.Duration       // a limit of the target's own, beside that of the name's policy
 	Drains    []*catalog.Drain    // those in effect
 	Undefined bool                // no resolver defines the Subset
+	Nearby    bool                // clients prefer their zone, unless the policy has a Prefer
+	Balance   catalog.Balance     // see Balance
 
 	State State
 	Age   time.Duration // time since the instances were confirmed
@@ -74,6 +76,11 @@ func HealthOf(i *catalog.Instance, onlyPassing bool) Health {
 		}
 	}
 	return h
+}
+
+// Same reports whether t and o are the same subset of a service in one datacenter.
+func (t *Target) Same(o *Target) bool {
+	return t.Subset == o.Subset && catalog.EqualFold(t.Service, o.Service) && catalog.EqualFold(t.Datacenter, o.Datacenter)
 }
 
 // Add puts an instance into Instances or Others. Set Drains first.

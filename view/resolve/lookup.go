@@ -20,6 +20,8 @@ type found struct {
 	at      catalog.Target
 	rules   *view.Rules // those whose failover applies, or nil
 	missing bool        // the service is absent or unknown
+
+	splitter *splitter // of the service that was looked up, or nil; a redirect does not lead to another one
 }
 
 // behind marks f as stale if the rules that have led to it are.
@@ -53,8 +55,9 @@ func (f found) limited(from *found) steer.Target {
 // target, if any. It may be called concurrently.
 func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f found) {
 	var policy *catalog.Policy
+	var first *splitter
 	remote, stale := false, false
-	for range maxRedirects {
+	for hop := range maxRedirects {
 		svc, st, err := n.Source(ctx, at.Datacenter, at.Service)
 		stale = stale || st.Stale
 		st.Stale = stale
@@ -65,7 +68,11 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 		if policy == nil || !policy.Own {
 			policy = n.policyOf(at.Service, svc)
 		}
-		f = found{Target: st.Target(err), at: at, missing: svc == nil}
+		routing := rules.Routing()
+		if hop == 0 && routing != nil && len(routing.Split) > 0 {
+			first = &splitter{at, routing.Split}
+		}
+		f = found{Target: st.Target(err), at: at, missing: svc == nil, splitter: first}
 		f.Datacenter, f.Service, f.Policy, f.Err = cmp.Or(at.Datacenter, n.Client.Datacenter), at.Service, policy, err
 		if svc == nil {
 			return f
@@ -84,6 +91,9 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 		f.at.Subset = f.Subset
 		if rules != nil {
 			f.Drains = steer.InEffect(rules.Drains, n.Now, n.spells(f.Datacenter))
+		}
+		if routing != nil {
+			f.Nearby, f.Balance = routing.Nearby, routing.Balance
 		}
 		defining := rules
 		if home != nil && catalog.EqualFold(home.Service, at.Service) {

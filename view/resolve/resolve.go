@@ -93,14 +93,19 @@ func (r *Route) orUnsplit(choose func([]steer.Leg) steer.Choice) steer.Choice {
 func (n *Name) Route(near, far context.Context) *Route {
 	home := n.start(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
 	r := &Route{Policy: steer.Policy{Traffic: home.Policy, Client: n.Client, Now: n.Now}, Rules: home.rules}
-	if n.Datacenter != "" || home.Policy == nil || len(home.Policy.Split) == 0 {
+	var parts []part
+	switch {
+	case n.hasSplit(&home):
+		parts = n.split(far, part{1, home}, nil)
+		r.unsplit = func() steer.Leg { return n.leg(part{1, home}, home) }
+	case home.splitter != nil:
+		parts, r.Policy.Fixed = n.bySplitter(far, part{1, home}, nil), true
+	default:
 		r.Legs = []steer.Leg{n.leg(part{1, home}, home)}
-		return r
 	}
-	for _, p := range n.split(far, part{1, home}, nil) {
+	for _, p := range parts {
 		r.Legs = append(r.Legs, n.leg(p, home))
 	}
-	r.unsplit = func() steer.Leg { return n.leg(part{1, home}, home) }
 	return r
 }
 
@@ -111,7 +116,7 @@ func (n *Name) leg(p part, home found) steer.Leg {
 		p.Lost = false // a name that spells out its datacenter keeps its last known answer
 	}
 	policy := home.Policy
-	if own := p.own(&home); own != nil && (policy.DefaultFailover || len(policy.Failover) == 0) {
+	if own := p.own(&home); own != nil && (policy == nil || policy.DefaultFailover || len(policy.Failover) == 0) {
 		policy = own
 	}
 	p.Target = p.limited(&home)
@@ -153,9 +158,11 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 	above = append(slices.Clip(above), catalog.Fold(whole.Service))
 	for i, l := range legs {
 		p := part{whole.weight * l.Weight / cmp.Or(total, 1), waits[i]()}
-		nested := l.To.Datacenter == "" && l.To.Subset == "" && p.Policy != nil && len(p.Policy.Split) > 0
-		if nested && len(above) < maxNesting && len(parts) < maxLegs && !slices.Contains(above, catalog.Fold(p.Service)) {
-			parts = append(parts, n.split(ctx, p, above)...)
+		if l.To.Service == "" {
+			p.splitter = nil // the policy has won over it
+		}
+		if l.To.Datacenter == "" && l.To.Subset == "" {
+			parts = append(parts, n.divide(ctx, p, above, len(parts))...)
 		} else {
 			parts = append(parts, p)
 		}
