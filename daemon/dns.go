@@ -11,7 +11,9 @@ import (
 	"consul.internal/internal/version"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/steer"
 	"consul.internal/view"
+	"consul.internal/view/resolve"
 	"go.uber.org/zap"
 )
 
@@ -26,6 +28,11 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller,
 	}
+	preloader := resolve.NewPreloader(d.views.all, resolve.Name{
+		Client: steer.Client{Datacenter: d.settings.Node.Datacenter}, Datacenters: deps.Datacenters, Joining: deps.Joining,
+	})
+	d.wg.Go(func() { preloader.Run(ctx) })
+	deps.Virtual = preloader.Want
 	deps.Agent = zone.Agent{Node: d.settings.Node.Name, ID: d.nodeID}
 	if l := d.settings.Node.Locality; l != nil {
 		deps.Agent.Locality = *l

@@ -29,18 +29,20 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/rpc"
+	"consul.internal/view"
 )
 
 // Deps holds the dependencies of a Server. The caller owns and closes them.
 type Deps struct {
 	Source  zone.Source
 	Logger  *zap.Logger
-	Shuffle zone.Shuffle                                   // optional; the default is math/rand
-	Random  func() uint64                                  // see zone.Options
-	Execute zone.Execute                                   // optional; nil disables prepared queries
-	Hides   func(ctx context.Context, service string) bool // see zone.Options
-	Far     func() bool                                    // see zone.Options
-	Joining func() bool                                    // see zone.Options
+	Shuffle zone.Shuffle                                     // optional; the default is math/rand
+	Random  func() uint64                                    // see zone.Options
+	Execute zone.Execute                                     // optional; nil disables prepared queries
+	Hides   func(ctx context.Context, service string) bool   // see zone.Options
+	Virtual func(datacenter string, endpoints *view.Service) // see zone.Options
+	Far     func() bool                                      // see zone.Options
+	Joining func() bool                                      // see zone.Options
 	Agent   zone.Agent
 	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
 	// known.
@@ -154,7 +156,7 @@ func (s *Server) compile(cfg Config) *live {
 	opt := cfg.options()
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
 	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
-	opt.Random = s.deps.Random
+	opt.Random, opt.Virtual = s.deps.Random, s.deps.Virtual
 	if s.fast != nil && opt.Datacenters != nil {
 		opt.Datacenters = s.listDatacenters
 	}

@@ -85,5 +85,8 @@ func (q *query) virtual(svc *view.Service) Reply {
 				q.name.Label, q.name.Datacenter))
 		}
 	}
+	if q.z.opt.Virtual != nil {
+		q.z.opt.Virtual(q.name.Datacenter, svc)
+	}
 	return Reply{Answer: []dns.RR{addrRR(q.name.Owner, a, q.z.nodeTTL)}}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/view"
 )
 
 // SOA holds the timer values of the zone's SOA record, in seconds.
@@ -45,6 +46,8 @@ type Options struct {
 	// Hides reports whether ACLs hide a service, in which case queries for its mesh names fail, as
 	// in Consul. Optional.
 	Hides func(ctx context.Context, service string) bool
+	// Virtual is called with the endpoints of a service whose virtual address is answered. It must not wait. Optional.
+	Virtual func(datacenter string, endpoints *view.Service)
 
 	Agent      Agent
 	NoPolicies bool // ignore traffic policies; drains still apply

@@ -1,0 +1,136 @@
+package resolve
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
+	"consul.internal/view"
+)
+
+const (
+	// preloadAgain is the time after which a service is loaded again although its rules are the same. Those of its targets
+	// may have changed.
+	preloadAgain = time.Minute
+	// maxPreloads limits the services that wait to be loaded, and those that a Preloader remembers.
+	maxPreloads = 4096
+	// preloaders is the number of services that are loaded at once, so that a slow datacenter does not hold up the others.
+	preloaders = 4
+	// preloadTries is how often a load is tried. The views wait only briefly for each name, but keep a late answer.
+	preloadTries = 3
+)
+
+// Views has the names of the mesh.
+type Views interface {
+	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+	Document(ctx context.Context, datacenter string, s view.Subject) (*changefeed.Document, view.State, error)
+}
+
+// Preloader looks up what the proxy needs for a virtual address, when DNS answers with that address. The views then have it
+// even if the servers are lost before the first connection.
+type Preloader struct {
+	views Views
+	name  Name
+	wake  chan struct{} // capacity preloaders
+
+	mu      sync.Mutex
+	waiting map[catalog.Target]bool
+	loaded  map[catalog.Target]preload
+}
+
+// preload says when, and with which rules, a service was last loaded.
+type preload struct {
+	rules *view.Rules
+	at    time.Time
+}
+
+// NewPreloader returns a Preloader for an agent. Of agent, it uses Client, Datacenters and Joining.
+func NewPreloader(views Views, agent Name) *Preloader {
+	return &Preloader{
+		views: views, name: agent, wake: make(chan struct{}, preloaders),
+		waiting: map[catalog.Target]bool{}, loaded: map[catalog.Target]preload{},
+	}
+}
+
+// Want asks for the service with the given endpoints to be loaded. It does not wait.
+func (p *Preloader) Want(datacenter string, endpoints *view.Service) {
+	to, now := catalog.Target{Service: catalog.Fold(endpoints.Name)}, time.Now()
+	if !catalog.EqualFold(datacenter, p.name.Client.Datacenter) {
+		to.Datacenter = catalog.Fold(datacenter)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := p.loaded[to]; last.rules == endpoints.Rules && now.Sub(last.at) < preloadAgain || len(p.waiting) >= maxPreloads {
+		return
+	}
+	if len(p.loaded) >= maxPreloads {
+		clear(p.loaded)
+	}
+	p.loaded[to], p.waiting[to] = preload{endpoints.Rules, now}, true
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run loads the wanted services until ctx is done.
+func (p *Preloader) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range preloaders {
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				if to, ok := p.next(); ok {
+					for try := 0; try < preloadTries && !p.load(ctx, to); try++ {
+					}
+					continue
+				}
+				select {
+				case <-p.wake:
+				case <-ctx.Done():
+				}
+			}
+		})
+	}
+}
+
+func (p *Preloader) next() (catalog.Target, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for to := range p.waiting {
+		delete(p.waiting, to)
+		return to, true
+	}
+	return catalog.Target{}, false
+}
+
+// load looks up the owner of a service's address, all its targets, and their intentions for "consul explain". It returns
+// false if an answer is still missing.
+func (p *Preloader) load(ctx context.Context, to catalog.Target) bool {
+	var late atomic.Bool
+	note := func(err error) {
+		if err != nil && !errors.Is(err, fault.NotFound) && !errors.Is(err, fault.Denied) {
+			late.Store(true)
+		}
+	}
+	n := p.name
+	n.Service, n.Datacenter, n.Now = to.Service, to.Datacenter, time.Now()
+	n.Source = func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
+		svc, st, err := p.views.Endpoints(ctx, datacenter, service)
+		note(err)
+		return svc, st, err
+	}
+	if svc, _, _ := n.Source(ctx, to.Datacenter, to.Service); svc.Mesh() != nil {
+		_, _, err := p.views.Document(ctx, to.Datacenter, view.Subject{Kind: view.KindOwner, Name: svc.Mesh().Virtual})
+		note(err)
+	}
+	for _, t := range n.Route(ctx, ctx).Exhaust(ctx).Used {
+		_, _, _ = p.views.Document(ctx, "", view.PolicySubject(t.Service)) // connections do not need it
+	}
+	return !late.Load()
+}
