@@ -15,6 +15,7 @@ type connectFile struct {
 	Enabled               *bool          `hcl:"enabled" doc:"enable service certificates and intentions"`
 	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecar proxies for local services inside the agent"`
 	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 where the built-in proxy accepts connections to virtual addresses; -1 disables it"`
+	PostQuantum           *bool          `hcl:"post_quantum" doc:"make the built-in proxy offer the key exchange X25519MLKEM768 to its peers, which slows new connections"`
 	CAProvider            *string        `hcl:"ca_provider" doc:"provider that holds the CA's keys: consul or vault; read only when the CA is first created"`
 	CAConfig              map[string]any `hcl:"ca_config" doc:"CA settings (see docs/ca.md); read only when the CA is first created"`
 	MeshGatewayFederation *bool          `hcl:"enable_mesh_gateway_wan_federation" later:"mesh" doc:"reach other datacenters through mesh gateways"`

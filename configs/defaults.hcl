@@ -167,6 +167,7 @@ connect {
   enabled       = true
   builtin_proxy = false
   redirect_port = 21999
+  post_quantum  = false
 }
 
 peering {

@@ -22,6 +22,9 @@ func (r *resolver) builtinProxy(s *Settings) {
 						"unless \"consul connect proxy\" runs its sidecar", svc.Name)
 			}
 		}
+		if value(f.Connect.PostQuantum) {
+			r.warnf("connect.post_quantum", "connect.post_quantum has no effect without connect.builtin_proxy = true")
+		}
 		return
 	}
 	if !s.Connect.Enabled {
@@ -29,6 +32,7 @@ func (r *resolver) builtinProxy(s *Settings) {
 	}
 	s.Agent.ProxyBind = s.Addresses.Bind.String()
 	s.Connect.Proxy = &proxy.Config{Datacenter: s.Node.Datacenter, Bind: s.Agent.ProxyBind, TranslateWAN: s.Node.TranslateWANAddrs}
+	s.Connect.Proxy.PostQuantum = value(f.Connect.PostQuantum)
 	switch port := value(f.Connect.RedirectPort); {
 	case port > 65535 || port == 0:
 		r.errorf("connect.redirect_port", "connect.redirect_port cannot be %d: use 1 to 65535, or -1 for none", port)

@@ -93,6 +93,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/operator/usage", opr.usage),
 		edge.Get("/v1/internal/acl/agent", grd.agentRead(agt.reviewTokens)),
 		edge.Get("/v1/internal/connect/proxy", grd.agentRead(agt.proxyStatus)),
+		edge.Get("/v1/internal/connect/route/", grd.agentRead(agt.explainRoute)),
 		edge.Put("/v1/internal/service-virtual-ip", cat.assignVirtual),
 		edge.Put(lacksPath, agt.lacks),
 		edge.GetPut(dns.ExplainPath, grd.agentRead(dns.Explain(s.Base, s.deps.DNS))),

@@ -54,6 +54,7 @@ type fixture struct {
 	policies  map[string]*Policy
 	instances []*catalog.Instance
 	resolver  *catalog.Resolver
+	routing   *catalog.Routing
 }
 
 // patient keeps a busy machine from running into the default time limits.
@@ -171,7 +172,7 @@ func (f *fixture) Policy(_ context.Context, service string) (*Policy, error) {
 func (f *fixture) Endpoints(_ context.Context, _, service string) (*view.Service, view.State, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()
-	return view.NewEndpoints(service, slices.Clone(f.instances), &changefeed.Mesh{Resolver: f.resolver}), view.State{}, nil
+	return view.NewEndpoints(service, slices.Clone(f.instances), &changefeed.Mesh{Resolver: f.resolver, Routing: f.routing}), view.State{}, nil
 }
 
 func (f *fixture) Query(context.Context, string, string, string) (Result, error) {

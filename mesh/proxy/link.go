@@ -27,6 +27,7 @@ type link struct {
 	began     time.Time
 	handshake *list.Element // element of Proxy.handshakes; guarded by Proxy.mu
 	limit     *atomic.Int64 // connection counter to decrement on release; may be nil
+	load      *atomic.Int64 // likewise, of the instance that was dialed
 
 	// The following fields are set before established becomes true.
 	pair    Pair
@@ -144,6 +145,9 @@ func (l *link) abort() {
 func (l *link) release() {
 	if l.limit != nil {
 		l.limit.Add(-1)
+	}
+	if l.load != nil {
+		l.load.Add(-1)
 	}
 	if l.established.Load() {
 		l.counts.open.Add(-1)

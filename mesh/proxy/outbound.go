@@ -143,6 +143,7 @@ type attempts struct {
 	lastResort bool // find has returned failing instances
 	failed     map[*endpoint]bool
 	rejections int
+	kept       *steer.Share // the first instance that has turned the caller away, or nil
 	last       error
 }
 
@@ -207,9 +208,13 @@ func (a *attempts) exhausted() bool {
 	return a.rejections >= maxRejections || time.Since(a.began) > maxSetup || a.p.life.Err() != nil
 }
 
-// try dials instances until one accepts the connection. If none does, it returns the last error.
+// try dials instances until one accepts the connection. If none does, it returns the last error, and prefers that
+// of an instance which has turned the caller away.
 func (a *attempts) try(found []group) error {
 	for {
+		if a.kept != nil {
+			found = within(found, a.kept)
+		}
 		e, more := a.route.pick(a.p, found, a.failed)
 		if e == nil {
 			return a.last
@@ -221,20 +226,28 @@ func (a *attempts) try(found []group) error {
 		err := a.reach(e, time.Now().Add(cmp.Or(a.limits.timeout, timeout)))
 		a.route.report(e, err)
 		if err == nil {
+			a.load = &e.open
 			if a.lastResort {
 				a.p.traffic.onLastResort(a.pair)
 			}
 			return nil
 		}
+		e.open.Add(-1)
 		if a.failed == nil {
 			a.failed = map[*endpoint]bool{}
 		}
-		a.failed[e], a.last = true, err
-		if reasonOf(err) == reasonDenied {
-			a.rejections++
+		a.failed[e] = true
+		if a.kept == nil || turnedAway(err) {
+			a.last = err
+		}
+		if turnedAway(err) {
+			a.kept = cmp.Or(a.kept, a.shareOf(e, found))
+			if reasonOf(err) != reasonLimit {
+				a.rejections++
+			}
 		}
 		if a.exhausted() {
-			return err
+			return a.last
 		}
 	}
 }
@@ -258,9 +271,8 @@ func (a *attempts) reach(e *endpoint, deadline time.Time) error {
 	}
 	_ = c.SetDeadline(time.Time{})
 	switch alert, _ := errors.AsType[*net.OpError](err); {
-	case alert != nil && alert.Op == "remote error" && a.wire.ours:
-		return refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s",
-			c.RemoteAddr(), a.pair.Source, e.service)
+	case alert != nil && alert.Op == "remote error":
+		return a.alerted(c.RemoteAddr(), e.service, alert.Err)
 	case reasonOf(err) == reasonCertificate:
 		return refuse(reasonCertificate, "%s: %w", c.RemoteAddr(), err)
 	case reasonOf(err) == reasonNoInstance:
@@ -268,7 +280,7 @@ func (a *attempts) reach(e *endpoint, deadline time.Time) error {
 	case err != nil:
 		return refuse(reasonUnreachable, "no instance accepts the connection; the handshake with %s failed: %w", c.RemoteAddr(), err)
 	case status[0] == statusFull:
-		return refuse(reasonLimit, "%s has reached a limit of its service-defaults", c.RemoteAddr())
+		return rejection{refuse(reasonLimit, "%s has reached a limit of its service-defaults", c.RemoteAddr())}
 	case status[0] == statusNoPort:
 		return refuse(reasonNoInstance, "the instance at %s has no port named %q", c.RemoteAddr(), a.route.port)
 	case status[0] != statusConnected:

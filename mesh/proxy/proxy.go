@@ -33,6 +33,7 @@ type Config struct {
 	Bind         string // default bind address for sidecars
 	Redirect     string // host:port to which virtual addresses are redirected; "" disables them
 	TranslateWAN bool   // reach remote datacenters at their WAN addresses
+	PostQuantum  bool   // offer a post-quantum key exchange to peers
 
 	// Node, NodeID and Locality are the agent's. Traffic policies use them for Prefer and Sticky.
 	Node, NodeID string
@@ -209,7 +210,7 @@ func (p *Proxy) prepare() {
 		for _, to := range s.upstreams {
 			if err == nil && !to.query {
 				p.sharesOf(ctx, to)
-				p.routeOf(ctx, s, to).Exhaust(ctx) // errors are reported when a connection is attempted
+				p.preload(ctx, s, to)
 			}
 		}
 		cancel()

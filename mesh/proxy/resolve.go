@@ -79,9 +79,7 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 		c = r.Exhaust(ctx)
 	}
 	if len(c.Used) == 0 {
-		home := r.Legs[0].First
-		return nil, cmp.Or(c.Err, home.Err,
-			fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
+		return nil, errNoInstance(r, &c)
 	}
 	a.lastResort = c.Resort >= steer.ResortLast
 	found, retries := p.firstGroups(c), c.Retries()
@@ -89,6 +87,13 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 		found = append(found, retries...)
 	}
 	return found, nil
+}
+
+// errNoInstance says why a choice has no instance.
+func errNoInstance(r *resolve.Route, c *steer.Choice) error {
+	home := r.Legs[0].First
+	return cmp.Or(c.Err, home.Err,
+		fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
 }
 
 // firstGroups returns the instances that have a share. With Sticky, the one that DNS gives this agent's loopback clients comes

@@ -32,6 +32,7 @@ type route struct {
 	open, pending atomic.Int64
 	lastQuery     atomic.Pointer[Result]
 	port          string // as in the target
+	source        uint64 // the steer.Key of the caller
 	first         int    // random starting offset, so that machines do not all pick the same instance first
 
 	mu        sync.Mutex // guards the fields below, and the endpoints
@@ -65,6 +66,7 @@ type instance struct {
 // endpoint tracks an instance's failures, load-balancing credit and TLS session.
 type endpoint struct {
 	instance
+	open     atomic.Int64 // connections, with those that are being set up
 	offered  time.Time
 	credit   float64 // current weight in the smooth weighted round-robin
 	failures int     // consecutive failures
@@ -83,7 +85,7 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 		if len(s.routes) >= maxRoutes {
 			maps.DeleteFunc(s.routes, func(_ target, r *route) bool { return r.open.Load() == 0 })
 		}
-		r = &route{port: to.port, first: rand.IntN(1 << 16), endpoints: map[instance]*endpoint{}}
+		r = &route{port: to.port, source: p.sourceOf(s), first: rand.IntN(1 << 16), endpoints: map[instance]*endpoint{}}
 		s.routes[to] = r
 	}
 	s.mu.Unlock()
@@ -100,6 +102,10 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 	}
 	return r, r.limits
 }
+
+// sourceOf returns the key that stands for a sidecar's programs where Consul hashes the source address. That address is
+// 127.0.0.1 on every machine.
+func (p *Proxy) sourceOf(s *sidecar) uint64 { return steer.Key(p.cfg.Datacenter, p.cfg.Node, s.name) }
 
 // limitsOf merges the settings of an upstream with those in service-defaults.
 func (s *sidecar) limitsOf(to target, policy *Policy) limits {
@@ -132,8 +138,9 @@ func (r *route) degraded() bool {
 }
 
 // pick returns the next instance to try, or nil, and reports whether more candidates remain. It
-// uses weighted round-robin within the first group that has a candidate. Failed instances are
-// skipped, and ejected instances are a last resort.
+// uses weighted round-robin within the first group that has a candidate, and then the target's
+// Balance. Failed instances are skipped, and ejected instances are a last resort. The caller must
+// decrement the open count of the result when its connection ends.
 func (r *route) pick(p *Proxy, found []group, failed map[*endpoint]bool) (best *endpoint, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,9 +151,10 @@ func (r *route) pick(p *Proxy, found []group, failed map[*endpoint]bool) (best *
 			left += len(g)
 			continue
 		}
-		total := 0.0
-		for n := range g {
-			s := g[(n+r.first)%len(g)]
+		total, drawn := 0.0, 0
+		for offset := range g {
+			n := (offset + r.first) % len(g)
+			s := g[n]
 			e := r.endpoint(r.instanceOf(p, s))
 			e.offered = now
 			if failed[e] {
@@ -161,18 +169,28 @@ func (r *route) pick(p *Proxy, found []group, failed map[*endpoint]bool) (best *
 			}
 			total += s.Share
 			if e.credit += s.Share; best == nil || e.credit > best.credit {
-				best = e
+				best, drawn = e, n
 			}
 		}
 		if best != nil {
 			best.credit -= total
+			n := steer.Balance(g, drawn, r.source, func(n int) (int64, bool) {
+				e := r.endpoint(r.instanceOf(p, g[n]))
+				return e.open.Load(), !failed[e] && !now.Before(e.ejected)
+			})
+			if n != drawn {
+				best = r.endpoint(r.instanceOf(p, g[n]))
+			}
 		}
 	}
 	if now.Sub(r.pruned) > unusedTime {
 		r.pruned = now
-		maps.DeleteFunc(r.endpoints, func(_ instance, e *endpoint) bool { return now.Sub(e.offered) > unusedTime })
+		maps.DeleteFunc(r.endpoints, func(_ instance, e *endpoint) bool { return now.Sub(e.offered) > unusedTime && e.open.Load() == 0 })
 	}
-	return cmp.Or(best, ejected), left > 1
+	if best = cmp.Or(best, ejected); best != nil {
+		best.open.Add(1)
+	}
+	return best, left > 1
 }
 
 func (r *route) endpoint(i instance) *endpoint {
@@ -196,8 +214,8 @@ func (p *Proxy) instanceOf(t *steer.Target, i *catalog.Instance) instance {
 	return out
 }
 
-// report records the result of a connection attempt. An instance that responds with a denial or
-// a limit error is still healthy and is not ejected.
+// report records the result of a connection attempt. An instance that turns the caller away
+// is still healthy and is not ejected.
 func (r *route) report(e *endpoint, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -205,7 +223,7 @@ func (r *route) report(e *endpoint, err error) {
 		e.failures, e.ejected = 0, time.Time{}
 		return
 	}
-	if reason := reasonOf(err); reason == reasonDenied || reason == reasonLimit {
+	if turnedAway(err) {
 		return
 	}
 	e.failures++
@@ -213,6 +231,14 @@ func (r *route) report(e *endpoint, err error) {
 		e.ejected = time.Now().Add(r.limits.ejection)
 		r.ejected = e.ejected
 	}
+}
+
+// keyExchanges returns what the proxy offers to its peers. It accepts all that Go does.
+func (p *Proxy) keyExchanges() []tls.CurveID {
+	if p.cfg.PostQuantum {
+		return []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256}
+	}
+	return []tls.CurveID{tls.CurveP256} // supported by every peer, and the fastest curve in Go
 }
 
 // clientConfig returns the TLS config for an instance. It is cached to allow session resumption.
@@ -227,7 +253,7 @@ func (r *route) clientConfig(p *Proxy, e *endpoint, st *state) *tls.Config {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return st.Leaf, nil },
 		ClientSessionCache:   tls.NewLRUClientSessionCache(1),
 		MinVersion:           st.policy.minVersion(Outbound),
-		CurvePreferences:     []tls.CurveID{tls.CurveP256}, // supported by every peer, and the fastest curve in Go
+		CurvePreferences:     p.keyExchanges(),
 
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, // the identity is a URI, which VerifyConnection checks

@@ -2,7 +2,6 @@ package intention
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/hashicorp/consul/api"
@@ -54,35 +53,4 @@ func checkCommand(a *command.App) *command.Command {
 		return 0
 	}
 	return c
-}
-
-// Explain prints which intention decides connections from args[0] to args[1], and returns
-// the exit code.
-func Explain(c *command.Command, client *api.Client, args []string) int {
-	names, err := serviceNames(args)
-	var d intention.Decision
-	if err == nil {
-		d, err = decide(c, client, names)
-	}
-	if err != nil {
-		c.Fail("Error explaining which intention applies to the connection: %s", err)
-		return 1
-	}
-	c.Say("%s: %s => %s", verdict(d.Allowed), names[0], names[1])
-	c.Say("Reason: %s", d.Why())
-	if len(d.Intentions) > 0 {
-		rows := [][]string{{"Decides", "Intention", "Precedence", "Description"}}
-		for _, i := range d.Intentions {
-			rows = append(rows, []string{"no", i.String(), fmt.Sprint(i.Precedence), i.Description})
-		}
-		rows[1][0] = "yes"
-		c.Say("")
-		c.Table(rows)
-	}
-	if !d.Allowed {
-		c.Say("\nTo allow it, give the source %q the action allow in the service-intentions entry %q.", names[0], names[1])
-	}
-	explainInstances(c, client, names[1])
-	explainProxy(c, client, names[0], names[1])
-	return 0
 }

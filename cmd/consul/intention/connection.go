@@ -13,10 +13,79 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// explainInstances prints the instances of service that accept mesh connections.
-func explainInstances(c *command.Command, client *api.Client, service string) {
+// Explain prints where connections from args[0] to args[1] go, and which intentions decide them. It returns the exit code.
+func Explain(c *command.Command, client *api.Client, args []string) int {
+	const failed = "Error explaining which intention applies to the connection: %s"
+	names, err := serviceNames(args)
+	if err != nil {
+		c.Fail(failed, err)
+		return 1
+	}
+	route := routeOf(c, client, names)
+	offline := route != nil && route.Stale
+	targets := reached(c, route, names[1])
+	for n, t := range targets {
+		pair := names[0] + " => " + names[1]
+		if !strings.EqualFold(t.Service, names[1]) {
+			pair += ", which leads to " + cmp.Or(t.Service, "a service that the token may not read")
+		}
+		if n > 0 {
+			c.Say("")
+		}
+		if t.Decision == nil && t.Service != "" {
+			d, err := decide(c, client, [2]string{names[0], t.Service})
+			switch {
+			case err == nil:
+				t.Decision = &d
+			case !offline && len(targets) == 1:
+				c.Fail(failed, err)
+				return 1
+			}
+		}
+		explainDecision(c, pair, names[0], t)
+	}
+	if route != nil {
+		explainRoute(c, route)
+	}
+	for _, t := range targets {
+		if !offline && t.Service != "" {
+			explainInstances(c, client, t.Service, route == nil && len(targets) == 1)
+		}
+	}
+	if route == nil && len(targets) > 1 {
+		explainShares(c, names[1], nil)
+	}
+	explainProxy(c, client, names[0], names[1])
+	return 0
+}
+
+// explainDecision prints the intentions that decide connections from source to a target.
+func explainDecision(c *command.Command, pair, source string, t proxy.ExplainedTarget) {
+	d := t.Decision
+	if d == nil {
+		c.Say("Unknown: %s\nReason: its intentions cannot be read here; the destination's proxy decides, and its log says how", pair)
+		return
+	}
+	c.Say("%s: %s", verdict(d.Allowed), pair)
+	c.Say("Reason: %s", d.Why())
+	if len(d.Intentions) > 0 {
+		rows := [][]string{{"Decides", "Intention", "Precedence", "Description"}}
+		for _, i := range d.Intentions {
+			rows = append(rows, []string{"no", i.String(), fmt.Sprint(i.Precedence), i.Description})
+		}
+		rows[1][0] = "yes"
+		c.Say("")
+		c.Table(rows)
+	}
+	if !d.Allowed {
+		c.Say("\nTo allow it, give the source %q the action allow in the service-intentions entry %q.", source, t.Service)
+	}
+}
+
+// explainInstances prints the instances of service that accept mesh connections, and optionally their shares.
+func explainInstances(c *command.Command, client *api.Client, service string, shares bool) {
 	all, _, err := client.Health().Connect(service, "", false, c.Query())
-	if err == nil {
+	if err == nil && shares {
 		defer explainShares(c, service, all)
 	}
 	switch {

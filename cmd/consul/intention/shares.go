@@ -22,20 +22,29 @@ func (t steeredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.RoundTripper.RoundTrip(r)
 }
 
-// explainShares prints where connections go, unless the usable instances among all get equal parts of them.
-func explainShares(c *command.Command, service string, all []*api.ServiceEntry) {
-	const mostShown = 10
+// share is an instance with its part of the connections.
+type share struct {
+	api.ServiceEntry
+	Share float64
+}
+
+// sharesOf returns how the agent divides the connections to a service.
+func sharesOf(c *command.Command, service string) (shares []share, err error) {
 	cfg := api.DefaultConfig()
 	client, ok := c.OpenWith(cfg)
 	if !ok {
-		return
+		return nil, nil
 	}
 	cfg.HttpClient.Transport = steeredTransport{cfg.HttpClient.Transport}
-	var shares []struct {
-		api.ServiceEntry
-		Share float64
-	}
-	if _, err := client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query()); err != nil {
+	_, err = client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query())
+	return shares, err
+}
+
+// explainShares prints where connections go, unless the usable instances among all get equal parts of them.
+func explainShares(c *command.Command, service string, all []*api.ServiceEntry) {
+	const mostShown = 10
+	shares, err := sharesOf(c, service)
+	if err != nil {
 		c.Say("\nThe shares of the instances could not be read: %s", err)
 		return
 	}

@@ -31,7 +31,7 @@ func TestSharesAreShown(t *testing.T) {
 		c := (&command.App{Out: &out, Err: &out}).New("consul test", "", "").WithClient(true)
 		c.Do = func([]string) int {
 			client, _ := c.Open()
-			explainInstances(c, client, "db")
+			explainInstances(c, client, "db", true)
 			return 0
 		}
 		c.Run([]string{"-http-addr=" + agent.URL})

@@ -1,0 +1,82 @@
+package proxy
+
+import (
+	"errors"
+	"net"
+	"reflect"
+	"slices"
+	"time"
+
+	"consul.internal/steer"
+)
+
+// rejection is the error of a healthy instance that has turned the caller away: for an intention, for the caller's
+// certificate, or for a limit.
+type rejection struct{ error }
+
+func (r rejection) Unwrap() error { return r.error }
+
+func turnedAway(err error) bool {
+	_, is := errors.AsType[rejection](err)
+	return is
+}
+
+// shareOf returns the share for which e was picked.
+func (a *attempts) shareOf(e *endpoint, found []group) *steer.Share {
+	for _, g := range found {
+		for n := range g {
+			if a.route.instanceOf(a.p, g[n]) == e.instance {
+				return &g[n]
+			}
+		}
+	}
+	return nil
+}
+
+// within returns the instances that may be tried after that of kept has turned the caller away. Only health leads to another
+// target or to a drained instance.
+func within(found []group, kept *steer.Share) []group {
+	drained := func(s *steer.Share) bool { return s.Target.DrainOf(s.Instance) != nil }
+	out := make([]group, len(found))
+	for n, g := range found {
+		out[n] = slices.DeleteFunc(slices.Clone(g), func(s steer.Share) bool {
+			return !s.Target.Same(kept.Target) || drained(&s) && !drained(kept)
+		})
+	}
+	return out
+}
+
+// The TLS alerts that concern the caller, from RFC 8446, section 6.
+const (
+	alertBadCertificate         = 42
+	alertUnsupportedCertificate = 43
+	alertCertificateRevoked     = 44
+	alertCertificateExpired     = 45
+	alertCertificateUnknown     = 46
+	alertUnknownCA              = 48
+	alertAccessDenied           = 49
+	alertCertificateRequired    = 116
+)
+
+// alerted returns the error for a TLS alert from an instance of a service.
+func (a *attempts) alerted(peer net.Addr, service string, alert error) error {
+	var code uint64
+	if v := reflect.ValueOf(alert); v.CanUint() { // crypto/tls does not export the type
+		code = v.Uint()
+	}
+	switch code {
+	case alertBadCertificate, alertAccessDenied:
+		// A proxy of any release sends bad_certificate for a denial too, because crypto/tls offers no other alert.
+		if own := a.state.Leaf.Leaf; own != nil && (time.Now().Before(own.NotBefore) || time.Now().After(own.NotAfter)) {
+			return rejection{refuse(reasonCertificate, "%s rejects the certificate of %s, which is valid from %s to %s; "+
+				"check the clock, the servers and the service's token", peer, a.pair.Source, own.NotBefore.UTC(), own.NotAfter.UTC())}
+		}
+		return rejection{refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s",
+			peer, a.pair.Source, service)}
+	case alertUnsupportedCertificate, alertCertificateRevoked, alertCertificateExpired, alertCertificateUnknown, alertUnknownCA,
+		alertCertificateRequired:
+		return rejection{refuse(reasonCertificate, "%s rejects the certificate of %s; check the roots and the clock there: %w",
+			peer, a.pair.Source, alert)}
+	}
+	return refuse(reasonHandshake, "%s has ended the TLS handshake; compare its TLS settings with those of the mesh: %w", peer, alert)
+}
