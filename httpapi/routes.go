@@ -13,6 +13,7 @@ import (
 	"consul.internal/httpapi/machine"
 	"consul.internal/httpapi/metricsproxy"
 	"consul.internal/httpapi/records"
+	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 )
 
@@ -109,7 +110,8 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/status/leader", sts.leader),
 		edge.Get("/v1/status/peers", sts.peers),
 	}, acl.Routes(s.Base), metricsproxy.Routes(s.Base, s.config().Metrics), configRoutes(s.Base),
-		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead), intentions.Routes(s.Base),
+		connect.Routes(s.Base, s.deps.Connect, grd.operatorRead),
+		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
 		records.Routes(s.Base, s.deps.OwnDNS))
 }

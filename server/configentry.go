@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
 	"consul.internal/internal/warning"
 	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store"
@@ -88,15 +90,20 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	if err := configentry.Admit(s.store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
 		return nil, cmp.Or(s.verifyLeader(ctx), err) // a follower's entries may be outdated
 	}
+	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
+		return nil, err
+	}
+	_, replaced := s.store.State().ConfigEntries().Get(nil, kind, name)
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		change.Put = s.activated(in.Put)
 		out.Done, err = store.ChangeConfig(ctx, s.store, change)
 		switch {
 		case out.Done && in.Put != nil:
-			out.Warnings = s.warnings(change.Put)
+			out.Warnings = append(intention.TrialWarnings(replaced, in.Put, time.Now()), s.warnings(change.Put)...)
 		case out.Done:
-			out.Warnings = configentry.DeletionWarnings(s.store.State().ConfigEntries().Set(), kind, name)
+			out.Warnings = append(intention.TrialWarnings(replaced, nil, time.Now()),
+				configentry.DeletionWarnings(s.store.State().ConfigEntries().Set(), kind, name)...)
 		}
 		return 0, err
 	})

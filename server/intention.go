@@ -118,7 +118,9 @@ func (s intentionOps) edit(ctx context.Context, by rpc.Target, op intention.Op, 
 	if intention.Empty(e) {
 		return &fsm.ChangeConfig{Kind: e.Kind, Name: destination, CAS: &index}, nil
 	}
-	if err = e.Prepare(); err == nil && op != intention.Delete && op != intention.DeleteByID {
+	// What only restricts must also work on an entry that an earlier release has stored and Admit refuses.
+	restricts := op == intention.Delete || op == intention.DeleteByID || op == intention.SetTrial && i.Meta[intention.TrialKey] == ""
+	if err = e.Prepare(); err == nil && !restricts {
 		err = configentry.Admit(entries, e.Kind, e.Name, e)
 	}
 	return &fsm.ChangeConfig{Put: e, CAS: &index}, err
@@ -221,8 +223,9 @@ func (s intentionOps) check(ctx context.Context, in *rpc.IntentionCheckRequest) 
 			return 0, err
 		}
 		index, list := s.to(ws, in.Destination)
+		_, own := s.store.State().ConfigEntries().Get(ws, configentry.KindServiceIntentions, in.Destination)
 		out.Decision = intention.Decide(list, in.Source, in.Destination,
-			intention.Default{Policy: s.cfg.DefaultIntention, ACLAllow: v.DefaultAllow()})
+			intention.Default{Policy: s.cfg.DefaultIntention, ACLAllow: v.DefaultAllow()}).During(intention.TrialOf(own), time.Now())
 		if !v.MayRead(acl.Intention, in.Destination) {
 			out.Decision.Intentions = nil
 		}

@@ -96,10 +96,13 @@ func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error)
 	if namespace != intention.Namespace { // intentions exist only for the default namespace
 		d = intention.Decide(nil, source, in.Target, d.Default)
 	}
+	if d.OnTrial() {
+		a.onTrial(source, in.Target, d)
+	}
 	return struct {
 		Authorized bool
 		Reason     string
-	}{d.Allowed, d.Reason()}, err
+	}{d.Allowed || d.OnTrial(), d.Reason()}, err
 }
 
 // parseClient returns the namespace and service of a SPIFFE ID.

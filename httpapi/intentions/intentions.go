@@ -12,9 +12,10 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-// Routes returns the routes for managing and evaluating intentions.
-func Routes(b *edge.Base) []edge.Route {
-	a := handlers{b}
+// Routes returns the routes for managing and evaluating intentions. The authorize route calls onTrial for each denied
+// connection that a trial lets through.
+func Routes(b *edge.Base, onTrial func(source, destination string, d intention.Decision)) []edge.Route {
+	a := handlers{b, onTrial}
 	return []edge.Route{
 		edge.On("/v1/agent/connect/authorize", a.authorize, http.MethodPost),
 		edge.On("/v1/connect/intentions", a.all, http.MethodGet, http.MethodPost),
@@ -23,10 +24,14 @@ func Routes(b *edge.Base) []edge.Route {
 		edge.On("/v1/connect/intentions/exact", a.exact, http.MethodGet, http.MethodPut, http.MethodDelete),
 		edge.Get("/v1/connect/intentions/match", a.match),
 		edge.Get("/v1/internal/intentions/explain/", a.explain),
+		edge.On("/v1/internal/intentions/trial/", a.trial, http.MethodPut, http.MethodDelete),
 	}
 }
 
-type handlers struct{ *edge.Base }
+type handlers struct {
+	*edge.Base
+	onTrial func(source, destination string, d intention.Decision)
+}
 
 // maxMatch limits the number of names in a match request, since each may match every intention.
 const maxMatch = 256

@@ -149,6 +149,7 @@ var definitions = append(replications(), []Definition{
 	{MeshOpen, "gauge", "connections", "side,source,destination", "Open connections of the built-in proxy."},
 	{MeshReceived, "counter", "bytes", "side,source,destination", "Bytes that local applications have received through the proxy."},
 	{MeshSent, "counter", "bytes", "side,source,destination", "Bytes that local applications have sent through the proxy."},
+	{MeshTrial, "counter", "connections", "source,destination", "Denied connections that a trial of intentions has let through."},
 	{QueryApply, "timer", "ms", "", "Duration of prepared query writes."},
 	{QueryExecute, "timer", "ms", "", "Time taken to execute prepared queries."},
 	{QueryExecuteRemote, "timer", "ms", "", "Time taken to execute prepared queries on behalf of other datacenters."},

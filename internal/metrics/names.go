@@ -88,6 +88,7 @@ const (
 	MeshOpen             = "mesh.proxy.open"
 	MeshReceived         = "mesh.proxy.received_bytes"
 	MeshSent             = "mesh.proxy.sent_bytes"
+	MeshTrial            = "mesh.proxy.trial"
 	QueryApply           = "prepared-query.apply"
 	QueryExecute         = "prepared-query.execute"
 	QueryExecuteRemote   = "prepared-query.execute_remote"

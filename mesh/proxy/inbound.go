@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"consul.internal/model/intention"
 )
 
 // protocol is the ALPN name negotiated between two built-in proxies. After the handshake, the
@@ -32,12 +34,13 @@ type denial struct {
 
 func (d denial) Unwrap() error { return d.error }
 
-// authorize returns an error unless the intentions allow connections from source.
-func (p *Policy) authorize(source string) error {
-	if d := p.Decide(source); !d.Allowed {
-		return denial{refuse(reasonDenied, "%s; see: consul explain %s %s", d.Why(), source, p.service), source}
+// authorize returns an error unless the intentions allow connections from source, or are on trial.
+func (p *Policy) authorize(source string) (intention.Decision, error) {
+	d := p.Decide(source)
+	if !d.Allowed && !d.OnTrial() {
+		return d, denial{refuse(reasonDenied, "%s; see: consul explain %s %s", d.Why(), source, p.service), source}
 	}
-	return nil
+	return d, nil
 }
 
 func (p *Proxy) serverConfig(st *state) *tls.Config {
@@ -49,7 +52,8 @@ func (p *Proxy) serverConfig(st *state) *tls.Config {
 			if err != nil {
 				return err
 			}
-			return st.policy.authorize(id.Service)
+			_, err = st.policy.authorize(id.Service)
+			return err
 		},
 	}
 	ours := others.Clone()
@@ -84,7 +88,7 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 	// Authorize again: the peer can drag out the handshake, and intentions may have changed meanwhile.
 	enforced := p.enforced.Load()
 	if err == nil {
-		err = p.reauthorize(l)
+		err = l.obey(p.judge(l.pair, st.policy))
 	}
 	if err == nil {
 		err = l.reachProgram(st)
@@ -154,30 +158,50 @@ func (l *link) reachProgram(st *state) error {
 	return err
 }
 
-// reauthorize returns an error if the current intentions deny an inbound link. If they are
-// unavailable, for example after the agent has left the catalog, the previous decision stands.
-func (p *Proxy) reauthorize(l *link) error {
-	policy, err := p.deps.Source.Policy(p.life, l.pair.Destination)
-	if err != nil {
-		return nil
-	}
-	return policy.authorize(l.pair.Source)
+// ruling is what the intentions say about the inbound connections of one pair.
+type ruling struct {
+	intention.Decision
+	known   bool  // false if the intentions are unavailable
+	refusal error // nil if the connections may go on
 }
 
-// enforce closes the inbound connections that the intentions deny.
+// judge applies the current intentions to a pair. If they are unavailable, for example after the agent has left the
+// catalog, it applies fallback, which may be nil.
+func (p *Proxy) judge(pair Pair, fallback *Policy) ruling {
+	policy, err := p.deps.Source.Policy(p.life, pair.Destination)
+	if err != nil {
+		policy = fallback
+	}
+	if policy == nil {
+		return ruling{}
+	}
+	d, err := policy.authorize(pair.Source)
+	return ruling{d, true, err}
+}
+
+// obey returns an error if r denies an inbound link. Without intentions the previous decision stands, but a trial still ends.
+func (l *link) obey(r ruling) error {
+	if !r.known {
+		return l.trialOver()
+	}
+	l.noteTrial(r.Decision)
+	return r.refusal
+}
+
+// enforce closes the inbound connections that the intentions deny. It also runs once per Config.Sweep, which ends trials.
 func (p *Proxy) enforce() {
 	p.enforced.Add(1)
-	verdicts := map[Pair]error{}
+	rulings := map[Pair]ruling{}
 	for _, l := range p.allLinks() {
 		if !l.established.Load() || l.pair.Side != Inbound {
 			continue
 		}
-		err, known := verdicts[l.pair]
-		if !known {
-			err = p.reauthorize(l)
-			verdicts[l.pair] = err
+		r, ok := rulings[l.pair]
+		if !ok {
+			r = p.judge(l.pair, nil)
+			rulings[l.pair] = r
 		}
-		if err != nil {
+		if err := l.obey(r); err != nil {
 			l.end(refuse(reasonRevoked, "%w", err))
 		}
 	}

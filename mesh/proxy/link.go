@@ -44,6 +44,8 @@ type link struct {
 	active      atomic.Bool  // data was transferred since the last call to inspect
 	plainFailed atomic.Bool  // a write consumed plain's ECONNRESET, so its reader will see a clean EOF
 
+	trialUntil atomic.Pointer[time.Time] // set while only a trial lets the link through
+
 	// The following fields are used only by inspect.
 	silentSince time.Time
 	orphaned    bool

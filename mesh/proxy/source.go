@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -71,13 +72,15 @@ type Policy struct {
 	entries    []*configentry.Entry
 	intentions []*intention.Intention
 	fallback   intention.Default
+	trial      intention.Trial
 }
 
 // NewPolicy builds the Policy for service, ignoring entries that do not apply to that service.
 func NewPolicy(service string, entries []*configentry.Entry, fallback intention.Default) *Policy {
 	p := &Policy{service: service, entries: entries, fallback: fallback}
-	p.intentions = intention.Of(p.entry(configentry.KindServiceIntentions, service),
-		p.entry(configentry.KindServiceIntentions, intention.Wildcard))
+	own := p.entry(configentry.KindServiceIntentions, service)
+	p.intentions = intention.Of(own, p.entry(configentry.KindServiceIntentions, intention.Wildcard))
+	p.trial = intention.TrialOf(own)
 	return p
 }
 
@@ -92,9 +95,9 @@ func (p *Policy) entry(kind, name string) *configentry.Entry {
 	return nil
 }
 
-// Decide determines whether source may connect to the policy's service.
+// Decide determines whether source may connect to the policy's service now. A trial ends by this machine's clock.
 func (p *Policy) Decide(source string) intention.Decision {
-	return intention.Decide(p.intentions, source, p.service, p.fallback)
+	return intention.Decide(p.intentions, source, p.service, p.fallback).During(p.trial, time.Now())
 }
 
 // minVersion returns the lowest TLS version that the "mesh" config entry allows for side.

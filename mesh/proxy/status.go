@@ -35,6 +35,7 @@ type PairStatus struct {
 	Open                                int64
 	Connections, Errors, Sent, Received uint64
 	LastError                           string
+	OnTrial                             uint64 `json:",omitempty"` // denied connections that a trial has let through
 }
 
 // Status probes the virtual address redirect and returns a snapshot of sidecars and traffic.
@@ -67,7 +68,7 @@ func (t *traffic) status() (all []PairStatus) {
 	defer t.mu.Unlock()
 	for p, c := range t.pairs {
 		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(),
-			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string))})
+			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string)), c.trial.Load()})
 	}
 	compact.Sort(all, func(a, b PairStatus) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(b.Side, a.Side))

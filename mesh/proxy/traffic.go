@@ -93,6 +93,7 @@ type counts struct {
 	setup                         *metrics.Timer
 	open                          atomic.Int64
 	total, failed, sent, received atomic.Uint64
+	trial                         atomic.Uint64 // denied connections that a trial has let through
 	lastError                     atomic.Pointer[string]
 }
 

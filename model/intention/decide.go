@@ -3,6 +3,7 @@ package intention
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Default is the policy for connections that match no intention.
@@ -33,6 +34,8 @@ type Decision struct {
 	// if the token may not read them.
 	Intentions []*Intention `json:",omitempty"`
 	Default    Default
+	// TrialUntil is set while the destination is on trial. It does not change Allowed; see OnTrial.
+	TrialUntil *time.Time `json:",omitempty"`
 }
 
 // Decide authorizes a connection at layer 4. The intentions must be sorted by precedence, as
@@ -65,6 +68,13 @@ func (d Decision) WithDefault(fallback Default) Decision {
 
 // Reason returns the explanation that /v1/agent/connect/authorize reports for d.
 func (d Decision) Reason() string {
+	if d.OnTrial() {
+		return fmt.Sprintf("On trial until %s, otherwise denied: %s", Trial{*d.TrialUntil}, d.reason())
+	}
+	return d.reason()
+}
+
+func (d Decision) reason() string {
 	switch {
 	case !d.Matched && d.Default.Policy != "":
 		return "Default intention policy"
@@ -84,6 +94,13 @@ func (d Decision) Reason() string {
 
 // Why describes the intention or default that decided d, for logs and "consul explain".
 func (d Decision) Why() string {
+	if d.OnTrial() {
+		return fmt.Sprintf("%s; a trial lets the connection through until %s", d.why(), Trial{*d.TrialUntil})
+	}
+	return d.why()
+}
+
+func (d Decision) why() string {
 	switch {
 	case !d.Matched && d.Default.Policy != "":
 		return "no intention applies, and default_intention_policy is " + d.Default.Policy

@@ -25,6 +25,10 @@ const (
 	DeleteByID Op = "delete-id"
 )
 
+// SetTrial gives a destination the trial in the Meta of the operation's intention, or ends its trial if TrialKey is missing.
+// Unlike a write of the whole entry, it keeps the IDs of the intentions.
+const SetTrial Op = "trial"
+
 // Edit applies op to a copy of old, the config entry for i's destination, and returns the copy.
 // If the destination has no intentions, old is nil. The caller must validate the result.
 func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configentry.Entry, error) {
@@ -36,6 +40,22 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 			return nil, err
 		}
 	}
+	dropPlaceholder(e.Body.ServiceIntentions)
+	var err error
+	if op == SetTrial {
+		err = setTrial(e, i.Meta[TrialKey], now)
+	} else {
+		err = editSource(e, op, i, now)
+	}
+	if err != nil {
+		return nil, err
+	}
+	keepTrial(e, now)
+	return e, nil
+}
+
+// editSource applies op to the source of e that i identifies.
+func editSource(e *configentry.Entry, op Op, i *Intention, now time.Time) error {
 	body := e.Body.ServiceIntentions
 	at := slices.IndexFunc(body.Sources, func(s *configentry.Source) bool {
 		if op == UpdateByID || op == DeleteByID {
@@ -62,9 +82,9 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 	}
 	switch {
 	case err != nil:
-		return nil, err
+		return err
 	case src == nil && at < 0:
-		return e, nil
+		return nil
 	case src == nil:
 		body.Sources = slices.Delete(body.Sources, at, at+1)
 	case at < 0:
@@ -79,10 +99,10 @@ func Edit(old *configentry.Entry, op Op, i *Intention, now time.Time) (*configen
 	if op == Put || op == Delete {
 		body.DropIDs()
 	}
-	return e, nil
+	return nil
 }
 
-// Empty reports whether e has no intentions left and should therefore be deleted.
+// Empty reports whether e has neither an intention nor a trial left, and should therefore be deleted.
 func Empty(e *configentry.Entry) bool { return len(sources(e)) == 0 }
 
 // checkPut rejects fields that can be set only on the config entry as a whole. The at parameter

@@ -62,7 +62,9 @@ func Of(entries ...*configentry.Entry) []*Intention {
 	var all []*Intention
 	for _, e := range entries {
 		for _, src := range sources(e) {
-			all = append(all, fromSource(e, src))
+			if !isPlaceholder(src) {
+				all = append(all, fromSource(e, src))
+			}
 		}
 	}
 	slices.SortFunc(all, func(a, b *Intention) int {
@@ -84,7 +86,8 @@ func fromSource(e *configentry.Entry, src *configentry.Source) *Intention {
 		ID: src.LegacyID, Description: src.Description,
 		SourceNS: cmp.Or(src.Namespace, Namespace), SourceName: src.Name, DestinationNS: Namespace, DestinationName: e.Name,
 		SourcePartition: src.Partition, SourcePeer: src.Peer, SourceSamenessGroup: src.SamenessGroup, SourceType: src.Type,
-		Action: src.Action, Permissions: src.Permissions, JWT: e.Body.ServiceIntentions.JWT, Meta: e.Meta, Precedence: src.Precedence,
+		Action: src.Action, Permissions: src.Permissions, JWT: e.Body.ServiceIntentions.JWT, Precedence: src.Precedence,
+		Meta: withoutTrial(e.Meta),
 	}
 	if len(src.LegacyMeta) > 0 {
 		i.Meta = src.LegacyMeta

@@ -26,7 +26,9 @@ func verdict(allowed bool) string {
 func checkCommand(a *command.App) *command.Command {
 	c := a.New("consul intention check [options] SRC DST", "Tests whether a service may connect to another",
 		`Prints Allowed or Denied. The exit code is 0 if connections from SRC to DST are allowed,
-1 if they are denied, and 2 after an error. "consul explain SRC DST" gives the reason.`).WithClient(true)
+1 if they are denied, and 2 after an error. "consul explain SRC DST" gives the reason.
+If DST is on trial, a second line says so. The first line and the exit code tell what
+applies after the trial.`).WithClient(true)
 	c.Do = func(args []string) int {
 		names, err := serviceNames(args)
 		if err != nil {
@@ -47,6 +49,9 @@ func checkCommand(a *command.App) *command.Command {
 			return 2
 		}
 		c.Say("%s", verdict(d.Allowed))
+		if d.TrialUntil != nil {
+			c.Say("On trial: denied connections to %s are let through until %s.", names[1], intention.Trial{Until: *d.TrialUntil})
+		}
 		if !d.Allowed {
 			return 1
 		}

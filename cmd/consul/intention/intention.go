@@ -22,6 +22,7 @@ func Commands() command.Set {
 		"intention get":    getCommand,
 		"intention list":   listCommand,
 		"intention match":  matchCommand,
+		"intention trial":  trialCommand,
 	}
 }
 

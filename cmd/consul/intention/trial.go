@@ -1,0 +1,83 @@
+package intention
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/model/configentry"
+	"consul.internal/model/intention"
+)
+
+const trialPath = "/v1/internal/intentions/trial/"
+
+func trialCommand(a *command.App) *command.Command {
+	c := a.New("consul intention trial [options] [DST]", "Lets denied connections to a service through for a time",
+		`Puts the intentions of DST on trial. Connections that they or the default policy deny
+are logged, counted and let through until the trial ends. Certificates are still checked.
+The token needs intentions:write for DST. Without arguments the command lists the trials.
+
+    $ consul intention trial -for 2h db
+    $ consul intention trial
+    $ consul intention trial -end db`).WithClient(true)
+	length := c.Flags.Duration("for", 0, "Start a trial that ends after this time, at most 168h. It replaces a running one.")
+	end := c.Flags.Bool("end", false, "End the trial now.")
+	c.Exclusive("for", "end")
+	c.Do = func(args []string) int {
+		changes := *end || *length != 0
+		if changes && len(args) != 1 || !changes && len(args) != 0 {
+			return c.UsageError("Error: give -for or -end and then one destination, or nothing to list the trials")
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		if !changes {
+			return listTrials(c, client)
+		}
+		var trial intention.Trial
+		var err error
+		if *end {
+			_, err = client.Raw().Delete(trialPath+args[0], c.Query())
+		} else {
+			_, err = client.Raw().Write(trialPath+args[0], map[string]string{"For": length.String()}, &trial, c.Write())
+		}
+		switch status, _ := errors.AsType[api.StatusError](err); {
+		case status.Code == http.StatusNotFound:
+			c.Fail("Error changing the trial of %s: the agent runs a release without trials; upgrade it first", args[0])
+			return 1
+		case err != nil:
+			c.Fail("Error changing the trial of %s: %s", args[0], err)
+			return 1
+		case *end:
+			c.Say("The intentions of %s are enforced.", args[0])
+		default:
+			c.Say("Denied connections to %s are let through until %s.", args[0], trial)
+		}
+		return 0
+	}
+	return c
+}
+
+func listTrials(c *command.Command, client *api.Client) int {
+	var entries []*configentry.Entry
+	if _, err := client.Raw().Query("/v1/config/"+configentry.KindServiceIntentions, &entries, c.Query()); err != nil {
+		c.Fail("Error listing the trials: %s", err)
+		return 1
+	}
+	rows, now := [][]string{{"Destination", "Until", "Left"}}, time.Now()
+	for _, e := range entries {
+		if t := intention.TrialOf(e); t.Running(now) {
+			rows = append(rows, []string{e.Name, t.String(), t.Until.Sub(now).Round(time.Second).String()})
+		}
+	}
+	if len(rows) == 1 {
+		c.Say("No service whose intentions the token may read is on trial.")
+		return 0
+	}
+	c.Table(rows)
+	return 0
+}

@@ -1,0 +1,42 @@
+package intentions
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/model/intention"
+)
+
+// trial puts the intentions of the destination in the path on trial for the duration in the body (PUT), or ends the trial
+// (DELETE).
+func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
+	i := intention.Intention{DestinationName: r.PathValue("item")}
+	if i.DestinationName == "" {
+		return nil, edge.BadRequest("The path must end in the name of the destination")
+	}
+	var trial intention.Trial
+	if r.Method == http.MethodPut {
+		var in struct{ For string }
+		if err := edge.Decode(r, &in); err != nil {
+			return nil, err
+		}
+		length, err := time.ParseDuration(in.For)
+		if err != nil || length < time.Second || length > intention.MaxTrial {
+			return nil, edge.BadRequest(fmt.Sprintf("A trial cannot last %.64q: give a duration from 1s to %.0fh",
+				in.For, intention.MaxTrial.Hours()))
+		}
+		trial.Until = time.Now().Add(length).Round(time.Second).UTC()
+		i.Meta = map[string]string{intention.TrialKey: trial.String()}
+	}
+	_, err := a.apply(r, intention.SetTrial, i)
+	switch {
+	case err != nil && strings.Contains(err.Error(), "Invalid Intention operation"): // only the text identifies this refusal
+		return nil, fmt.Errorf("the leader of the primary datacenter runs a release without trials: upgrade all servers first (%w)", err)
+	case r.Method == http.MethodDelete:
+		return true, err
+	}
+	return trial, err
+}
