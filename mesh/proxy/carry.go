@@ -137,6 +137,13 @@ func (s *sender) try(fd uintptr) bool {
 // running, because that socket may still hold an unread response.
 type writeError struct{ error }
 
+func (e writeError) Unwrap() error { return e.error }
+
+// timedOut reports whether the kernel has given up on a peer. It then returns the last ICMP error, if there was one.
+func timedOut(err error) bool {
+	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
 // direction is one half of an established link.
 type direction struct {
 	*link
@@ -192,8 +199,10 @@ func (d *direction) park(raw syscall.RawConn) bool {
 func (d *direction) ended(err error) {
 	l := d.link
 	switch _, writing := err.(writeError); {
+	case writing && timedOut(err): // the write has consumed the error, so the socket's reader would see a clean end
+		l.end(refuse(reasonBroken, "the receiver has vanished: %w", err))
 	case err == io.EOF || writing:
-	case errors.Is(err, syscall.ETIMEDOUT), err == io.ErrUnexpectedEOF:
+	case timedOut(err), err == io.ErrUnexpectedEOF:
 		l.end(refuse(reasonBroken, "the peer at %s has vanished or reset the connection: %w", d.from.RemoteAddr(), err))
 	default:
 		l.abort()

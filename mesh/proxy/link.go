@@ -49,6 +49,7 @@ type link struct {
 	// The following fields are used only by inspect.
 	silentSince time.Time
 	orphaned    bool
+	unanswered  time.Time // when inspect first saw that the peer does not acknowledge; zero if it does
 
 	mu      sync.Mutex
 	dialed  stream // the outgoing socket; nil until dial succeeds
@@ -198,15 +199,38 @@ func (l *link) end(err error) {
 	l.abort()
 }
 
+func keepAlive(c stream, idle, interval time.Duration, count int) {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: interval, Count: count})
+	}
+}
+
+// maxUnanswered is how long a peer may leave data unacknowledged. With a sweep every 5s, a
+// vanished peer is noticed within 14s.
+const maxUnanswered = 9 * time.Second
+
+// vanished reports whether the peer has stopped acknowledging; silence is the result of unansweredFor.
+// Keepalives cover only connections with nothing to send, and TCP_USER_TIMEOUT would also cut
+// a peer that is merely slow to read. Two inspections must agree, because after a long pause the
+// first one may catch a packet whose acknowledgment is on its way.
+func (l *link) vanished(now time.Time, silence time.Duration) bool {
+	switch waited := now.Sub(l.unanswered); {
+	case silence == 0:
+		l.unanswered = time.Time{}
+	case silence < waited: // the peer has answered in between, or this is the first time
+		l.unanswered = now
+	default:
+		return silence >= maxUnanswered && waited >= maxUnanswered/3
+	}
+	return false
+}
+
 // inspect enforces the timeouts on an established link.
 func (l *link) inspect(now time.Time) {
 	first := l.silentSince.IsZero()
 	if first { // enable keepalives only now, so that short connections avoid the system calls
-		for _, c := range []stream{l.plain, l.wire.stream} {
-			if tcp, ok := c.(*net.TCPConn); ok {
-				_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3})
-			}
-		}
+		keepAlive(l.plain, 30*time.Second, 10*time.Second, 3)
+		keepAlive(l.wire.stream, 5*time.Second, 2*time.Second, 4)
 	}
 	if l.active.Swap(false) || first || l.directions.Load() == 2 {
 		l.silentSince = now
@@ -214,6 +238,8 @@ func (l *link) inspect(now time.Time) {
 	switch {
 	case l.orphaned:
 		l.end(refuse(reasonBroken, "the sidecar of %s was deregistered", l.sidecar.name))
+	case l.vanished(now, unansweredFor(l.wire.stream)):
+		l.end(refuse(reasonBroken, "the peer at %s has vanished: it has acknowledged nothing for %v", l.wire.RemoteAddr(), maxUnanswered))
 	case now.Sub(l.silentSince) >= l.p.cfg.HalfClosed:
 		l.end(refuse(reasonBroken, "one direction was closed, and the other has been silent for %v", l.p.cfg.HalfClosed))
 	}

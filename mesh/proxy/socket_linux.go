@@ -3,7 +3,10 @@ package proxy
 import (
 	"io"
 	"syscall"
+	"time"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // The sockets are non-blocking, so these calls can use RawSyscall and bypass the scheduler, which
@@ -26,4 +29,24 @@ func writeNow(fd uintptr, p []byte) (int, error) {
 		return 0, errno
 	}
 	return int(n), nil
+}
+
+// unansweredFor returns how long c's peer has been silent, if it owes an acknowledgment, and otherwise 0.
+// A peer with a full buffer owes none: it answers the kernel's window probes, which become rare.
+func unansweredFor(c stream) (silence time.Duration) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0
+	}
+	_ = raw.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err != nil || info.State == unix.BPF_TCP_CLOSE { // a closed socket may still hold data to read
+			return
+		}
+		heard := min(info.Last_ack_recv, info.Last_data_recv)
+		if info.Unacked > 0 && info.Last_data_sent < heard || info.Notsent_bytes > 0 && info.Probes > 1 {
+			silence = time.Duration(heard) * time.Millisecond
+		}
+	})
+	return silence
 }

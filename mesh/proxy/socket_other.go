@@ -5,6 +5,7 @@ package proxy
 import (
 	"io"
 	"syscall"
+	"time"
 )
 
 func readNow(fd uintptr, p []byte) (int, error) {
@@ -19,3 +20,6 @@ func writeNow(fd uintptr, p []byte) (int, error) {
 	n, err := syscall.Write(int(fd), p)
 	return max(n, 0), err
 }
+
+// unansweredFor returns 0: on this platform the kernel decides when to give up on unacknowledged data.
+func unansweredFor(stream) time.Duration { return 0 }
