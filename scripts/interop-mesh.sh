@@ -34,6 +34,7 @@ echo "nameserver 127.0.0.2" >"$work/resolv.conf"
 		ip link set lo up
 		mount -t tmpfs none /sys/fs/cgroup
 		mount -t cgroup2 none /sys/fs/cgroup
+		mkdir /sys/fs/cgroup/init.scope # as systemd does, so that this counts as a whole machine
 		mount --bind "$MESH_WORK/resolv.conf" /etc/resolv.conf
 		systemd/mesh-redirect start
 		mesh.test -test.v -test.timeout 30m -test.run "$0" -test.skip "$1"

@@ -13,6 +13,12 @@ import (
 // overflowUID is the UID that the kernel reports for users in another user namespace.
 const overflowUID = 65534
 
+// unknownUID stands for a user above 65535 that no rule names. No user has this number.
+const unknownUID = 1<<32 - 1
+
+// Finding is a shortcoming of the host that affects how callers are identified.
+type Finding struct{ Problem, Cure string }
+
 // Caller identifies the local process that opened a connection.
 type Caller struct {
 	UID    uint32
@@ -47,12 +53,17 @@ func (c Caller) inContainer() bool {
 }
 
 // String formats the caller's user and unit for logging.
-func (c Caller) String() string {
+func (c Caller) String() string { return c.user() + ", unit " + cmp.Or(c.Unit(), "none") }
+
+func (c Caller) user() string {
+	if c.UID == unknownUID {
+		return "user unknown"
+	}
 	name := strconv.FormatUint(uint64(c.UID), 10)
 	if u, err := user.LookupId(name); err == nil {
 		name += " (" + u.Username + ")"
 	}
-	return fmt.Sprintf("user %s, unit %s", name, cmp.Or(c.Unit(), "none"))
+	return "user " + name
 }
 
 // Rule maps local processes to a service by systemd unit, cgroup or user.
@@ -73,7 +84,7 @@ func NewRule(service, unit, name string) (Rule, error) {
 		name = u.Uid
 	}
 	uid, err := strconv.ParseUint(name, 10, 32)
-	if err != nil {
+	if err != nil || uid == unknownUID {
 		return r, fmt.Errorf("connect.user: /etc/passwd has no user %q; create the user, or write its number", name)
 	}
 	r.uid = int64(uid)

@@ -58,11 +58,11 @@ func TestKernel(t *testing.T) {
 		}
 		defer c.Close()
 		_ = program.(interface{ CloseWrite() error }).CloseWrite()
-		if who, err := k.Of(c, netip.AddrPort{}); err != nil || int(who.UID) != os.Geteuid() {
+		if who, err := k.Of(c, netip.AddrPort{}, nil); err != nil || int(who.UID) != os.Geteuid() {
 			t.Errorf("%s, half closed: %v, %v", network, who, err)
 		}
 		_ = program.Close()
-		if who, err := k.Of(c, netip.AddrPort{}); errors.Is(err, errVanished) != (network == "tcp") {
+		if who, err := k.Of(c, netip.AddrPort{}, nil); errors.Is(err, errVanished) != (network == "tcp") {
 			t.Errorf("%s, closed: %v, %v", network, who, err)
 		}
 	}

@@ -7,29 +7,39 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 var errVanished = errors.New(
 	"the caller (user unknown, unit unknown) has closed its socket already, or is in another network namespace; " +
-		"a program that closes right after sending needs an upstream with local_bind_socket_path")
+		"a program that closes right after sending needs the unit consul-mesh; see: consul doctor")
 
 // Kernel identifies the processes behind local connections. The zero value is ready to use, and
 // a Kernel is safe for concurrent use.
 type Kernel struct {
 	cgroups cgroups
+	users   users
+	trusted atomic.Bool // testStamps has succeeded
 
-	mu    sync.Mutex // guards the fields below
-	open  bool
-	diag  int // a NETLINK_SOCK_DIAG socket, if open
-	reply [4096]byte
+	testing sync.Mutex // guards failed
+	failed  time.Time  // when trustsStamps last ran testStamps in vain
+
+	mu       sync.Mutex   // guards the fields below
+	redirect net.Listener // the listener for virtual addresses; may be nil
+	open     bool
+	diag     int // a NETLINK_SOCK_DIAG socket, if open
+	reply    [4096]byte
 }
 
-// Close releases the netlink socket.
+// Close stops watching the cgroups and releases the netlink socket.
 func (k *Kernel) Close() error {
+	k.cgroups.close()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.open {
@@ -39,8 +49,13 @@ func (k *Kernel) Close() error {
 	return unix.Close(k.diag)
 }
 
-func control(c net.Conn, do func(fd int) error) error {
-	raw, err := c.(syscall.Conn).SyscallConn()
+// control calls do with the descriptor of a connection or listener.
+func control(c any, do func(fd int) error) error {
+	socket, ok := c.(syscall.Conn)
+	if !ok {
+		return fmt.Errorf("%T is no socket", c)
+	}
+	raw, err := socket.SyscallConn()
 	if err != nil {
 		return err
 	}
@@ -59,31 +74,60 @@ func Destination(c net.Conn) (to netip.AddrPort, err error) {
 	return to, err
 }
 
-// Of identifies the caller of an accepted TCP or Unix connection. The dialed address is the
-// result of Destination, or zero if the connection was not redirected.
-func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort) (Caller, error) {
-	from, tcp := c.RemoteAddr().(*net.TCPAddr)
-	if !tcp {
+// Of identifies the caller of an accepted TCP or Unix connection, once. The dialed address is the
+// result of Destination, or zero if the connection was not redirected. The rules are those that the
+// caller will be matched against.
+func (k *Kernel) Of(c net.Conn, dialed netip.AddrPort, rules []Rule) (Caller, error) {
+	if c.LocalAddr().Network() != "tcp" {
 		return k.ofUnix(c)
 	}
-	uid, cgroup, err := k.lookUp(from.AddrPort(), cmp.Or(dialed, c.LocalAddr().(*net.TCPAddr).AddrPort()))
-	if err != nil {
-		return Caller{}, err
+	from, local := addrPort(c.RemoteAddr()), addrPort(c.LocalAddr())
+	var s stamp
+	if local.Addr().IsLoopback() {
+		_ = control(c, func(fd int) error { s = savedStamp(fd); return nil })
 	}
-	// Make sure c is still connected: after a reset, another process may have reused the port.
+	var uid uint32
+	switch {
+	case s == stamp{} || !k.trustsStamps():
+		var id uint64
+		var err error
+		if uid, id, err = k.lookUp(from, cmp.Or(dialed, local)); err != nil {
+			return Caller{}, err
+		}
+		if s.cgroup = 0; id != 0 {
+			s.cgroup = cgroupHash(id)
+		}
+	case !isLocal(from.Addr(), dialed.Addr()):
+		return Caller{}, fmt.Errorf("the caller at %s is on another machine or in another network namespace", from)
+	default:
+		if uid = k.users.uid(s.user, rules); uid == unknownUID { // the log should name the user
+			if owner, _, err := k.lookUp(from, cmp.Or(dialed, local)); err == nil && userHash(owner) == s.user {
+				uid = owner
+			}
+		}
+	}
+	// Make sure c is still connected: after a reset, another connection may have reused the port.
 	if control(c, func(fd int) error { _, err := unix.Getpeername(fd); return err }) != nil {
-		return Caller{}, errVanished
+		return Caller{}, errors.New("the caller has reset its connection already")
 	}
-	return k.withCgroup(uid, cgroup)
+	return k.withCgroup(uid, s.cgroup)
 }
 
-func (k *Kernel) withCgroup(uid uint32, id uint64) (Caller, error) {
-	path, ok := k.cgroups.path(id)
+// withCgroup returns the caller with a cgroup's hash, which is 0 if the kernel reports no cgroups.
+func (k *Kernel) withCgroup(uid uint32, hash uint64) (Caller, error) {
+	if hash == 0 {
+		return Caller{UID: uid}, nil
+	}
+	path, ok := k.cgroups.path(hash)
 	if !ok {
-		return Caller{}, fmt.Errorf(
-			"the caller (user %d, unit unknown) is in a cgroup that has ended or that the agent cannot see in /sys/fs/cgroup", uid)
+		return Caller{}, errHidden(uid)
 	}
 	return Caller{uid, path}, nil
+}
+
+func errHidden(uid uint32) error {
+	return fmt.Errorf("the caller (%s) is in a cgroup that has ended or that the proxy cannot see in /sys/fs/cgroup; see: consul doctor",
+		Caller{UID: uid}.user())
 }
 
 // ofUnix identifies a Unix socket's peer from the credentials recorded at connect time.
@@ -100,9 +144,12 @@ func (k *Kernel) ofUnix(c net.Conn) (who Caller, err error) {
 		}
 		if info.Cgroupid == 0 {
 			who = Caller{cred.Uid, cgroupOfProcess(cred)}
+			if strings.HasPrefix(who.Cgroup+"/", "/../") { // outside of this cgroup namespace, so perhaps in a container
+				return errHidden(cred.Uid)
+			}
 			return nil
 		}
-		who, err = k.withCgroup(cred.Uid, info.Cgroupid)
+		who, err = k.withCgroup(cred.Uid, cgroupHash(info.Cgroupid))
 		return err
 	})
 	return who, err
@@ -113,6 +160,7 @@ const (
 	diagRequestSize = 56 // struct inet_diag_req_v2
 	diagMessageSize = 72 // struct inet_diag_msg
 	diagCgroupID    = 21 // INET_DIAG_CGROUP_ID
+	loopbackIndex   = 1  // LOOPBACK_IFINDEX
 )
 
 // lookUp returns the UID and cgroup ID of the TCP socket with the given local (from) and
@@ -132,7 +180,8 @@ func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err
 	binary.BigEndian.PutUint16(req[10:], to.Port())
 	copy(req[12:], from.Addr().Unmap().AsSlice())
 	copy(req[28:], to.Addr().Unmap().AsSlice())
-	binary.NativeEndian.PutUint64(req[48:], ^uint64(0)) // INET_DIAG_NOCOOKIE
+	binary.NativeEndian.PutUint32(req[44:], loopbackIndex) // also finds sockets with SO_BINDTODEVICE
+	binary.NativeEndian.PutUint64(req[48:], ^uint64(0))    // INET_DIAG_NOCOOKIE
 
 	k.mu.Lock()
 	defer k.mu.Unlock()

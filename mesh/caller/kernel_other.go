@@ -18,7 +18,18 @@ type Kernel struct{}
 func (*Kernel) Close() error { return nil }
 
 // Of is not supported on this platform and always returns an error.
-func (*Kernel) Of(net.Conn, netip.AddrPort) (Caller, error) { return Caller{}, errUnsupported }
+func (*Kernel) Of(net.Conn, netip.AddrPort, []Rule) (Caller, error) { return Caller{}, errUnsupported }
+
+// Prepare is a no-op on this platform.
+func (*Kernel) Prepare(net.Listener, bool) error { return nil }
+
+// CheckCgroups reports that this platform cannot identify callers.
+func (*Kernel) CheckCgroups() *Finding {
+	return &Finding{"the proxy can identify calling programs only on Linux", "remove connect.user and connect.unit"}
+}
+
+// CheckStamps returns nil: CheckCgroups has the finding for this platform.
+func (*Kernel) CheckStamps() *Finding { return nil }
 
 // Destination is not supported on this platform and always returns an error.
 func Destination(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, errUnsupported }

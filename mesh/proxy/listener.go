@@ -63,6 +63,7 @@ func (p *Proxy) listen(l *listener) {
 	if err != nil {
 		return
 	}
+	p.expectCallers(l, opened)
 	s := &socket{Listener: opened}
 	s.owner.Store(l)
 	l.socket = s

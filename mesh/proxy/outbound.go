@@ -85,7 +85,7 @@ func (p *Proxy) serveVirtual(l *link) {
 // identify returns the sidecar that belongs to the local process that opened l.
 func (p *Proxy) identify(l *link, dialed netip.AddrPort) (*sidecar, caller.Caller, error) {
 	all, at := p.callers.Load(), 0
-	who, err := p.kernel.Of(l.accepted, dialed)
+	who, err := p.kernel.Of(l.accepted, dialed, all.rules)
 	if err == nil {
 		at, err = caller.Match(all.rules, who)
 	}

@@ -86,6 +86,8 @@ type Proxy struct {
 	draining atomic.Bool
 	callers  atomic.Pointer[callers]
 
+	hostWarned atomic.Bool // warnOfHost has logged
+
 	mu         sync.Mutex // guards the fields below
 	links      map[*link]struct{}
 	handshakes list.List // *link values whose peers are not yet verified, oldest first
@@ -231,6 +233,7 @@ func (p *Proxy) sweep() {
 		}
 	}
 	p.setup.Unlock()
+	p.warnOfHost()
 	now := time.Now()
 	for _, l := range p.allLinks() {
 		if l.established.Load() {

@@ -21,6 +21,7 @@ type Status struct {
 	Names    string
 	Sidecars []SidecarStatus
 	Traffic  []PairStatus
+	Host     HostStatus
 }
 
 // SidecarStatus identifies a sidecar and lists its current errors.
@@ -40,7 +41,7 @@ type PairStatus struct {
 
 // Status probes the virtual address redirect and returns a snapshot of sidecars and traffic.
 func (p *Proxy) Status(ctx context.Context) *Status {
-	return &Status{p.probe(ctx), p.sidecarStatus(), p.traffic.status()}
+	return &Status{p.probe(ctx), p.sidecarStatus(), p.traffic.status(), p.hostStatus()}
 }
 
 func (p *Proxy) sidecarStatus() (all []SidecarStatus) {

@@ -27,6 +27,12 @@ func (p *checker) builtinProxy(ctx context.Context) {
 			p.fault("proxy", `see "Troubleshooting" in docs/mesh.md`, "%s: %s", s.ID, problem)
 		}
 	}
+	if f := status.Host.Cgroups; f != nil {
+		p.fault("proxy", f.Cure, "%s", f.Problem)
+	}
+	if f := status.Host.Stamps; f != nil && status.Names != "missing" { // the advice below covers that case
+		p.advise("proxy", f.Cure, "%s", f.Problem)
+	}
 	switch status.Names {
 	case "missing":
 		p.advise("proxy", "systemctl enable --now consul-mesh; if it is active, restart it",

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -67,7 +68,7 @@ func TestCallers(t *testing.T) {
 	must(run(as(userB, "mesh.test", "drop", socket, "from B")...))
 	must(0, machine.cmd.Process.Signal(syscall.SIGCONT))
 	eventually(t, "B's message by the socket", func() error { _, ok := received.Load("from B"); return expect(ok, "it is missing") })
-	for _, line := range []string{"has closed its socket already", "user 61002, unit docker-0123.scope",
+	for _, line := range []string{"user 61002, unit docker-0123.scope",
 		"is other, but this upstream belongs to web", "acl.default_policy is deny"} {
 		machine.logs(t, line)
 	}
@@ -109,7 +110,7 @@ func TestCallers(t *testing.T) {
 }
 
 // TestChangedSourcePort checks the rule against connections whose source port the redirect had to
-// change, so that the proxy would look up another socket.
+// change. A proxy of release 0.2.0, which reads no stamps, would look up another socket.
 func TestChangedSourcePort(t *testing.T) {
 	listen(t, "127.0.0.1:21999", echo('p'))
 	d := net.Dialer{LocalAddr: &net.TCPAddr{Port: 20000}, Control: func(_, _ string, c syscall.RawConn) error {
@@ -118,8 +119,8 @@ func TestChangedSourcePort(t *testing.T) {
 	defer must(d.Dial("tcp4", "240.0.9.9:80")).Close()
 	_, err := d.Dial("tcp4", "240.0.9.9:81")
 	t.Log(err)
-	if err == nil {
-		t.Error("the second connection from one port was accepted")
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Error("the second connection from one port was not refused")
 	}
 }
 
