@@ -77,7 +77,7 @@ func TestTrialOfIntentions(t *testing.T) {
 	says("config write "+file, "the trial has ended")
 	authorizes(`"Authorized":false`)
 	says("intention trial -for 1h db", "let through until")
-	says("intention trial -end db", "enforced")
+	says("intention trial -end default/db", "enforced")
 	says("intention trial", "No service")
 	harness.Await(t, "a denial", func() bool { return a.call("db") != nil })
 

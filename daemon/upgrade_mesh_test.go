@@ -213,6 +213,7 @@ func (m *upgradeMesh) checkPushes(when string) {
 			return m.callAll(m.agents(), "gate-", action == "allow")
 		})
 	}
+	m.checkTrials(when)
 	m.steps++
 	for _, home := range []*meshAgent{m.old, m.far} {
 		service := fmt.Sprint("native-", m.steps)

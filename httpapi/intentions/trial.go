@@ -13,10 +13,11 @@ import (
 // trial puts the intentions of the destination in the path on trial for the duration in the body (PUT), or ends the trial
 // (DELETE).
 func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
-	i := intention.Intention{DestinationName: r.PathValue("item")}
-	if i.DestinationName == "" {
-		return nil, edge.BadRequest("The path must end in the name of the destination")
+	peer, name, err := intention.ParseName(r.PathValue("item"))
+	if err != nil || peer != "" {
+		return nil, edge.BadRequest("The path must end in the name of the destination, without a peer")
 	}
+	i := intention.Intention{DestinationName: name}
 	var trial intention.Trial
 	if r.Method == http.MethodPut {
 		var in struct{ For string }
@@ -31,7 +32,7 @@ func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 		trial.Until = time.Now().Add(length).Round(time.Second).UTC()
 		i.Meta = map[string]string{intention.TrialKey: trial.String()}
 	}
-	_, err := a.apply(r, intention.SetTrial, i)
+	_, err = a.apply(r, intention.SetTrial, i)
 	switch {
 	case err != nil && strings.Contains(err.Error(), "Invalid Intention operation"): // only the text identifies this refusal
 		return nil, fmt.Errorf("the leader of the primary datacenter runs a release without trials: upgrade all servers first (%w)", err)
