@@ -138,7 +138,7 @@ interop-traefik: build ## have Traefik reach a native service (TRAEFIK=binary; o
 interop: interop-nomad interop-vault interop-haproxy interop-migration interop-steering interop-federation interop-records
 PROGRAMS = $(WITH_BINARY) GO=$(GO) scripts/interop-programs.sh
 
-interop-nomad: build ## have Nomad register, check, deploy and render, also with workload identities (root; NOMAD=binary, RUN=regexp)
+interop-nomad: build ## have Nomad register, check, deploy, render and run sidecars, also with workload identities (root; NOMAD=binary, RUN=regexp)
 	@$(PROGRAMS) nomad '$(RUN)'
 
 interop-vault: build ## have Vault store its data and fail over, and use it as the mesh's authority (root; VAULT=binary, RUN=regexp)

@@ -37,6 +37,8 @@ type ServiceInfo struct {
 	Caller            *CallerInfo                       `json:"Caller,omitempty"` // set only in single-service responses for a sidecar
 	// DestinationPorts are the named ports of a proxy's service. They are set only in single-service responses.
 	DestinationPorts catalog.ServicePorts `json:"DestinationPorts,omitempty"`
+	// RunByNomad lets "consul connect envoy -bootstrap" serve the sidecar. It is set only in single-service responses.
+	RunByNomad bool `json:"RunByNomad,omitempty"`
 }
 
 // CallerInfo passes the connect.unit and connect.user settings of a sidecar's service to the
@@ -146,6 +148,7 @@ func (l *Local) Service(id string) (*ServiceInfo, error) {
 		return nil, fault.Newf(fault.NotFound, "unknown service ID: %s", id)
 	}
 	info := l.info(e.service)
+	info.RunByNomad = l.reg.cfg.runByNomad(&e)
 	if caller := l.reg.callerOf(&e); caller != (CallerInfo{}) {
 		info.Caller = &caller
 	}

@@ -94,6 +94,7 @@ type Config struct {
 
 	SidecarPorts, ExposePorts PortRange
 	ProxyBind                 string // optional; the built-in proxy's address, used by sidecar checks
+	NomadSidecars             bool   // Nomad runs the sidecars that it registers
 
 	// Containers keeps the saved services of containers at the start, if BootID is still the same.
 	Containers bool

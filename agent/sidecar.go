@@ -73,7 +73,7 @@ func (r *registrar) updateProxy(id string) {
 	r.ports.release(id)
 	switch e, _ := r.state.service(id); {
 	case r.proxy == nil:
-	case e.sidecar == nil:
+	case e.sidecar == nil, r.cfg.runByNomad(&e):
 		r.proxy.Remove(id)
 	case e.from == fromAPI && r.cfg.refusesSocket(&e.base.Proxy): // it was saved under other settings
 		r.log.Error("The built-in proxy does not run a sidecar that was registered over HTTP and connects to a Unix socket; "+

@@ -14,6 +14,7 @@ import (
 type connectFile struct {
 	Enabled               *bool          `hcl:"enabled" doc:"enable service certificates and intentions"`
 	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecar proxies for local services inside the agent"`
+	NomadSidecars         *bool          `hcl:"nomad_sidecars" doc:"let Nomad run the sidecars of its jobs with consul connect proxy; see docs/nomad.md"`
 	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 where the built-in proxy accepts connections to virtual addresses; -1 disables it"`
 	PostQuantum           *bool          `hcl:"post_quantum" doc:"make the built-in proxy offer the key exchange X25519MLKEM768 to its peers, which slows new connections"`
 	CAProvider            *string        `hcl:"ca_provider" doc:"provider that holds the CA's keys: consul or vault; read only when the CA is first created"`

@@ -14,6 +14,10 @@ func (r *resolver) builtinProxy(s *Settings) {
 	f := r.f
 	s.Agent.SidecarPorts = agent.PortRange{Min: value(f.Ports.SidecarMinPort), Max: value(f.Ports.SidecarMaxPort)}
 	s.Agent.ExposePorts = agent.PortRange{Min: value(f.Ports.ExposeMinPort), Max: value(f.Ports.ExposeMaxPort)}
+	s.Agent.NomadSidecars = value(f.Connect.NomadSidecars)
+	if s.Agent.NomadSidecars && !s.Connect.Enabled {
+		r.errorf("connect.nomad_sidecars", "connect.nomad_sidecars needs connect.enabled = true")
+	}
 	if !value(f.Connect.BuiltinProxy) {
 		for _, svc := range s.Definitions.Services {
 			if svc.Connect.Unit+svc.Connect.User != "" {

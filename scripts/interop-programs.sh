@@ -32,7 +32,11 @@ containers)
 	debian podman runc netavark aardvark-dns iptables busybox-static bind9-dnsutils ca-certificates
 	within=./run.sh
 	;;
-nomad) conda NOMAD nomad nomad=1.11 ;;
+nomad)
+	conda NOMAD nomad nomad=1.11
+	debian containernetworking-plugins iptables busybox-static
+	within=./run.sh
+	;;
 vault) conda VAULT vault vault=1.21.4 ;;
 haproxy) debian haproxy ;;
 external) debian postgresql ;;

@@ -50,6 +50,9 @@ func Of(s *configs.Settings, nodeID string) map[string]any {
 		}
 	}
 	a, p := s.Addresses, s.Ports
+	if s.Agent.NomadSidecars { // Nomad places sidecars only where there is a gRPC port, and connects them to it
+		p.GRPC, p.GRPCTLS = p.HTTP, p.HTTPS
+	}
 	known := map[string]any{
 		"ACLsEnabled": s.ACL.Enabled, "ACLDatacenter": s.Node.PrimaryDatacenter, "ACLInitialManagementToken": hidden,
 		"AdvertiseAddrLAN": a.AdvertiseLAN, "AdvertiseAddrWAN": a.AdvertiseWAN, "BindAddr": a.Bind, "ClientAddrs": a.Client,

@@ -77,7 +77,7 @@ func (s Set) unknownCommand(name string, args []string) string {
 // hint explains why the named command is unavailable, or suggests a similarly spelled one.
 func (s Set) hint(name string) string {
 	switch name {
-	case "connect envoy", "connect expose", "connect redirect-traffic", "peering", "troubleshoot", "resource":
+	case "connect expose", "connect redirect-traffic", "peering", "troubleshoot", "resource":
 		return ": it belongs to the service mesh's Envoy, gateways or peering, which are not part of this version"
 	case "license", "namespace", "partition":
 		return ": it belongs to Consul Enterprise"

@@ -78,11 +78,12 @@ type Client struct {
 	flags []string
 }
 
-// Join starts a client agent with a token of its own.
-func (d *Datacenter) Join(t *testing.T, node string) *Client {
+// Join starts a client agent with a token of its own, and further flags.
+func (d *Datacenter) Join(t *testing.T, node string, flags ...string) *Client {
 	t.Helper()
 	rules := fmt.Sprintf(`node %q { policy = "write" } node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }`, node)
 	c := &Client{flags: []string{"-node=" + node, "-data-dir=data", "-retry-join=" + d.Server.Addr, d.acl(d.Token(t, node, rules))}}
+	c.flags = append(c.flags, flags...)
 	c.Restart(t)
 	return c
 }

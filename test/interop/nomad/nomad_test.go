@@ -1,6 +1,6 @@
 //go:build interop
 
-// Package nomad_test runs a job in Nomad, which registers it in the product.
+// Package nomad_test runs jobs in Nomad, which registers them in the product.
 package nomad_test
 
 import (
@@ -51,12 +51,12 @@ server {
 }
 client {
   enabled           = true
-  network_interface = "lo"
   cpu_total_compute = 2000
   options = {
     "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean"
-    "driver.allowlist"     = "raw_exec"
+    "driver.allowlist"     = "raw_exec,exec"
   }
+  %s
 }
 plugin "raw_exec" {
   config { enabled = true }
@@ -76,14 +76,15 @@ type site struct {
 	data, broken string // Nomad's directory, and one in which a file fails the check of the port of its name
 }
 
-func open(t *testing.T, d *lab.Datacenter) *site {
-	s := &site{T: t, Datacenter: d, agent: d.Join(t, "worker"), data: t.TempDir(), broken: t.TempDir()}
+// open starts Nomad with more lines in its client block.
+func open(t *testing.T, d *lab.Datacenter, agent *lab.Client, client string) *site {
+	s := &site{T: t, Datacenter: d, agent: agent, data: t.TempDir(), broken: t.TempDir()}
 	s.nomad = lab.Program{Path: os.Getenv("NOMAD")}
 	workloads := ""
 	if d.Root != "" {
 		workloads = identities
 	}
-	file := lab.File(t, "nomad.hcl", fmt.Sprintf(config, s.data, s.agent.Addr, d.Token(t, "nomad", rules), workloads))
+	file := lab.File(t, "nomad.hcl", fmt.Sprintf(config, s.data, client, s.agent.Addr, d.Token(t, "nomad", rules), workloads))
 	s.nomad.Serve(t, "agent", "-config="+file)
 	s.named("http.nomad", 1)
 	s.named("nomad-client", 1)
@@ -93,7 +94,9 @@ func open(t *testing.T, d *lab.Datacenter) *site {
 		setup.Insist(t, "setup", "consul", "-y", "-jwks-url=http://127.0.0.1:4646/.well-known/jwks.json")
 	}
 	t.Cleanup(func() { // Nomad's tasks outlive its agent, and their directories have mounts
-		_, _ = s.nomad.Try(context.Background(), "job", "stop", "-purge", "web") // it is stopped already, unless the test failed
+		for _, job := range []string{"web", "api"} {
+			_, _ = s.nomad.Try(context.Background(), "job", "stop", "-purge", job) // it may be stopped already, or not exist
+		}
 		_, _ = s.nomad.Try(context.Background(), "system", "gc")
 	})
 	return s
@@ -158,7 +161,7 @@ func (s *site) paint(color string) {
 
 func TestNomad(t *testing.T) {
 	lab.Both(t, func(t *testing.T, d *lab.Datacenter) {
-		s := open(t, d)
+		s := open(t, d, d.Join(t, "worker"), `network_interface = "lo"`)
 		s.paint("red")
 		s.deploy("one")
 		s.serves("live.web", 2, "one red")

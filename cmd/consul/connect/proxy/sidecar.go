@@ -33,7 +33,9 @@ const (
 )
 
 // Commands returns the commands of this package.
-func Commands() command.Set { return command.Set{"connect proxy": proxyCommand} }
+func Commands() command.Set {
+	return command.Set{"connect proxy": proxyCommand, "connect envoy": envoyCommand}
+}
 
 func proxyCommand(a *command.App) *command.Command {
 	c := a.New("consul connect proxy [options]", "Runs the proxy of one service",
@@ -47,11 +49,18 @@ the sidecar of a service with connect.unit or connect.user.
 	o.declare(c.Flags)
 	c.Exclusive("service", "proxy-id")
 	c.Exclusive("service", "sidecar-for")
+	for _, other := range []string{"service", "proxy-id", "sidecar-for"} {
+		c.Exclusive("bootstrap-file", other)
+	}
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {
 			return 1
 		}
 		cfg := api.DefaultConfig()
+		if err := o.readBootstrap(cfg); err != nil {
+			c.Fail("==> Error preparing configuration: %s", err)
+			return 1
+		}
 		client, ok := c.OpenWith(cfg)
 		if !ok {
 			return 1

@@ -1,0 +1,96 @@
+package proxy
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/hclconf"
+)
+
+// bootstrap is the file that "consul connect envoy -bootstrap" prints and "consul connect proxy -bootstrap-file" reads.
+// It never holds a token.
+type bootstrap struct {
+	ProxyID string
+	Agent   string `json:",omitempty"` // the address of the HTTP API, as the sidecar's task sees it
+}
+
+const noEnvoy = `There is no Envoy: it is not part of this version. "consul connect proxy" runs the built-in proxy.
+For the sidecars of Nomad, set connect.nomad_sidecars = true on the agent; see docs/nomad.md.`
+
+func envoyCommand(a *command.App) *command.Command {
+	c := a.New("consul connect envoy [options]", "Prepares the built-in proxy for a sidecar of Nomad",
+		`There is no Envoy. Nomad runs this command with -bootstrap before it starts a sidecar. If the
+agent has connect.nomad_sidecars = true, the command prints the file from which
+"consul connect proxy -bootstrap-file" starts. The file holds no token. See docs/nomad.md.`).WithClient(false)
+	var b bootstrap
+	prints := c.Flags.Bool("bootstrap", false, "Print the file. This flag is required.")
+	c.Flags.StringVar(&b.ProxyID, "proxy-id", "", "ID of a sidecar that Nomad has registered.")
+	c.Flags.StringVar(&b.Agent, "grpc-addr", "", "Address at which the sidecar reaches the agent's HTTP API.")
+	gateway := c.Flags.String("gateway", "", "Refused: there are no gateways.")
+	for _, name := range []string{"admin-bind", "address", "grpc-ca-file"} {
+		c.Flags.String(name, "", "Accepted because Nomad passes it; it has no effect.")
+	}
+	c.Flags.Usage = func() { c.Fail(noEnvoy) } // after one of Envoy's other flags
+	c.Do = func(args []string) int {
+		if !*prints || b.ProxyID == "" || *gateway != "" || len(args) > 0 {
+			c.Fail(noEnvoy)
+			return 1
+		}
+		client, ok := c.Open()
+		if !ok {
+			return 1
+		}
+		// The service's token cannot read the agent's settings, so the registration tells.
+		var got struct{ RunByNomad bool }
+		if _, err := client.Raw().Query("/v1/agent/service/"+b.ProxyID, &got, nil); err != nil {
+			c.Fail("Error reading the sidecar %s from the agent: %s\n%s", b.ProxyID, err, noEnvoy)
+			return 1
+		}
+		if !got.RunByNomad {
+			c.Fail(noEnvoy)
+			return 1
+		}
+		return c.JSON(b, "  ")
+	}
+	return c
+}
+
+// readBootstrap takes the proxy's ID and the agent's address from the file of -bootstrap-file, if there is one.
+// CONSUL_HTTP_ADDR does not apply, because a task may inherit it from a Nomad in another network namespace.
+func (o *options) readBootstrap(cfg *api.Config) error {
+	if o.bootstrapFile == "" {
+		return nil
+	}
+	data, err := hclconf.ReadFile(o.bootstrapFile)
+	if err != nil {
+		return err
+	}
+	var b bootstrap
+	if err = json.Unmarshal(data, &b); err == nil && b.ProxyID == "" {
+		err = errors.New("it has no ProxyID")
+	}
+	if err != nil {
+		return fmt.Errorf("%s is not from this program's \"consul connect envoy -bootstrap\": %w; "+
+			"check which consul is first in Nomad's PATH", o.bootstrapFile, err)
+	}
+	o.proxyID = b.ProxyID
+	// Nomad names its socket from the root of a container. Other drivers have the directory elsewhere.
+	if rest, ok := strings.CutPrefix(b.Agent, "unix://alloc/"); ok {
+		dir := os.Getenv("NOMAD_ALLOC_DIR")
+		if dir == "" {
+			return fmt.Errorf("%s names a socket of Nomad, but NOMAD_ALLOC_DIR is not set: run the proxy as the sidecar_task", o.bootstrapFile)
+		}
+		b.Agent = "unix://" + filepath.Join(dir, rest)
+	}
+	if b.Agent != "" {
+		cfg.Address = b.Agent
+	}
+	return nil
+}
