@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/configs"
 	"consul.internal/httpapi/connect"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
@@ -39,10 +41,14 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 		cfg.Agent, cfg.DNSNames, cfg.IPs = s.Node.Name, append([]string{"localhost"}, a.DNSSAN...),
 			append([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}, a.IPSAN...)
 	}
-	d.leaves = leaf.New(cfg, leaf.Deps{
+	deps := leaf.Deps{
 		Caller: d.caller, Enroll: enroll.Client{Servers: d.pools.OtherAddrs, Dial: d.mux.DialEnroll},
 		AgentToken: d.tokens.Agent, Peers: d.pools.Peers, Log: d.log.Named("connect"),
-	})
+	}
+	if s.ACL.Enabled {
+		deps.Permit = d.permitLeaf
+	}
+	d.leaves = leaf.New(cfg, deps)
 	d.onClose("certificates", d.leaves.Close)
 	var authority func() ca.ServerStatus
 	if d.srv != nil {
@@ -51,6 +57,18 @@ func (d *Daemon) openIdentity(ctx context.Context) error {
 	d.opts.Metrics.OnCollect(d.leaves.Collector(d.opts.Metrics, authority))
 	d.identityOpen.Store(true)
 	return d.leaves.Open(ctx)
+}
+
+// permitLeaf implements leaf.Deps.Permit.
+func (d *Daemon) permitLeaf(ctx context.Context, service, token string) (verified bool, err error) {
+	who, err := d.guard.Principal(ctx, token)
+	if err != nil {
+		return errors.Is(err, fault.Denied), err
+	}
+	err = who.Need(acl.Service, service, acl.Write)
+	// The down policy "allow" answers in the name of the anonymous token.
+	byAllow := err == nil && who.Accessor == acl.AnonymousID && d.settings.ACL.DownPolicy == acl.DownAllow
+	return !byAllow && !acl.Assumed(who.Rules), err
 }
 
 // meshTLS returns tlsConfig(s) extended to present and verify auto_encrypt certificates.

@@ -56,7 +56,7 @@ func (h handlers) leaf(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	l, err := block(r, opts, func(ctx context.Context, after uint64) (*leaf.Leaf, error) {
-		return h.Leaves.Leaf(ctx, service, opts.Token, after)
+		return h.Leaves.UncheckedLeaf(ctx, service, opts.Token, after)
 	})
 	if err == nil && opts.MinIndex > 0 { // the token may have lost its permission during the wait
 		err = h.authorize(r, service)

@@ -6,7 +6,29 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/mesh/authority/clocks"
 	"consul.internal/model/ca"
+	"go.uber.org/zap"
 )
+
+// peerMargin is how long after its start a leaf from the future replaces a valid one. It allows for the clocks of peers.
+const peerMargin = 10 * time.Second
+
+// awaitValidity waits while next is not yet valid and e's present leaf is, which happens if the signer's clock is
+// ahead. checkLeaf limits the wait to ca.MaxSkew. m.mu must be held; it is released during the wait.
+func (m *Manager) awaitValidity(e *entry, next *Leaf) error {
+	serves := func() bool { return m.usable(e.value) && !time.Now().Before(e.value.TLS.Leaf.NotBefore) }
+	start := next.TLS.Leaf.NotBefore
+	if !time.Now().Before(start) || !serves() {
+		return nil
+	}
+	m.deps.Log.Warn("a new certificate is not valid yet, so the old one stays in use until then; "+
+		"compare the clocks of this machine, the servers and Vault", zap.String(e.kind(), e.name()), zap.Time("valid_from", start))
+	for time.Since(start) < peerMargin && serves() {
+		if m.pause(time.Second, nil); m.ctx.Err() != nil {
+			return errClosed
+		}
+	}
+	return nil
+}
 
 // noteClock records whether a server's clock agrees with the local clock and returns an error if
 // not. While they disagree, a leaf stays in use until it has expired according to both.

@@ -31,6 +31,8 @@ type savedLeaf struct {
 	CertPEM, KeyPEM, RootID, Token string
 	Index                          uint64
 	LastRead                       time.Time
+	Grants                         map[string]grant
+	Recorded                       bool // the opposite of entry.unrecorded
 }
 
 // leafFile returns a leaf's file name. Service names are hashed, as they may contain any character.
@@ -56,11 +58,18 @@ func (m *Manager) write(name string, content any) error {
 }
 
 // saveLeaf writes a leaf to disk. It first saves any changed roots, which the leaf depends on.
-func (m *Manager) saveLeaf(id ca.ID, l *Leaf, lastRead time.Time) error {
+// e.saving and m.mu must be held; m.mu is released during I/O.
+func (m *Manager) saveLeaf(e *entry, l *Leaf, unrecorded bool) error {
+	s := savedLeaf{l.CertPEM, l.KeyPEM, l.rootID, l.token, l.Index, e.lastRead, map[string]grant{}, !unrecorded}
+	for key, g := range e.grants {
+		s.Grants[key] = *g
+	}
+	m.mu.Unlock()
+	defer m.mu.Lock()
 	if err := m.writeRoots(); err != nil {
 		return err
 	}
-	return m.write(leafFile(id), savedLeaf{l.CertPEM, l.KeyPEM, l.rootID, l.token, l.Index, lastRead})
+	return m.write(leafFile(e.id), s)
 }
 
 func (m *Manager) saveRoots() {
@@ -157,6 +166,10 @@ func (m *Manager) loadLeaf(name string, data []byte) error {
 	m.lastIndex = max(m.lastIndex, l.Index)
 	e := m.add(id)
 	e.value, e.due, e.lastRead = l, l.renewalTime(), s.LastRead
+	e.unrecorded = !s.Recorded
+	for key, g := range s.Grants {
+		e.grants[key] = &grant{Allowed: g.Allowed, Index: g.Index, used: time.Now()}
+	}
 	e.demanded = id.Agent != "" && !slices.Equal(sorted(l.TLS.Leaf.DNSNames, l.TLS.Leaf.IPAddresses), sorted(m.cfg.DNSNames, m.cfg.IPs))
 	return nil
 }

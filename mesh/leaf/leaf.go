@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"consul.internal/model/ca"
@@ -63,6 +64,12 @@ type entry struct {
 	readers   map[string]int // number of waiting readers per token
 	lastToken *string        // the most recent reader's token
 	lastRead  time.Time
+
+	grants map[string]*grant // by the SHA-256 of the token
+	// unrecorded says that release 0.2.0 saved the leaf, without the tokens that used it. Until the next renewal, a token
+	// counts as one of them unless the servers refuse it.
+	unrecorded bool
+	saving     sync.Mutex // serializes writes of the leaf's file; acquired before Manager.mu
 }
 
 func (e *entry) name() string { return e.id.Service + e.id.Agent }

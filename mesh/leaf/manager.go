@@ -40,8 +40,11 @@ type Deps struct {
 	Peers func() []rpc.Caller
 	// AgentToken returns the token for the agent's certificate; required with Config.Agent.
 	AgentToken func() string
-	Log        *zap.Logger
-	WriteFile  func(path string, data []byte) error // optional; nil uses package durable
+	// Permit returns an error unless a token has service:write, and whether the servers are the source of that answer.
+	// It is nil without access control.
+	Permit    func(ctx context.Context, service, token string) (verified bool, err error)
+	Log       *zap.Logger
+	WriteFile func(path string, data []byte) error // optional; nil uses package durable
 }
 
 // Manager caches an agent's CA roots and renews its leaf certificates.
@@ -148,10 +151,18 @@ func (m *Manager) pause(d time.Duration, c <-chan struct{}) {
 	m.wait(ctx, c)
 }
 
-// Leaf returns a valid certificate for service. If the certificate's index equals the after
-// argument, Leaf blocks until it is replaced or ctx is done. The token is used only for signing
-// requests and is not checked on a cache hit, so the caller must authorize the reader.
+// Leaf returns a valid certificate for service, if token may use it; see grant. If the certificate's
+// index equals the after argument, Leaf blocks until it is replaced or ctx is done.
 func (m *Manager) Leaf(ctx context.Context, service, token string, after uint64) (*Leaf, error) {
+	return m.leaf(ctx, service, token, after, true)
+}
+
+// UncheckedLeaf is like Leaf, but uses token only for signing requests. The caller must authorize the reader.
+func (m *Manager) UncheckedLeaf(ctx context.Context, service, token string, after uint64) (*Leaf, error) {
+	return m.leaf(ctx, service, token, after, false)
+}
+
+func (m *Manager) leaf(ctx context.Context, service, token string, after uint64, check bool) (*Leaf, error) {
 	if m.cfg.Disabled {
 		return nil, ca.Disabled()
 	}
@@ -173,7 +184,13 @@ func (m *Manager) Leaf(ctx context.Context, service, token string, after uint64)
 		usable := m.usable(e.value)
 		switch {
 		case usable && (e.value.Index != after || ctx.Err() != nil):
-			return e.value, nil
+			l := e.value
+			if check {
+				if err := m.admit(ctx, e, l, token); err != nil {
+					return nil, err
+				}
+			}
+			return l, nil
 		case m.ctx.Err() != nil:
 			return nil, errClosed
 		case usable:
@@ -247,7 +264,7 @@ func (m *Manager) usable(l *Leaf) bool {
 
 // add creates an entry and starts its renewal goroutine. m.mu must be held.
 func (m *Manager) add(id ca.ID) *entry {
-	e := &entry{source: newSource[Leaf](), id: id, readers: map[string]int{}}
+	e := &entry{source: newSource[Leaf](), id: id, readers: map[string]int{}, grants: map[string]*grant{}}
 	m.entries[id] = e
 	if m.ctx.Err() == nil {
 		m.wg.Go(func() { m.keep(e) })

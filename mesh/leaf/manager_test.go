@@ -40,17 +40,19 @@ type servers struct {
 	changed chan struct{} // closed when the roots change
 	down    bool
 	signed  int
+	ahead   time.Duration   // of the servers' clocks
+	valid   map[string]bool // tokens with service:write
 }
 
 func newServers(t *testing.T) *servers {
-	s := &servers{t: t, roots: ca.Roots{TrustDomain: trustDomain}, changed: make(chan struct{})}
+	s := &servers{t: t, roots: ca.Roots{TrustDomain: trustDomain}, changed: make(chan struct{}), valid: map[string]bool{"good": true}}
 	s.rotate()
 	return s
 }
 
 // issue signs a certificate with the active root, or by itself if it is a root.
 func (s *servers) issue(c *x509.Certificate, public crypto.PublicKey, lifetime time.Duration) *x509.Certificate {
-	c.SerialNumber, c.NotBefore, c.NotAfter = big.NewInt(1), time.Now(), time.Now().Add(lifetime)
+	c.SerialNumber, c.NotBefore, c.NotAfter = big.NewInt(1), time.Now().Add(s.ahead), time.Now().Add(s.ahead+lifetime)
 	parent := s.root
 	if c.IsCA {
 		parent = c
@@ -120,7 +122,7 @@ func (s *servers) Call(ctx context.Context, _ string, in, out any) error {
 }
 
 func (s *servers) sign(in *rpc.CASignRequest, out *rpc.CASignReply) error {
-	if in.Token != "good" {
+	if !s.valid[in.Token] {
 		return fault.Newf(fault.Denied, "Permission denied")
 	}
 	csr, err := ca.ParseCSR(in.CSR)
@@ -129,12 +131,12 @@ func (s *servers) sign(in *rpc.CASignRequest, out *rpc.CASignReply) error {
 	}
 	s.signed++
 	c := s.issue(&x509.Certificate{URIs: csr.URIs}, csr.PublicKey, testLifetime)
-	*out = rpc.CASignReply{Chain: ca.Encode(c), Roots: s.roots, Now: time.Now()}
+	*out = rpc.CASignReply{Chain: ca.Encode(c), Roots: s.roots, Now: time.Now().Add(s.ahead)}
 	return nil
 }
 
 func open(t *testing.T, s *servers, dir string) *Manager {
-	m := New(Config{Datacenter: "dc1", Dir: dir}, Deps{Caller: s, Log: zaptest.NewLogger(t)})
+	m := New(Config{Datacenter: "dc1", Dir: dir}, Deps{Caller: s, Permit: s.permit, Log: zaptest.NewLogger(t)})
 	if err := m.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -87,18 +87,24 @@ func (m *Manager) renew(e *entry) error {
 	if e.wanted() {
 		e.lastRead = time.Now()
 	}
-	have, lastRead := m.roots.value, e.lastRead
+	have := m.roots.value
 	if roots.Index > have.Roots.Index || !related(&have.Roots, roots) || have.Position(next.rootID) < 0 {
 		m.setRoots(roots)
 	}
+	if err := m.awaitValidity(e, next); err != nil {
+		return err
+	}
 	m.mu.Unlock()
-	err = m.saveLeaf(e.id, next, lastRead)
+	e.saving.Lock()
+	defer e.saving.Unlock()
 	m.mu.Lock()
+	e.forgetUnusedGrants(max(unreadLimit, next.lifetime()))
+	err = m.saveLeaf(e, next, false)
 	// If saving failed, a restart would bring back the old leaf, so keep using it while possible.
 	if err != nil && m.usable(old) && time.Until(old.TLS.Leaf.NotAfter) > old.lifetime()/4 {
 		return fmt.Errorf("could not save the new certificate, so the old one stays in use: %w", err)
 	}
-	e.value, e.due = next, next.renewalTime()
+	e.value, e.due, e.unrecorded = next, next.renewalTime(), false
 	if err != nil {
 		m.deps.Log.Error("could not save a certificate; it is used from memory, and lost at a restart. Check the disk of data_dir", zap.String(e.kind(), e.name()), zap.Error(err))
 	}
