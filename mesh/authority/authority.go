@@ -67,7 +67,8 @@ type Authority struct {
 	cached   atomic.Pointer[issuer]
 
 	mu       sync.Mutex
-	failures map[string]outcome // by duty
+	failures map[string]outcome   // by duty
+	warned   map[string]time.Time // see warn
 }
 
 // New returns an Authority for this server. The caller must run Lead while the server is leader.

@@ -25,6 +25,7 @@ func ownRoot(t *testing.T, edit func(*x509.Certificate)) values {
 	must(t, err)
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Own"}, NotBefore: time.Now(), NotAfter: time.Now().Add(400 * day), BasicConstraintsValid: true, IsCA: true,
+		KeyUsage: x509.KeyUsageCertSign,
 	}
 	edit(c)
 	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)

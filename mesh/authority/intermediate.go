@@ -18,7 +18,7 @@ const maxSecondaries = 1024
 // renewIntermediate installs a new intermediate in next, signed by the primary datacenter's
 // active root.
 func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error {
-	p, settings, err := open(next.Config)
+	p, settings, err := a.open(next.Config)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error
 	next.Intermediate, err = p.NewIntermediate(ctx,
 		caTemplate(next, "new", settings.IntermediateCertTTL, nil), func(csr string) (string, error) {
 			if a.isPrimary() {
-				return signIntermediate(ctx, next, "pri", csr)
+				return a.signIntermediate(ctx, next, "pri", csr)
 			}
 			out, err := a.tellPrimary(ctx, next, csr)
 			if err != nil {
@@ -44,8 +44,8 @@ func (a *Authority) renewIntermediate(ctx context.Context, next *ca.State) error
 	return err
 }
 
-func signIntermediate(ctx context.Context, s *ca.State, role, text string) (string, error) {
-	p, settings, errOpen := open(s.Config)
+func (a *Authority) signIntermediate(ctx context.Context, s *ca.State, role, text string) (string, error) {
+	p, settings, errOpen := a.open(s.Config)
 	csr, errCSR := ca.ParseCSR(text)
 	root, errRoot := ca.ParseCert(s.RootSigner().Cert)
 	if err := errors.Join(errOpen, errCSR, errRoot, checkDepth(*s.Roots.Active(), 1)); err != nil {
@@ -109,7 +109,7 @@ func (a *Authority) Secondary(ctx context.Context, in *rpc.CASecondaryRequest) (
 				"%d datacenters have an intermediate, which is the limit: remove some with \"consul federation forget\"", maxSecondaries)
 		}
 		if in.CSR != "" {
-			if out.Cert, err = signIntermediate(ctx, next, "sec", in.CSR); err != nil {
+			if out.Cert, err = a.signIntermediate(ctx, next, "sec", in.CSR); err != nil {
 				return err
 			}
 		}

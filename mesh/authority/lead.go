@@ -100,7 +100,7 @@ func (a *Authority) upkeep(ctx context.Context) (time.Duration, error) {
 		}
 		return 0, a.create(ctx)
 	}
-	p, _, err := open(s.Config)
+	p, _, err := a.open(s.Config)
 	if err != nil {
 		return 0, err
 	}

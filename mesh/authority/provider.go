@@ -34,10 +34,10 @@ type provider interface {
 	KeepAccess(ctx context.Context) (time.Duration, error)
 }
 
-func open(c ca.Config) (provider, ca.Settings, error) {
+func (a *Authority) open(c ca.Config) (provider, ca.Settings, error) {
 	s, err := c.Settings()
 	if c.Provider == ca.Vault {
-		return vault.New(s), s, err
+		return vault.New(s, a.warn), s, err
 	}
 	return builtin{s}, s, err
 }

@@ -24,7 +24,7 @@ const (
 // rotate obtains a root from the provider configured in next and activates it. Unless force is
 // set, the previous root cross-signs it, so peers that trust only that root accept the new leaves.
 func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool) error {
-	p, settings, err := open(next.Config)
+	p, settings, err := a.open(next.Config)
 	if err != nil {
 		return err
 	}
@@ -39,6 +39,9 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 	var root ca.Root
 	if err == nil {
 		root, err = ca.NewRoot(signer.Cert, next.Config.Provider, next.Roots.TrustDomain, time.Now())
+	}
+	if err == nil && next.Roots.Position(root.ID) < 0 {
+		err = checkNewRoot(root, next.Config.Provider, settings)
 	}
 	if err == nil && len(next.Secondaries) > 0 {
 		err = checkDepth(root, 1)
@@ -65,7 +68,7 @@ func (a *Authority) rotate(ctx context.Context, old, next *ca.State, force bool)
 		if len(next.Secondaries) > 0 || settings.UseIntermediate || next.Config.Provider == ca.Vault {
 			depth++
 		}
-		if root.CrossSigned, err = crossSign(ctx, old, root, depth); err != nil {
+		if root.CrossSigned, err = a.crossSign(ctx, old, next.Config, root, depth); err != nil {
 			return fault.Newf(fault.Conflict,
 				"the present root could not cross-sign the new one: %w. ForceWithoutCrossSigning rotates anyway; "+
 					"connections then fail until both sides have the new root", err)
@@ -86,12 +89,12 @@ func checkDepth(root ca.Root, depth int) error {
 }
 
 // crossSign returns the certificates that chain a new root to the roots still in use.
-func crossSign(ctx context.Context, old *ca.State, root ca.Root, depth int) ([]string, error) {
+func (a *Authority) crossSign(ctx context.Context, old *ca.State, next ca.Config, root ca.Root, depth int) ([]string, error) {
 	if lacksRootKey(old) {
 		return crossSignByIntermediate(ctx, old, root)
 	}
 	former := old.Roots.Active()
-	p, _, errOpen := open(old.Config)
+	p, _, errOpen := a.open(crossSigner(old.Config, next))
 	issuer, errIssuer := ca.ParseCert(former.RootCert)
 	other, errOther := ca.ParseCert(root.RootCert)
 	if err := errors.Join(errOpen, errIssuer, errOther, checkDepth(*former, depth)); err != nil {
@@ -116,6 +119,18 @@ func crossSign(ctx context.Context, old *ca.State, root ca.Root, depth int) ([]s
 		return append([]string{ca.Encode(cross)}, former.CrossSigned...), nil
 	}
 	return []string{ca.Encode(cross)}, nil
+}
+
+// crossSigner returns the configuration that reaches the former root. After a rotation within one mount of Vault that is
+// the next one, whose token may be the only valid one.
+func crossSigner(old, next ca.Config) ca.Config {
+	a, errOld := old.Settings()
+	b, errNext := next.Settings()
+	if errOld == nil && errNext == nil && old.Provider == ca.Vault && next.Provider == ca.Vault && a.Address == b.Address &&
+		a.RootPKIPath == b.RootPKIPath && cmp.Or(a.RootPKINamespace, a.Namespace) == cmp.Or(b.RootPKINamespace, b.Namespace) {
+		return next
+	}
+	return old
 }
 
 // behind returns the secondary datacenters that have not yet moved to the active root.

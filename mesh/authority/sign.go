@@ -27,8 +27,8 @@ type issuer struct {
 	roots    *x509.CertPool
 }
 
-func newIssuer(s *ca.State) (*issuer, error) {
-	p, settings, err := open(s.Config)
+func (a *Authority) newIssuer(s *ca.State) (*issuer, error) {
+	p, settings, err := a.open(s.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (a *Authority) issuer() (*issuer, error) {
 	if i := a.cached.Load(); i != nil && i.state == s {
 		return i, nil
 	}
-	i, err := newIssuer(s)
+	i, err := a.newIssuer(s)
 	if err == nil {
 		a.cached.Store(i)
 	}
@@ -159,7 +159,10 @@ func (a *Authority) leafTemplate(i *issuer, id ca.ID, csr *x509.CertificateReque
 	}
 	t := newTemplate(i.settings.LeafCertTTL, i.cert)
 	t.URIs, t.DNSNames, t.IPAddresses = []*url.URL{id.URI()}, csr.DNSNames, csr.IPAddresses
-	t.KeyUsage = x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment | x509.KeyUsageDataEncipherment | x509.KeyUsageKeyAgreement
+	t.KeyUsage = x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement // RFC 8813 forbids encipherment with EC keys
+	if csr.PublicKeyAlgorithm == x509.RSA {
+		t.KeyUsage = x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment
+	}
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	if id.Agent != "" {
 		t.Subject.CommonName = fmt.Sprintf("%.43s.agnt.%.8s.consul", id.Agent, id.TrustDomain) // 64 characters at most (RFC 5280)
@@ -214,7 +217,7 @@ func (a *Authority) trySigning(ctx context.Context, s *ca.State) error {
 	text, _, errNew := ca.NewCSR(&x509.CertificateRequest{URIs: []*url.URL{id.URI()}}, "ec", 256)
 	csr, errCSR := ca.ParseCSR(text)
 	root, errRoot := ca.ParseCert(s.Roots.Active().RootCert)
-	i, errIssuer := newIssuer(s)
+	i, errIssuer := a.newIssuer(s)
 	if err := cmp.Or(errNew, errCSR, errRoot, errIssuer); err != nil {
 		return err
 	}
@@ -231,6 +234,10 @@ func (a *Authority) trySigning(ctx context.Context, s *ca.State) error {
 	}
 	if err != nil {
 		return fmt.Errorf("leaves below the root %q would not be valid; check its constraints, and the clocks: %w", root.Subject, err)
+	}
+	if chain[0].KeyUsage&(x509.KeyUsageKeyEncipherment|x509.KeyUsageDataEncipherment) != 0 {
+		a.warn(fmt.Sprintf("the role in Vault gives EC leaves a key usage that RFC 8813 forbids; run "+
+			"\"vault patch %s/roles/leaf-cert key_usage=DigitalSignature,KeyAgreement\"", i.settings.IntermediatePKIPath))
 	}
 	return nil
 }

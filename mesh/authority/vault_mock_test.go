@@ -1,6 +1,7 @@
 package authority_test
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/rand"
 	"crypto/x509"
@@ -8,9 +9,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -29,15 +33,19 @@ type mockVault struct {
 }
 
 type mockMount struct {
-	pending crypto.Signer
-	issuers map[string]mockIssuer // by ID
-	hasRole bool
+	pending   crypto.Signer
+	issuers   map[string]mockIssuer // by ID
+	byDefault string                // ID of the default issuer
+	role      values
+	maxTTL    time.Duration
 }
 
 type mockIssuer struct {
 	cert *x509.Certificate
 	key  crypto.Signer
 }
+
+var errMissing = errors.New("not found")
 
 func (v *mockVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v.mu.Lock()
@@ -48,7 +56,9 @@ func (v *mockVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status, out, err := http.StatusForbidden, any(nil), errors.New("permission denied")
 	if v.permits(token, at) {
 		status = http.StatusBadRequest
-		out, err = v.answer(token, at, in)
+		if out, err = v.answer(token, at, in); errors.Is(err, errMissing) {
+			status = http.StatusNotFound
+		}
 	}
 	if text, ok := out.(string); ok {
 		fmt.Fprint(w, text)
@@ -66,8 +76,10 @@ func (v *mockVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (v *mockVault) permits(token, at string) bool {
 	mount, rest, _ := strings.Cut(at, "/")
+	at = regexp.MustCompile(`/issuer/[^/]+/`).ReplaceAllString(at, "/issuer/+/")
+	public := rest == "ca/pem" || rest == "ca_chain" || rest == "issuers" || strings.HasSuffix(at, "/issuer/+/json")
 	granted := strings.HasSuffix(at, "-self") || strings.Contains(v.policy, `"`+at+`"`) || strings.Contains(v.policy, `"`+mount+`/*"`)
-	return token == rootToken || rest == "ca/pem" || rest == "ca_chain" || v.tokens[token] != nil && granted
+	return token == rootToken || public || v.tokens[token] != nil && granted
 }
 
 func (v *mockVault) answer(token, at string, in values) (any, error) {
@@ -90,7 +102,9 @@ func (v *mockVault) answer(token, at string, in values) (any, error) {
 		if exists := v.mounts[path.Base(at)] != nil; exists == (in != nil) {
 			return nil, errors.New("no mount to read, or the path is already in use")
 		} else if !exists {
-			v.mounts[path.Base(at)] = &mockMount{issuers: map[string]mockIssuer{}}
+			config, _ := in["config"].(values)
+			ttl, _ := time.ParseDuration(fmt.Sprint(config["max_lease_ttl"]))
+			v.mounts[path.Base(at)] = &mockMount{issuers: map[string]mockIssuer{}, maxTTL: cmp.Or(ttl, 32*day)}
 		}
 	case v.mounts[mount] == nil:
 		return nil, errors.New("no handler for route")
@@ -103,12 +117,26 @@ func (v *mockVault) answer(token, at string, in values) (any, error) {
 func (m *mockMount) answer(at string, in values) (any, error) {
 	text := func(name string) string { return fmt.Sprint(in[name]) }
 	ttl, _ := time.ParseDuration(text("ttl"))
+	var warnings []string
+	limit := m.maxTTL
+	if own, err := time.ParseDuration(fmt.Sprint(m.role["max_ttl"])); err == nil {
+		limit = min(limit, own)
+	}
+	if ttl > limit {
+		ttl, warnings = limit, []string{fmt.Sprintf("TTL %q is longer than permitted maxTTL %q, so maxTTL is being used", ttl, limit)}
+	}
 	uri, _ := url.Parse(text("uri_sans"))
 	t := &x509.Certificate{
 		Subject: pkix.Name{CommonName: text("common_name")}, URIs: []*url.URL{uri}, NotBefore: time.Now().Add(-30 * time.Second), NotAfter: time.Now().Add(ttl),
-		BasicConstraintsValid: true, IsCA: strings.HasPrefix(at, "root/"),
+		BasicConstraintsValid: true, IsCA: !strings.HasSuffix(at, "sign/leaf-cert"), KeyUsage: x509.KeyUsageCertSign,
 	}
-	by := m.issuers["default"]
+	if !t.IsCA {
+		t.KeyUsage = x509.KeyUsageDigitalSignature
+		if m.role["key_usage"] == nil {
+			t.KeyUsage |= x509.KeyUsageKeyEncipherment
+		}
+	}
+	by := m.issuers[m.byDefault]
 	if rest, ok := strings.CutPrefix(at, "issuer/"); ok {
 		id, rest, _ := strings.Cut(rest, "/")
 		by, at = m.issuers[id], rest
@@ -120,35 +148,51 @@ func (m *mockMount) answer(at string, in values) (any, error) {
 		}
 		return strings.TrimSpace(ca.Encode(by.cert)), nil
 	case "roles/leaf-cert":
-		m.hasRole = true
+		if in != nil {
+			m.role = in
+		}
+		if m.role == nil {
+			return nil, errMissing
+		}
+		return values{"data": m.role}, nil
+	case "issuers":
+		return values{"data": values{"keys": slices.Collect(maps.Keys(m.issuers))}}, nil
+	case "json":
+		return values{"data": values{"certificate": ca.Encode(by.cert)}}, nil
+	case "root/replace":
+		m.byDefault = text("default")
 		return nil, nil
-	case "root/generate/internal":
+	case "root/generate/internal", "root/rotate/internal":
 		key, _, _ := ca.NewKey("ec", 256)
 		out, cert, err := mockIssuer{t, key}.sign(t, key.Public())
-		m.issuers["default"] = mockIssuer{cert, key}
+		id := cmp.Or(fmt.Sprint(cmp.Or(in["issuer_name"], "")), rand.Text())
+		m.issuers[id], m.byDefault = mockIssuer{cert, key}, cmp.Or(m.byDefault, id)
 		return out, err
 	case "intermediate/generate/internal":
 		csr, key, err := ca.NewCSR(&x509.CertificateRequest{Subject: t.Subject}, "ec", 256)
 		m.pending, _ = tlsx.ParseKey([]byte(key))
 		return values{"data": values{"csr": csr}}, err
-	case "intermediate/set-signed", "root/sign-self-issued":
+	case "intermediate/set-signed", "root/sign-self-issued", "sign-self-issued":
 		cert, err := ca.ParseCert(text("certificate"))
 		if err != nil {
 			return nil, err
 		}
-		if t.IsCA {
+		if at != "intermediate/set-signed" {
 			out, _, err := by.sign(cert, cert.PublicKey)
 			return out, err
 		}
 		id := rand.Text()
-		m.issuers[id] = mockIssuer{cert, m.pending}
+		m.issuers[id], m.byDefault = mockIssuer{cert, m.pending}, cmp.Or(m.byDefault, id)
 		return values{"data": values{"mapping": values{id: "key"}}}, nil
-	case "root/sign-intermediate", "sign/leaf-cert":
+	case "root/sign-intermediate", "sign-intermediate", "sign/leaf-cert":
 		csr, err := ca.ParseCSR(text("csr"))
-		if err != nil || by.cert == nil || !t.IsCA && !m.hasRole || t.NotAfter.After(by.cert.NotAfter) {
+		if err != nil || by.cert == nil || !t.IsCA && m.role == nil || t.NotAfter.After(by.cert.NotAfter) {
 			return nil, errors.Join(err, errors.New("cannot satisfy request"))
 		}
 		out, _, err := by.sign(t, csr.PublicKey)
+		if err == nil {
+			out.(values)["warnings"] = warnings
+		}
 		return out, err
 	}
 	return nil, errors.New("unsupported path")

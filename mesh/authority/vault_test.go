@@ -22,39 +22,58 @@ var realVault = flag.String("ca.vault", "", "address of a new Vault in dev mode,
 
 const rootToken = "test-root"
 
-// TestVault moves a cluster to Vault and back, with the policy that the manual gives.
-func TestVault(t *testing.T) {
-	address := *realVault
-	if address == "" {
+// vaultLab is Vault or its mock, with the policy that the manual gives. Each test has its own mounts and tokens.
+type vaultLab struct {
+	t                     *testing.T
+	address, name, policy string
+}
+
+func newVault(t *testing.T, name string) *vaultLab {
+	v := &vaultLab{t: t, address: *realVault, name: name}
+	if v.address == "" {
 		mock := httptest.NewServer(&mockVault{tokens: map[string]values{}, mounts: map[string]*mockMount{}})
 		t.Cleanup(mock.Close)
-		address = mock.URL
-	}
-	admin := func(path string, body values) string {
-		data, _ := json.Marshal(body)
-		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, address+"/v1/"+path, bytes.NewReader(data))
-		req.Header.Set("X-Vault-Token", rootToken)
-		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
-		defer resp.Body.Close()
-		data, _ = io.ReadAll(resp.Body)
-		if resp.StatusCode >= 300 {
-			t.Fatalf("%s: %s", path, data)
-		}
-		return string(data)
+		v.address = mock.URL
 	}
 	page, err := os.ReadFile("../../docs/ca.md")
 	must(t, err)
-	policy := strings.Join(regexp.MustCompile(`(?m)^path ".*\n`).FindAllString(string(page), -1), "")
-	without := func(path string) {
-		admin("sys/policies/acl/mesh", values{"policy": strings.ReplaceAll(policy, path, "unused")})
-	}
-	without("nothing")
-	config := func(token string, renewable bool) values {
-		admin("auth/token/create", values{"id": token, "policies": []string{"mesh"}, "ttl": "1h", "renewable": renewable})
-		return values{"Address": address, "Token": token, "RootPKIPath": "mesh-root/", "IntermediatePKIPath": "/mesh-dc1"}
-	}
+	v.policy = strings.ReplaceAll(strings.Join(regexp.MustCompile(`(?m)^path ".*\n`).FindAllString(string(page), -1), ""), "mesh-", name+"-")
+	v.without("nothing")
+	return v
+}
 
+// admin sends a request with the root token, a GET if body is nil.
+func (v *vaultLab) admin(path string, body values) string {
+	v.t.Helper()
+	data, _ := json.Marshal(body)
+	req, _ := http.NewRequestWithContext(v.t.Context(), map[bool]string{true: http.MethodGet, false: http.MethodPost}[body == nil],
+		v.address+"/v1/"+path, bytes.NewReader(data))
+	req.Header.Set("X-Vault-Token", rootToken)
+	resp, err := http.DefaultClient.Do(req)
+	must(v.t, err)
+	defer resp.Body.Close()
+	data, _ = io.ReadAll(resp.Body)
+	if resp.StatusCode >= 300 {
+		v.t.Fatalf("%s: %s", path, data)
+	}
+	return string(data)
+}
+
+// without sets the manual's policy without the lines for a path.
+func (v *vaultLab) without(path string) {
+	v.admin("sys/policies/acl/"+v.name, values{"policy": strings.ReplaceAll(v.policy, path, "unused")})
+}
+
+// config returns a configuration with a new token.
+func (v *vaultLab) config(token string, renewable bool) values {
+	v.admin("auth/token/create", values{"id": token, "policies": []string{v.name}, "ttl": "1h", "renewable": renewable})
+	return values{"Address": v.address, "Token": token, "RootPKIPath": v.name + "-root/", "IntermediatePKIPath": "/" + v.name + "-dc1"}
+}
+
+// TestVault moves a cluster to Vault and back.
+func TestVault(t *testing.T) {
+	v := newVault(t, "mesh")
+	admin, without, config := v.admin, v.without, v.config
 	d := newWorld(t).datacenter("dc1")
 	builtin := d.agent().roots()
 	must(t, d.configure(ca.Vault, config("secret-1", true)))
@@ -84,7 +103,7 @@ func TestVault(t *testing.T) {
 		t.Error("a new token has changed the roots, or has not ended the failure")
 	}
 	settings, _ := d.stored().Config.Settings()
-	_, err = vault.New(settings).KeepAccess(t.Context())
+	_, err := vault.New(settings, func(string) {}).KeepAccess(t.Context())
 	wantError(t, err, "cannot be renewed")
 
 	larger := d.stored().Config.Shown().Config

@@ -8,7 +8,9 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 )
 
 // CertsExpect describes the PEM certificates expected in a response body ("$") or in one of its
@@ -38,6 +40,19 @@ func (x *scriptRun) certsDiff(want CertsExpect, body []byte) string {
 	}
 	m := JSONMatcher{Expand: x.vars.Expand}
 	return m.Match(wanted, got)
+}
+
+// withoutUsages returns a copy of body whose certificates lack some key usages. None of them may be the first of its list.
+func withoutUsages(body *BodyExpect, usages []string) *BodyExpect {
+	if body == nil || len(usages) == 0 {
+		return body
+	}
+	out, unwanted := *body, regexp.MustCompile(`,\s*"(`+strings.Join(usages, "|")+`)"`)
+	out.Certs = nil
+	for _, c := range body.Certs {
+		out.Certs = append(out.Certs, CertsExpect{c.Path, unwanted.ReplaceAll(c.Fields, nil)})
+	}
+	return &out
 }
 
 // describeCert returns a certificate in the form of the recordings, which omit empty lists.

@@ -19,6 +19,8 @@ type Deviation struct {
 	// cases are recorded as quirks.
 	Demanded string         `json:"demanded"`
 	Expect   map[string]any `json:"expect"`
+	// WithoutUsages lists key usages that the recorded certificates have and ours must lack.
+	WithoutUsages []string `json:"without_usages"`
 }
 
 // Deviations holds all deviations, indexed by case.
@@ -38,7 +40,7 @@ func LoadDeviations(name string) (*Deviations, error) {
 	}
 	d := &Deviations{byCase: map[string]*Deviation{}}
 	for _, dev := range list {
-		if dev.Why == "" || len(dev.Expect) == 0 || len(dev.Cases) == 0 {
+		if dev.Why == "" || len(dev.Expect)+len(dev.WithoutUsages) == 0 || len(dev.Cases) == 0 {
 			return nil, fmt.Errorf("%s: %s %s: why, cases and expect are needed", name, dev.Suite, dev.File)
 		}
 		for _, c := range dev.Cases {

@@ -273,6 +273,7 @@ func (x *scriptRun) judge(ctx context.Context, st *Step, dev *Deviation) string 
 		if expect, err = overlay(*st.Expect, dev); err != nil {
 			return err.Error()
 		}
+		expect.Body = withoutUsages(expect.Body, dev.WithoutUsages)
 	}
 	deadline := time.Now().Add(time.Duration(st.EventuallyMS) * time.Millisecond)
 	var ans answer

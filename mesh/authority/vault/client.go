@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/sleep"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/ca"
 )
@@ -23,6 +24,9 @@ const (
 	maxAnswer = 1 << 20
 	// tokenWarning is how long before expiry a non-renewable token is reported.
 	tokenWarning = 72 * time.Hour
+	// A node of Vault that has not yet seen an earlier write answers with status 412. The request is repeated after
+	// firstRetry, and then with doubled pauses up to lastRetry.
+	firstRetry, lastRetry = 50 * time.Millisecond, time.Second
 
 	lookupPath = "auth/token/lookup-self"
 	newToken   = `give the authority a new one with "consul connect ca set-config"`
@@ -30,21 +34,26 @@ const (
 
 // Provider signs certificates with keys stored in Vault. It opens a new connection and rereads
 // its TLS files for each request.
-type Provider struct{ s ca.Settings }
+type Provider struct {
+	s    ca.Settings
+	warn func(string)
+}
 
 // New returns a Provider for the Vault server configured in s. It does not contact Vault.
-func New(s ca.Settings) *Provider { return &Provider{s} }
+// The Provider passes Vault's warnings and its own to warn.
+func New(s ca.Settings, warn func(string)) *Provider { return &Provider{s, warn} }
 
 // params is the body of a request.
 type params map[string]any
 
 // answer is the subset of a Vault response that this package uses.
 type answer struct {
-	Errors []string
-	Data   struct {
+	Errors, Warnings []string
+	Data             struct {
 		Certificate, CSR string
 		KeyID            string            `json:"key_id"`
 		Mapping          map[string]string // key IDs by issuer ID; since Vault 1.11
+		Keys             []string          // of a list
 		TTL              json.Number
 		CreationTTL      int64 `json:"creation_ttl"`
 		Renewable        bool
@@ -88,10 +97,21 @@ func (p *Provider) call(ctx context.Context, namespace, path string, body params
 }
 
 func (p *Provider) send(ctx context.Context, namespace, path string, body params) (*answer, error) {
+	method := http.MethodPost
 	if body == nil {
-		return p.request(ctx, http.MethodGet, namespace, path, nil)
+		method = http.MethodGet
 	}
-	return p.request(ctx, http.MethodPost, namespace, path, body)
+	for pause := firstRetry; ; pause *= 2 {
+		out, err := p.request(ctx, method, namespace, path, body)
+		if statusOf(err) != http.StatusPreconditionFailed || pause > lastRetry || !sleep.For(ctx, pause) {
+			return out, err
+		}
+	}
+}
+
+// printable returns a text from Vault on one line, without the token.
+func (p *Provider) printable(text string) string {
+	return strings.ReplaceAll(strings.Join(strings.Fields(text), " "), p.s.Token, "hidden")
 }
 
 func (p *Provider) request(ctx context.Context, method, namespace, path string, body params) (*answer, error) {
@@ -128,12 +148,15 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 		err = json.Unmarshal(raw, out)
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		reason := strings.ReplaceAll(strings.Join(strings.Fields(strings.Join(out.Errors, "; ")), " "), p.s.Token, "hidden")
+		reason := p.printable(strings.Join(out.Errors, "; "))
 		return nil, &refusal{resp.StatusCode,
 			fmt.Sprintf("Vault at %s answered %s %s with status %d %.300q", p.s.Address, method, path, resp.StatusCode, reason)}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not read Vault's answer to %s %s: %w", method, path, err)
+	}
+	for _, text := range out.Warnings {
+		p.warn(fmt.Sprintf("Vault answered %s %s with the warning: %.500s", method, path, p.printable(text)))
 	}
 	return out, nil
 }

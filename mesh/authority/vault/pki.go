@@ -1,6 +1,7 @@
 package vault
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -64,6 +65,7 @@ func (p *Provider) Root(ctx context.Context, template *x509.Certificate) (ca.Sig
 		body := names(template)
 		body["key_type"], body["key_bits"] = p.s.PrivateKeyType, p.s.PrivateKeyBits
 		cert, err := certificate(p.atRoot(ctx, "root/generate/internal", body))
+		p.compareLifetime(cert, template, "root", p.s.RootPKIPath)
 		return ca.Signer{Cert: cert}, err
 	}
 	if err != nil {
@@ -85,13 +87,7 @@ func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certifica
 	if err := p.mount(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath, max(p.s.IntermediateCertTTL, ca.MaxLeafTTL)); err != nil {
 		return ca.Signer{}, err
 	}
-	_, err := p.atIntermediate(ctx, "roles/"+role, params{
-		"allow_any_name": true, "enforce_hostnames": false, "allowed_uri_sans": "spiffe://*",
-		"key_type": "any", "max_ttl": seconds(ca.MaxLeafTTL),
-		"require_cn": false, "use_csr_common_name": false, "use_csr_sans": false,
-		"no_store": true, "basic_constraints_valid_for_non_ca": true,
-	})
-	if err != nil {
+	if err := p.createRole(ctx); err != nil {
 		return ca.Signer{}, err
 	}
 	out, err := p.atIntermediate(ctx, "intermediate/generate/internal", params{
@@ -117,6 +113,24 @@ func (p *Provider) NewIntermediate(ctx context.Context, template *x509.Certifica
 	return signer, nil
 }
 
+// createRole creates the role for leaves if it is missing. An existing one may hold an operator's restrictions, and so
+// may one that the token cannot read.
+func (p *Provider) createRole(ctx context.Context) error {
+	_, err := p.send(ctx, p.s.IntermediatePKINamespace, p.s.IntermediatePKIPath+"/roles/"+role, nil)
+	switch statusOf(err) {
+	case http.StatusNotFound:
+		_, err = p.atIntermediate(ctx, "roles/"+role, params{
+			"allow_any_name": true, "enforce_hostnames": false, "allowed_uri_sans": "spiffe://*",
+			"key_type": "any", "key_usage": "DigitalSignature,KeyAgreement", "max_ttl": seconds(ca.MaxLeafTTL),
+			"require_cn": false, "use_csr_common_name": false, "use_csr_sans": false,
+			"no_store": true, "basic_constraints_valid_for_non_ca": true,
+		})
+	case http.StatusForbidden:
+		return nil
+	}
+	return err
+}
+
 // deleteKey removes a key that was never certified, so that retries do not fill the mount.
 func (p *Provider) deleteKey(ctx context.Context, id string) {
 	if id != "" {
@@ -126,14 +140,20 @@ func (p *Provider) deleteKey(ctx context.Context, id string) {
 }
 
 // SignIntermediate signs an intermediate with the root.
-func (p *Provider) SignIntermediate(ctx context.Context, _ ca.Signer,
+func (p *Provider) SignIntermediate(ctx context.Context, root ca.Signer,
 	csr *x509.CertificateRequest, template *x509.Certificate) (string, error) {
 	body := names(template)
 	body["csr"], body["max_path_length"] = ca.EncodeCSR(csr), 0
 	if !template.MaxPathLenZero {
 		body["max_path_length"] = -1 // as long as the root allows
 	}
-	return certificate(p.atRoot(ctx, "root/sign-intermediate", body))
+	issuer, err := p.issuerOf(ctx, root)
+	if err != nil {
+		return "", err
+	}
+	cert, err := certificate(p.atRoot(ctx, issuer+"/sign-intermediate", body))
+	p.compareLifetime(cert, template, "intermediate", p.s.RootPKIPath)
+	return cert, err
 }
 
 // SignLeaf signs a leaf with an intermediate.
@@ -143,16 +163,39 @@ func (p *Provider) SignLeaf(ctx context.Context, by ca.Signer, csr *x509.Certifi
 	if by.Key != "" {
 		path = "issuer/" + by.Key + "/" + path
 	}
-	return certificate(p.atIntermediate(ctx, path, body))
+	cert, err := certificate(p.atIntermediate(ctx, path, body))
+	if statusOf(err) == http.StatusBadRequest {
+		err = fmt.Errorf("%w; check that the role %s/roles/%s exists and allows %s", err, p.s.IntermediatePKIPath, role, template.URIs[0])
+	}
+	p.compareLifetime(cert, template, "leaf", p.s.IntermediatePKIPath+", and max_ttl of its role "+role)
+	return cert, err
 }
 
 // CrossSign cross-signs another root. Vault preserves that root's validity period.
-func (p *Provider) CrossSign(ctx context.Context, _ ca.Signer, other, _ *x509.Certificate) (string, error) {
-	cert, err := certificate(p.atRoot(ctx, "root/sign-self-issued", params{"certificate": ca.Encode(other)}))
-	if statusOf(err) == http.StatusForbidden {
+func (p *Provider) CrossSign(ctx context.Context, root ca.Signer, other, _ *x509.Certificate) (string, error) {
+	if !bytes.Equal(other.RawIssuer, other.RawSubject) {
+		return "", fmt.Errorf("%q is an intermediate of %q, and Vault cross-signs only self-signed roots. "+
+			"To keep all connections, rotate in two steps: first to the provider consul without RootCert, then to this configuration",
+			other.Subject, other.Issuer)
+	}
+	issuer, err := p.issuerOf(ctx, root)
+	if err != nil {
+		return "", err
+	}
+	cert, err := certificate(p.atRoot(ctx, issuer+"/sign-self-issued", params{"certificate": ca.Encode(other)}))
+	if statusOf(err) == http.StatusForbidden && issuer == defaultIssuer {
 		err = fmt.Errorf("%w; this path also needs \"sudo\"", err)
 	}
 	return cert, err
+}
+
+// compareLifetime warns if Vault has signed a certificate that ends much earlier than its template. Vault does not
+// always report that itself.
+func (p *Provider) compareLifetime(text string, template *x509.Certificate, kind, mount string) {
+	if c, err := ca.ParseCert(text); err == nil && template.NotAfter.Sub(c.NotAfter) > ca.MaxSkew {
+		p.warn(fmt.Sprintf("Vault has signed a new %s that ends at %s instead of %s; check max_lease_ttl of the mount %s",
+			kind, ca.Stamp(c.NotAfter), ca.Stamp(template.NotAfter), mount))
+	}
 }
 
 func certificate(out *answer, err error) (string, error) {

@@ -1,0 +1,51 @@
+package authority
+
+import (
+	"bytes"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"consul.internal/model/ca"
+)
+
+// checkNewRoot returns an error if a root must not join the mesh. It does not apply to roots that are already trusted,
+// which an earlier release may have accepted.
+func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
+	c, err := ca.ParseCert(root.RootCert)
+	if err != nil {
+		return err
+	}
+	if lacks := strictlyNeeded(c); lacks != "" {
+		return fmt.Errorf("strict verifiers would refuse all leaves below the certificate %q (RFC 5280): create it with %s", c.Subject, lacks)
+	}
+	// Vault shortens a root to the limit of its mount without saying so. The check holds for a second attempt too,
+	// which finds that root in the mount.
+	if life := c.NotAfter.Sub(c.NotBefore); provider == ca.Vault && life+2*backdate < s.IntermediateCertTTL {
+		return fmt.Errorf("the root %q in Vault lasts only %s, less than IntermediateCertTTL (%s); RootCertTTL is %s: "+
+			"raise the limit with \"vault secrets tune -max-lease-ttl\" and replace the root in %s, or lower IntermediateCertTTL",
+			c.Subject, life.Round(time.Hour), s.IntermediateCertTTL, s.RootCertTTL, s.RootPKIPath)
+	}
+	return nil
+}
+
+// strictlyNeeded returns what a CA certificate lacks for "openssl verify -x509_strict", or "".
+func strictlyNeeded(c *x509.Certificate) string {
+	switch {
+	case c.KeyUsage == 0:
+		return "keyUsage=critical,keyCertSign,cRLSign"
+	case len(c.SubjectKeyId) == 0:
+		return "subjectKeyIdentifier=hash"
+	case len(c.AuthorityKeyId) == 0 && !bytes.Equal(c.RawIssuer, c.RawSubject):
+		return "authorityKeyIdentifier=keyid"
+	case len(c.Subject.Names) == 0:
+		return "a subject"
+	}
+	const basicConstraints = "2.5.29.19"
+	for _, e := range c.Extensions {
+		if e.Id.String() == basicConstraints && !e.Critical {
+			return "basicConstraints=critical,CA:TRUE"
+		}
+	}
+	return ""
+}
