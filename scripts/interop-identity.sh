@@ -23,7 +23,7 @@ run() {
 case $1 in
 rotation)
 	need haproxy "apt install haproxy"
-	run test/interop/identity '"$work/test" -test.v -test.run TestRotation'
+	run test/interop/identity '"$work/test" -test.v -test.run "TestRotation|TestCompany|TestStrict"'
 	;;
 traefik)
 	TRAEFIK=$(scripts/traefik.sh)
