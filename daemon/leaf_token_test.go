@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"consul.internal/acl"
 	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 )
@@ -23,7 +24,7 @@ func TestLeafOfEachDefinition(t *testing.T) {
 	}
 	check := func(when string, n *node) {
 		t.Helper()
-		for _, stranger := range []string{other, "", "00000000-1111-2222-3333-444444444444"} {
+		for _, stranger := range []string{other, acl.AnonymousSecret, "00000000-1111-2222-3333-444444444444"} {
 			_, _, err := n.client.Agent().ConnectCALeaf("web", &api.QueryOptions{Token: stranger})
 			if sidecar := gets(n, stranger); sidecar || err == nil {
 				t.Errorf("%s: token %q gets the leaf as a sidecar's: %t, over HTTP: %t", when, stranger, sidecar, err == nil)
