@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -164,8 +165,40 @@ const (
 )
 
 // lookUp returns the UID and cgroup ID of the TCP socket with the given local (from) and
-// remote (to) addresses.
+// remote (to) addresses. A socket with SO_BINDTODEVICE is found only under its device, which is
+// loopback or the one that has the remote address.
 func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err error) {
+	uid, cgroup, err = k.lookUpAt(loopbackIndex, from, to)
+	if err == errVanished && !to.Addr().IsLoopback() && !virtual(to.Addr()) {
+		if device := deviceOf(to.Addr()); device > loopbackIndex {
+			return k.lookUpAt(device, from, to)
+		}
+	}
+	return uid, cgroup, err
+}
+
+// virtual reports whether addr is in 240.0.0.0/4.
+func virtual(addr netip.Addr) bool { return addr.Is4() && addr.As4()[0] >= 240 }
+
+// deviceOf returns the index of the network device that has an address, or 0.
+func deviceOf(addr netip.Addr) int {
+	devices, _ := net.Interfaces()
+	for _, d := range devices {
+		if own, _ := d.Addrs(); contains(own, addr) {
+			return d.Index
+		}
+	}
+	return 0
+}
+
+func contains(all []net.Addr, addr netip.Addr) bool {
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(addr.AsSlice())
+	})
+}
+
+func (k *Kernel) lookUpAt(device int, from, to netip.AddrPort) (uid uint32, cgroup uint64, err error) {
 	var msg [unix.NLMSG_HDRLEN + diagRequestSize]byte
 	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
 	binary.NativeEndian.PutUint16(msg[4:], unix.SOCK_DIAG_BY_FAMILY)
@@ -180,8 +213,8 @@ func (k *Kernel) lookUp(from, to netip.AddrPort) (uid uint32, cgroup uint64, err
 	binary.BigEndian.PutUint16(req[10:], to.Port())
 	copy(req[12:], from.Addr().Unmap().AsSlice())
 	copy(req[28:], to.Addr().Unmap().AsSlice())
-	binary.NativeEndian.PutUint32(req[44:], loopbackIndex) // also finds sockets with SO_BINDTODEVICE
-	binary.NativeEndian.PutUint64(req[48:], ^uint64(0))    // INET_DIAG_NOCOOKIE
+	binary.NativeEndian.PutUint32(req[44:], uint32(device))
+	binary.NativeEndian.PutUint64(req[48:], ^uint64(0)) // INET_DIAG_NOCOOKIE
 
 	k.mu.Lock()
 	defer k.mu.Unlock()

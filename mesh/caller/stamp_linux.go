@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"unsafe"
 
@@ -26,7 +25,7 @@ const readsStamps = 239
 func userHash(uid uint32) uint32 {
 	var key [4]byte
 	binary.NativeEndian.PutUint32(key[:], uid)
-	return jhash(key[:], 1)
+	return jhash(key[:], 0) // with this seed, all UIDs of 16 bits have distinct hashes
 }
 
 func cgroupHash(id uint64) uint64 {
@@ -89,10 +88,7 @@ func isLocal(from, dialed netip.Addr) bool {
 		return true
 	}
 	own, _ := net.InterfaceAddrs()
-	return slices.ContainsFunc(own, func(a net.Addr) bool {
-		n, ok := a.(*net.IPNet)
-		return ok && n.IP.Equal(from.AsSlice())
-	})
+	return contains(own, from)
 }
 
 // users caches the UIDs behind hashes.
@@ -101,8 +97,8 @@ type users struct {
 	uids map[uint32]uint32
 }
 
-// uid returns the user with the given hash, or unknownUID. It tries all UIDs of 16 bits, which have
-// distinct hashes, and those that the rules name.
+// uid returns the user with the given hash, or unknownUID. It tries all UIDs of 16 bits,
+// and those that the rules name.
 func (u *users) uid(hash uint32, rules []Rule) uint32 {
 	if uid := u.small(hash); uid != unknownUID {
 		return uid

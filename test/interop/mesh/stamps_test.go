@@ -163,7 +163,8 @@ func TestCallersThatAreGone(t *testing.T) {
 	machine := newAgent(t, 2, caller("db"), fmt.Sprintf(`
 		service { name = "job" connect { unit = "once.service" user = "%d" sidecar_service {} } }`, large),
 		`service { name = "web" id = "six" connect { user = "root" sidecar_service { proxy {
-			upstreams { destination_name = "db" local_bind_address = "::1" local_bind_port = 9006 } } } } }`)
+			upstreams { destination_name = "db" local_bind_address = "::1" local_bind_port = 9006 }
+			upstreams { destination_name = "db" datacenter = "dc1" local_bind_address = "0.0.0.0" local_bind_port = 9007 } } } } }`)
 	virtual := in.virtualHost(t) + ":5432"
 	must(run("ip", "link", "add", "out", "up", "type", "veth", "peer", "name", "far"))
 	defer run("ip", "link", "del", "out")
@@ -203,8 +204,13 @@ func TestCallersThatAreGone(t *testing.T) {
 	must(0, drop(new(net.Dialer), "[::1]:9006", "IPv6"))
 	must(0, drop(withOption(func(fd int) error { return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_MARK, 77) }), virtual, "marked"))
 	must(0, machine.cmd.Process.Signal(syscall.SIGCONT))
+	open := must(boundTo("out").Dial("tcp", "192.0.2.1:9007")) // without a stamp, so it must stay open
+	defer open.Close()
+	must(open.Write([]byte("bound to another device")))
+	must(0, open.(*net.TCPConn).CloseWrite())
 
-	for _, text := range []string{"a large UID", "an ended unit", "bound to lo, by name", "bound to lo, by port", "from another address", "IPv6", "marked"} {
+	for _, text := range []string{"bound to another device", "a large UID",
+		"an ended unit", "bound to lo, by name", "bound to lo, by port", "from another address", "IPv6", "marked"} {
 		in.awaits(t, text, 1)
 	}
 	eventually(t, "five refusals", func() error {
