@@ -2,9 +2,12 @@ package proxy
 
 import (
 	"container/list"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -103,8 +106,7 @@ func (l *link) admit(count *atomic.Int64, most int) bool {
 
 // dial opens the link's outgoing socket, closing any socket left from an earlier attempt.
 func (l *link) dial(to address, deadline time.Time) (stream, error) {
-	d := net.Dialer{Deadline: deadline, KeepAlive: -1}
-	c, err := d.DialContext(l.p.life, to.network, to.at)
+	c, err := dialWithin(l.p.life, to, time.Until(deadline))
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +118,40 @@ func (l *link) dial(to address, deadline time.Time) (stream, error) {
 		reset(l.dialed)
 	}
 	return l.dialed, nil
+}
+
+// dialWithin dials an address. At a loopback address the timeout counts only if the kernel has not
+// connected by then: on a busy machine the proxy itself can take longer to notice the connection.
+func dialWithin(ctx context.Context, to address, timeout time.Duration) (net.Conn, error) {
+	d := net.Dialer{KeepAlive: -1}
+	if at, err := netip.ParseAddrPort(to.at); err != nil || !at.Addr().IsLoopback() {
+		d.Deadline = time.Now().Add(timeout)
+		return d.DialContext(ctx, to.network, to.at)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var timer *time.Timer
+	d.Control = func(_, _ string, socket syscall.RawConn) error {
+		if timer != nil { // the dialer tries again after connecting to itself
+			timer.Stop()
+		}
+		timer = time.AfterFunc(timeout, func() {
+			_ = socket.Control(func(fd uintptr) {
+				if _, err := syscall.Getpeername(int(fd)); err != nil {
+					cancel(os.ErrDeadlineExceeded)
+				}
+			})
+		})
+		return nil
+	}
+	c, err := d.DialContext(ctx, to.network, to.at)
+	if timer != nil {
+		timer.Stop()
+	}
+	if err != nil && context.Cause(ctx) == os.ErrDeadlineExceeded {
+		err = fmt.Errorf("dial %s %s: %w", to.network, to.at, os.ErrDeadlineExceeded)
+	}
+	return c, err
 }
 
 // reset closes c, which may be nil, so that its peer sees an error. A graceful close would make
