@@ -21,19 +21,26 @@ func (s agentAPI) explainRoute(_ http.ResponseWriter, r *http.Request) (any, err
 		return (*proxy.Explanation)(nil), err
 	}
 	out := s.deps.Proxy.Explain(r.Context(), proxy.ExplainRequest{Source: source, Destination: destination})
+	hideUnreadable(&out, func(r acl.Resource, name string) bool { return who.Allowed(r, name, acl.Read) })
+	return &out, nil
+}
+
+// hideUnreadable removes the services, intentions and instances that a token may not read.
+func hideUnreadable(out *proxy.Explanation, reads func(acl.Resource, string) bool) {
 	for n := range out.Targets {
 		t := &out.Targets[n]
-		if !who.Allowed(acl.Service, t.Service, acl.Read) {
+		if !reads(acl.Service, t.Service) {
 			*t = proxy.ExplainedTarget{Share: t.Share}
 			if out.Error != "" {
 				out.Error = "no target has a healthy instance" // the text may name this one
 			}
 			continue
 		}
-		if !who.Allowed(acl.Intention, t.Service, acl.Read) {
+		if !reads(acl.Intention, t.Service) {
 			t.Decision = nil
 		}
-		t.Instances = slices.DeleteFunc(t.Instances, func(i proxy.ExplainedInstance) bool { return !who.Allowed(acl.Node, i.Node, acl.Read) })
+		t.Instances = slices.DeleteFunc(t.Instances, func(i proxy.ExplainedInstance) bool {
+			return !reads(acl.Node, i.Node) || !reads(acl.Service, i.Name)
+		})
 	}
-	return &out, nil
 }

@@ -181,7 +181,8 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 		}
 	}
 	if tooOld != nil && !s.skipped {
-		s.deps.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are",
+		s.deps.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, "+
+			"but splitters, PrioritizeByLocality and LoadBalancer wait",
 			zap.String("primary", s.primary()), zap.Error(tooOld))
 	}
 	s.skipped = tooOld != nil

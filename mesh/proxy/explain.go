@@ -33,7 +33,7 @@ type ExplainedTarget struct {
 
 // ExplainedInstance is a sidecar or a native instance.
 type ExplainedInstance struct {
-	Node, ID, Address string
+	Node, Name, ID, Address string
 
 	Share float64
 	State string // the level that serves it (see steer.Choice.Source), or why it has no share
@@ -69,7 +69,9 @@ func (p *Proxy) Explain(ctx context.Context, in ExplainRequest) Explanation {
 		}
 		add := func(i *catalog.Instance, state string) {
 			at := p.instanceOf(t, i)
-			shown := ExplainedInstance{Node: i.Node.Name, ID: i.Service.ID, Address: hostPort(at.host, at.port).at, State: state}
+			shown := ExplainedInstance{
+				Node: i.Node.Name, Name: i.Service.Name, ID: i.Service.ID, Address: hostPort(at.host, at.port).at, State: state,
+			}
 			switch drawn, has := levels[at]; {
 			case has && drawn.Target.Same(t):
 				shown.Share, shown.State = shares[at], c.Source(drawn.Level)
