@@ -93,8 +93,9 @@ type Config struct {
 	Systemd                 checks.Systemd // for os_service checks
 
 	SidecarPorts, ExposePorts PortRange
-	ProxyBind                 string // optional; the built-in proxy's address, used by sidecar checks
-	NomadSidecars             bool   // Nomad runs the sidecars that it registers
+	ProxyBind                 string        // optional; the built-in proxy's address, used by sidecar checks
+	NomadSidecars             bool          // Nomad runs the sidecars that it registers
+	ProxyStart                time.Duration // how long the built-in proxy may take to open a new sidecar's port
 
 	// Containers keeps the saved services of containers at the start, if BootID is still the same.
 	Containers bool

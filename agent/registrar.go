@@ -88,8 +88,8 @@ func (r *registrar) start(c change) error {
 		if saved.unchecked {
 			r.runner.StayCritical(p.id)
 		}
-		if sidecar && r.proxy == nil && (!restored || saved.unchecked) {
-			r.runner.RunAfter(p.id, proxyStart)
+		if wait := r.proxyStart(); sidecar && wait > 0 && (!restored || saved.unchecked) {
+			r.runner.RunAfter(p.id, wait)
 		} else {
 			r.runner.RunNow(p.id)
 		}

@@ -11,9 +11,14 @@ import (
 	"consul.internal/model/definition"
 )
 
-// proxyStart is the delay before the first check of an external sidecar process, which cannot start
+// proxyStart returns the delay before the first check of a sidecar. An external process cannot start
 // until it has been registered.
-const proxyStart = 5 * time.Second
+func (r *registrar) proxyStart() time.Duration {
+	if r.proxy == nil {
+		return 5 * time.Second
+	}
+	return r.cfg.ProxyStart
+}
 
 // Proxy runs the sidecars of this machine. Its methods do not block.
 type Proxy interface {

@@ -15,6 +15,7 @@ type connectFile struct {
 	Enabled               *bool          `hcl:"enabled" doc:"enable service certificates and intentions"`
 	BuiltinProxy          *bool          `hcl:"builtin_proxy" doc:"run the sidecar proxies for local services inside the agent"`
 	NomadSidecars         *bool          `hcl:"nomad_sidecars" doc:"let Nomad run the sidecars of its jobs with consul connect proxy; see docs/nomad.md"`
+	ProxySocket           *string        `hcl:"proxy_socket" doc:"Unix socket at which the unit consul-proxy gets the sidecars, to run them outside the agent; the unit expects /run/consul/proxy.sock"`
 	RedirectPort          *int           `hcl:"redirect_port" doc:"port on 127.0.0.1 where the built-in proxy accepts connections to virtual addresses; -1 disables it"`
 	PostQuantum           *bool          `hcl:"post_quantum" doc:"make the built-in proxy offer the key exchange X25519MLKEM768 to its peers, which slows new connections"`
 	CAProvider            *string        `hcl:"ca_provider" doc:"provider that holds the CA's keys: consul or vault; read only when the CA is first created"`
@@ -36,6 +37,8 @@ type autoEncryptFile struct {
 type Connect struct {
 	Enabled bool
 	Proxy   *proxy.Config // nil unless the built-in proxy is on
+	// ProxySocket is where a proxy in another process connects, or "" if the proxy runs inside the agent.
+	ProxySocket string
 }
 
 // AutoEncrypt configures the TLS certificates that servers issue to client agents.

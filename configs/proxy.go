@@ -2,12 +2,17 @@ package configs
 
 import (
 	"net"
+	"path/filepath"
 	"strconv"
+	"time"
 
 	"consul.internal/agent"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/definition"
 )
+
+// maxSocketPath leaves room for longer names beside the socket, within the kernel's 107 bytes.
+const maxSocketPath = 90
 
 // builtinProxy resolves the sidecar and built-in proxy settings. s.Agent must already be resolved.
 func (r *resolver) builtinProxy(s *Settings) {
@@ -18,11 +23,20 @@ func (r *resolver) builtinProxy(s *Settings) {
 	if s.Agent.NomadSidecars && !s.Connect.Enabled {
 		r.errorf("connect.nomad_sidecars", "connect.nomad_sidecars needs connect.enabled = true")
 	}
-	if !value(f.Connect.BuiltinProxy) {
+	key := "connect.builtin_proxy"
+	if socket := value(f.Connect.ProxySocket); socket != "" {
+		if value(f.Connect.BuiltinProxy) {
+			r.warnf(key, "connect.builtin_proxy has no effect with connect.proxy_socket: the unit consul-proxy runs the sidecars")
+		}
+		key, s.Connect.ProxySocket, s.Agent.ProxyStart = "connect.proxy_socket", socket, time.Second
+		if !filepath.IsAbs(socket) || len(socket) > maxSocketPath {
+			r.errorf(key, "%s must be an absolute path of at most %d bytes, such as /run/consul/proxy.sock", key, maxSocketPath)
+		}
+	} else if !value(f.Connect.BuiltinProxy) {
 		for _, svc := range s.Definitions.Services {
 			if svc.Connect.Unit+svc.Connect.User != "" {
 				r.warnf("connect.builtin_proxy",
-					"service %q: connect.unit and connect.user have no effect without connect.builtin_proxy = true, "+
+					"service %q: connect.unit and connect.user have no effect without connect.builtin_proxy or connect.proxy_socket, "+
 						"unless \"consul connect proxy\" runs its sidecar", svc.Name)
 			}
 		}
@@ -32,7 +46,7 @@ func (r *resolver) builtinProxy(s *Settings) {
 		return
 	}
 	if !s.Connect.Enabled {
-		r.errorf("connect.builtin_proxy", "connect.builtin_proxy needs connect.enabled = true")
+		r.errorf(key, "%s needs connect.enabled = true", key)
 	}
 	s.Agent.ProxyBind = s.Addresses.Bind.String()
 	s.Connect.Proxy = &proxy.Config{Datacenter: s.Node.Datacenter, Bind: s.Agent.ProxyBind, TranslateWAN: s.Node.TranslateWANAddrs}

@@ -224,6 +224,9 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if d.dns != nil {
 		d.onClose("DNS server", d.dns.Close) // close before the agent and the store, even though a server opens DNS first
 	}
+	if err := d.openFeed(life); err != nil {
+		return err
+	}
 	if err := d.openHTTP(life); err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 	alone = d.pools.Alone() // a lone agent has no members to notify
 	d.leaving.Do(func() {
 		defer close(d.left)
-		defer d.wg.Go(func() { d.drainProxy(context.Background()) }) // after the services have left the catalog
+		defer d.wg.Go(d.leaveProxy)
 		d.log.Info("leaving the cluster: finishing the requests in progress, then closing")
 		note := func(what string, err error) {
 			if err != nil {

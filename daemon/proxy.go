@@ -5,15 +5,19 @@ import (
 	"sync"
 
 	"consul.internal/mesh/proxy"
+	"consul.internal/mesh/remote"
+	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/intention"
 	"consul.internal/view"
 )
 
-// builtinProxy holds the mesh proxy that runs in the agent's process.
+// builtinProxy holds the mesh proxy that runs in the agent's process, or the feed of one that runs in its own.
 type builtinProxy struct {
 	proxy    *proxy.Proxy // nil unless connect.builtin_proxy is set
+	feed     *remote.Feed // nil unless connect.proxy_socket is set
+	reporter proxy.Reporter
 	draining sync.Once
 }
 
@@ -33,18 +37,64 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 	}
 	cfg := *s.Connect.Proxy
 	cfg.Node, cfg.NodeID, cfg.Locality = s.Node.Name, d.nodeID, s.Node.Locality
+	datacenters := d.pools.CurrentDatacenters(d.hasLeader())
+	if s.Connect.ProxySocket != "" {
+		d.newFeed(source, func() remote.Settings {
+			return remote.Settings{
+				Config: cfg, LogLevel: int8(d.log.Level()), Default: source.Default(),
+				Datacenters: datacenters(), Known: source.Datacenters(), Joining: d.pools.Joining(),
+			}
+		})
+		return nil
+	}
 	d.proxy = proxy.New(cfg, proxy.Deps{
-		Datacenters: d.pools.CurrentDatacenters(d.hasLeader()), Joining: d.pools.Joining,
+		Datacenters: datacenters, Joining: d.pools.Joining,
 		Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
 	})
 	d.views.all.OnChange(func(_ string, changed view.Subject) {
 		if changed.Kind == view.KindPolicy {
 			d.proxy.PolicyChanged()
+			d.proxy.Prepare()
 		}
 	})
+	d.reporter = d.proxy
 	d.local.UseProxy(d.proxy)
 	d.onClose("proxy", d.proxy.Close)
 	return d.proxy.Open(ctx)
+}
+
+// newFeed creates the feed for a proxy in another process.
+func (d *Daemon) newFeed(source *proxy.AgentSource, settings func() remote.Settings) {
+	d.feed = remote.NewFeed(d.settings.Connect.ProxySocket, remote.FeedDeps{
+		Source: source, Document: d.views.all.Document, Settings: settings, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
+		Roots: func(ctx context.Context) (*ca.Roots, error) {
+			roots, err := d.leaves.Roots(ctx, 0)
+			if err != nil {
+				return nil, err
+			}
+			return &roots.Roots, nil
+		},
+	})
+	d.views.all.OnChange(func(_ string, changed view.Subject) { d.feed.Changed(changed) })
+	d.reporter = d.feed
+	d.local.UseProxy(d.feed)
+}
+
+// openFeed lets the proxy's processes connect, after the agent has loaded its services.
+func (d *Daemon) openFeed(ctx context.Context) error {
+	if d.feed == nil {
+		return nil
+	}
+	d.onClose("feed of the proxy", d.feed.Close) // before all that it reads from, so that the proxy keeps good answers
+	return d.feed.Open(ctx)
+}
+
+// leaveProxy closes the sidecars to their peers, after the services have left the catalog.
+func (d *Daemon) leaveProxy() {
+	if d.feed != nil {
+		d.feed.Leave()
+	}
+	d.drainProxy(context.Background())
 }
 
 // drainProxy waits up to leave_drain_time for the proxy's connections to finish. The drain runs

@@ -73,7 +73,7 @@ type Deps struct {
 	// Sources are the sources that the agent runs. Optional.
 	Sources *sources.Set
 	// Proxy is the built-in proxy. Optional.
-	Proxy *proxy.Proxy
+	Proxy proxy.Reporter
 	// Place is where this agent runs. The traffic policies of prepared queries prefer instances near it.
 	Place steer.Client
 	// Connect provides the agent's service mesh certificates.

@@ -14,6 +14,7 @@ import (
 	"consul.internal/cmd/consul/config"
 	"consul.internal/cmd/consul/connect"
 	"consul.internal/cmd/consul/connect/proxy"
+	"consul.internal/cmd/consul/connect/sidecars"
 	"consul.internal/cmd/consul/debug"
 	"consul.internal/cmd/consul/dns"
 	"consul.internal/cmd/consul/doctor"
@@ -62,7 +63,7 @@ func commands() command.Set {
 		acl.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
 		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), members.Commands(), migrate.Commands(),
-		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), snapshot.Commands(),
+		operator.Commands(), proxy.Commands(), query.Commands(), services.Commands(), sidecars.Commands(), snapshot.Commands(),
 		tls.Commands(), watch.Commands(),
 	)
 }

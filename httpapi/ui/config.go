@@ -65,7 +65,7 @@ type Deps struct {
 	Events Events             // optional
 	DNS    dnsnames.Explainer // optional
 	Local  Local              // optional
-	Proxy  *proxy.Proxy       // optional
+	Proxy  proxy.Reporter     // optional
 	Log    *zap.Logger
 	// Blocked reports whether the configuration blocks a path of the HTTP API. Optional.
 	Blocked func(path string) bool

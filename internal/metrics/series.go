@@ -38,6 +38,9 @@ type series struct {
 	now     window
 	last    window   // the interval immediately before s.now; empty if nothing was recorded in it
 	buckets *buckets // histograms only; allocated on first use
+
+	taken    float64 // total or value at the last call of Registry.Take
+	reported bool    // Take has returned the series
 }
 
 // window aggregates the values recorded during one interval.

@@ -57,6 +57,9 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 				http.NotFound(w, r)
 				return
 			}
+			if p.retired.Load() { // the client's next request reaches the new process
+				w.Header().Set("Connection", "close")
+			}
 			r.Header.Del("Upgrade") // an upgraded connection would reach every path
 			forward.ServeHTTP(w, r)
 		}),

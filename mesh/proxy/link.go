@@ -272,7 +272,7 @@ func (l *link) inspect(now time.Time) {
 		l.silentSince = now
 	}
 	switch {
-	case l.orphaned:
+	case l.orphaned && l.sidecar.removed.Load():
 		l.end(refuse(reasonBroken, "the sidecar of %s was deregistered", l.sidecar.name))
 	case l.vanished(now, unansweredFor(l.wire.stream)):
 		l.end(refuse(reasonBroken, "the peer at %s has vanished: it has acknowledged nothing for %v", l.wire.RemoteAddr(), maxUnanswered))

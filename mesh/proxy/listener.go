@@ -21,6 +21,7 @@ type listener struct {
 	mode          os.FileMode // Unix socket permissions; 0 leaves them to the umask
 	service, role string      // used in log and error messages
 	serve         func(*link)
+	usage         *usage // of the sidecar, for the role Inbound
 
 	socket *socket // nil while not listening
 	err    error   // error from the last attempt to listen
@@ -51,7 +52,7 @@ func (l *listener) close() {
 
 // listen opens l's socket. It does nothing if l is nil or already open.
 func (p *Proxy) listen(l *listener) {
-	if l == nil || l.socket != nil || p.life.Err() != nil || p.draining.Load() && l.role == Inbound {
+	if l == nil || l.socket != nil || p.life.Err() != nil || p.retired.Load() || l.role == Inbound && (p.draining.Load() || l.usage.unfit) {
 		return
 	}
 	opened, err := p.open(l)
@@ -67,10 +68,17 @@ func (p *Proxy) listen(l *listener) {
 	s := &socket{Listener: opened}
 	s.owner.Store(l)
 	l.socket = s
-	p.wg.Go(func() { p.accept(s) })
+	p.accepting.Add(1)
+	p.wg.Go(func() {
+		defer p.accepting.Add(-1)
+		p.accept(s)
+	})
 }
 
 func (p *Proxy) open(l *listener) (net.Listener, error) {
+	if inherited := p.inherit(l); inherited != nil {
+		return inherited, nil
+	}
 	if l.network == "unix" {
 		return listenUnix(l.at, l.mode)
 	}

@@ -12,6 +12,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -83,10 +84,14 @@ type Proxy struct {
 	setup    sync.Mutex // guards the fields below, and the listeners of all sidecars
 	sidecars map[string]*sidecar
 	redirect *listener
+	departed map[departure]*usage // of removed sidecars whose connections may still be open
 	draining atomic.Bool
 	callers  atomic.Pointer[callers]
 
-	hostWarned atomic.Bool // warnOfHost has logged
+	hostWarned atomic.Bool             // warnOfHost has logged
+	inherited  map[string]net.Listener // guarded by setup
+	retired    atomic.Bool
+	accepting  atomic.Int32 // number of accept loops
 
 	mu         sync.Mutex // guards the fields below
 	links      map[*link]struct{}
@@ -101,7 +106,7 @@ func New(cfg Config, deps Deps) *Proxy {
 	// At two sockets per connection, this leaves half the file descriptors for the rest of the agent.
 	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, connlimit.FileShare(4, 1<<18))
 	p := &Proxy{
-		cfg: cfg, deps: deps, sidecars: map[string]*sidecar{}, links: map[*link]struct{}{},
+		cfg: cfg, deps: deps, sidecars: map[string]*sidecar{}, links: map[*link]struct{}{}, departed: map[departure]*usage{},
 		work: make(chan func()), changed: make(chan struct{}, 1), added: make(chan struct{}, 1),
 	}
 	p.life, p.end = context.WithCancel(context.Background())
@@ -135,11 +140,9 @@ func (p *Proxy) Open(context.Context) error {
 // Close resets all connections and closes the listeners.
 func (p *Proxy) Close() error {
 	p.end()
+	p.Inherit(nil)
 	p.setup.Lock()
-	p.redirect.close()
-	for _, s := range p.sidecars {
-		s.closeListeners(nil)
-	}
+	p.eachListener((*listener).close)
 	p.setup.Unlock()
 	for _, l := range p.allLinks() {
 		l.abort()
@@ -152,18 +155,31 @@ func (p *Proxy) Close() error {
 // Drain stops accepting inbound connections and waits until all connections have closed or ctx
 // is done. Local applications can still connect to their upstreams to finish their work.
 func (p *Proxy) Drain(ctx context.Context) {
+	p.SetDraining(true)
+	for p.Connections() > 0 && sleep.For(ctx, retryPause) {
+	}
+}
+
+// SetDraining closes the ports for inbound connections, or opens them again.
+func (p *Proxy) SetDraining(on bool) {
 	p.setup.Lock()
-	p.draining.Store(true)
-	for _, s := range p.sidecars {
-		s.closeListeners(func(l *listener) bool { return l.role != Inbound })
+	defer p.setup.Unlock()
+	if p.draining.Swap(on) == on {
+		return
 	}
-	p.setup.Unlock()
-	for len(p.allLinks()) > 0 && sleep.For(ctx, retryPause) {
-	}
+	p.eachListener(func(l *listener) {
+		if on && l.role == Inbound {
+			l.close()
+		}
+		p.listen(l)
+	})
 }
 
 // PolicyChanged tells the proxy to close connections that are no longer allowed. It does not block.
 func (p *Proxy) PolicyChanged() { signal(p.changed) }
+
+// Prepare tells the proxy that a certificate or a policy which it lacked may have arrived. It does not block.
+func (p *Proxy) Prepare() { signal(p.added) }
 
 func signal(wake chan struct{}) {
 	select {
@@ -206,6 +222,7 @@ func (p *Proxy) prepare() {
 		ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
 		st, err := p.current(ctx, s)
 		s.problem.Store(&err)
+		p.assess(s, err)
 		if err == nil {
 			p.expose(s, st.exposed)
 		}
@@ -222,11 +239,9 @@ func (p *Proxy) prepare() {
 // sweep retries failed listeners and user lookups, and inspects the open connections.
 func (p *Proxy) sweep() {
 	p.setup.Lock()
-	p.listen(p.redirect)
+	p.eachListener(p.listen)
+	maps.DeleteFunc(p.departed, func(_ departure, u *usage) bool { return time.Since(u.removedAt) > 2*p.cfg.Sweep })
 	for _, s := range p.sidecars {
-		for _, l := range s.listeners {
-			p.listen(l)
-		}
 		if s.ruleErr != nil {
 			s.loadRule()
 			p.publishCallers()

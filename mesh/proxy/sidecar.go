@@ -49,9 +49,17 @@ type usage struct {
 	inbound atomic.Int64
 	removed atomic.Bool
 
+	// Proxy.setup guards these fields.
+	removedAt    time.Time
+	lackingSince time.Time // since when the certificate or the intentions are missing
+	unfit        bool      // see Proxy.assess
+
 	mu     sync.Mutex
 	routes map[target]*route
 }
+
+// departure identifies a removed sidecar.
+type departure struct{ id, service string }
 
 // state holds the sidecar settings derived from one Identity and Policy. TLS sessions cannot be
 // resumed once it is replaced.
@@ -104,6 +112,11 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 		previous = old.listeners
 	} else {
 		p.remove(svc.ID)
+		if back := (departure{svc.ID, s.name}); p.departed[back] != nil { // it keeps the connections that are still open
+			s.usage = p.departed[back]
+			s.removed.Store(false)
+			delete(p.departed, back)
+		}
 	}
 	p.sidecars[svc.ID] = s
 	p.publishCallers()
@@ -136,7 +149,7 @@ func (p *Proxy) replaceListeners(s *sidecar, previous []*listener) {
 }
 
 // Remove removes a sidecar, if it exists. Its open connections are closed after one to two
-// Config.Sweep intervals.
+// Config.Sweep intervals, unless it has been added again by then.
 func (p *Proxy) Remove(id string) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
@@ -147,6 +160,8 @@ func (p *Proxy) remove(id string) {
 	if s := p.sidecars[id]; s != nil {
 		s.closeListeners(nil)
 		s.removed.Store(true)
+		s.removedAt, s.lackingSince, s.unfit = time.Now(), time.Time{}, false
+		p.departed[departure{id, s.name}] = s.usage
 		delete(p.sidecars, id)
 		p.publishCallers()
 	}
@@ -181,7 +196,7 @@ func (p *Proxy) planListeners(s *sidecar) (all []*listener) {
 	svc := s.service
 	host, port := definition.ProxyAddress(svc.Address, svc.Port, &svc.Proxy)
 	public := func(role string, port int, serve func(*link)) {
-		l := &listener{address: hostPort(host, port), service: s.name, role: role, serve: serve}
+		l := &listener{address: hostPort(host, port), service: s.name, role: role, serve: serve, usage: s.usage}
 		if host == svc.Address { // the service address may be a hostname or a NAT address
 			l.fallback = hostPort(p.cfg.Bind, port).at
 			if _, err := netip.ParseAddr(host); err != nil {

@@ -22,6 +22,25 @@ type Status struct {
 	Sidecars []SidecarStatus
 	Traffic  []PairStatus
 	Host     HostStatus
+	// Socket is where the agent waits for a separate proxy, or "" if the proxy runs inside the agent. Processes lists those
+	// that are connected, oldest first.
+	Socket    string          `json:",omitempty"`
+	Processes []ProcessStatus `json:",omitempty"`
+}
+
+// ProcessStatus describes a process that runs the proxy for an agent.
+type ProcessStatus struct {
+	PID         int
+	Version     string
+	Started     time.Time
+	Retired     bool // it has handed over its listeners, and only finishes its connections
+	Connections int
+}
+
+// Reporter is a Proxy as the HTTP API sees it. It may run in another process.
+type Reporter interface {
+	Status(context.Context) *Status
+	Explain(context.Context, ExplainRequest) Explanation
 }
 
 // SidecarStatus identifies a sidecar and lists its current errors.
@@ -41,7 +60,7 @@ type PairStatus struct {
 
 // Status probes the virtual address redirect and returns a snapshot of sidecars and traffic.
 func (p *Proxy) Status(ctx context.Context) *Status {
-	return &Status{p.probe(ctx), p.sidecarStatus(), p.traffic.status(), p.hostStatus()}
+	return &Status{Names: p.probe(ctx), Sidecars: p.sidecarStatus(), Traffic: p.traffic.status(), Host: p.hostStatus()}
 }
 
 func (p *Proxy) sidecarStatus() (all []SidecarStatus) {

@@ -19,7 +19,10 @@ func (p *checker) builtinProxy(ctx context.Context) {
 		return
 	}
 	if status == nil {
-		p.fault("proxy", "restart the agent", "connect.builtin_proxy is set, but the agent runs without the proxy")
+		p.fault("proxy", "restart the agent", "connect.builtin_proxy or connect.proxy_socket is set, but the agent runs without the proxy")
+		return
+	}
+	if status.Socket != "" && !p.proxyProcesses(status) {
 		return
 	}
 	for _, s := range status.Sidecars {

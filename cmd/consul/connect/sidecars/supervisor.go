@@ -1,0 +1,155 @@
+package sidecars
+
+import (
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"go.uber.org/zap"
+)
+
+// The process that the operator starts carries no traffic. It starts workers, so that the service keeps one process ID through
+// all upgrades. It is never upgraded itself, so what it shares with its workers must not change.
+const (
+	workerVariable = "CONSUL_PROXY_WORKER" // set in a worker's environment
+	supervisorFile = 3                     // a worker's descriptor for the bytes below
+
+	sayReady   = 'r' // the worker has taken over
+	sayReplace = 'n' // the worker asks for a successor
+	sayDone    = 'd' // the worker has a successor, and has finished its connections
+)
+
+// restartPause is the delay before a worker that has failed is replaced.
+const restartPause = 100 * time.Millisecond
+
+// event is a byte that a worker has said, or its end.
+type event struct {
+	worker *exec.Cmd
+	said   byte
+	ended  bool
+	err    error
+}
+
+type supervisor struct {
+	log      *zap.Logger
+	binary   string
+	events   chan event
+	workers  map[*exec.Cmd]bool
+	current  *exec.Cmd // the worker that has the listeners, or nil
+	starting *exec.Cmd // the worker that is taking over, or nil
+	again    bool      // start another worker after that one
+	stopping bool
+	status   int
+}
+
+// supervise runs workers until the last one has ended, and returns the exit status.
+func supervise(log *zap.Logger) int {
+	s := &supervisor{log: log, events: make(chan event), workers: map[*exec.Cmd]bool{}}
+	var err error
+	// Unlike os.Executable, this follows no symbolic link, which an upgrade may point at another file.
+	if s.binary, err = exec.LookPath(os.Args[0]); err != nil {
+		s.binary, _ = os.Executable()
+	}
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGTERM, os.Interrupt)
+	defer signal.Stop(signals)
+	var restart <-chan time.Time
+	for s.start(); len(s.workers) > 0 || restart != nil; {
+		select {
+		case sig := <-signals:
+			if sig == syscall.SIGHUP {
+				s.start()
+			} else {
+				s.stop()
+			}
+		case <-restart:
+			restart = nil
+			s.start()
+		case e := <-s.events:
+			if s.handle(e) {
+				restart = time.After(restartPause)
+			}
+		}
+	}
+	return s.status
+}
+
+// handle reports whether the worker with the listeners has failed.
+func (s *supervisor) handle(e event) (failed bool) {
+	switch {
+	case e.said == sayReady:
+		s.current, s.starting = e.worker, nil
+		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
+	case e.said == sayReplace:
+		s.again = true
+	case e.said == sayDone && e.worker == s.current: // the successor is another supervisor's, or has yet to speak
+		s.current = nil
+	case e.ended:
+		delete(s.workers, e.worker)
+		switch e.worker {
+		case s.starting:
+			s.starting = nil
+			s.startFailed(e.err)
+		case s.current:
+			if s.current, failed = nil, !s.stopping; failed {
+				s.log.Error("the proxy has ended, and its connections are lost; starting it again", zap.Error(e.err))
+			}
+		}
+	}
+	if s.again && s.starting == nil {
+		s.start()
+	}
+	return failed
+}
+
+func (s *supervisor) start() {
+	if s.again = s.starting != nil; s.again || s.stopping {
+		return
+	}
+	said, write, err := os.Pipe()
+	if err != nil {
+		s.startFailed(err)
+		return
+	}
+	defer write.Close()
+	w := exec.Command(s.binary, os.Args[1:]...)
+	w.Env, w.ExtraFiles = append(os.Environ(), workerVariable+"=1"), []*os.File{write}
+	w.Stdout, w.Stderr = os.Stdout, os.Stderr
+	if err := w.Start(); err != nil {
+		_ = said.Close()
+		s.startFailed(err)
+		return
+	}
+	s.workers[w], s.starting = true, w
+	go func() { // supervise waits for its last event
+		defer said.Close()
+		for b := make([]byte, 1); ; s.events <- (event{worker: w, said: b[0]}) {
+			if _, err := said.Read(b); err != nil {
+				s.events <- event{worker: w, ended: true, err: w.Wait()}
+				return
+			}
+		}
+	}()
+}
+
+func (s *supervisor) startFailed(err error) {
+	switch {
+	case s.stopping:
+	case s.current != nil:
+		s.log.Error("the new proxy did not start, so the old one goes on; see the lines above", zap.String("binary", s.binary), zap.Error(err))
+	default:
+		s.log.Error("the proxy did not start; see the lines above", zap.String("binary", s.binary), zap.Error(err))
+		s.status = 1
+		s.stop()
+	}
+}
+
+func (s *supervisor) stop() {
+	s.stopping = true
+	for w := range s.workers {
+		_ = w.Process.Signal(syscall.SIGTERM)
+	}
+}

@@ -1,0 +1,29 @@
+package doctor
+
+import (
+	"consul.internal/internal/version"
+	"consul.internal/mesh/proxy"
+)
+
+// proxyProcesses checks the processes of a proxy outside the agent, and reports whether one of them listens.
+func (p *checker) proxyProcesses(status *proxy.Status) bool {
+	listening := 0
+	for _, one := range status.Processes {
+		if one.Retired {
+			p.ok("proxy", "the replaced process %d (%s) ends with its last connection; it has %d", one.PID, one.Version, one.Connections)
+			continue
+		}
+		if listening++; one.Version != version.Build() {
+			p.advise("proxy", "systemctl reload consul-proxy", "the proxy runs %s, but %s is installed", one.Version, version.Build())
+		}
+	}
+	switch {
+	case listening == 0:
+		p.fault("proxy", "systemctl enable --now consul-proxy; if it is active, see: journalctl -u consul-proxy",
+			"no proxy answers at %s (connect.proxy_socket), so no sidecar runs", status.Socket)
+	case listening > 1:
+		p.fault("proxy", "stop all but one, or give them the same -handover-socket",
+			"%d proxies are connected to %s, and compete for the same ports", listening, status.Socket)
+	}
+	return listening > 0
+}

@@ -1,0 +1,89 @@
+package proxy
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// Listeners returns the open listeners by address, for another process's Inherit. They stay this Proxy's.
+func (p *Proxy) Listeners() map[string]syscall.Conn {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	open := map[string]syscall.Conn{}
+	p.eachListener(func(l *listener) {
+		if l.socket != nil {
+			open[l.String()] = l.socket.Listener.(syscall.Conn)
+		}
+	})
+	return open
+}
+
+// Inherit offers the Listeners of another process. Open and Set use them instead of opening their addresses again. Inherit
+// closes those that are left of its previous call.
+func (p *Proxy) Inherit(listeners map[string]net.Listener) {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	for _, l := range p.inherited {
+		_ = l.Close()
+	}
+	p.inherited = listeners
+}
+
+// Retire leaves all listeners to the process that has inherited them. Open connections go on, and are still closed when
+// an intention denies them.
+func (p *Proxy) Retire() {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	p.retired.Store(true)
+	p.eachListener(func(l *listener) {
+		if l.socket == nil {
+			return
+		}
+		if u, ok := l.socket.Listener.(unixListener); ok { // its file stays
+			_, _ = u.dir.Close(), u.UnixListener.Close()
+		} else {
+			_ = l.socket.Close()
+		}
+		l.socket = nil
+	})
+}
+
+// Busy reports whether the proxy has a connection, or may still accept one.
+func (p *Proxy) Busy() bool { return p.accepting.Load() > 0 || p.Connections() > 0 }
+
+// Connections returns the number of open connections.
+func (p *Proxy) Connections() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.links)
+}
+
+// eachListener calls do for all listeners, open or not. p.setup must be held.
+func (p *Proxy) eachListener(do func(*listener)) {
+	if p.redirect != nil {
+		do(p.redirect)
+	}
+	for _, s := range p.sidecars {
+		for _, l := range s.listeners {
+			do(l)
+		}
+	}
+}
+
+// inherit returns the inherited listener for l, or nil. p.setup must be held.
+func (p *Proxy) inherit(l *listener) net.Listener {
+	found := p.inherited[l.String()]
+	if unix, ok := found.(*net.UnixListener); ok {
+		dir, err := os.OpenRoot(filepath.Dir(l.at))
+		if err != nil {
+			return nil
+		}
+		found = unixListener{unix, dir, filepath.Base(l.at)}
+	}
+	delete(p.inherited, l.String())
+	return found
+}
+
+func (a address) String() string { return a.network + " " + a.at }
