@@ -290,7 +290,7 @@ install: build ## put binary, units, users, directories and samples in place (DE
 	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) $(DESTDIR)$(TMPFILESDIR) $(DESTDIR)$(SAMPLEDIR)
 	install -d -m 0750 $(DESTDIR)$(SYSCONFDIR)/consul.d
 	install -m 0755 $(BINARY) $(DESTDIR)$(BINDIR)/consul
-	for u in consul.service consul@.service consul-mesh.service; do \
+	for u in consul.service consul@.service consul-mesh.service consul-proxy.service; do \
 		sed 's#/usr/bin/consul#$(BINDIR)/consul#; s#/usr/share/consul#$(PREFIX)/share/consul#' systemd/$$u > $(BUILD)/$$u && \
 		install -m 0644 $(BUILD)/$$u $(DESTDIR)$(UNITDIR)/$$u || exit 1; done
 	install -D -m 0755 systemd/mesh-redirect $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
@@ -306,7 +306,7 @@ install-discover: discover ## put consul-discover beside the binary (DESTDIR, PR
 
 uninstall: ## remove what install put in place; data and configuration stay
 	rm -f $(DESTDIR)$(BINDIR)/consul $(DESTDIR)$(BINDIR)/consul-discover $(DESTDIR)$(UNITDIR)/consul.service $(DESTDIR)$(UNITDIR)/consul@.service
-	rm -f $(DESTDIR)$(UNITDIR)/consul-mesh.service $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
+	rm -f $(DESTDIR)$(UNITDIR)/consul-mesh.service $(DESTDIR)$(UNITDIR)/consul-proxy.service $(DESTDIR)$(PREFIX)/share/consul/mesh-redirect
 	rm -f $(DESTDIR)$(SYSUSERSDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul.conf $(DESTDIR)$(TMPFILESDIR)/consul-image.conf
 	rm -f $(addprefix $(DESTDIR)$(SAMPLEDIR)/,$(notdir $(SAMPLES)))
 	-rmdir $(DESTDIR)$(SAMPLEDIR) $(DESTDIR)$(PREFIX)/share/consul 2>/dev/null

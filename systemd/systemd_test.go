@@ -71,16 +71,17 @@ func TestInstall(t *testing.T) {
 	install(t, "install", dest)
 	first := tree(t, dest)
 	for path, mode := range map[string]string{
-		"/usr/bin/consul":                             "-rwxr-xr-x",
-		"/usr/lib/systemd/system/consul.service":      "-rw-r--r--",
-		"/usr/lib/systemd/system/consul@.service":     "-rw-r--r--",
-		"/usr/lib/systemd/system/consul-mesh.service": "-rw-r--r--",
-		"/usr/share/consul/mesh-redirect":             "-rwxr-xr-x",
-		"/usr/lib/sysusers.d/consul.conf":             "-rw-r--r--",
-		"/usr/lib/tmpfiles.d/consul.conf":             "-rw-r--r--",
-		"/usr/share/consul/samples/services.hcl":      "-rw-r--r--",
-		"/etc/consul.d":                               "drwxr-x---",
-		"/etc/consul.d/agent.hcl":                     "-rw-r-----",
+		"/usr/bin/consul":                              "-rwxr-xr-x",
+		"/usr/lib/systemd/system/consul.service":       "-rw-r--r--",
+		"/usr/lib/systemd/system/consul@.service":      "-rw-r--r--",
+		"/usr/lib/systemd/system/consul-mesh.service":  "-rw-r--r--",
+		"/usr/lib/systemd/system/consul-proxy.service": "-rw-r--r--",
+		"/usr/share/consul/mesh-redirect":              "-rwxr-xr-x",
+		"/usr/lib/sysusers.d/consul.conf":              "-rw-r--r--",
+		"/usr/lib/tmpfiles.d/consul.conf":              "-rw-r--r--",
+		"/usr/share/consul/samples/services.hcl":       "-rw-r--r--",
+		"/etc/consul.d":                                "drwxr-x---",
+		"/etc/consul.d/agent.hcl":                      "-rw-r-----",
 	} {
 		if got, _, _ := strings.Cut(first[path], " "); got != mode {
 			t.Errorf("%s has mode %q, want %q", path, got, mode)
@@ -146,7 +147,9 @@ func TestInstall(t *testing.T) {
 func verifyUnits(t *testing.T, dest string) {
 	const analyze = "systemd-analyze"
 	harness.Need(t, analyze)
-	for unit, name := range map[string]string{"consul.service": "consul.service", "consul@.service": "consul@one.service"} {
+	for unit, name := range map[string]string{
+		"consul.service": "consul.service", "consul@.service": "consul@one.service", "consul-proxy.service": "consul-proxy.service",
+	} {
 		raw, err := os.ReadFile(filepath.Join(dest, "usr/lib/systemd/system", unit))
 		if err != nil {
 			t.Fatal(err)

@@ -50,6 +50,13 @@ if [ -d /run/systemd/system ]; then
 		for unit in consul.service $instances; do
 			restart "$unit" || echo "$unit did not restart: see journalctl -u $unit" >&2
 		done
+		if systemctl is-active --quiet consul-mesh.service; then
+			systemctl reload consul-mesh.service || echo "consul-mesh did not reload: see journalctl -u consul-mesh" >&2
+		fi
+		# The new proxy takes over the listeners, and the old one finishes its connections.
+		if systemctl is-active --quiet consul-proxy.service; then
+			systemctl reload consul-proxy.service || echo "consul-proxy did not reload: see journalctl -u consul-proxy" >&2
+		fi
 	fi
 fi
 if [ -z "$upgrade" ]; then

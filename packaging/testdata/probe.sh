@@ -2,7 +2,7 @@
 # Runs as a service of the booted root; each step that went well is a line of
 # /probe-steps. However it ends, the root is switched off.
 exec >/probe.log 2>&1 </dev/null
-trap 'journalctl --no-pager -u consul | tail -n 30; systemctl poweroff --no-block' EXIT
+trap 'journalctl --no-pager -u consul -u consul-proxy | tail -n 30; systemctl poweroff --no-block' EXIT
 set -ex
 export DEBIAN_FRONTEND=noninteractive
 step() { echo "$*" >>/probe-steps; }
@@ -122,10 +122,38 @@ systemd-run --quiet --wait --pipe sh -c "curl -sS -m 5 $url; echo exit \$?" | gr
 systemctl reload nftables # removes all rules
 connects
 step mesh
+# The proxy in its own unit. One connection outlives a restart of the agent and an upgrade of the package.
+sed -i 's#builtin_proxy = true#proxy_socket = "/run/consul/proxy.sock"#; s/port = 8500/port = 8080/' mesh.hcl
+systemd-run --unit=echo perl -MIO::Socket::INET -e '$l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8080", Listen => 9);
+	while ($c = $l->accept) { if (!fork) { print $c $_ while <$c>; exit } }'
+systemctl restart consul
+systemctl enable --now consul-proxy
+grep -q '^CapEff:[[:space:]]*0*$' "/proc/$(pid consul-proxy)/status"
+echoes() { echo "$2" >&"$1" && read -r -t 20 line <&"$1" && [ "$line" = "$2" ]; }
+for _ in $(seq 300); do
+	if api=$(dig +short @127.0.0.1 -p 8600 api.virtual.consul) && (exec 3<>"/dev/tcp/$api/80" && echoes 3 ready); then break; fi
+	sleep 0.2
+done
+exec 3<>"/dev/tcp/$api/80"
+echoes 3 first
+workers=$(pgrep -P "$(pid consul-proxy)")
+systemctl restart consul
+echoes 3 restarted
+dpkg -i /newer.deb
+until journalctl -u consul-proxy | grep -q 'handed over'; do sleep 0.2; done
+exec 4<>"/dev/tcp/$api/80"
+echoes 3 upgraded
+echoes 4 new
+exec 3>&-
+while [ -e "/proc/$workers" ]; do sleep 0.2; done
+echoes 4 alone
+consul doctor | tee /dev/stderr | grep -q 'connections to virtual addresses reach the proxy'
+step separate proxy
 dpkg --remove consul
 [ "$(systemctl is-active consul)" != active ]
 [ ! -e "/proc/$first" ]
 [ ! -e "/proc/$instance" ]
+[ "$(systemctl is-active consul-proxy)" != active ]
 [ -z "$(ls /etc/systemd/system/multi-user.target.wants | grep '^consul')" ]
 [ -z "$(nft list tables | grep consul)" ]
 step removed
