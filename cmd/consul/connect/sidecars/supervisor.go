@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -38,6 +39,7 @@ type supervisor struct {
 	binary   string
 	events   chan event
 	workers  map[*exec.Cmd]bool
+	watchers sync.WaitGroup
 	current  *exec.Cmd // the worker that has the listeners, or nil
 	starting *exec.Cmd // the worker that is taking over, or nil
 	again    bool      // start another worker after that one
@@ -74,6 +76,7 @@ func supervise(log *zap.Logger) int {
 			}
 		}
 	}
+	s.watchers.Wait()
 	return s.status
 }
 
@@ -124,7 +127,7 @@ func (s *supervisor) start() {
 		return
 	}
 	s.workers[w], s.starting = true, w
-	go func() { // supervise waits for its last event
+	s.watchers.Go(func() {
 		defer said.Close()
 		for b := make([]byte, 1); ; s.events <- (event{worker: w, said: b[0]}) {
 			if _, err := said.Read(b); err != nil {
@@ -132,7 +135,7 @@ func (s *supervisor) start() {
 				return
 			}
 		}
-	}()
+	})
 }
 
 func (s *supervisor) startFailed(err error) {
