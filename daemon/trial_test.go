@@ -58,7 +58,11 @@ func TestTrialOfIntentions(t *testing.T) {
 
 	says("intention trial -for 169h db", "from 1s to 168h")
 	says("intention trial -for 1h *", "cannot be put on trial")
-	says("intention trial -for 1h db", "let through until")
+	says("intention trial -for 1h bd", "Warning: bd has no instance")
+	says("intention trial -end bd", "are enforced")
+	if out := says("intention trial -for 1h db", "let through until"); strings.Contains(out, "Warning") {
+		t.Error(out)
+	}
 	harness.Eventually(t, "a connection on trial", func(context.Context) error { return a.call("db") })
 	authorizes(`"Authorized":true,"Reason":"On trial until`)
 	harness.Await(t, "a log line about the native program", func() bool { return logged("source=native") })

@@ -29,6 +29,15 @@ func TestUnfitSidecarClosesItsPort(t *testing.T) {
 	f.until("the port to open", listens)
 }
 
+// An agent that leaves takes its services out of the catalog before the proxy hears of the leave.
+func TestCallerOutsideTheCatalog(t *testing.T) {
+	f := newFixture(t, Config{})
+	f.db(echo)
+	f.connected()
+	f.change(func() { delete(f.policies, "web") })
+	f.connected()
+}
+
 func TestRegisteredAgainKeepsConnections(t *testing.T) {
 	f := newFixture(t, Config{Sweep: time.Hour})
 	f.db(echo)

@@ -31,6 +31,39 @@ func (p *Proxy) Inherit(listeners map[string]net.Listener) {
 	p.inherited = listeners
 }
 
+// QueryResult is the last result of a prepared_query upstream.
+type QueryResult struct {
+	Sidecar  string // its ID
+	Upstream int    // its position among the sidecar's upstreams
+	Result   *Result
+}
+
+// QueryResults returns the results that would bridge an outage, for another process's Remember.
+func (p *Proxy) QueryResults() (all []QueryResult) {
+	for _, s := range p.allSidecars() {
+		for n, to := range s.upstreams {
+			if !to.query {
+				continue
+			}
+			if known := p.routeTo(s, to).lastQuery.Load(); known != nil {
+				all = append(all, QueryResult{s.service.ID, n, known})
+			}
+		}
+	}
+	return all
+}
+
+// Remember takes the QueryResults of a process with the same sidecars.
+func (p *Proxy) Remember(results []QueryResult) {
+	p.setup.Lock()
+	defer p.setup.Unlock()
+	for _, r := range results {
+		if s := p.sidecars[r.Sidecar]; s != nil && uint(r.Upstream) < uint(len(s.upstreams)) {
+			p.routeTo(s, s.upstreams[r.Upstream]).lastQuery.CompareAndSwap(nil, r.Result)
+		}
+	}
+}
+
 // Retire leaves all listeners to the process that has inherited them. Open connections go on, and are still closed when
 // an intention denies them.
 func (p *Proxy) Retire() {

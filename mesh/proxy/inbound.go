@@ -75,7 +75,7 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 	l.unverified()
 	ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
 	defer cancel()
-	st, err := await(ctx, func() (*state, error) { return p.current(ctx, s) })
+	st, err := await(ctx, func() (*state, error) { return p.current(ctx, s, Inbound) })
 	if err != nil {
 		l.finish(refuse(reasonNotReady, "%w", err))
 		return

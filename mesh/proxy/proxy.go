@@ -220,7 +220,7 @@ func (p *Proxy) allLinks() []*link {
 func (p *Proxy) prepare() {
 	for _, s := range p.allSidecars() {
 		ctx, cancel := context.WithTimeout(p.life, p.cfg.Wait)
-		st, err := p.current(ctx, s)
+		st, err := p.current(ctx, s, Inbound)
 		s.problem.Store(&err)
 		p.assess(s, err)
 		if err == nil {

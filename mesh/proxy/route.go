@@ -76,10 +76,11 @@ type endpoint struct {
 	config *tls.Config
 }
 
-// route returns s's route to a target, creating it if needed, and the route's current limits.
-func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
+// routeTo returns s's route to a target, creating it if needed.
+func (p *Proxy) routeTo(s *sidecar, to target) *route {
 	to.home = false // limits count the connections to a service, however its datacenter is written
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	r := s.routes[to]
 	if r == nil {
 		if len(s.routes) >= maxRoutes {
@@ -88,10 +89,16 @@ func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
 		r = &route{port: to.port, source: p.sourceOf(s), first: rand.IntN(1 << 16), endpoints: map[instance]*endpoint{}}
 		s.routes[to] = r
 	}
-	s.mu.Unlock()
+	return r
+}
+
+// route returns s's route to a target, and the route's current limits.
+func (p *Proxy) route(s *sidecar, to target, st *state) (*route, limits) {
+	r := p.routeTo(s, to)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != st {
+		to.home = false
 		next := s.limitsOf(to, st.policy)
 		if next.perSecond == r.limits.perSecond {
 			next.rate = r.limits.rate // keep the limiter: a new one would allow another burst

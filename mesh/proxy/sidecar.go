@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -234,17 +235,17 @@ func hostPort(host string, port int) address {
 	return address{"tcp", net.JoinHostPort(host, strconv.Itoa(port))}
 }
 
-// current returns s's state, rebuilding it if the Source's Identity or Policy has changed.
-func (p *Proxy) current(ctx context.Context, s *sidecar) (*state, error) {
+// current returns s's state, rebuilding it if the Source's Identity or Policy has changed. The side is the one that needs it.
+func (p *Proxy) current(ctx context.Context, s *sidecar, side string) (*state, error) {
 	id, err := p.deps.Source.Identity(ctx, s.name, s.token())
 	if err != nil {
 		return nil, fmt.Errorf("service %s has no certificate of the mesh: %w", s.name, err)
 	}
 	policy, err := p.deps.Source.Policy(ctx, s.name)
 	old := s.state.Load()
-	if err != nil && old != nil && p.draining.Load() {
-		// The policy disappears with the service's last instance, but the draining application
-		// still needs its upstreams.
+	if err != nil && old != nil && (p.draining.Load() || side == Outbound && errors.Is(err, errNoPolicy)) {
+		// The policy is gone while the service has no instance in the catalog, as around a leave. The program still
+		// needs its upstreams, whose own proxies apply the intentions.
 		policy, err = old.policy, nil
 	}
 	if err != nil {

@@ -2,14 +2,17 @@ package remote
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
+	"os"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
 	"consul.internal/internal/sleep"
+	"consul.internal/mesh/proxy"
 )
 
 // In a handover the old process sends a snapshot, followed by a file descriptor for each listener and one for the handover
@@ -20,7 +23,9 @@ import (
 type snapshot struct {
 	Settings  *Settings // nil if the agent has never been there
 	Answers   []*answer
+	Queries   []proxy.QueryResult
 	Listeners []string
+	Parent    int // the ID of the process that has started it, or 0 if that has ended
 }
 
 // succeed takes over from the process at the handover socket. If there is none, it only creates the socket.
@@ -39,6 +44,10 @@ func (p *Process) succeed() (err error) {
 	if err := old.receive(&known); err != nil {
 		return err
 	}
+	if known.Parent != 0 && known.Parent != p.parent {
+		// That parent would not take the listeners back when this process ends.
+		return fmt.Errorf("the proxy is running already, as process %d; send that SIGHUP to upgrade it", known.Parent)
+	}
 	p.inherited = map[string]net.Listener{}
 	for _, name := range known.Listeners {
 		l, err := receiveListener(c)
@@ -53,6 +62,7 @@ func (p *Process) succeed() (err error) {
 	p.memory.restore(known.Answers)
 	if known.Settings != nil {
 		err = p.apply(known.Settings)
+		p.proxy.Load().Remember(known.Queries)
 	}
 	if err == nil {
 		err = old.send(true)
@@ -103,8 +113,12 @@ func (p *Process) handOver(c *net.UnixConn) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, running := snapshot{Settings: p.settings.Load(), Answers: p.memory.answers()}, p.proxy.Load()
+	if os.Getppid() == p.parent {
+		known.Parent = p.parent
+	}
 	var files []syscall.Conn
 	if running != nil {
+		known.Queries = running.QueryResults()
 		for name, l := range running.Listeners() {
 			known.Listeners, files = append(known.Listeners, name), append(files, l)
 		}

@@ -53,6 +53,7 @@ type Process struct {
 	memory  memory
 	done    chan struct{}
 	started time.Time
+	parent  int // the ID of the process that has started this one
 
 	settings atomic.Pointer[Settings]    // the latest; nil until the agent or a predecessor has sent any
 	proxy    atomic.Pointer[proxy.Proxy] // nil until there are settings
@@ -68,7 +69,7 @@ type Process struct {
 
 // New returns a Process. Open starts it.
 func New(cfg Config, deps Deps) *Process {
-	p := &Process{cfg: cfg, deps: deps, done: make(chan struct{}), started: time.Now()}
+	p := &Process{cfg: cfg, deps: deps, done: make(chan struct{}), started: time.Now(), parent: os.Getppid()}
 	p.metrics = metrics.New(metrics.Config{Filter: metrics.Filter{Default: true}})
 	p.life, p.end = context.WithCancel(context.Background())
 	p.memory.entries, p.memory.changed = map[key]*entry{}, p.answered

@@ -228,6 +228,7 @@ func TestAgentIsAway(t *testing.T) {
 	next := m.startProcess()
 	m.until("the handover", old.retired.Load)
 	m.connect("db")
+	m.connect("query").Close()
 	must(0, ping(open))
 
 	// An agent that is still loading takes nothing away.
@@ -286,6 +287,24 @@ func TestBrokenHandover(t *testing.T) {
 	m.startProcess()
 	m.connect("db")
 	must(0, ping(open))
+}
+
+func TestSecondCommandIsRefused(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	first := m.startProcess()
+	second := New(first.cfg, first.deps)
+	second.parent++
+	if err := errors.Join(second.Open(t.Context()), second.Close()); err == nil || !strings.Contains(err.Error(), "running already") {
+		t.Errorf("a process of another parent got %v", err)
+	}
+	m.connect("db")
+
+	first.mu.Lock()
+	first.parent = -1 // its parent has ended
+	first.mu.Unlock()
+	m.startProcess()
+	m.until("the handover", first.retired.Load)
 }
 
 func TestSettings(t *testing.T) {

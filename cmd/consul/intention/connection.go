@@ -24,6 +24,9 @@ func Explain(c *command.Command, client *api.Client, args []string) int {
 	route := routeOf(c, client, names)
 	offline := route != nil && route.Stale
 	targets := reached(c, route, names[1])
+	if len(targets) > 1 {
+		c.Say("%s leads to %d services. The intentions of each decide about its share of the connections.\n", names[1], len(targets))
+	}
 	for n, t := range targets {
 		pair := names[0] + " => " + names[1]
 		if !strings.EqualFold(t.Service, names[1]) {

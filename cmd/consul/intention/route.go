@@ -71,7 +71,7 @@ func explainRoute(c *command.Command, route *proxy.Explanation) {
 				cmp.Or(t.Service, "(hidden by ACLs)"), cmp.Or(t.Subset, "-")}, rest...))
 		}
 		if len(t.Instances) == 0 {
-			row(t.Share, "-", "-", "-", "no instance that the token may read")
+			row(t.Share, "-", "-", "-", "no healthy instance that the token may read")
 		}
 		for _, i := range t.Instances {
 			row(i.Share, i.Node, i.ID, i.Address, i.State)

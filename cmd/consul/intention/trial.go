@@ -56,6 +56,10 @@ The token needs intentions:write for DST. Without arguments the command lists th
 			c.Say("The intentions of %s are enforced.", args[0])
 		default:
 			c.Say("Denied connections to %s are let through until %s.", args[0], trial)
+			if found, meta, err := client.Catalog().Connect(args[0], "", c.Query()); err == nil && len(found) == 0 && !meta.ResultsFilteredByACLs {
+				c.Fail("Warning: %s has no instance in this datacenter's mesh. If a splitter or a redirect leads to other services, "+
+					"their intentions decide: put those on trial.", args[0])
+			}
 		}
 		return 0
 	}

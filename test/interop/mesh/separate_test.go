@@ -266,8 +266,12 @@ func TestSeparateProxyFailures(t *testing.T) {
 	must(0, exchange(open, 100))
 	must(call(byName, 100))
 
+	must(0, os.WriteFile(m.binary, []byte("#!/bin/sh\necho hanging\nexec sleep 600\n"), 0o755))
+	must(0, m.proxy.cmd.Process.Signal(syscall.SIGHUP))
+	m.proxy.logs(t, "hanging")
 	m.install()
 	must(0, syscall.Kill(pid, syscall.SIGKILL))
+	m.proxy.logs(t, "the new proxy hangs")
 	m.connected(t, pid)
 	reaches(t, byName, 'a')
 	eventually(t, "the agent's metrics", func() error {

@@ -23,8 +23,12 @@ const (
 	sayDone    = 'd' // the worker has a successor, and has finished its connections
 )
 
-// restartPause is the delay before a worker that has failed is replaced.
-const restartPause = 100 * time.Millisecond
+const (
+	// restartPause is the delay before a worker that has failed is replaced.
+	restartPause = 100 * time.Millisecond
+	// startTime is how long a worker may take to become ready. It exceeds the time that a handover may take.
+	startTime = 15 * time.Second
+)
 
 // event is a byte that a worker has said, or its end.
 type event struct {
@@ -40,9 +44,10 @@ type supervisor struct {
 	events   chan event
 	workers  map[*exec.Cmd]bool
 	watchers sync.WaitGroup
-	current  *exec.Cmd // the worker that has the listeners, or nil
-	starting *exec.Cmd // the worker that is taking over, or nil
-	again    bool      // start another worker after that one
+	current  *exec.Cmd        // the worker that has the listeners, or nil
+	starting *exec.Cmd        // the worker that is taking over, or nil
+	overdue  <-chan time.Time // fires when that has had its time
+	again    bool             // start another worker after that one
 	stopping bool
 	status   int
 }
@@ -70,6 +75,11 @@ func supervise(log *zap.Logger) int {
 		case <-restart:
 			restart = nil
 			s.start()
+		case <-s.overdue:
+			if s.starting != nil {
+				log.Error("the new proxy hangs, and is ended; check its binary", zap.String("binary", s.binary), zap.Duration("after", startTime))
+				_ = s.starting.Process.Kill()
+			}
 		case e := <-s.events:
 			if s.handle(e) {
 				restart = time.After(restartPause)
@@ -126,7 +136,7 @@ func (s *supervisor) start() {
 		s.startFailed(err)
 		return
 	}
-	s.workers[w], s.starting = true, w
+	s.workers[w], s.starting, s.overdue = true, w, time.After(startTime)
 	s.watchers.Go(func() {
 		defer said.Close()
 		for b := make([]byte, 1); ; s.events <- (event{worker: w, said: b[0]}) {
@@ -141,6 +151,8 @@ func (s *supervisor) start() {
 func (s *supervisor) startFailed(err error) {
 	switch {
 	case s.stopping:
+	case s.again:
+		s.log.Error("the new proxy did not start, and another one is tried; see the lines above", zap.Error(err))
 	case s.current != nil:
 		s.log.Error("the new proxy did not start, so the old one goes on; see the lines above", zap.String("binary", s.binary), zap.Error(err))
 	default:
