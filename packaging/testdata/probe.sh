@@ -124,7 +124,7 @@ connects
 step mesh
 # The proxy in its own unit. One connection outlives a restart of the agent and an upgrade of the package.
 sed -i 's#builtin_proxy = true#proxy_socket = "/run/consul/proxy.sock"#; s/port = 8500/port = 8080/' mesh.hcl
-systemd-run --unit=echo perl -MIO::Socket::INET -e '$l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8080", Listen => 9);
+systemd-run --unit=echo perl -MIO::Socket::INET -e 'my $l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8080", Listen => 9);
 	while ($c = $l->accept) { if (!fork) { print $c $_ while <$c>; exit } }'
 systemctl restart consul
 systemctl enable --now consul-proxy
