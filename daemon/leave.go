@@ -75,6 +75,7 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 				}))
 		}
 		d.local.StopSync()
+		d.views.keepPolicies()
 		d.present.Store(false)
 		_, err := rpc.Call(ctx, d.caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{
 			Target: rpc.Target{Token: d.tokens.Agent()}, Deregistration: catalog.Deregistration{Node: d.settings.Node.Name},

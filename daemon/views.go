@@ -161,6 +161,15 @@ func (v *views) setOwner(owner string) {
 	}
 }
 
+// keepPolicies calls saved.Saved.KeepPolicies for both files.
+func (v *views) keepPolicies() {
+	for _, file := range []*saved.Saved{v.saved, v.copies} {
+		if file != nil {
+			file.KeepPolicies()
+		}
+	}
+}
+
 // fullBudget returns a budget for full copies, or nil if the agent keeps none.
 func (v *views) fullBudget(d *Daemon) *view.FullBudget {
 	if d.settings.FullCopy.Bytes == 0 {

@@ -81,6 +81,7 @@ type Saved struct {
 	current map[key]*entry
 	pending map[key]*entry // changes not yet merged into s.current; a nil value is a removal
 	rewrite bool           // the file must be replaced
+	leaving bool           // see KeepPolicies
 	state   int            // 0: new, 1: open, 2: closed
 	size    int            // file size in bytes
 	unused  int            // bytes of replaced and removed records
@@ -249,10 +250,18 @@ func (s *Saved) Drop(datacenter string, subject view.Subject, scrub bool) {
 	s.queue(key{datacenter, subject}, nil, scrub)
 }
 
+// KeepPolicies makes Drop leave the policies of services alone, unless it scrubs. An agent that leaves takes its services out
+// of the catalog, and their policies with them. Its sidecars need those if it returns while the servers are away.
+func (s *Saved) KeepPolicies() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leaving = true
+}
+
 func (s *Saved) queue(k key, e *entry, scrub bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state != 1 {
+	if s.state != 1 || s.leaving && e == nil && !scrub && k.subject.Kind == view.KindPolicy {
 		return
 	}
 	if e != nil {

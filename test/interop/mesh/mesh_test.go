@@ -41,6 +41,18 @@ func TestWithoutServers(t *testing.T) {
 	}
 }
 
+// TestReturnsFromLeaveWithoutServers checks that a program keeps its upstreams, although its own service has left the catalog.
+func TestReturnsFromLeaveWithoutServers(t *testing.T) {
+	server, web, _ := pair(t)
+	reaches(t, byPort, 'a')
+	web.stop(syscall.SIGTERM)
+	passing(t, server, "web", 0)
+	server.kill()
+	web.start()
+	reaches(t, byPort, 'a')
+	reaches(t, byName, 'a')
+}
+
 func TestHundredServices(t *testing.T) {
 	listen(t, "127.0.0.1:7000", echo('a'))
 	newAgent(t, 1)
