@@ -101,7 +101,9 @@ func (s drainOps) followAll(ctx context.Context, d *catalog.Drain, effects []cat
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			s.follow(ctx, d, &effects[i])
+			if s.follow(ctx, d, &effects[i]); s.strandsMesh(ctx, d, effects[i].Service) {
+				effects[i].Outcome, effects[i].MovesTo = catalog.DrainNowhere, nil
+			}
 		})
 	}
 }
@@ -110,8 +112,8 @@ func (s drainOps) followAll(ctx context.Context, d *catalog.Drain, effects []cat
 func (s drainOps) follow(ctx context.Context, d *catalog.Drain, e *catalog.DrainEffect) {
 	var before steer.Choice
 	var wg sync.WaitGroup
-	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since) }) // a slow target must not use up the time of the other lookup
-	c := s.choose(ctx, e.Service, d, d.Since)
+	wg.Go(func() { before = s.choose(ctx, e.Service, nil, d.Since, false) }) // a slow target must not use up the time of the other lookup
+	c := s.choose(ctx, e.Service, d, d.Since, false)
 	wg.Wait()
 	own := func(t steer.Target) bool {
 		return catalog.EqualFold(t.Service, e.Service) && catalog.EqualFold(t.Datacenter, s.cfg.Datacenter)
@@ -142,16 +144,27 @@ func (s drainOps) follow(ctx context.Context, d *catalog.Drain, e *catalog.Drain
 	}
 }
 
-// choose resolves the name of a service as DNS would after the start of d, which may be nil.
-func (s drainOps) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time) steer.Choice {
+// strandsMesh reports whether a service's splitter, which DNS does not know, leaves connections with the instances that d drains.
+func (s drainOps) strandsMesh(ctx context.Context, d *catalog.Drain, service string) bool {
+	if r := s.store.State().Mesh(service).Routing; r == nil || len(r.Split) == 0 {
+		return false
+	}
+	c := s.choose(ctx, service, d, d.Since, true)
+	return slices.ContainsFunc(c.Shares(true), func(share steer.Share) bool {
+		return catalog.EqualFold(share.Target.Datacenter, s.cfg.Datacenter) && d.Affects(share.Target.Service) && d.Covers(share.Instance)
+	})
+}
+
+// choose resolves the name of a service as DNS or the mesh would after the start of d, which may be nil.
+func (s drainOps) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time, mesh bool) steer.Choice {
 	name := resolve.Name{
 		Service: service, Client: steer.Client{Datacenter: s.cfg.Datacenter}, Now: now,
 		Datacenters: s.knownDatacenters, Joining: s.joining,
 		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 			if dc == "" || catalog.EqualFold(dc, s.cfg.Datacenter) {
-				return s.drained(d, service), view.State{}, nil
+				return s.drained(d, service, mesh), view.State{}, nil
 			}
-			return s.remoteService(ctx, dc, service)
+			return s.remoteService(ctx, dc, service, mesh)
 		},
 	}
 	return name.Route(ctx, ctx).Choose(ctx)
@@ -184,23 +197,34 @@ func targetNames(targets []steer.Target) (names []string) {
 }
 
 // drained returns a local service as the views will have it after the start of d, which may be nil.
-func (s drainOps) drained(d *catalog.Drain, service string) *view.Service {
+func (s drainOps) drained(d *catalog.Drain, service string, mesh bool) *view.Service {
 	st := s.store.State()
-	rules := cmp.Or(st.Rules(service), &catalog.Resolver{Service: service})
-	if d != nil && d.Affects(service) {
-		rules.Drains = append(rules.Drains, d)
+	withDrain := func(rules *catalog.Resolver) *catalog.Resolver {
+		if rules = cmp.Or(rules, &catalog.Resolver{Service: service}); d != nil && d.Affects(service) {
+			rules.Drains = append(rules.Drains, d)
+		}
+		return rules
 	}
-	_, instances := st.ServiceInstances(nil, service, false)
-	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(rules)}
+	_, instances := st.ServiceInstances(nil, service, mesh)
+	if mesh {
+		m := st.Mesh(service)
+		m.Resolver = withDrain(m.Resolver)
+		return view.NewEndpoints(service, instances, m)
+	}
+	return &view.Service{Name: service, Instances: instances, Rules: view.NewRules(withDrain(st.Rules(service)))}
 }
 
 // remoteService looks a service up in this server's views. A refusal makes it unknown, because other agents may have a
 // DNS token that reads it.
-func (s drainOps) remoteService(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
+func (s drainOps) remoteService(ctx context.Context, dc, service string, mesh bool) (*view.Service, view.State, error) {
 	if s.deps.Names == nil || ctx.Err() != nil {
 		return nil, view.State{}, fault.Unavailable
 	}
-	svc, st, err := s.deps.Names.Service(ctx, dc, service)
+	lookUp := s.deps.Names.Service
+	if mesh {
+		lookUp = s.deps.Names.Endpoints
+	}
+	svc, st, err := lookUp(ctx, dc, service)
 	if errors.Is(err, fault.Denied) {
 		err = fault.Unavailable
 	}

@@ -16,6 +16,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/view"
@@ -175,6 +176,31 @@ func TestDrainPreviewComparesShares(t *testing.T) {
 		do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
 	}
 	const want = "[{split 1 1 moves [split (subset a) in dc1]} {spills 1 1 partly [spills in dc2]} {steady 1 1 stays []}]"
+	if got := fmt.Sprint(do(t, s, rpc.DrainPreview, drainOfZone(nil, "")).Preview.Services); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestDrainPreviewFollowsSplitters(t *testing.T) {
+	s := openWith(t, func(d *server.Deps) { d.Names = remoteNames{} })
+	for service, subset := range map[string]string{"moves": "a", "stranded": "b"} {
+		placeInZones(t, s, service, "a", "b")
+		for _, zone := range []string{"a", "b"} {
+			do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+				Node: &catalog.Node{Name: "node-" + zone, Address: "10.0.0.1"}, SkipNodeUpdate: true,
+				Service: &catalog.Service{
+					Kind: definition.KindProxy, Name: service + "-proxy", Port: 1, Proxy: catalog.Proxy{DestinationServiceName: service},
+				},
+			}})
+		}
+		for _, text := range []string{
+			`{"Kind":"service-resolver","Name":"%s","Subsets":{"%s":{"Filter":"Node.Meta.rack == %[2]s"}}}`,
+			`{"Kind":"service-splitter","Name":"%s","Splits":[{"Weight":100,"ServiceSubset":"%s"}]}`,
+		} {
+			do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, fmt.Sprintf(text, service, subset))})
+		}
+	}
+	const want = "[{stranded 1 1 nowhere []} {moves 1 1 stays []}]"
 	if got := fmt.Sprint(do(t, s, rpc.DrainPreview, drainOfZone(nil, "")).Preview.Services); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

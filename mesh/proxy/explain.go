@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -46,16 +47,19 @@ func (p *Proxy) Explain(ctx context.Context, in ExplainRequest) Explanation {
 	defer cancel()
 	s, to := p.callerOf(in)
 	r := p.routeOf(ctx, s, to)
-	c := r.Choose(ctx)
+	c, ejected := r.Choose(ctx), s.ejected(to)
+	if len(ejected) > 0 { // as a connection does
+		c = r.Exhaust(ctx)
+	}
 	out := Explanation{Rules: rulesOf(&c, to), Stale: c.Stale}
 	var first group
 	if len(c.Used) == 0 {
 		out.Error = errNoInstance(r, &c).Error()
 	} else {
-		first = p.firstGroups(c)[0]
+		first = p.firstWithout(append(p.firstGroups(c), c.Retries()...), ejected)
 	}
-	shares, ejected, levels := p.firstShares(s, first), s.ejected(to), map[instance]steer.Share{}
-	for _, share := range c.Shares(true) {
+	shares, levels := p.firstShares(s, first), map[instance]steer.Share{}
+	for _, share := range append(c.Shares(true), first...) {
 		levels[p.instanceOf(share.Target, share.Instance)] = share
 	}
 	for n := range c.Targets {
@@ -109,6 +113,27 @@ func (p *Proxy) callerOf(in ExplainRequest) (*sidecar, target) {
 	return caller, to
 }
 
+// firstWithout returns the first group that has an instance which is not ejected, with only those and with shares that add up
+// to 1. If all are ejected, it returns the first group.
+func (p *Proxy) firstWithout(found []group, ejected map[instance]bool) group {
+	for _, g := range found {
+		var left group
+		total := 0.0
+		for _, s := range g {
+			if !ejected[p.instanceOf(s.Target, s.Instance)] {
+				left, total = append(left, s), total+s.Share
+			}
+		}
+		for n := range left {
+			left[n].Share /= cmp.Or(total, 1)
+		}
+		if left != nil {
+			return left
+		}
+	}
+	return found[0]
+}
+
 // firstShares returns the part of a sidecar's connections that each instance of the first group gets while none is open.
 func (p *Proxy) firstShares(s *sidecar, first group) map[instance]float64 {
 	out, source := map[instance]float64{}, p.sourceOf(s)
@@ -132,7 +157,9 @@ func (s *sidecar) ejected(to target) map[instance]bool {
 	defer r.mu.Unlock()
 	out := map[instance]bool{}
 	for i, e := range r.endpoints {
-		out[i] = time.Now().Before(e.ejected)
+		if time.Now().Before(e.ejected) {
+			out[i] = true
+		}
 	}
 	return out
 }

@@ -211,11 +211,16 @@ func (a *attempts) exhausted() bool {
 // try dials instances until one accepts the connection. If none does, it returns the last error, and prefers that
 // of an instance which has turned the caller away.
 func (a *attempts) try(found []group) error {
+	var skipped []group // preferred to the instance that has turned the caller away; one of them gets a try
 	for {
 		if a.kept != nil {
 			found = within(found, a.kept)
 		}
-		e, more := a.route.pick(a.p, found, a.failed)
+		e, _ := a.route.pick(a.p, skipped, a.failed)
+		more := true
+		if skipped = nil; e == nil {
+			e, more = a.route.pick(a.p, found, a.failed)
+		}
 		if e == nil {
 			return a.last
 		}
@@ -241,7 +246,9 @@ func (a *attempts) try(found []group) error {
 			a.last = err
 		}
 		if turnedAway(err) {
-			a.kept = cmp.Or(a.kept, a.shareOf(e, found))
+			if a.kept == nil {
+				a.kept, skipped = a.shareOf(e, found)
+			}
 			if reasonOf(err) != reasonLimit {
 				a.rejections++
 			}

@@ -21,16 +21,16 @@ func turnedAway(err error) bool {
 	return is
 }
 
-// shareOf returns the share for which e was picked.
-func (a *attempts) shareOf(e *endpoint, found []group) *steer.Share {
-	for _, g := range found {
+// shareOf returns the share for which e was picked, and the groups before its own.
+func (a *attempts) shareOf(e *endpoint, found []group) (_ *steer.Share, before []group) {
+	for at, g := range found {
 		for n := range g {
 			if a.route.instanceOf(a.p, g[n]) == e.instance {
-				return &g[n]
+				return &g[n], found[:at]
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // within returns the instances that may be tried after that of kept has turned the caller away. Only health leads to another

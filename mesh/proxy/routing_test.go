@@ -236,6 +236,37 @@ func (f *fixture) firstAndRest() {
 	})
 }
 
+// An instance that has just failed is tried last, but before the caller is turned away.
+func TestDenialAtFailoverTarget(t *testing.T) {
+	f := newFixture(t, Config{})
+	var dead atomic.Bool
+	dead.Store(true)
+	port := f.program(func(c *net.TCPConn) {
+		if !dead.Load() {
+			_, _ = tls.Server(c, &tls.Config{Certificates: []tls.Certificate{*f.leaves["db"]}}).Write([]byte{1})
+			_, _ = io.Copy(io.Discard, c)
+		}
+	})
+	f.change(func() {
+		f.instances = []*catalog.Instance{{Node: &catalog.Node{Name: "own", Address: "127.0.0.1"}, Service: &catalog.Service{Port: port}}}
+	})
+	f.alerting(&tls.Config{
+		MaxVersion: tls.VersionTLS12, ClientAuth: tls.RequireAnyClientCert, VerifyConnection: func(tls.ConnectionState) error { return io.EOF },
+	})
+	f.firstAndRest()
+	if _, by := f.greeted(); by != 0 {
+		t.Fatalf("the connection reached program %d", by)
+	}
+	e := f.Explain(t.Context(), ExplainRequest{"web", "db"})
+	if len(e.Targets) != 2 || e.Targets[0].Share != 0 || e.Targets[1].Subset != "rest" || e.Targets[1].Share != 1 {
+		t.Errorf("the explanation does not lead to the failover target: %+v", e)
+	}
+	dead.Store(false)
+	if _, by := f.greeted(); by != 1 {
+		t.Error("the caller is turned away, although its own target works again")
+	}
+}
+
 func TestOnlyHealthLeadsToAnotherTarget(t *testing.T) {
 	deny := func(tls.ConnectionState) error { return io.EOF }
 	for name, tt := range map[string]struct {

@@ -61,6 +61,12 @@ func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 	}
 }
 
+// Mesh returns a new copy of the rules by which the mesh reaches a service, without its virtual address.
+func (s *State) Mesh(service string) *changefeed.Mesh {
+	rules := s.ruleReader()
+	return &changefeed.Mesh{Service: service, Resolver: rules.rules(service, true), Routing: configentry.RoutingOf(rules.entry, service)}
+}
+
 // meshChange returns the change that says how the mesh reaches r's service.
 func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
 	mesh := &changefeed.Mesh{Service: r.Service, Virtual: r.address(), Resolver: rules.rules(r.Service, true)}

@@ -58,9 +58,11 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 }
 
 // Rules returns a new copy of the rules that the feed has for a service in DNS, or nil.
-func (s *State) Rules(service string) *catalog.Resolver {
+func (s *State) Rules(service string) *catalog.Resolver { return s.ruleReader().rules(service, false) }
+
+func (s *State) ruleReader() ruleReader {
 	tx := s.read(nil)
-	return ruleReader{func(string) *memdb.Txn { return tx }}.rules(service, false)
+	return ruleReader{func(string) *memdb.Txn { return tx }}
 }
 
 func (r ruleReader) hasInstance(service string) bool {
