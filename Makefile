@@ -24,7 +24,8 @@ SMALL   := grpcnotrace,testify_yaml_fail
 REVISION   := $(shell git rev-parse HEAD 2>/dev/null)
 BUILDDATE  := $(shell TZ=UTC git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 VERSIONPKG := consul.internal/internal/version
-LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VERSIONPKG).BuildDate=$(BUILDDATE))
+# Functions aligned at 16 bytes instead of 32 save a third of a megabyte.
+LDFLAGS := -s -w -funcalign=16 $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VERSIONPKG).BuildDate=$(BUILDDATE))
 
 # Everything but make race works without cgo.
 export CGO_ENABLED ?= 0
