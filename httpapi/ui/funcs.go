@@ -31,7 +31,7 @@ func (a *app) funcs() template.FuncMap {
 		"link":    a.link,
 		"key":     a.keyLink,
 		"asset":   func(name string) string { return a.path + ".static/" + a.version + "/" + name },
-		"scripts": func() []string { return a.scripts },
+		"files":   func(extension string) []string { return a.files[extension] },
 		"short":   func(s string) string { return shorten(s, shortText) },
 		"percent": func(part float64) string { return fmt.Sprintf("%.3g%%", 100*part) },
 		"pairs":   pairs,

@@ -33,8 +33,8 @@ type app struct {
 	Deps
 	cfg       Config
 	path      string
-	version   string   // hash of all static files
-	scripts   []string // names of the JavaScript files
+	version   string              // hash of all static files
+	files     map[string][]string // names of the static files, by extension
 	templates map[string]*template.Template
 	waiting   atomic.Int64 // number of pending live update requests
 	drawings  drawings
@@ -108,18 +108,17 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	return a.page(c)
 }
 
-// readStatic computes a.version and a.scripts from the embedded static files.
+// readStatic computes a.version and a.files from the embedded static files.
 func (a *app) readStatic() error {
 	files, err := embedded.ReadDir("static")
+	a.files = map[string][]string{}
 	for _, f := range files {
 		content, err := embedded.ReadFile("static/" + f.Name())
 		if err != nil {
 			return err
 		}
 		a.version = sum(append(content, a.version...))
-		if path.Ext(f.Name()) == ".js" {
-			a.scripts = append(a.scripts, f.Name())
-		}
+		a.files[path.Ext(f.Name())] = append(a.files[path.Ext(f.Name())], f.Name())
 	}
 	return err
 }
