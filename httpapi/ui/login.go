@@ -1,9 +1,11 @@
 package ui
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
@@ -17,6 +19,9 @@ const tokenCookie = "consul_ui_token"
 
 // maxSecret limits the length of a token.
 const maxSecret = 1024
+
+// userTimeout is how long a page waits for the description of the user's token.
+const userTimeout = 500 * time.Millisecond
 
 // Token returns the token from r's login cookie. It returns "" if there is no cookie, r is
 // outside the UI path, or r carries an explicit token.
@@ -80,6 +85,30 @@ func loginPage(c *call, pg *page) error {
 		d.Names = append(d.Names, l.Name)
 	}
 	return nil
+}
+
+// user names the token of the request: its description, or else the beginning of its accessor ID.
+// It returns "" if the agent does not accept the token.
+func (c *call) user(pg *page) string {
+	who, err := c.Principal(c.r)
+	if err != nil {
+		return ""
+	}
+	if !pg.outage() {
+		ctx, cancel := context.WithTimeout(c.r.Context(), userTimeout)
+		defer cancel()
+		in := &rpc.ACLTokenGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: edge.Token(c.r)}, Consistency: rpc.Stale}}
+		if out, err := rpc.Call(ctx, c.Caller, rpc.ACLTokenGet, in); err == nil && out.Token != nil && out.Token.Description != "" {
+			return shorten(out.Token.Description, shortText)
+		}
+	}
+	return strings.TrimSpace("token " + shortAccessor(who.Accessor))
+}
+
+// shortAccessor returns the first group of an accessor ID, which is enough to recognise it.
+func shortAccessor(id string) string {
+	first, _, _ := strings.Cut(id, "-")
+	return first
 }
 
 // next returns the URL to redirect to after login. Targets outside this agent's UI are replaced

@@ -188,18 +188,6 @@ func problemOf(err error) (*problem, int) {
 
 func missing(text string) error { return edge.Failed(http.StatusNotFound, text) }
 
-// section is an entry in the navigation menu.
-type section struct{ Path, Title string }
-
-func sections() []section {
-	return []section{
-		{"overview", "Overview"}, {"services", "Services"}, {"nodes", "Nodes"},
-		{"changes", "Changes"}, {"kv", "Key/value"}, {"sessions", "Locks"},
-		{"dns", "DNS"}, {"queries", "Queries"}, {"mesh", "Mesh"}, {"intentions", "Intentions"}, {"acls", "Access"},
-		{"config", "Config entries"}, {"events", "Events"}, {"datacenters", "Datacenters"}, {"servers", "Servers"},
-	}
-}
-
 // loader fetches the data for a page and stores it in pg.
 type loader func(c *call, pg *page) error
 

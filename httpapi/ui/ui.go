@@ -158,7 +158,8 @@ type layoutData struct {
 	*page
 	Base, DC, Node, Theme, Here string
 	Section                     string
-	Sections                    []section
+	Menu                        []menuGroup
+	User                        string // who is logged in
 	Datacenters                 []datacenterLink
 	ACLs, Token, Live           bool
 	Seen                        string
@@ -230,8 +231,11 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	a, cfg := c.app, c.Settings()
 	s := layoutData{
 		page: pg, Base: a.path, DC: c.dc, Node: cfg.NodeName, Theme: themeOf(c.r), Here: c.address(), Section: pg.section,
-		Sections: sections(), ACLs: cfg.ACLs, Token: edge.OwnToken(c.r) != "", Live: pg.live(), Seen: pg.sum(body),
+		Menu: menu(), ACLs: cfg.ACLs, Token: edge.OwnToken(c.r) != "", Live: pg.live(), Seen: pg.sum(body),
 		Body: template.HTML(body), Query: c.q, //nolint:gosec // output of a template
+	}
+	if s.ACLs && s.Token {
+		s.User = c.user(pg)
 	}
 	filters := strings.TrimSuffix(withParameter(c.q, "edit"), "?")
 	if len(filters) > outputShort {
