@@ -31,9 +31,12 @@ func (i *Instance) Locality() (l Locality) {
 
 // InMaintenance reports whether the instance, its node or the service behind a sidecar is in maintenance mode.
 func (i *Instance) InMaintenance() bool {
-	return i.DestinationInMaintenance || slices.ContainsFunc(i.Checks, func(c *Check) bool {
-		return c.CheckID == NodeMaintenance || strings.HasPrefix(c.CheckID, ServiceMaintenancePrefix)
-	})
+	return i.DestinationInMaintenance || slices.ContainsFunc(i.Checks, (*Check).IsMaintenance)
+}
+
+// IsMaintenance reports whether c puts a node or a service into maintenance mode.
+func (c *Check) IsMaintenance() bool {
+	return c.CheckID == NodeMaintenance || strings.HasPrefix(c.CheckID, ServiceMaintenancePrefix)
 }
 
 // Status returns the worst status of the instance's checks, or Passing if it has none.

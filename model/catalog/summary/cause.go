@@ -89,7 +89,7 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 		if service.Health.Passing == service.Health.All() {
 			continue
 		}
-		down := service.Health.Critical == service.Health.All()
+		down := service.Health.Down()
 		for _, i := range service.instances {
 			for _, check := range i.Checks {
 				if check.Status == catalog.Passing {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/history"
 )
@@ -73,34 +72,35 @@ func page[T any](all []T, q Query) []T {
 
 func (r *Result) selectRows(all []*Item, q Query) {
 	tagged := tagFilter(all, strings.ToLower(strings.TrimSpace(q.Tag)))
-	list := make([]*Item, 0, len(all))
-	for _, it := range all {
-		if q.Search != "" && !it.matches(q.Search) || !tagged(it) {
-			continue
-		}
-		state := it.Health.State()
-		if it.Health.All() == 0 { // a node without checks
-			state = string(catalog.Passing)
-		}
+	list := withSidecars(all, func(it *Item) bool { return (q.Search == "" || it.matches(q.Search)) && tagged(it) })
+	list = slices.DeleteFunc(list, func(it *Item) bool {
+		state := it.State()
 		r.States.Add(catalog.Status(state))
-		if q.State == "" || q.State == state {
-			list = append(list, it)
-		}
-	}
+		return q.State != "" && q.State != state
+	})
+	order := func(a, b *Item) int { return 0 }
 	by, reversed := strings.CutPrefix(q.Sort, "-")
 	switch by {
 	case "name":
 	case "instances":
-		slices.SortStableFunc(list, func(a, b *Item) int { return cmp.Compare(a.Health.All(), b.Health.All()) })
+		order = func(a, b *Item) int { return a.Health.All() - b.Health.All() }
 	case "address":
 		parsed := make(map[*Item]netip.Addr, len(list))
 		for _, it := range list {
 			parsed[it], _ = netip.ParseAddr(it.Address) // host names come first
 		}
-		slices.SortStableFunc(list, func(a, b *Item) int { return cmp.Or(parsed[a].Compare(parsed[b]), cmp.Compare(a.Address, b.Address)) })
+		order = func(a, b *Item) int { return cmp.Or(parsed[a].Compare(parsed[b]), cmp.Compare(a.Address, b.Address)) }
 	default:
-		slices.SortStableFunc(list, func(a, b *Item) int { return a.Health.severity() - b.Health.severity() })
+		order = func(a, b *Item) int {
+			return cmp.Or(a.deciding().severity()-b.deciding().severity(), b.Failing.Count-a.Failing.Count)
+		}
 	}
+	slices.SortFunc(list, func(a, b *Item) int {
+		if n := order(a, b); n != 0 {
+			return n
+		}
+		return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.Name, b.Name))
+	})
 	if reversed {
 		slices.Reverse(list)
 	}
@@ -108,6 +108,30 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	for _, it := range page(list, q) {
 		r.Rows = append(r.Rows, it.Row)
 	}
+}
+
+// withSidecars returns the wanted items. A wanted service stands in for its sidecars, and gets their health.
+func withSidecars(all []*Item, wanted func(*Item) bool) []*Item {
+	list := slices.Clone(all)
+	for n, it := range all {
+		if !wanted(it) {
+			list[n] = nil
+		}
+	}
+	for n, it := range all {
+		if it.proxies == "" {
+			continue
+		}
+		at, found := slices.BinarySearchFunc(all, it.proxies, func(o *Item, name string) int { return catalog.CompareFold(o.Name, name) })
+		if found && list[at] != nil && all[at].proxies == "" {
+			with := *list[at]
+			for _, i := range it.instances {
+				with.Sidecars.Add(OfInstance(i))
+			}
+			list[at], list[n] = &with, nil
+		}
+	}
+	return slices.DeleteFunc(list, func(it *Item) bool { return it == nil })
 }
 
 func tagFilter(all []*Item, tag string) func(*Item) bool {
@@ -137,27 +161,4 @@ const minIDSearch = 4
 
 func contains(lower string, texts ...string) bool {
 	return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(strings.ToLower(s), lower) })
-}
-
-// Link records that Source's sidecar has Destination as an upstream.
-type Link struct{ Source, Destination string }
-
-func (c Catalog) links(search string) (all []Link) {
-	for _, it := range c.Services {
-		for _, i := range it.instances {
-			for _, u := range catalog.Objects(i.Service.Proxy.Upstreams) {
-				l := Link{i.Service.Proxy.DestinationServiceName, u.Text("DestinationName")}
-				if u.Text("DestinationType") != "prepared_query" && contains(search, l.Source, l.Destination) {
-					all = append(all, l)
-				}
-			}
-		}
-	}
-	compact.Sort(all, Link.Compare)
-	return slices.Compact(all)
-}
-
-// Compare orders links by source, then destination.
-func (l Link) Compare(o Link) int {
-	return cmp.Or(cmp.Compare(l.Source, o.Source), cmp.Compare(l.Destination, o.Destination))
 }

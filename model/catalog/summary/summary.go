@@ -9,57 +9,44 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Health counts checks or instances by status.
-type Health struct{ Passing, Warning, Critical int }
-
-// Add increments the counter for status s. Maintenance counts as critical.
-func (h *Health) Add(s catalog.Status) {
-	switch s {
-	case catalog.Critical, catalog.Maintenance:
-		h.Critical++
-	case catalog.Warning:
-		h.Warning++
-	default:
-		h.Passing++
-	}
-}
-
-// All returns the total of all statuses.
-func (h Health) All() int { return h.Passing + h.Warning + h.Critical }
-
-// State returns the worst status counted, or "none" if all counts are zero.
-func (h Health) State() string {
-	return [...]string{"critical", "warning", "none", "passing"}[h.severity()]
-}
-
-// severity returns a sort key that orders the worst state first.
-func (h Health) severity() int {
-	switch {
-	case h.Critical > 0:
-		return 0
-	case h.Warning > 0:
-		return 1
-	case h.Passing == 0:
-		return 2
-	}
-	return 3
-}
-
 // Row is one entry in the list of services or nodes.
 type Row struct {
 	Name   string
 	Health Health // counts a service's instances, or all checks on a node
 
-	Tags  []string // services only
-	Nodes int      // number of nodes running the service
+	Tags     []string // services only
+	Nodes    int      // number of nodes running the service
+	Sidecars Health   // of the service's sidecars; set by Catalog.Select
 
-	ID, Address string // nodes only
-	Maintenance bool
+	ID, Address, Zone string // nodes only
+	Maintenance       bool
+	Own               *Health // the checks of the node itself; nil from an older server
+	Failing           Names   // the services that have a critical check on the node
 }
+
+// deciding returns the counts that decide how the row is shown and sorted.
+func (r *Row) deciding() Health {
+	switch {
+	case r.Maintenance:
+		return Health{Maintenance: 1}
+	case r.Own != nil && r.Own.All() == 0, r.Health.All() == 0:
+		return Health{Passing: 1}
+	case r.Own != nil:
+		return *r.Own
+	case r.Sidecars.severity() < r.Health.severity() && r.Sidecars.All() > 0 && !r.Health.Down():
+		return Health{Passing: 1, Warning: r.Sidecars.Warning, Critical: r.Sidecars.Critical, Maintenance: r.Sidecars.Maintenance}
+	}
+	return r.Health
+}
+
+// State returns the state of a node by its own checks, or the worst one of a service's instances and sidecars.
+func (r Row) State() string { return r.deciding().State() }
 
 // Item is a Row together with the records it was computed from. It is immutable.
 type Item struct {
 	Row
+	order     string // the Natural key of the name
+	proxies   string // the folded name of the service for which all instances are sidecars, or ""
 	instances []*catalog.Instance
 	node      *catalog.Node
 	checks    []*catalog.Check
@@ -67,9 +54,14 @@ type Item struct {
 
 // Service summarises a service's instances, which must be sorted by node.
 func Service(name string, instances []*catalog.Instance) *Item {
-	it := &Item{Row: Row{Name: name}, instances: instances}
+	it := &Item{Row: Row{Name: name}, order: Natural(name), instances: instances}
 	for n, i := range instances {
-		it.Health.Add(i.Status())
+		it.Health.Add(OfInstance(i))
+		if behind := catalog.Fold(i.Service.Proxy.DestinationServiceName); n == 0 {
+			it.proxies = behind
+		} else if behind != it.proxies {
+			it.proxies = ""
+		}
 		if n == 0 || !slices.Equal(instances[n-1].Service.Tags, i.Service.Tags) {
 			it.Tags = append(it.Tags, i.Service.Tags...)
 		}
@@ -84,11 +76,23 @@ func Service(name string, instances []*catalog.Instance) *Item {
 
 // Node summarises a node, given all the checks on it.
 func Node(n *catalog.Node, checks []*catalog.Check) *Item {
-	it := &Item{Row: Row{Name: n.Name, ID: n.ID, Address: n.Address}, node: n, checks: checks}
-	for _, c := range checks {
-		it.Health.Add(c.Status)
-		it.Maintenance = it.Maintenance || c.CheckID == catalog.NodeMaintenance
+	it := &Item{Row: Row{Name: n.Name, ID: n.ID, Address: n.Address, Own: new(Health)}, order: Natural(n.Name), node: n, checks: checks}
+	if n.Locality != nil {
+		it.Zone = n.Locality.Zone
 	}
+	var failing []string
+	for _, c := range checks {
+		it.Health.Add(OfCheck(c))
+		it.Maintenance = it.Maintenance || c.CheckID == catalog.NodeMaintenance
+		if c.ServiceID == "" {
+			it.Own.Add(OfCheck(c))
+		} else if OfCheck(c) == catalog.Critical {
+			failing = append(failing, c.ServiceName)
+		}
+	}
+	slices.Sort(failing)
+	failing = slices.Compact(failing)
+	it.Failing = Names{failing[:min(len(failing), maxNames)], len(failing)}
 	return it
 }
 

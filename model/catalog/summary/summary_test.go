@@ -28,7 +28,8 @@ func TestSelect(t *testing.T) {
 		{List: Services, Size: 9, Tag: "v1"}:          "web",
 		{List: Services, Size: 9, Search: "10.0.0.9"}: "db",
 		{List: Services, Size: 9, Sort: "instances"}:  "web db",
-		{List: Nodes, Size: 9, State: "passing"}:      "c",
+		{List: Services, Size: 9}:                     "web db",
+		{List: Nodes, Size: 9, State: "passing"}:      "b c",
 		{List: Nodes, Size: 9, Sort: "-address"}:      "c a b",
 		{List: Nodes, Size: 2, Page: math.MaxInt}:     "c",
 		{List: Nodes, Size: -1, Page: -1}:             "a",
@@ -39,6 +40,49 @@ func TestSelect(t *testing.T) {
 		}
 		if got := strings.Join(names, " "); got != want {
 			t.Errorf("%+v: %q, want %q", q, got, want)
+		}
+	}
+}
+
+func TestRowsAreCalm(t *testing.T) {
+	node := func(name string, failing ...string) *catalog.Inventory {
+		n := &catalog.Inventory{Node: &catalog.Node{Name: name}, Services: []*catalog.Service{
+			{ID: "api", Name: "api"}, {ID: "proxy", Name: "api-proxy", Proxy: catalog.Proxy{DestinationServiceName: "api"}},
+			{ID: "only-" + name, Name: "only-" + name},
+		}}
+		for _, id := range failing {
+			c := &catalog.Check{Node: name, CheckID: id, Status: catalog.Critical}
+			if id != catalog.NodeMaintenance {
+				c.ServiceID, c.ServiceName = id, id
+			}
+			n.Checks = append(n.Checks, c)
+		}
+		return n
+	}
+	all := Of([]*catalog.Inventory{node("h1", catalog.NodeMaintenance), node("h10"), node("h2"), node("h3", "only-h3"), node("h4", "proxy")})
+	for q, want := range map[Query]string{
+		{List: Services}:                       "only-h3 critical 0, api critical 5, only-h1 maintenance 0, only-h2 passing 0, only-h4 passing 0, only-h10 passing 0",
+		{List: Services, Search: "proxy"}:      "api-proxy critical 0",
+		{List: Services, Search: "api"}:        "api critical 5",
+		{List: Services, State: "maintenance"}: "only-h1 maintenance 0",
+		{List: Nodes}:                          "h1 maintenance 0, h3 passing 0, h4 passing 0, h2 passing 0, h10 passing 0",
+	} {
+		var rows []string
+		q.Size = 9
+		for _, r := range all.Select(q, nil).Rows {
+			rows = append(rows, fmt.Sprint(r.Name, " ", r.State(), " ", r.Sidecars.All()))
+		}
+		if got := strings.Join(rows, ", "); got != want {
+			t.Errorf("%+v:\n got %s\nwant %s", q, got, want)
+		}
+	}
+}
+
+func TestNatural(t *testing.T) {
+	names := []string{"", "0", "9", "a", "a-2", "A-010", "a-11", "a-11b", "a-100", "a.1", "a1", "aa", "b"}
+	for n := range names[1:] {
+		if Natural(names[n]) >= Natural(names[n+1]) {
+			t.Errorf("%q does not sort before %q", names[n], names[n+1])
 		}
 	}
 }
