@@ -15,6 +15,9 @@ import (
 	"consul.internal/model/catalog/summary"
 )
 
+// briefID is how much of a UUID a list shows.
+const briefID = 8
+
 func text(n int) string { return strconv.Itoa(n) }
 
 func number(s string) int {
@@ -34,6 +37,7 @@ func (a *app) funcs() template.FuncMap {
 		"files":   func(extension string) []string { return a.files[extension] },
 		"short":   func(s string) string { return shorten(s, shortText) },
 		"percent": func(part float64) string { return fmt.Sprintf("%.3g%%", 100*part) },
+		"brief":   func(id string) string { return id[:min(len(id), briefID)] },
 		"pairs":   pairs,
 		"when":    when,
 		"rtt":     rtt,
@@ -43,7 +47,7 @@ func (a *app) funcs() template.FuncMap {
 		"size":    byteSize[int],
 		"volume":  byteSize[uint64],
 		"tabs":    accessSections,
-		"output":  func(s string) string { return shorten(strings.TrimSpace(s), outputShort) },
+		"output":  func(s string) string { return shorten(plainText(s), outputShort) },
 		"stamp":   func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"rowKey":  func(parts ...any) string { return sum(fmt.Appendln(nil, parts...)) },
 		"query":   func(k, v string) string { return "?" + url.Values{k: {v}}.Encode() },
@@ -62,6 +66,28 @@ func shorten(s string, most int) string {
 		cut--
 	}
 	return strings.ToValidUTF8(s[:cut], "�") + "…"
+}
+
+// plainText returns a program's output without its terminal codes for colours, cursor movement, titles and links (ECMA-48).
+func plainText(output string) string {
+	var b strings.Builder
+	for {
+		text, code, found := strings.Cut(output, "\x1b")
+		if b.WriteString(text); !found {
+			return strings.TrimSpace(b.String())
+		}
+		first, last := '0', '~' // the range of the code's final character
+		switch {
+		case strings.HasPrefix(code, "["):
+			code, first = code[1:], '@'
+		case strings.HasPrefix(code, "]"): // ends with BEL, or with another code
+			end := strings.IndexAny(code+"\a", "\a\x1b")
+			output = strings.TrimPrefix(code[end:], "\a")
+			continue
+		}
+		end := strings.IndexFunc(code+"~", func(r rune) bool { return r >= first && r <= last })
+		output = code[min(end+1, len(code)):]
+	}
 }
 
 type pair struct{ Key, Value string }

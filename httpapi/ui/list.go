@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
@@ -93,9 +92,12 @@ type chip struct {
 	Chosen      bool
 }
 
-// Chips returns filter badges for the passing, warning and critical counts in h.
+// Chips returns filter badges for the counts in h. Maintenance has one only while it is in use.
 func (l *layoutData) Chips(h health) []chip {
 	all := []chip{{State: "passing", Count: h.Passing}, {State: "warning", Count: h.Warning}, {State: "critical", Count: h.Critical}}
+	if h.Maintenance > 0 || l.Query.Get("state") == "maintenance" {
+		all = append(all, chip{State: "maintenance", Count: h.Maintenance})
+	}
 	for i, c := range all {
 		all[i].Link, all[i].Chosen = l.Toggle("state", c.State), l.Query.Get("state") == c.State
 	}
@@ -127,12 +129,18 @@ func sortRows[T any](c *call, pg *page, rows []T, cell func(row T, column string
 	pg.order = "name"
 	by, reversed := strings.CutPrefix(c.q.Get("sort"), "-")
 	compact.SortStable(rows, func(a, b T) int {
-		return cmp.Or(catalog.CompareFold(cell(a, by), cell(b, by)), catalog.CompareFold(cell(a, "name"), cell(b, "name")))
+		if n := naturally(cell(a, by), cell(b, by)); n != 0 {
+			return n
+		}
+		return naturally(cell(a, "name"), cell(b, "name"))
 	})
 	if reversed {
 		slices.Reverse(rows)
 	}
 }
+
+// naturally compares two names as summary.Natural orders them.
+func naturally(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) }
 
 // summaryData is one page of a list that was filtered and paginated by a server.
 type summaryData struct {

@@ -39,7 +39,7 @@ func leaderAddress(c *call) string {
 type nodeData struct {
 	pager
 	*catalog.Node
-	Health      health
+	Health      health // of the node-level checks
 	Checks      []checkRow // node-level checks only
 	Others      int
 	Maintenance *maintenance
@@ -75,8 +75,8 @@ func node(c *call, pg *page) error {
 	pg.Data = d
 	own, byService := []*catalog.Check(nil), map[string][]*catalog.Check{}
 	for _, ch := range checks.Checks {
-		d.Health.Add(ch.Status)
 		if ch.ServiceID == "" {
+			d.Health.Add(summary.OfCheck(ch))
 			own = append(own, ch)
 			continue
 		}
@@ -88,10 +88,11 @@ func node(c *call, pg *page) error {
 	c.addDig(pg, c.dnsName(out.Node.Name, "node"), "A")
 	c.addCurl(pg, "/v1/health/node/"+out.Node.Name, "pretty")
 	list := slices.Clone(out.Services)
-	slices.SortFunc(list, func(a, b *catalog.Service) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(list, func(a, b *catalog.Service) int { return cmp.Or(naturally(a.Name, b.Name), naturally(a.ID, b.ID)) })
 	list, d.pager = paginate(c, list, itemsPerPage)
 	for _, s := range list {
-		row := nodeService{Service: s, State: stateOf(catalog.Worst(append(slices.Clone(byService[s.ID]), own...))), Tags: s.Tags}
+		status := summary.OfInstance(&catalog.Instance{Checks: slices.Concat(byService[s.ID], own)})
+		row := nodeService{Service: s, State: stateOf(status), Tags: s.Tags}
 		if len(row.Tags) > tagsShown {
 			row.Tags, row.More = row.Tags[:tagsShown], len(row.Tags)-tagsShown
 		}

@@ -6,7 +6,6 @@ import (
 	"html/template"
 	"net"
 	"slices"
-	"strings"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -20,8 +19,8 @@ type health = summary.Health
 // template would dominate the time it takes to render a list.
 func healthHTML(h health) template.HTML {
 	var bar, counts string
-	at, states := 0, []string{"passing", "warning", "critical"}
-	for i, n := range []int{h.Passing, h.Warning, h.Critical} {
+	at, states := 0, []string{"passing", "maintenance", "warning", "critical"}
+	for i, n := range []int{h.Passing, h.Maintenance, h.Warning, h.Critical} {
 		if n > 0 {
 			bar += fmt.Sprintf(`<rect class="%s" x="%d" width="%d" height="1"/>`, states[i], at, n)
 			counts = fmt.Sprintf(`<span class="st %s"><span class="sr">%[1]s </span>%d</span>`, states[i], n) + counts
@@ -35,7 +34,7 @@ func healthHTML(h health) template.HTML {
 
 // severity returns the sort rank of a health state, with the worst state first.
 func severity(state string) int {
-	return slices.Index([]string{"critical", "warning", "none", "passing"}, state)
+	return slices.Index([]string{"critical", "warning", "maintenance", "none", "passing"}, state)
 }
 
 // filters holds the search term, health state and tag by which the user has narrowed a list.
@@ -84,18 +83,18 @@ func stateOf(s catalog.Status) string {
 func checksOf(list []*catalog.Check, most, output int, outputOfPassing bool) (out []checkRow, more int) {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b *catalog.Check) int {
-		return cmp.Or(cmp.Compare(severity(stateOf(a.Status)), severity(stateOf(b.Status))), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(severity(stateOf(summary.OfCheck(a))), severity(stateOf(summary.OfCheck(b)))), cmp.Compare(a.Name, b.Name))
 	})
 	for i, ch := range list {
 		if i == most {
 			return out, len(list) - most
 		}
-		s := checkRow{Check: ch, State: stateOf(ch.Status)}
+		s := checkRow{Check: ch, State: stateOf(summary.OfCheck(ch))}
 		if ch.ServiceID == "" {
 			s.Of = "node"
 		}
 		if outputOfPassing || s.State != "passing" {
-			s.Text = shorten(strings.TrimSpace(ch.Output), output)
+			s.Text = shorten(plainText(ch.Output), output)
 		}
 		out = append(out, s)
 	}
@@ -113,7 +112,7 @@ type instanceRow struct {
 }
 
 func instanceOf(i *catalog.Instance, most, output int, all bool) instanceRow {
-	row := instanceRow{Instance: i, State: stateOf(i.Status()), Tags: i.Service.Tags}
+	row := instanceRow{Instance: i, State: stateOf(summary.OfInstance(i)), Tags: i.Service.Tags}
 	row.At = cmp.Or(i.Service.Address, i.Node.Address)
 	if i.Service.Port != 0 {
 		row.At = net.JoinHostPort(row.At, text(i.Service.Port))

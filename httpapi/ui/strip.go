@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
@@ -56,6 +57,9 @@ func (h lastHour) strip(checks []*catalog.Check, applies func(*history.Change) b
 	status, count := map[[2]string]catalog.Status{}, map[catalog.Status]int{}
 	set := func(node, id string, to catalog.Status) {
 		k := [2]string{node, id}
+		if to == catalog.Critical {
+			to = summary.OfCheck(&catalog.Check{CheckID: id, Status: to})
+		}
 		count[status[k]]--
 		count[to]++
 		status[k] = to
@@ -70,6 +74,7 @@ func (h lastHour) strip(checks []*catalog.Check, applies func(*history.Change) b
 			cells[i].Passing += count[catalog.Passing]
 			cells[i].Warning += count[catalog.Warning]
 			cells[i].Critical += count[catalog.Critical]
+			cells[i].Maintenance += count[catalog.Maintenance]
 			if len(changes) == 0 || changes[0].At.Before(minute) {
 				break
 			}
@@ -99,7 +104,7 @@ func (s *strip) draw(cells []health) {
 	}
 	minutes["unknown"] = minutes["none"]
 	var words []string
-	for _, state := range []string{"critical", "warning", "passing", "unknown"} {
+	for _, state := range []string{"critical", "warning", "maintenance", "passing", "unknown"} {
 		if minutes[state] > 0 {
 			words = append(words, fmt.Sprintf("%d min %s", minutes[state], state))
 		}
