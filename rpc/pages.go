@@ -59,6 +59,7 @@ type KeyFindRequest struct {
 	Prefix string
 	Search string // case-insensitive substring of the name after Prefix
 	Locked bool   // only keys that a session holds
+	Count  bool   // also count the keys below each of Keys that ends with a slash
 }
 
 // KeyFindReply carries the first matching keys and the total number of matches.
@@ -66,6 +67,7 @@ type KeyFindReply struct {
 	ReadMeta
 	Keys    []KeyPreview
 	Matches int
+	Counts  map[string]int // the readable keys below a folder; see KeyFindRequest.Count
 }
 
 // KeyPreview is a key with the beginning of its value.

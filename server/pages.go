@@ -115,6 +115,27 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 
 // find searches for keys. It does not report that keys were filtered out, since searches could
 // then be used to guess hidden names.
+// maxCounted bounds the work of countBelow. The folders that follow so many keys get no count.
+const maxCounted = 200_000
+
+// countBelow returns the number of readable keys below each name that is a folder which the token may list.
+func (s kvOps) countBelow(names []string, v *authz.Filter) map[string]int {
+	counts, seen := map[string]int{}, 0
+	for _, folder := range names {
+		if seen > maxCounted || !strings.HasSuffix(folder, "/") || s.NewChangeAuthorizer(v).List(folder) != nil {
+			continue
+		}
+		_, below := s.store.State().Keys().List(nil, folder)
+		counts[folder], seen = 0, seen+len(below)
+		for _, e := range below {
+			if !strings.HasSuffix(e.Key, "/") && v.MayRead(acl.Key, e.Key) {
+				counts[folder]++
+			}
+		}
+	}
+	return counts
+}
+
 func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)
@@ -127,7 +148,11 @@ func (s kvOps) find(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindRe
 			}
 			index, entries = keys.List(ws, in.Prefix)
 		}
-		for _, key := range in.Keys[:min(len(in.Keys), rpc.MaxListed)] {
+		named := in.Keys[:min(len(in.Keys), rpc.MaxListed)]
+		if in.Count {
+			out.Counts = s.countBelow(named, v)
+		}
+		for _, key := range named {
 			if !v.MayRead(acl.Key, key) {
 				continue
 			}

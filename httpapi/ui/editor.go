@@ -18,7 +18,7 @@ import (
 // field is an input field in an editor form.
 type field struct {
 	Name, Label, Hint, Value string
-	Kind                     string   // "" (single-line text), "hidden", "code", "one" or "many"
+	Kind                     string   // "" (text), "hidden", "code", "one" or "many"
 	Options                  []string // choices for the "one" and "many" kinds
 	Line                     int      // line number of the error in a "code" field, or 0
 	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
@@ -26,6 +26,9 @@ type field struct {
 
 // Has reports whether option is selected.
 func (f field) Has(option string) bool { return slices.Contains(words(f.Value), option) }
+
+// Lines reports whether f is a text field with several lines, which an input element would join.
+func (f field) Lines() bool { return f.Kind == "" && strings.ContainsAny(f.Value, "\r\n") }
 
 // words splits a list at commas and spaces.
 func words(list ...string) []string {
@@ -53,6 +56,18 @@ type draft struct {
 
 // Removable reports whether the editor offers to delete the object.
 func (d *draft) Removable() bool { return d.remove != nil && d.Index != 0 }
+
+// keepLines undoes what a browser does to the line endings of text fields. A text that the user has not changed stays as it is.
+func (d *draft) keepLines(form url.Values) {
+	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	for _, f := range d.Fields {
+		if sent := lines.Replace(form.Get(f.Name)); f.Lines() && sent == lines.Replace(f.Value) {
+			form.Set(f.Name, f.Value)
+		} else if f.Kind == "" && form.Has(f.Name) {
+			form[f.Name][0] = sent
+		}
+	}
+}
 
 // errConflict indicates that the object was modified while the user was editing it.
 var errConflict = errors.New("somebody else has changed it in the meantime")
@@ -111,6 +126,7 @@ func submit(c *call) (any, error) {
 		return c.failed(err)
 	}
 	f := c.r.PostForm
+	d.keepLines(f)
 	deleting := f.Get("action") == "delete"
 	link, said := d.list, "deleted"
 	switch {

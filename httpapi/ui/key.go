@@ -216,7 +216,7 @@ func changeKey(c *call) (any, error) {
 	switch f.Get("action") {
 	case "create":
 		folder = f.Get("folder")
-		in.Key = folder + strings.TrimSpace(f.Get("name"))
+		in.Key = folder + strings.TrimLeft(strings.TrimSpace(f.Get("name")), "/")
 		to, no = in.Key, "exists"
 		if in.Key == folder {
 			return c.redirect(withNotice(c.keyLink(c.dc, folder), "unnamed"))

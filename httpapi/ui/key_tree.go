@@ -8,12 +8,16 @@ import (
 	"strings"
 
 	"consul.internal/acl"
+	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
 
 // maxOpenFolders limits the number of expanded folders in the tree, since each costs an RPC.
 const maxOpenFolders = 16
+
+// maxNaturalKeys is the size of the largest folder in which numbers sort by value. Larger ones keep the order of the store.
+const maxNaturalKeys = 2000
 
 type keyRow struct {
 	Name         string // relative to the parent folder
@@ -22,11 +26,16 @@ type keyRow struct {
 	Depth        int
 	Toggle       string          // query string that expands or collapses the folder
 	Value        *rpc.KeyPreview // nil for folders, or if the server is too old to send previews
+	Below        string          // the number of keys in a folder, in words; "" if it is not known
 }
 
-// Preview returns the beginning of the value on one line.
+// Preview returns the beginning of the value on one line, unless the key's name or the value suggests a secret.
 func (r keyRow) Preview() string {
 	s := string(r.Value.Beginning)
+	if slices.ContainsFunc([]string{"pass", "pwd", "secret", "token", "credential", "private", "apikey", "api_key", "api-key"},
+		func(word string) bool { return matches(word, r.Key, s) }) || strings.Contains(s, "://") && strings.Contains(s, "@") {
+		return "(hidden)"
+	}
 	if len(s) < r.Value.Size {
 		s = shorten(s, len(s)-1)
 	}
@@ -42,13 +51,14 @@ type keysData struct {
 	Folder  string
 	Crumbs  []crumb
 	Rows    []keyRow
-	Omitted int // number of matches beyond the server's result limit
+	Values  bool // the user has asked to see the values
+	Omitted int  // number of matches beyond the server's result limit
 }
 
 // keys loads a folder as a tree, or the keys below it that match a search.
 func keys(c *call, pg *page) error {
 	folder, _ := c.key()
-	d := &keysData{filters: filtersOf(c), Folder: folder, Crumbs: crumbs(folder)}
+	d := &keysData{filters: filtersOf(c), Folder: folder, Crumbs: crumbs(folder), Values: c.q.Get("values") == "1"}
 	pg.Title, pg.Data, pg.samePath = cmp.Or(folder, "Key/value"), d, c.at
 	pg.MayWrite = c.allowed(acl.Key, folder, acl.Write) || c.allowed(acl.Key, folder+"new", acl.Write)
 	load := d.addFolder
@@ -61,9 +71,7 @@ func keys(c *call, pg *page) error {
 	d.Rows, d.pager = paginate(c, d.Rows, keysPerPage)
 	rows := map[string]*keyRow{}
 	for i, row := range d.Rows {
-		if !row.Folder {
-			rows[row.Key] = &d.Rows[i]
-		} else if d.Search == "" {
+		if rows[row.Key] = &d.Rows[i]; row.Folder && d.Search == "" {
 			open := slices.DeleteFunc(c.openFolders(), func(f string) bool { return strings.HasPrefix(f, row.Key) })
 			if !row.Open {
 				open = append(open, row.Key)
@@ -75,13 +83,18 @@ func keys(c *call, pg *page) error {
 		return nil
 	}
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind,
-		&rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows))})
+		&rpc.KeyFindRequest{ReadOptions: c.options(), Keys: slices.Collect(maps.Keys(rows)), Count: true})
 	if err != nil {
 		return nil // not fatal: show the list without previews
 	}
+	for folder, n := range out.Counts {
+		if row := rows[folder]; row != nil {
+			row.Below = count(n, "key")
+		}
+	}
 	var indexes []uint64
 	for _, k := range out.Keys {
-		if row := rows[k.Key]; row != nil {
+		if row := rows[k.Key]; row != nil && !row.Folder {
 			row.Value, indexes = &k, append(indexes, k.ModifyIndex)
 		}
 	}
@@ -101,9 +114,13 @@ func (d *keysData) addFolder(c *call, pg *page, folder string) error {
 	if err != nil {
 		return err
 	}
+	names := slices.Clone(out.Names)
+	if len(names) <= maxNaturalKeys {
+		compact.Sort(names, naturally)
+	}
 	open, depth := c.openFolders(), strings.Count(folder[len(d.Folder):], "/")
 	for _, folders := range []bool{true, false} {
-		for _, name := range out.Names {
+		for _, name := range names {
 			row := keyRow{Name: strings.TrimPrefix(name, folder), Key: name, Folder: strings.HasSuffix(name, "/"), Depth: depth}
 			if row.Folder != folders || row.Name == "" || !matches(d.Search, row.Name) {
 				continue

@@ -39,7 +39,7 @@ func leaderAddress(c *call) string {
 type nodeData struct {
 	pager
 	*catalog.Node
-	Health      health // of the node-level checks
+	Health      health     // of the node-level checks
 	Checks      []checkRow // node-level checks only
 	Others      int
 	Maintenance *maintenance
