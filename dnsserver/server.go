@@ -75,6 +75,7 @@ type Server struct {
 	// configured.
 	recursor *recurse.Recursor
 	count    counters
+	history  observe.History
 	timers   timers
 	guards   guards
 	cuts     cutCounts
@@ -99,6 +100,7 @@ type Server struct {
 
 	readers sync.WaitGroup // goroutines reading UDP sockets or accepting connections
 	queries sync.WaitGroup // goroutines serving UDP queries or TCP connections
+	sampler sync.WaitGroup // the goroutine of keepHistory
 }
 
 // live is the part of a Server that Reload replaces.
@@ -211,6 +213,8 @@ func (s *Server) Open(ctx context.Context) error {
 	live := *s.live.Load()
 	live.observer = observer
 	s.live.Store(&live)
+	s.history.Add(s.sample())
+	s.sampler.Go(s.keepHistory)
 	for _, p := range s.listeners {
 		s.readers.Go(func() { s.serveUDP(p.udp) })
 		s.readers.Go(func() { s.serveTCP(p.tcp) })
@@ -356,6 +360,7 @@ func (s *Server) Close() error {
 		<-done
 	}
 	s.cancel(errClosing)
+	s.sampler.Wait()
 	err := s.recursor.Close()
 	if !first {
 		return nil

@@ -17,9 +17,15 @@ import (
 // Server is the part of the agent's DNS server that the HTTP handlers use.
 type Server interface {
 	Message(query []byte, from netip.Addr) (reply []byte, ttl uint32)
-	Top(n int) observe.Summary
+	Counters
 	Explainer
 	Assuming(dnsserver.Assumption) dnsserver.Direct
+}
+
+// Counters reports which queries the agent's DNS server has answered. A reader needs agent:read.
+type Counters interface {
+	Top(n int) observe.Summary
+	Traffic() observe.Traffic
 }
 
 const (

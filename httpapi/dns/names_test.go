@@ -30,6 +30,8 @@ func (echo) Message(q []byte, from netip.Addr) ([]byte, uint32) {
 	return q, 7
 }
 
+func (echo) Traffic() observe.Traffic { return nil }
+
 func (echo) Top(n int) observe.Summary {
 	return observe.Summary{Questions: uint64(n), Names: []observe.Count{}}
 }

@@ -64,6 +64,7 @@ type Deps struct {
 	*edge.Base
 	Events Events             // optional
 	DNS    dnsnames.Explainer // optional
+	Counts dnsnames.Counters  // optional
 	Local  Local              // optional
 	Proxy  proxy.Reporter     // optional
 	Log    *zap.Logger

@@ -1,0 +1,44 @@
+package dnsserver
+
+import (
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/observe"
+)
+
+// sample reads the counters that the queries update anyway, so the history costs a query nothing.
+func (s *Server) sample() observe.Sample {
+	out := observe.Sample{At: time.Now()}
+	out.Stale = s.count.stale.Load()
+	for code := range s.count.rcodes {
+		n := s.count.rcodes[code].Load()
+		out.Replies += n
+		switch code {
+		case dns.RcodeSuccess:
+		case dns.RcodeNameError:
+			out.Missing += n
+		default:
+			out.Failed += n
+		}
+	}
+	return out
+}
+
+// keepHistory adds a sample to the history at each step, until the server is closed.
+func (s *Server) keepHistory() {
+	tick := time.NewTicker(observe.Step)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			s.history.Add(s.sample())
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// Traffic returns the server's counters over the last hour.
+func (d Direct) Traffic() observe.Traffic { return d.s.history.Traffic(d.s.sample) }
