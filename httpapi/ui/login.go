@@ -133,6 +133,8 @@ func (a *app) post(c *call) (any, error) {
 		return c.redirect(a.path)
 	case c.section() == "kv":
 		return changeKey(c)
+	case c.section() == "drains":
+		return changeDrain(c)
 	case c.section() == "sessions":
 		return endSession(c)
 	case c.section() == "nodes", c.section() == "services":

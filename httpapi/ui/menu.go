@@ -30,6 +30,7 @@ func menu() []menuGroup {
 		}},
 		{"Traffic", []section{
 			{"dns", "DNS"},
+			{"drains", "Drains"},
 			{"queries", "Queries"},
 			{"mesh", "Mesh"},
 		}},

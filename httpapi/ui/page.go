@@ -215,6 +215,7 @@ func loaders() map[string][2]struct {
 		"acls":        {{"acls", accessList}, {"acl", accessItem}},
 		"config":      {{"entries", entries}, {"entry", entry}},
 		"events":      {{"events", events}, {}},
+		"drains":      {{"drains", drains}, {}},
 		"datacenters": {{"datacenters", datacenters}, {}},
 		"servers":     {{"servers", servers}, {}},
 	}

@@ -1,0 +1,262 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+)
+
+const (
+	// asideTimeout bounds the reads for a part of a page that the rest can do without.
+	asideTimeout = time.Second
+	// drainTimeout bounds the preview, start or end of a drain. It covers an election.
+	drainTimeout = 8 * time.Second
+	// zonesShown limits the zones that a page offers.
+	zonesShown = 24
+)
+
+// drainsSection is the data of the template "drains".
+type drainsSection struct {
+	DC, Service string
+	Back        string // the page that a form returns to
+	Drains      []*catalog.Drain
+	More        int
+	Note        string // why the drains are not known
+	MayWrite    bool
+	Offers      []pair // what can be drained, with the address of its preview
+	Other       string // the address of the form for other drains
+}
+
+// drainsOf loads the drains section for a datacenter, which may differ from that of the page. It takes at most asideTimeout.
+func drainsOf(c *call, pg *page, dc string) *drainsSection {
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	there := c.with(ctx).in(dc)
+	s := readDrains(there, pg, "", nil)
+	if s.MayWrite {
+		var zones []string
+		if out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: there.options()}); err == nil {
+			for _, n := range out.Nodes {
+				zones = append(zones, zoneOf(n.Locality))
+			}
+		}
+		s.offer(there, zones)
+	}
+	return s
+}
+
+// in returns a copy of c that reads from another datacenter.
+func (c *call) in(dc string) *call {
+	copied := *c
+	copied.dc = dc
+	return &copied
+}
+
+func zoneOf(l *catalog.Locality) string {
+	if l == nil {
+		return ""
+	}
+	return l.Zone
+}
+
+// readDrains lists the active drains. For a service, it lists those that cover one of its instances.
+func readDrains(c *call, pg *page, service string, instances []*catalog.Instance) *drainsSection {
+	s := &drainsSection{DC: c.dc, Service: service, Back: c.r.URL.EscapedPath()}
+	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()},
+		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	switch fault.Of(err) {
+	case fault.Denied:
+		s.Note = "Your token needs operator:read to list drains."
+	case fault.NotFound:
+		s.Note = "Drains need release 0.3.0 on all servers of " + c.dc + "."
+	default:
+		s.Note = "The drains are not known, because " + c.dc + " does not answer."
+	}
+	if err != nil {
+		return s
+	}
+	s.Note, s.MayWrite = "", c.allowed(acl.Operator, "", acl.Write)
+	for _, d := range out.Drains {
+		switch {
+		case service != "" && !(d.Affects(service) && slices.ContainsFunc(instances, d.Covers)):
+		case len(s.Drains) < c.limit(itemsPerPage):
+			s.Drains = append(s.Drains, d)
+		default:
+			s.More++
+		}
+	}
+	return s
+}
+
+// offer adds the zones and the whole datacenter to s.Offers.
+func (s *drainsSection) offer(c *call, zones []string) {
+	address := func(key, value string) string {
+		q := url.Values{key: {value}}
+		if s.Service != "" {
+			q.Set("service", s.Service)
+		}
+		if c.section() != "drains" {
+			q.Set("back", s.Back)
+		}
+		return c.link(c.dc, "drains") + "?" + q.Encode()
+	}
+	for _, zone := range distinct(zones, c.limit(zonesShown)) {
+		s.Offers = append(s.Offers, pair{"zone " + zone, address("zone", zone)})
+	}
+	s.Offers = append(s.Offers, pair{"all of " + c.dc, address("whole", "true")})
+	if c.section() != "drains" {
+		s.Other = address("other", "true")
+	}
+}
+
+// distinct returns the first of the sorted names, without repeated, empty and very long ones.
+func distinct(names []string, most int) []string {
+	set := map[string]struct{}{}
+	for _, name := range names {
+		if name != "" && len(name) <= shortText {
+			set[name] = struct{}{}
+		}
+	}
+	return slices.Sorted(maps.Keys(set))[:min(len(set), most)]
+}
+
+type drainsData struct {
+	Section *drainsSection
+	Form    url.Values // the selection, as the user has entered it
+	Open    bool       // show the form for other drains
+	Error   string
+
+	Preview   *catalog.DrainPreview
+	Selection string
+	Unlisted  int // affected services that Preview does not list
+	Warnings  warning.List
+	Back      string
+}
+
+// drains loads the list of drains, or the preview of the one that the address describes.
+func drains(c *call, pg *page) error {
+	d := &drainsData{Form: c.q, Open: c.q.Has("other"), Back: c.afterDrain(c.q)}
+	pg.Title, pg.Data = "Drains", d
+	if c.q.Has("zone") || c.q.Has("meta") || c.q.Has("whole") {
+		err := d.preview(c, pg)
+		if !errors.Is(err, fault.Invalid) {
+			return err
+		}
+		d.Error, d.Open = shorten(err.Error(), outputLong), true
+	}
+	if d.Section = readDrains(c, pg, "", nil); !d.Section.MayWrite {
+		return nil
+	}
+	var zones []string
+	if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()}); err == nil {
+		for _, n := range out.Nodes {
+			zones = append(zones, zoneOf(n.Locality))
+			for _, s := range n.Services {
+				zones = append(zones, zoneOf(s.Locality))
+			}
+		}
+	}
+	d.Section.offer(c, zones)
+	return nil
+}
+
+func (d *drainsData) preview(c *call, pg *page) error {
+	order, err := drainOrder(c.q)
+	if err = cmp.Or(err, c.unblocked("/v1/drain")); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), drainTimeout)
+	defer cancel()
+	out, err := rpc.Call(ctx, c.Caller, rpc.DrainPreview, &rpc.DrainRequest{Target: c.target(), Order: order})
+	if err != nil {
+		return c.drainError(err)
+	}
+	p := &out.Preview
+	p.Services = p.Services[:min(len(p.Services), c.limit(servicesPerPage))]
+	d.Preview, d.Unlisted, d.Warnings = p, p.Affected-len(p.Services), out.Warnings
+	d.Selection = order.At(time.Now()).Selection()
+	pg.Title, pg.static = "Drain "+d.Selection+"?", true
+	return nil
+}
+
+// drainOrder reads a drain from the fields of a form.
+func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
+	o = catalog.DrainOrder{
+		Zone: strings.TrimSpace(f.Get("zone")), Service: strings.TrimSpace(f.Get("service")),
+		WholeDatacenter: f.Get("whole") == "true", Reason: strings.TrimSpace(f.Get("reason")), NodeMeta: map[string]string{},
+	}
+	for part := range strings.SplitSeq(f.Get("meta"), ",") {
+		key, value, found := strings.Cut(part, "=")
+		key = strings.TrimSpace(key)
+		if _, twice := o.NodeMeta[key]; twice || !found && key != "" {
+			return o, fault.Newf(fault.Invalid, "The node metadata has %.80q: write each key once, as in rack=7, row=2.", part)
+		}
+		if found {
+			o.NodeMeta[key] = strings.TrimSpace(value)
+		}
+	}
+	if o.Zone == "" && len(o.NodeMeta) == 0 && !o.WholeDatacenter {
+		return o, fault.Newf(fault.Invalid, "Nothing is selected: name a zone or node metadata, or choose the whole datacenter.")
+	}
+	if o.For, err = time.ParseDuration(cmp.Or(f.Get("for"), "2h")); err != nil {
+		return o, fault.Newf(fault.Invalid, "The duration is %.40q: give one such as 2h or 90m.", f.Get("for"))
+	}
+	return o, o.Validate()
+}
+
+// drainError explains the refusal of a server that does not know drains.
+func (c *call) drainError(err error) error {
+	if errors.Is(err, fault.NotFound) {
+		return fault.Newf(fault.Invalid, "A server in %s, or on the way there, runs a release without drains: upgrade it first.", c.dc)
+	}
+	return err
+}
+
+// afterDrain returns the page at which the user has begun.
+func (c *call) afterDrain(f url.Values) string {
+	if back := f.Get("back"); c.next(back) == back {
+		return back
+	}
+	return c.link(c.dc, "drains")
+}
+
+// changeDrain starts or ends a drain.
+func changeDrain(c *call) (any, error) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), drainTimeout)
+	defer cancel()
+	f := c.r.PostForm
+	var out *rpc.DrainReply
+	var err error
+	said := "drained"
+	switch f.Get("action") {
+	case "start":
+		in := &rpc.DrainRequest{Target: c.target()}
+		in.Order, err = drainOrder(f)
+		if err = cmp.Or(err, c.unblocked("/v1/drain")); err == nil {
+			out, err = rpc.Call(ctx, c.Caller, rpc.DrainStart, in)
+		}
+	case "end":
+		said = "undrained"
+		if err = c.unblocked("/v1/drain/" + f.Get("id")); err == nil {
+			out, err = rpc.Call(ctx, c.Caller, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: c.target(), ID: f.Get("id")})
+		}
+	default:
+		return nil, missing("Unknown action.")
+	}
+	if err != nil {
+		return c.failed(c.drainError(err))
+	}
+	out.Warnings.AddTo(c.w.Header()) // the preview has shown them
+	return c.redirect(withNotice(c.afterDrain(f), said))
+}
