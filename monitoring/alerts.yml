@@ -3,6 +3,27 @@
 # Times and bounds suit servers that are within 200 ms of each other: change them as
 # you know better. docs/reference/metrics.md says what each metric is.
 groups:
+  # Only the leader reports health. These alerts leave out its name, so that they last over an election.
+  - name: consul-services
+    rules:
+      - alert: ConsulServiceDown
+        expr: >-
+          max by (job, datacenter, service) (consul_health_instances{status="critical"}) > 0
+          unless sum by (job, datacenter, service) (consul_health_instances{status=~"passing|warning"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} has no healthy instance in {{ $labels.datacenter }}"
+          description: "To see why, and where its traffic goes, run: consul explain {{ $labels.service }}.service.{{ $labels.datacenter }}.consul"
+      - alert: ConsulServiceDegraded
+        expr: >-
+          max by (job, datacenter, service) (consul_health_instances{status="critical"})
+          >= (sum by (job, datacenter, service) (consul_health_instances{status=~"passing|warning"}) > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has lost half of its instances or more in {{ $labels.datacenter }}"
+          description: "The others carry its load. The service's web page shows the failing checks."
   - name: consul-servers
     rules:
       - alert: ConsulNoLeader

@@ -141,6 +141,8 @@ const (
 	StateConfigEntries   = "state.config_entries"
 	StateConnect         = "state.connect_instances"
 	StateDiffering       = "state.differing_servers"
+	HealthInstances      = "health.instances"
+	HealthOmitted        = "health.services_omitted"
 	DrainsActive         = "state.drains"
 	DrainsNextEnd        = "state.drains_next_end"
 	StateKeys            = "state.kv_entries"

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ type Registry struct {
 
 	mu     sync.RWMutex
 	series map[string]*series
+	sets   []*series // see GaugeSet
 	pruned time.Time // when prune last ran
 
 	collect    sync.Mutex // held while collectors run
@@ -161,7 +163,7 @@ func appendIdentity(b []byte, k kind, name string, labels []Label) []byte {
 func (r *Registry) visible() []*series {
 	r.refresh()
 	r.mu.RLock()
-	list := make([]*series, 0, len(r.series))
+	list := append(make([]*series, 0, len(r.series)+len(r.sets)), r.sets...)
 	for _, s := range r.series {
 		if !s.hidden.Load() {
 			list = append(list, s)
@@ -173,7 +175,7 @@ func (r *Registry) visible() []*series {
 			return c
 		}
 		return slices.CompareFunc(a.labels, b.labels, func(x, y Label) int {
-			return strings.Compare(x.Name+"\x00"+x.Value, y.Name+"\x00"+y.Value)
+			return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Value, y.Value))
 		})
 	})
 	return list

@@ -79,3 +79,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 22m
         exp_samples: []
+  - name: a service stays down over a change of the leader
+    interval: 15s
+    input_series:
+      - {series: 'consul_health_instances{job="c", instance="a", datacenter="dc1", service="web", status="passing"}', values: '1x3 0x1 stale'}
+      - {series: 'consul_health_instances{job="c", instance="a", datacenter="dc1", service="web", status="critical"}', values: '1x3 2x1 stale'}
+      - {series: 'consul_health_instances{job="c", instance="b", datacenter="dc1", service="web", status="passing"}', values: '_x6 0x9 1x30'}
+      - {series: 'consul_health_instances{job="c", instance="b", datacenter="dc1", service="web", status="critical"}', values: '_x6 2x9 1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{alertname="ConsulServiceDown"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{alertname="ConsulServiceDegraded"}', value: 1}]}
+  - name: checks that nobody runs, and a silent cluster
+    interval: 1m
+    input_series:
+      - {series: 'consul_external_checks_not_run{job="c", instance="a"}', values: '1x30'}
+      - {series: 'consul_catalog_stale_nodes{job="c", instance="a"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="ConsulExternalChecksNotRun"}', value: 1}, {labels: '{alertname="ConsulNodesStale"}', value: 1}]
