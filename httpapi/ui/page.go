@@ -308,6 +308,12 @@ func (a *app) redirectTarget(c *call) string {
 		}
 		return a.link(c.dc, "services")
 	}
+	switch path := strings.Join(c.at, "/"); {
+	case slices.Contains([]string{"intentions/create", "acls/tokens/create", "acls/policies/create", "acls/roles/create"}, path):
+		return a.link(c.dc) + "/" + strings.TrimSuffix(path, "/create") + "?new"
+	case path == "services/"+c.part(1)+"/intentions/create":
+		return a.link(c.dc, "intentions") + "?new&destination=" + url.QueryEscape(c.part(1))
+	}
 	switch c.section() {
 	case "acls":
 		if !slices.Contains([]string{"tokens", "policies", "roles", "tester"}, c.part(1)) {
