@@ -35,6 +35,7 @@ type Explanation struct {
 	Instances  []ExplainedInstance // the service's instances, including those left out of the answer
 	Status     string              // response code, as printed by dig
 	Answer     string              // full reply in dig's format
+	Records    int                 `json:"-"`          // number of records in the answer section
 	Note       string              `json:",omitempty"` // why there is no answer, or what could not be determined
 }
 
@@ -89,12 +90,13 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	seen := &zone.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
-	r := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap()})
+	r, _ := s.reply(&live, m, m.IsEdns0(), client{addr: from.Unmap()})
 	r.Id = 0
 	parsed := live.zone.Parse(name)
 	out := &Explanation{
 		Name: name, Type: dns.TypeToString[t], Kind: parsed.Kind.String(), Label: parsed.Label, Tag: parsed.Tag,
 		By: "zone", Status: dns.RcodeToString[r.Rcode], Answer: r.String(), Views: []ExplainedView{}, Instances: []ExplainedInstance{},
+		Records: len(r.Answer),
 	}
 	if parsed.Kind != zone.Outside {
 		out.Datacenter = parsed.Datacenter

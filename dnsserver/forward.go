@@ -100,14 +100,14 @@ func unforwardable(qtype uint16) bool {
 	return false
 }
 
-// forward sends the query m to the recursors and fills in the reply r from their answer.
-func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
+// forward sends the query m to the recursors and fills in the reply r from their answer. It reports whether that is stale.
+func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) (stale bool) {
 	if unforwardable(m.Question[0].Qtype) {
 		r.Rcode = dns.RcodeNotImplemented
 		if opt != nil {
 			r.Extra = []dns.RR{replyOPT(opt, 0)}
 		}
-		return
+		return false
 	}
 	a := s.recursor.Ask(s.ctx, queryTo(m.Question[0], m, opt, from))
 	if a.Msg == nil {
@@ -120,10 +120,7 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 		if ce := s.deps.Logger.Check(zap.DebugLevel, "the recursors gave no answer"); ce != nil {
 			ce.Write(zap.String("name", m.Question[0].Name), zap.Error(a.Err))
 		}
-		return
-	}
-	if a.Stale {
-		s.count.stale.Add(1)
+		return false
 	}
 	// Pass the upstream's response code and flags through to the client.
 	r.Rcode = a.Msg.Rcode
@@ -133,9 +130,10 @@ func (s *Server) forward(r, m *dns.Msg, opt *dns.OPT, live *live, from client) {
 	if a.Truncated && !from.tcp && opt == nil {
 		// The client retries over TCP, and the answer is cached by then.
 		r.Answer, r.Ns, r.Extra, r.Truncated = nil, nil, nil, true
-		return
+		return a.Stale
 	}
 	s.fitForwarded(r, &a, opt, from)
+	return a.Stale
 }
 
 // fitForwarded truncates a forwarded answer to the size that the client accepts. Dropping

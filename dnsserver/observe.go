@@ -43,12 +43,15 @@ func (s *Server) observe(h handler, last bool, req, out []byte, from client) []b
 	return resp
 }
 
-// countName records a slow-path query in the top-names statistics.
-func (s *Server) countName(r *dns.Msg) {
+// countName records a slow-path query in the top-names statistics, and counts it if its answer is stale.
+func (s *Server) countName(r *dns.Msg, stale bool) {
+	if stale {
+		s.count.stale.Add(1)
+	}
 	var name [maxQueryName]byte
 	if n := len(packedName(r, &name)); n > 0 {
 		q := r.Question[0].Qtype
-		s.count.top.Add(append(name[:n], byte(q>>8), byte(q)), r.Rcode, 1, time.Now())
+		s.count.top.Add(append(name[:n], byte(q>>8), byte(q)), r.Rcode, stale, 1, time.Now())
 	}
 }
 

@@ -93,13 +93,14 @@ func (s *Server) handle(req, out []byte, from client) (resp []byte) {
 	if signer == nil && r == nil && s.precedesUpdate(&m) {
 		return s.update(req, out, from)
 	}
+	var stale bool
 	if r == nil {
-		r = s.reply(s.live.Load(), &m, opt, from)
+		r, stale = s.reply(s.live.Load(), &m, opt, from)
 	}
 	if signer == nil || !signer.Valid() {
 		s.refuseUnknown(r, opt, from)
 	}
-	s.countName(r)
+	s.countName(r, stale)
 	if opt != nil && r.IsEdns0() == nil {
 		r.Extra = append(r.Extra, replyOPT(opt, 0))
 	}
@@ -162,10 +163,10 @@ func (s *Server) failure(m *dns.Msg, req, out []byte, from client) []byte {
 	return s.bare(req, out, dns.RcodeServerFailure)
 }
 
-// reply returns the reply to a well-formed query.
-func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.Msg {
+// reply returns the reply to a well-formed query, and whether it is stale.
+func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) (r *dns.Msg, stale bool) {
 	question := m.Question[0]
-	r := &dns.Msg{}
+	r = &dns.Msg{}
 	r.SetReply(m) // copies the ID, question, RD and CD
 	r.Compress = !live.cfg.DisableCompression
 	recursion := s.recursor.Serves(from.addr)
@@ -173,7 +174,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 	if opt != nil && opt.Version() != 0 {
 		r.Rcode = dns.RcodeBadVers
 		r.Extra = []dns.RR{replyOPT(opt, 0)}
-		return r
+		return r, false
 	}
 	if question.Qclass != dns.ClassINET && question.Qclass != dns.ClassANY {
 		a := live.cfg.Chaos.Answer(question)
@@ -181,7 +182,7 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 		if opt != nil {
 			r.Extra = []dns.RR{replyOPT(opt, 0)}
 		}
-		return r
+		return r, false
 	}
 	name := live.zone.Parse(question.Name)
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
@@ -189,12 +190,11 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 	a := live.zone.AnswerTo(ctx, name, question.Qtype, clientOf(opt, from))
 	cancel()
 	if recursion && (a.Outside || m.RecursionDesired && unknownAddress(name, &a)) {
-		s.forward(r, m, opt, live, from)
-		return r
+		return r, s.forward(r, m, opt, live, from)
 	}
 	if a.Outside && s.recursor.On() {
 		refuse(r, opt)
-		return r
+		return r, false
 	}
 	r.Rcode, r.Authoritative = a.Rcode, a.Authoritative
 	r.Answer, r.Ns, r.Extra = a.Answer, a.Ns, a.Extra
@@ -206,12 +206,11 @@ func (s *Server) reply(live *live, m *dns.Msg, opt *dns.OPT, from client) *dns.M
 		s.resolveAliases(r, m, name, opt, live, from)
 	}
 	s.count.steered.add(s.count.steered.labelOf(&a), 1)
-	s.finish(r, &a, live, opt, from)
-	return r
+	return r, s.finish(r, &a, live, opt, from)
 }
 
-// finish truncates a reply to the allowed size and adds its OPT record.
-func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, from client) {
+// finish truncates a reply to the allowed size and adds its OPT record. It reports whether the answer is stale.
+func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, from client) (stale bool) {
 	var info uint16
 	switch {
 	case tokenRefused(a.Err):
@@ -219,7 +218,6 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	case errors.Is(a.Err, view.ErrNotReady), errors.Is(a.Err, view.ErrNoRights):
 		info = dns.ExtendedErrorCodeNotReady
 	case a.Stale:
-		s.count.stale.Add(1)
 		info = dns.ExtendedErrorCodeStaleAnswer
 	}
 	if a.Err != nil {
@@ -262,6 +260,7 @@ func (s *Server) finish(r *dns.Msg, a *zone.Reply, live *live, opt *dns.OPT, fro
 	if own != nil {
 		r.Extra = append(r.Extra, own)
 	}
+	return info == dns.ExtendedErrorCodeStaleAnswer
 }
 
 // scopeOf returns the length of the client's prefix for which an answer holds (RFC 7871, section 7.2.1). The client's locality

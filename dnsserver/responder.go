@@ -249,11 +249,11 @@ func (s *Server) answerFast(req, out []byte, from client) (resp []byte) {
 }
 
 // countName records the batch's i'th query in the top-names statistics with weight n, if the
-// fast path answered it.
+// fast path answered it. It must follow the query's call of answer.
 func (c *responder) countName(i, length int, reply []byte, n int) {
 	if length > 0 {
 		q := &c.queries[i]
-		c.s.count.top.Add(q.Key[:q.KeyLen], int(reply[3]&rcodeMask), n, c.now)
+		c.s.count.top.Add(q.Key[:q.KeyLen], int(reply[3]&rcodeMask), c.reply.Stale, n, c.now)
 	}
 }
 

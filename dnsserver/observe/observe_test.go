@@ -344,7 +344,7 @@ func TestTop(t *testing.T) {
 			name = fmt.Sprintf("hot%d.service.consul.", n)
 		}
 		asked[name]++
-		top.Add(key(t, name, dns.TypeSRV), dns.RcodeNameError, 1, now)
+		top.Add(key(t, name, dns.TypeSRV), dns.RcodeNameError, false, 1, now)
 	}
 	sum := top.Summary(10, now.Add(10*time.Second))
 	if sum.Questions != 200_000 || len(sum.Names) != 10 || sum.Seconds != 10 {
@@ -379,7 +379,7 @@ func TestTopForgets(t *testing.T) {
 		t.Error("a count before the first query")
 	}
 	for i, want := range []uint64{5, 10, 10, 10} {
-		top.Add(k, 0, 5, now)
+		top.Add(k, 0, false, 5, now)
 		if got := count(); got != want {
 			t.Errorf("window %d: %d", i, got)
 		}
@@ -392,7 +392,7 @@ func TestTopForgets(t *testing.T) {
 	if count() != 0 {
 		t.Errorf("much later: %d", count())
 	}
-	if n := testing.AllocsPerRun(100, func() { top.Add(k, 0, 1, now) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { top.Add(k, 0, false, 1, now) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -403,6 +403,6 @@ func BenchmarkTop(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		k[4], k[5] = byte('a'+i%26), byte('a'+i/26%26)
-		top.Add(k, 0, 1, now)
+		top.Add(k, 0, false, 1, now)
 	}
 }

@@ -16,6 +16,8 @@ const (
 	// names from being evicted.
 	sets = 128
 	ways = 8
+	// MaxNames is the length of the longest Summary.
+	MaxNames = 2 * sets * ways
 	// windowTime is the length of a window. Summary covers the current and the previous one.
 	windowTime = 10 * time.Minute
 	// maxKey is the maximum length of a key: a wire-format name plus a two-byte type.
@@ -42,6 +44,7 @@ type slot struct {
 	count, surplus uint64
 	hash           uint64
 	rcode          uint8
+	stale          bool
 	n              uint16 // length of key
 	key            [maxKey]byte
 }
@@ -51,7 +54,7 @@ func NewTop() *Top { return &Top{seed: maphash.MakeSeed()} }
 
 // Add counts a query n times. Its key is the folded name in wire format, followed by the type.
 // Add does not wait: it skips the query while another goroutine holds the lock.
-func (t *Top) Add(key []byte, rcode, n int, now time.Time) {
+func (t *Top) Add(key []byte, rcode int, stale bool, n int, now time.Time) {
 	if len(key) > maxKey || n <= 0 || !t.mu.TryLock() {
 		return
 	}
@@ -66,7 +69,7 @@ func (t *Top) Add(key []byte, rcode, n int, now time.Time) {
 		s := &set[i]
 		if s.hash == h && bytes.Equal(s.key[:s.n], key) {
 			s.count += uint64(n)
-			s.rcode = uint8(rcode)
+			s.rcode, s.stale = uint8(rcode), stale
 			return
 		}
 		if s.count < least.count {
@@ -75,7 +78,7 @@ func (t *Top) Add(key []byte, rcode, n int, now time.Time) {
 	}
 	least.surplus = least.count
 	least.count += uint64(n)
-	least.hash, least.rcode = h, uint8(rcode)
+	least.hash, least.rcode, least.stale = h, uint8(rcode), stale
 	least.n = uint16(copy(least.key[:], key))
 }
 
@@ -112,6 +115,7 @@ type Count struct {
 	Questions uint64
 	Surplus   uint64 // maximum amount by which Questions is overestimated
 	Status    string // response code of the latest reply
+	Stale     bool   `json:",omitempty"` // the latest reply was stale
 }
 
 func minTime(a, b time.Time) time.Time {
@@ -168,7 +172,7 @@ func (t *Top) Summary(n int, now time.Time) Summary {
 		}
 		out.Names = append(out.Names, Count{
 			Name: name, Type: dns.Type(uint16(key[at])<<8 | uint16(key[at+1])).String(),
-			Questions: s.count, Surplus: s.surplus, Status: Status(int(s.rcode)),
+			Questions: s.count, Surplus: s.surplus, Status: Status(int(s.rcode)), Stale: s.stale,
 		})
 	}
 	return out

@@ -2,6 +2,8 @@ package ui
 
 import (
 	"cmp"
+	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,33 +17,41 @@ type namesData struct {
 	Types      []choice
 	Off        bool
 	*dnsserver.Explanation
-	More int // number of instances that are not shown
+	More      int // number of instances that are not shown
+	Diagnosis diagnosis
+	Traffic   *queryTraffic // set if there is no name, and the token may see it
 }
 
 // explainInterval is how often the explanation is updated.
 const explainInterval = time.Second
 
-// names loads the explanation of a DNS answer.
+// names loads the explanation of a DNS answer, or without a name the agent's DNS traffic.
 func names(c *call, pg *page) error {
-	pg.Title = "DNS explain"
+	pg.Title = "DNS"
 	d := &namesData{Name: strings.TrimSpace(c.q.Get("name")), Type: strings.ToUpper(cmp.Or(c.q.Get("type"), "A")), Off: c.DNS == nil}
 	pg.Data, pg.interval = d, explainInterval
 	pg.anyOrder = true // recursors return records in random order
-	for _, t := range []string{"A", "AAAA", "SRV", "TXT", "ANY", "PTR", "SOA", "NS"} {
+	types := []string{"A", "AAAA", "SRV", "TXT", "ANY", "PTR", "CNAME", "MX", "HTTPS", "SOA", "NS"}
+	if !slices.Contains(types, d.Type) {
+		types = append(types, shorten(d.Type, shortText))
+	}
+	for _, t := range types {
 		d.Types = append(d.Types, choice{t, t, t == d.Type})
 	}
 	if d.Name == "" || d.Off {
-		pg.static = true
+		d.Traffic = c.queryTraffic()
+		pg.static, pg.anyOrder, pg.interval = d.Traffic == nil, false, trafficInterval
 		return nil
 	}
 	// Require agent:read, like /v1/internal/dns/explain: the result is not filtered by token.
 	if err := c.Need(c.r, acl.Agent, c.Settings().NodeName, acl.Read); err != nil {
 		return err
 	}
-	e, err := dnsnames.ExplainWithHidden(c.r, c.Base, c.DNS, d.Name, d.Type)
+	e, err := dnsnames.ExplainWithHidden(c.r, c.Base, c.DNS, c.completeName(d.Name), d.Type)
 	if err != nil {
 		return err
 	}
+	d.Diagnosis = c.diagnose(pg, e)
 	shownPart := *e
 	shownPart.Answer = withoutID(shorten(e.Answer, outputLong*2))
 	if most := c.limit(itemsPerPage); len(e.Instances) > most {
@@ -49,6 +59,28 @@ func names(c *call, pg *page) error {
 	}
 	d.Explanation = &shownPart
 	return nil
+}
+
+// domain returns the agent's DNS domain, without the final dot.
+func (c *call) domain() string { return strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".") }
+
+// completeName takes a name without a dot for a service of the page's datacenter.
+func (c *call) completeName(name string) string {
+	switch {
+	case strings.Contains(name, ".") || strings.EqualFold(name, c.domain()):
+		return name
+	case c.dc == c.Settings().Datacenter:
+		return name + ".service." + c.domain()
+	}
+	return c.dnsName(name, "service")
+}
+
+// explainLink returns the address of the explanation of a name.
+func (c *call) explainLink(name, qtype string) string {
+	if name = strings.TrimSuffix(name, "."); !strings.Contains(name, ".") {
+		name += "." // completeName must leave it alone
+	}
+	return c.link(c.dc, "dns") + "?" + url.Values{"name": {name}, "type": {qtype}}.Encode()
 }
 
 // withoutID removes the message ID, which differs in each answer.

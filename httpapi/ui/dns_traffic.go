@@ -1,15 +1,197 @@
 package ui
 
 import (
+	"fmt"
+	"math"
 	"strconv"
+	"strings"
+	"time"
 
 	"consul.internal/acl"
+	"consul.internal/dnsserver/observe"
+	"consul.internal/model/dnszone"
 )
+
+const (
+	// trafficInterval is how often the DNS traffic is updated.
+	trafficInterval = 5 * time.Second
+	// namesPerList limits each list of queried names.
+	namesPerList = 10
+	// The chart's own coordinates. The browser stretches them to the available room.
+	chartWidth, chartHeight = 720, 200
+	// chartRows is the number of rows in the table of the chart.
+	chartRows = 12
+)
+
+// queryTraffic is what this agent's DNS server has answered.
+type queryTraffic struct {
+	Node                        string
+	Now                         queryRates
+	Total                       string // replies in the time of the chart
+	Chart                       queryChart
+	Rows                        []queryRates // the chart as a table, newest first
+	Busiest, Failing, StaleOnes nameList
+}
+
+// queryRates has the formatted numbers a second of a period.
+type queryRates struct {
+	Until                           string
+	Replies, Missing, Failed, Stale string
+}
+
+// queryChart has the paths of the chart. Those of replies that did not occur are empty.
+type queryChart struct {
+	Span, Half                      string // how far the left edge and the middle lie back
+	Top, Middle, Peak               string // rates
+	Replies, Missing, Failed, Stale string
+	Young                           bool // the agent has run for less than an hour
+}
+
+type nameList struct {
+	ID, Title, Empty string
+	Rows             []nameRow
+	More             int
+}
+
+type nameRow struct {
+	observe.Count
+	Link, Queries string
+	Percent       uint64 // of the list's largest count
+}
+
+// mayCount reports whether the token may see what the DNS server has counted. The rule is that of /v1/internal/dns/top.
+func (c *call) mayCount() bool {
+	return c.Counts != nil && c.allowed(acl.Agent, c.Settings().NodeName, acl.Read)
+}
+
+// queryTraffic returns nil if the DNS server is off, or if the token lacks agent:read.
+func (c *call) queryTraffic() *queryTraffic {
+	if !c.mayCount() {
+		return nil
+	}
+	samples, top := c.Counts.Traffic(), c.Counts.Top(observe.MaxNames)
+	if n := len(samples); n > 2 && samples[n-1].At.Sub(samples[n-2].At) < observe.Step/2 {
+		samples = append(samples[:n-2:n-2], samples[n-1]) // the rate of a very short period is mostly noise
+	}
+	hour := samples.Last(observe.Span)
+	t := &queryTraffic{
+		Node: c.Settings().NodeName, Now: ratesOf(samples.Last(observe.Step)), Total: grouped(hour.Replies),
+		Chart:     chartOf(samples),
+		Busiest:   nameList{ID: "busiest", Title: "Busiest names", Empty: "No queries."},
+		Failing:   nameList{ID: "failing", Title: "Failing names", Empty: "No name fails."},
+		StaleOnes: nameList{ID: "stale", Title: "Stale answers", Empty: "No answer is stale."},
+	}
+	step := (len(samples) + chartRows - 2) / chartRows
+	for i := len(samples) - 1; i > 0; i -= step {
+		row := ratesOf(samples[i].Since(samples[max(0, i-step)]))
+		row.Until = ago(hour.To.Sub(samples[i].At))
+		t.Rows = append(t.Rows, row)
+	}
+	for _, n := range top.Names {
+		c.addName(&t.Busiest, n)
+		if n.Status != "NOERROR" {
+			c.addName(&t.Failing, n)
+		}
+		if n.Stale {
+			c.addName(&t.StaleOnes, n)
+		}
+	}
+	return t
+}
+
+// addName appends a name to a list. It shows the count that is certain, which also decides the order.
+func (c *call) addName(l *nameList, n observe.Count) {
+	if len(l.Rows) == c.limit(namesPerList) {
+		l.More++
+		return
+	}
+	n.Questions -= n.Surplus
+	row := nameRow{Count: n, Link: c.explainLink(n.Name, n.Type), Queries: grouped(n.Questions), Percent: 100}
+	row.Name = dnszone.Display(n.Name)
+	if len(l.Rows) > 0 {
+		row.Percent = max(1, 100*n.Questions/max(1, l.Rows[0].Questions))
+	}
+	l.Rows = append(l.Rows, row)
+}
+
+func ratesOf(p observe.Period) queryRates {
+	return queryRates{
+		Replies: perSecond(p.Rate(p.Replies)), Missing: perSecond(p.Rate(p.Missing)),
+		Failed: perSecond(p.Rate(p.Failed)), Stale: perSecond(p.Rate(p.Stale)),
+	}
+}
+
+// ago names a time by its distance from now.
+func ago(d time.Duration) string {
+	switch d = d.Round(time.Second); {
+	case d == 0:
+		return "now"
+	case d < 5*time.Minute && d%time.Minute != 0:
+		return text(int(d.Seconds())) + " s ago"
+	}
+	return text(int(d.Round(time.Minute).Minutes())) + " min ago"
+}
+
+// chartOf draws the samples. For an agent that has just started, the chart covers less than an hour.
+func chartOf(samples observe.Traffic) (ch queryChart) {
+	whole := samples.Last(observe.Span)
+	span := observe.Span
+	for _, minutes := range []time.Duration{30, 10, 4, 1} {
+		if whole.To.Sub(whole.From) <= minutes*time.Minute {
+			span = minutes * time.Minute
+		}
+	}
+	ch.Young = whole.To.Sub(whole.From) < observe.Span-observe.Step
+	var peak float64
+	for i := 1; i < len(samples); i++ {
+		p := samples[i].Since(samples[i-1])
+		peak = max(peak, p.Rate(p.Replies))
+	}
+	top := roundUp(peak)
+	ch.Span, ch.Half, ch.Top, ch.Middle, ch.Peak = ago(span), ago(span/2), perSecond(top), perSecond(top/2), perSecond(peak)
+	x := func(at time.Time) float64 { return chartWidth * max(0, 1-whole.To.Sub(at).Seconds()/span.Seconds()) }
+	// A path follows the baseline only below a count, so that an hour without failures has no red line.
+	path := func(count func(observe.Period) uint64) string {
+		var b strings.Builder
+		var open bool
+		for i := 1; i < len(samples); i++ {
+			p := samples[i].Since(samples[i-1])
+			n := count(p)
+			if n > 0 && !open {
+				fmt.Fprintf(&b, "M%.0f %d", x(p.From), chartHeight)
+			}
+			if n > 0 {
+				fmt.Fprintf(&b, "V%.0fH%.0f", min(chartHeight-2, chartHeight*(1-p.Rate(n)/top)), x(p.To))
+			}
+			if n == 0 && open || n > 0 && i == len(samples)-1 {
+				fmt.Fprintf(&b, "V%d", chartHeight)
+			}
+			open = n > 0
+		}
+		return b.String()
+	}
+	ch.Replies = path(func(p observe.Period) uint64 { return p.Replies })
+	ch.Missing = path(func(p observe.Period) uint64 { return p.Missing })
+	ch.Failed = path(func(p observe.Period) uint64 { return p.Failed })
+	ch.Stale = path(func(p observe.Period) uint64 { return p.Stale })
+	return ch
+}
+
+// roundUp returns a round number for the top of a scale. It is at least 1.
+func roundUp(peak float64) float64 {
+	unit := math.Pow(10, math.Floor(math.Log10(max(1, peak))))
+	for _, factor := range []float64{1, 2, 4, 6, 8} {
+		if factor*unit >= peak {
+			return factor * unit
+		}
+	}
+	return 10 * unit
+}
 
 // queryRate returns the DNS queries a second that this agent answers now, formatted for a page. It returns "" if the DNS server
 // is off, or if the token lacks agent:read.
 func (c *call) queryRate() string {
-	if c.Counts == nil || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
+	if !c.mayCount() {
 		return ""
 	}
 	return perSecond(c.Counts.Traffic().PerSecond())

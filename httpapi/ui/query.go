@@ -79,7 +79,7 @@ func preparedQuery(c *call, pg *page) error {
 	c.addDig(pg, d.DNSName, "SRV")
 	c.addCurl(pg, "/v1/query/"+pg.Title+"/execute", "pretty")
 	if q.IsTemplate() {
-		d.Failed = "This is a template: its result depends on the queried name. Enter a name on the page DNS explain."
+		d.Failed = "This is a template: its result depends on the queried name. Enter a name on the DNS page."
 		return nil
 	}
 	in := &rpc.QueryExecuteRequest{
