@@ -1,0 +1,293 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+// The choices for names that a DNS zone lacks.
+const (
+	hideOthers    = "NXDOMAIN"
+	forwardOthers = "recursors"
+)
+
+// zoneDraft returns the form for a DNS zone or for its records, depending on the address:
+//
+//	zones?new                          a new zone
+//	zones?new=record                   new records for the closest zone
+//	zones/ZONE?edit                    the zone's settings
+//	zones/ZONE?new                     new records
+//	zones/ZONE/NAME/TYPE[/DC]?edit     the records of a name and type
+func zoneDraft(c *call) (*draft, error) {
+	if len(c.at) == 1 && c.q.Get("new") == "record" {
+		return newRecordDraft(c, ""), nil
+	}
+	if len(c.at) == 1 {
+		return settingsDraft(c, dnszone.Info{}), nil
+	}
+	zone, err := dnszone.ParseName(c.part(1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(c.at) > 2:
+		return recordDraft(c, zone)
+	case c.q.Has("new"):
+		return newRecordDraft(c, zone), nil
+	}
+	out, err := c.readRecords(zone, "")
+	if err != nil {
+		return nil, err
+	}
+	return settingsDraft(c, out.Zone), nil
+}
+
+func (c *call) readRecords(zone, name string) (*rpc.ZoneRecordsReply, error) {
+	return rpc.Call(c.r.Context(), c.Caller, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: c.current(), Zone: zone, Name: name})
+}
+
+// applyZone makes a write, unless the configuration blocks one of the endpoints that can make it.
+func (c *call) applyZone(d *draft, in *rpc.ZoneApplyRequest) error {
+	endpoint := "/v1/dns/zones/" + dnszone.Display(in.Zone)
+	if len(in.Changes) > 0 {
+		endpoint += "/records"
+	}
+	if err := c.unblocked(endpoint); err != nil {
+		return err
+	}
+	in.Target = c.target()
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneApply, in)
+	if err == nil {
+		d.Warnings = out.Warnings
+	}
+	return err
+}
+
+// asConflict returns errConflict if a write has failed because the object of a draft has another index by now.
+func (c *call) asConflict(d *draft, err error) error {
+	if errors.Is(err, fault.Conflict) {
+		if now, again := zoneDraft(c); again == nil && now.Index != d.Index {
+			return errConflict
+		}
+	}
+	return err
+}
+
+// settingsDraft returns the form for a zone. Without a name it creates one.
+func settingsDraft(c *call, z dnszone.Info) *draft {
+	list, name := c.link(c.dc, "zones"), dnszone.Display(z.Name)
+	d := &draft{Noun: "DNS zone", Name: name, Index: z.ModifyIndex, Back: list, list: list, endpoint: "/v1/dns/zones/" + name, primary: true}
+	if name == "" {
+		d.Fields = []field{{Name: "name", Label: "Name", Hint: "such as corp.example"}}
+	} else {
+		d.Back, d.Loses = c.link(c.dc, "zones", name), count(z.Records, "record")
+	}
+	others := field{
+		Name: "others", Label: "Names that the zone lacks", Kind: "one", Options: []string{hideOthers, forwardOthers}, Value: hideOthers,
+		Hint: "NXDOMAIN says that they do not exist; choose the recursors if the domain also has public names",
+	}
+	if z.Settings.FallThrough {
+		others.Value = forwardOthers
+	}
+	d.Fields = append(d.Fields, others)
+	d.save = func(f url.Values) (string, error) {
+		zone, err := dnszone.ParseName(cmp.Or(z.Name, strings.TrimSpace(f.Get("name"))))
+		if err != nil {
+			return "", err
+		}
+		z.Settings.FallThrough = f.Get("others") == forwardOthers
+		err = c.applyZone(d, &rpc.ZoneApplyRequest{Zone: zone, Create: name == "", Settings: &z.Settings, CAS: &d.Index})
+		if name == "" && errors.Is(err, fault.Conflict) {
+			if _, absent := c.readRecords(zone, ""); absent == nil {
+				err = fault.Newf(fault.Conflict, "DNS zone %s exists already: open it in the list of zones", dnszone.Display(zone))
+			}
+		}
+		return c.link(c.dc, "zones", dnszone.Display(zone)), c.asConflict(d, err)
+	}
+	d.remove = func() error {
+		_, err := rpc.Call(c.r.Context(), c.Caller, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Target: c.target(), Zone: z.Name, CAS: &d.Index})
+		return c.asConflict(d, err)
+	}
+	return d
+}
+
+func valueField(hint string, texts ...string) field {
+	return field{Name: "value", Label: "Value", Hint: "one record a line" + hint, Tall: true, Value: strings.Join(texts, "\n")}
+}
+
+// newRecordDraft returns the form that adds records to a zone, or to the closest one if zone is empty. It keeps existing records.
+func newRecordDraft(c *call, zone string) *draft {
+	d := &draft{Noun: "record", Back: c.link(c.dc, "zones"), endpoint: "/v1/dns/records", primary: true}
+	hint := "the full name, such as printer.corp.example or git." + c.domain()
+	if zone != "" {
+		d.Noun, d.Back = "record in "+dnszone.Display(zone), c.link(c.dc, "zones", dnszone.Display(zone))
+		hint = "such as printer, for printer." + dnszone.Display(zone) + "; @ is the zone itself"
+	}
+	d.Fields = []field{
+		{Name: "name", Label: "Name", Hint: hint, Value: shorten(c.q.Get("name"), outputLong)},
+		{
+			Name: "type", Label: "Type", Hint: "A is an IPv4 address; an ALIAS follows a service", Kind: "one", Value: "A",
+			Options: []string{"A", "AAAA", "ALIAS", "CNAME", "TXT", "MX", "SRV", "PTR", "NS", "CAA", "HTTPS"},
+		},
+		valueField(", such as 10.0.0.40 (A), web.service." + c.domain() + " (ALIAS) or 10 mail.corp.example (MX)"),
+		{Name: "ttl", Label: "TTL", Hint: "optional, in seconds; a new name gets " + text(dnszone.DefaultTTL)},
+		{Name: "only", Label: "Only in datacenter", Hint: "optional; otherwise the record is for all"},
+	}
+	d.save = func(f url.Values) (string, error) {
+		qtype, err := dnszone.ParseType(f.Get("type"))
+		if err != nil {
+			return "", err
+		}
+		r := dnszone.Record{Name: nameIn(zone, f.Get("name")), Type: qtype, Datacenter: strings.TrimSpace(f.Get("only"))}
+		if r.Name == "" {
+			return "", fault.Newf(fault.Invalid, "the name is missing")
+		}
+		change, err := changeOf(dnszone.VerbAdd, r, f)
+		if err != nil {
+			return "", err
+		}
+		in := &rpc.ZoneApplyRequest{Zone: zone, Changes: []dnszone.Change{change}}
+		if zone == "" {
+			err = c.chooseZone(d, in, f.Get("create"))
+		}
+		if err == nil {
+			err = c.applyZone(d, in)
+		}
+		return c.zoneLinkAfter(in.Zone, change.Set.Name), err
+	}
+	return d
+}
+
+// chooseZone directs a write to the closest zone above its name. If there is none, it adds a field to d that offers to create one.
+// The write creates that zone once the user has agreed.
+func (c *call) chooseZone(d *draft, in *rpc.ZoneApplyRequest, agreed string) error {
+	name := in.Changes[0].Set.Name
+	out, err := c.readRecords("", name)
+	if err == nil {
+		in.Zone = cmp.Or(out.Zone.Name, strings.ToLower(c.domain())+".") // the zone of the domain is created by its first record
+	}
+	if !errors.Is(err, fault.NotFound) {
+		return err
+	}
+	above := slices.Collect(dnszone.Upwards(name))
+	if len(above) < 2 {
+		return fault.Newf(fault.Invalid, "%s is not a full name: add a domain, as in %[1]s.%s", dnszone.Display(name), c.domain())
+	}
+	if !c.allowed(acl.Operator, "", acl.Write) {
+		return fault.Newf(fault.Invalid, "%s is in no DNS zone, and creating one needs operator:write", dnszone.Display(name))
+	}
+	if in.Zone = above[1]; len(above) == 2 { // a zone for a top-level domain is rarely meant
+		in.Zone = name
+	}
+	zone := dnszone.Display(in.Zone)
+	d.Fields = slices.Insert(d.Fields, 0, field{
+		Name: "create", Label: "Create the DNS zone", Hint: "its other names still go to the recursors", Kind: "many", Options: []string{zone},
+	})
+	if agreed != zone {
+		return fault.Newf(fault.Invalid, "%s is in no DNS zone yet: select the zone below to create it, and save again", dnszone.Display(name))
+	}
+	in.Create, in.CAS, in.Settings = true, new(uint64), &dnszone.Settings{FallThrough: true}
+	return nil
+}
+
+// zoneLinkAfter returns the address of a zone's page after a write. If the zone has several pages, a filter selects the name.
+func (c *call) zoneLinkAfter(zone, name string) string {
+	link := c.link(c.dc, "zones", dnszone.Display(zone))
+	if zone == "" {
+		return link
+	}
+	if out, err := c.readRecords(zone, ""); err == nil && out.Zone.Records > itemsPerPage/2 {
+		link += "?q=" + url.QueryEscape(dnszone.Display(name))
+	}
+	return link
+}
+
+// nameIn completes a name that a user has typed for a zone, which may be empty.
+func nameIn(zone, typed string) string {
+	typed = strings.TrimSpace(typed)
+	full, _ := dnszone.ParseName(typed) // "" is within no zone
+	switch {
+	case zone == "" || typed == "" || strings.HasSuffix(typed, ".") || dnszone.Within(full, zone):
+		return typed
+	case typed == "@":
+		return zone
+	}
+	return typed + "." + zone
+}
+
+// changeOf returns the change that writes the value and the TTL of a form.
+func changeOf(verb dnszone.Verb, r dnszone.Record, f url.Values) (dnszone.Change, error) {
+	for line := range strings.Lines(f.Get("value")) {
+		if line = strings.TrimSpace(line); line != "" {
+			r.Data = append(r.Data, line)
+		}
+	}
+	if len(r.Data) == 0 {
+		return dnszone.Change{}, fault.Newf(fault.Invalid, "the value is missing")
+	}
+	if typed := strings.TrimSpace(f.Get("ttl")); typed != "" {
+		seconds, err := strconv.ParseUint(typed, 10, 31)
+		if err != nil {
+			return dnszone.Change{}, fault.Newf(fault.Invalid, "the TTL %.40q is not a number of seconds, such as 300", typed)
+		}
+		r.TTL = new(uint32(seconds))
+	}
+	return (&dnszone.Step{Verb: verb, Record: r}).Change()
+}
+
+// recordDraft returns the form that replaces or deletes the records of a name and type.
+func recordDraft(c *call, zone string) (*draft, error) {
+	qtype, err := dnszone.ParseType(c.part(3))
+	if err != nil {
+		return nil, err
+	}
+	list := c.link(c.dc, "zones", dnszone.Display(zone))
+	d := &draft{Noun: "record", Back: list, list: list, endpoint: "/v1/dns/records", primary: true}
+	r := dnszone.Record{Name: c.part(2), Type: qtype, Datacenter: c.part(4), ModifyIndex: &d.Index}
+	wanted, err := r.Set()
+	if err != nil {
+		return nil, err
+	}
+	out, err := c.readRecords(zone, wanted.Name)
+	if err != nil {
+		return nil, err
+	}
+	d.Name = wanted.Key().String()
+	ttl := field{Name: "ttl", Label: "TTL", Hint: "in seconds"}
+	var stored dnszone.Record
+	if at := slices.IndexFunc(out.Sets, func(s *dnszone.Set) bool { return s.Key() == wanted.Key() }); at >= 0 {
+		stored = out.Zone.Record(out.Sets[at])
+		d.Index, ttl.Value = out.Sets[at].ModifyIndex, strconv.FormatUint(uint64(out.Sets[at].TTL), 10)
+	} else if !c.r.PostForm.Has("action") { // otherwise the editor reports the deletion as a conflict, and keeps the input
+		return nil, missing("This record does not exist.")
+	}
+	d.Fields = []field{valueField("", stored.Data...)}
+	if qtype != dnszone.ALIAS { // it has the TTL of its target
+		d.Fields = append(d.Fields, ttl)
+	}
+	apply := func(change dnszone.Change) error {
+		return c.asConflict(d, c.applyZone(d, &rpc.ZoneApplyRequest{Zone: zone, Changes: []dnszone.Change{change}}))
+	}
+	d.save = func(f url.Values) (string, error) {
+		change, err := changeOf(dnszone.VerbSet, r, f)
+		if err != nil {
+			return "", err
+		}
+		return c.zoneLinkAfter(zone, wanted.Name), apply(change)
+	}
+	if len(stored.Data) > 1 {
+		d.Loses = "all " + count(len(stored.Data), "value")
+	}
+	if !stored.Made { // the zone would get it again
+		d.remove = func() error { return apply(dnszone.Change{Verb: dnszone.VerbDelete, Set: *wanted, CAS: &d.Index}) }
+	}
+	return d, nil
+}

@@ -1,0 +1,195 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"weak"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+)
+
+// valuesShown limits the records that a row shows of one name and type.
+const valuesShown = 6
+
+type zonesData struct {
+	filters
+	pager
+	Rows    []dnszone.Description
+	Total   int
+	Domain  string
+	MayAdd  bool // the token may write records
+	Earlier bool // the servers have no DNS zones
+}
+
+// zones loads the list of DNS zones. The filter also matches a zone that it is a name of.
+func zones(c *call, pg *page) error {
+	pg.Title = "DNS zones"
+	d := &zonesData{filters: filtersOf(c), Domain: c.domain()}
+	pg.Data = d
+	out, err := readLive(c, pg, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options()},
+		func(o *rpc.ZoneListReply) *rpc.ReadMeta { return &o.ReadMeta })
+	if d.Earlier = errors.Is(err, fault.NotFound); d.Earlier {
+		pg.interval = liveWait
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	name, _ := dnszone.ParseName(strings.TrimSpace(d.Search)) // "" is within no zone
+	d.Total = len(out.Zones)
+	var rows []dnszone.Description
+	for _, z := range out.Zones {
+		if matches(d.Search, z.Name) || dnszone.Within(name, z.Name) {
+			rows = append(rows, z.Description())
+		}
+		d.MayAdd = d.MayAdd || c.allowed(acl.DNSZone, dnszone.Display(z.Name), acl.Write)
+	}
+	pg.MayWrite = c.allowed(acl.Operator, "", acl.Write)
+	d.MayAdd = d.MayAdd || c.allowed(acl.DNSZone, d.Domain, acl.Write)
+	d.Rows, d.pager = paginate(c, rows, itemsPerPage)
+	return nil
+}
+
+type zoneData struct {
+	filters
+	pager
+	Zone         dnszone.Description
+	Rows         []recordRow
+	MayConfigure bool
+	held         *sortedZone // stays in the zoneCache while the page has viewers
+}
+
+// recordRow has the records of one name and type.
+type recordRow struct {
+	dnszone.Record
+	More          int // number of records that Data lacks
+	Edit, Explain string
+}
+
+// dnsZone loads a DNS zone with one page of its records.
+func dnsZone(c *call, pg *page) error {
+	name, err := dnszone.ParseName(c.part(1))
+	if err != nil || len(c.at) > 2 {
+		return missing("This page does not exist.")
+	}
+	pg.Title, pg.samePath = dnszone.Display(name), c.at
+	head, err := readLive(c, pg, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{ReadOptions: c.options(), Zone: name},
+		func(o *rpc.ZoneRecordsReply) *rpc.ReadMeta { return &o.ReadMeta })
+	if errors.Is(err, fault.NotFound) {
+		return missing("This DNS zone does not exist.")
+	}
+	if err != nil {
+		return err
+	}
+	z, err := c.wholeZone(name, head.Zone.Sum)
+	if err != nil {
+		return err
+	}
+	d := &zoneData{filters: filtersOf(c), Zone: z.Info().Description(), held: z, MayConfigure: c.allowed(acl.Operator, "", acl.Write)}
+	pg.Data, pg.MayWrite = d, c.allowed(acl.DNSZone, pg.Title, acl.Write)
+	var sets []*dnszone.Set
+	sets, d.pager = paginate(c, matchingSets(z.sets, d.Search), itemsPerPage)
+	for _, s := range sets {
+		row := recordRow{Record: z.Record(s), Edit: c.recordLink(name, s.Key())}
+		if row.More = max(0, len(row.Data)-valuesShown); row.More > 0 {
+			row.Data = row.Data[:valuesShown]
+		}
+		if c.DNS != nil && s.Type == dnszone.ALIAS {
+			row.Explain = c.explainLink(s.Name, "A")
+		} else if c.DNS != nil {
+			row.Explain = c.explainLink(s.Name, s.Type.String())
+		}
+		d.Rows = append(d.Rows, row)
+	}
+	pg.addCommand("consul dns zone export " + shellWord(pg.Title))
+	return nil
+}
+
+// matchingSets returns the sets that have the text in their name or data, or as their type.
+func matchingSets(all []*dnszone.Set, search string) []*dnszone.Set {
+	if search = strings.TrimSpace(search); search == "" {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(s *dnszone.Set) bool {
+		return !matches(search, s.Name) && !strings.EqualFold(search, s.Type.String()) && !matches(search, s.Texts()...)
+	})
+}
+
+// recordLink returns the address of the editor for a set.
+func (c *call) recordLink(zone string, k dnszone.Key) string {
+	parts := []string{c.dc, "zones", dnszone.Display(zone), dnszone.Display(k.Name), k.Type.String()}
+	if k.Datacenter != "" {
+		parts = append(parts, k.Datacenter)
+	}
+	return c.link(parts...) + "?edit"
+}
+
+// sortedZone is a DNS zone with its sets in the order of a zone file. It is immutable.
+type sortedZone struct {
+	*dnszone.Zone
+	sets []*dnszone.Set
+}
+
+// zoneCache remembers the zone that was shown last, so that paging and filtering do not fetch it again. The garbage collector
+// frees the zone once no page shows it. The zero value is empty.
+type zoneCache struct {
+	once sync.Once
+	// turn lets one request at a time put a zone together, because that can take 48 MiB.
+	turn chan struct{}
+	mu   sync.Mutex
+	last weak.Pointer[sortedZone]
+}
+
+func (z *zoneCache) get(name string) *sortedZone {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if last := z.last.Value(); last != nil && last.Name == name {
+		return last
+	}
+	return new(sortedZone)
+}
+
+// wholeZone returns the version of a zone that has the given fingerprint, or a later one. The caller must have read the
+// fingerprint with the request's token, which proves the right to see a cached copy.
+func (c *call) wholeZone(name string, sum uint64) (*sortedZone, error) {
+	cache, ctx := &c.zones, c.r.Context()
+	if have := cache.get(name); have.Zone != nil && have.Sum() == sum {
+		return have, nil
+	}
+	cache.once.Do(func() { cache.turn = make(chan struct{}, 1) })
+	select {
+	case cache.turn <- struct{}{}:
+		defer func() { <-cache.turn }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	z, err := c.fetchZone(name, cache.get(name).Zone)
+	if err != nil {
+		return nil, err
+	}
+	next := &sortedZone{z, z.Sorted()}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	cache.last = weak.Make(next)
+	return next, nil
+}
+
+// fetchZone reads the changes since a version of a zone, which may be nil, and returns the latest one.
+func (c *call) fetchZone(name string, have *dnszone.Zone) (*dnszone.Zone, error) {
+	patch, _, err := rpc.FetchZone(c.r.Context(), c.Caller, c.options(), name, have)
+	if err != nil {
+		return nil, err
+	}
+	z, err := have.Apply(patch)
+	if err != nil {
+		return nil, edge.Remote(err)
+	}
+	return z, nil
+}
