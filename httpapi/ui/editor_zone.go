@@ -205,7 +205,7 @@ func (c *call) zoneLinkAfter(zone, name string) string {
 		return link
 	}
 	if out, err := c.readRecords(zone, ""); err == nil && out.Zone.Records > itemsPerPage/2 {
-		link += "?q=" + url.QueryEscape(dnszone.Display(name))
+		return listLink(link, dnszone.Display(name))
 	}
 	return link
 }

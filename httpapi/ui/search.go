@@ -2,10 +2,12 @@ package ui
 
 import (
 	"cmp"
+	"net/url"
 	"strings"
 	"sync"
 
 	"consul.internal/acl"
+	"consul.internal/dnsserver/zone"
 	"consul.internal/internal/compact"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -20,14 +22,21 @@ func (h hit) is(q string) bool { return strings.EqualFold(h.Name, q) || h.Note =
 
 // hitGroup holds the search results for one kind of object.
 type hitGroup struct {
-	Title, Link string
-	Hits        []hit
-	Matches     int
+	Title   string
+	Link    string // the list of all matches; optional
+	Hits    []hit
+	Matches int
+	Gap     string // what was not searched
+	exact   bool   // the first hit is what the user has asked for
 }
+
+// finder searches one kind of object.
+type finder func(q string) (hitGroup, error)
 
 type searchData struct {
 	filters
 	Groups []hitGroup
+	Gaps   []string
 }
 
 // search loads the results for the search term from every list that the token may read.
@@ -36,12 +45,32 @@ func search(c *call, pg *page) error {
 	d := &searchData{filters: filtersOf(c)}
 	pg.Data = d
 	q := strings.TrimSpace(d.Search)
-	finders := []func(string) (hitGroup, error){c.findServices, c.findNodes, c.findKeys, c.findSessions}
+	// The DNS name of a service, node or prepared query stands for that object.
+	name, isName := c.catalogName(q)
+	byLabel := func(kind zone.Kind, dc string, find finder) finder {
+		return func(q string) (hitGroup, error) {
+			if !isName || kind != name.Kind && (kind != zone.Service || name.Kind != zone.Mesh) {
+				return find(q)
+			}
+			g, err := find(name.Label)
+			g.exact = len(g.Hits) > 0 && g.Hits[0].is(name.Label) && cmp.Or(name.Datacenter, c.dc) == dc
+			return g, err
+		}
+	}
+	remote := name.Datacenter
+	if remote == c.dc {
+		remote = ""
+	}
+	finders := []finder{
+		byLabel(zone.Service, c.dc, c.findServices), byLabel(zone.Node, c.dc, c.findNodes), byLabel(zone.Query, c.dc, c.findQueries),
+		c.findRecords, c.findKeys, c.findSessions,
+	}
 	if c.Settings().ACLs && c.allowed(acl.ACL, "", acl.Read) {
 		for _, kind := range []string{"tokens", "policies", "roles"} {
 			finders = append(finders, func(q string) (hitGroup, error) { return c.findAccess(kind, q) })
 		}
 	}
+	finders = append(finders, c.findDetails, byLabel(zone.Service, remote, func(q string) (hitGroup, error) { return c.findElsewhere(q, remote) }))
 	groups, errs := make([]hitGroup, len(finders)), make([]error, len(finders))
 	var wg sync.WaitGroup
 	for i, find := range finders {
@@ -50,19 +79,25 @@ func search(c *call, pg *page) error {
 		}
 	}
 	wg.Wait()
+	if isName {
+		explain := hit{Name: "Explain " + q, Note: "why it resolves, or not", Link: c.explainLink(name.Owner, "A")}
+		groups = append(groups, hitGroup{Title: "DNS", Hits: []hit{explain}})
+	}
 	for _, g := range append(groups, c.findPages(q)) {
+		if g.Gap != "" {
+			d.Gaps = append(d.Gaps, g.Gap)
+		}
 		g.Matches = max(g.Matches, len(g.Hits))
 		if g.Link != "" {
 			g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 		}
-		if g.Matches > 0 {
+		if len(g.Hits) > 0 {
+			g.exact = g.exact || g.Hits[0].is(q)
 			d.Groups = append(d.Groups, g)
 		}
 	}
 	// Pressing Enter opens the first result, so put exact name or address matches first.
-	compact.SortStable(d.Groups, func(a, b hitGroup) int {
-		return boolFirst(a.Hits[0].is(q), b.Hits[0].is(q))
-	})
+	compact.SortStable(d.Groups, func(a, b hitGroup) int { return boolFirst(a.exact, b.exact) })
 	return errs[0] // report only the service search's error; ACLs may deny the other searches
 }
 
@@ -73,7 +108,12 @@ func (c *call) findNodes(q string) (hitGroup, error) { return c.findRows("Nodes"
 
 func (c *call) findRows(title, list, q string) (hitGroup, error) {
 	out, err := summarize(c, new(page), summary.Query{List: list, Search: q, Sort: "name", Size: summary.MaxSize})
-	g := hitGroup{Title: title, Link: c.link(c.dc, list), Matches: out.Matches}
+	return c.rowHits(title, list, q, out), err
+}
+
+// rowHits returns the rows of a list of services or nodes, the best matches first.
+func (c *call) rowHits(title, list, q string, out summary.Result) hitGroup {
+	g := hitGroup{Title: title, Link: listLink(c.link(c.dc, list), q), Matches: out.Matches}
 	for _, r := range out.Rows {
 		note := r.Address
 		if list == summary.Services && r.Health.Critical > 0 {
@@ -84,15 +124,50 @@ func (c *call) findRows(title, list, q string) (hitGroup, error) {
 	compact.SortStable(g.Hits, func(a, b hit) int {
 		return cmp.Or(boolFirst(a.is(q), b.is(q)), boolFirst(matches(q, a.Name), matches(q, b.Name)), len(a.Name)-len(b.Name))
 	})
+	return g
+}
+
+// findDetails searches the addresses and ports of instances, and the output of checks.
+func (c *call) findDetails(q string) (hitGroup, error) {
+	out, err := summarize(c, new(page), summary.Query{List: summary.Findings, Search: q, Size: c.limit(hitsPerKind)})
+	g := hitGroup{Title: "Instances and checks", Matches: out.Matches}
+	for _, f := range out.Findings {
+		h := hit{Name: f.ServiceID + " on " + f.Node, Note: q, State: string(f.Status), Link: c.link(c.dc, "nodes", f.Node)}
+		if f.Check != "" {
+			h.Name, h.Note = f.Check+" on "+f.Node, "“"+f.Excerpt+"”"
+		}
+		if f.Service != "" {
+			h.Link = c.link(c.dc, "services", f.Service, "instances", f.Node, f.ServiceID)
+		}
+		g.Hits = append(g.Hits, h)
+	}
 	return g, err
 }
+
+func (c *call) findQueries(q string) (hitGroup, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.QueryList, &rpc.QueryListRequest{ReadOptions: c.options()})
+	if err != nil {
+		return hitGroup{}, err
+	}
+	g := hitGroup{Title: "Prepared queries", Link: listLink(c.link(c.dc, "queries"), q)}
+	for _, p := range out.Queries {
+		if matches(q, p.Name) || strings.HasPrefix(p.ID, q) {
+			g.Hits = append(g.Hits, hit{Name: cmp.Or(p.Name, p.ID), Note: "for " + p.Service.Service, Link: c.link(c.dc, "queries", p.ID)})
+		}
+	}
+	compact.SortStable(g.Hits, func(a, b hit) int { return boolFirst(a.is(q), b.is(q)) })
+	return g, nil
+}
+
+// listLink returns the address of a list with a filter.
+func listLink(list, q string) string { return list + "?q=" + url.QueryEscape(q) }
 
 func (c *call) findKeys(q string) (hitGroup, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.KeyFind, &rpc.KeyFindRequest{ReadOptions: c.options(), Search: q})
 	if err != nil {
 		return hitGroup{}, err
 	}
-	g := hitGroup{Title: "Keys", Link: c.keyLink(c.dc, ""), Matches: out.Matches}
+	g := hitGroup{Title: "Keys", Link: listLink(c.keyLink(c.dc, ""), q), Matches: out.Matches}
 	for _, k := range out.Keys[:min(len(out.Keys), hitsPerKind)] {
 		g.Hits = append(g.Hits, hit{Name: k.Key, Link: c.keyLink(c.dc, k.Key)})
 	}
@@ -104,7 +179,7 @@ func (c *call) findSessions(q string) (hitGroup, error) {
 	if err != nil {
 		return hitGroup{}, err
 	}
-	g := hitGroup{Title: "Sessions", Link: c.link(c.dc, "sessions")}
+	g := hitGroup{Title: "Sessions", Link: listLink(c.link(c.dc, "sessions"), q)}
 	for _, s := range out.Sessions {
 		if matches(q, s.Name, s.Node) || strings.HasPrefix(s.ID, q) {
 			g.Hits = append(g.Hits, hit{Name: cmp.Or(s.Name, s.ID), Note: "on " + s.Node, Link: c.sessionLink(s.ID)})
@@ -115,7 +190,7 @@ func (c *call) findSessions(q string) (hitGroup, error) {
 
 func (c *call) findAccess(kind, q string) (hitGroup, error) {
 	rows, err := accessRows(c, new(page), kind)
-	g := hitGroup{Title: accessTitle(kind), Link: c.link(c.dc, "acls", kind)}
+	g := hitGroup{Title: accessTitle(kind), Link: listLink(c.link(c.dc, "acls", kind), q)}
 	for _, r := range rows {
 		if matches(q, r.Name, r.Description) || strings.HasPrefix(r.ID, q) {
 			g.Hits = append(g.Hits, hit{Name: r.Title(), Link: c.link(c.dc, "acls", kind, r.ID)})
