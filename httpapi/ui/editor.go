@@ -20,6 +20,7 @@ type field struct {
 	Name, Label, Hint, Value string
 	Kind                     string   // "" (text), "hidden", "code", "one" or "many"
 	Options                  []string // choices for the "one" and "many" kinds
+	Tall                     bool     // a text field that takes several lines
 	Line                     int      // line number of the error in a "code" field, or 0
 	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
 }
@@ -28,7 +29,7 @@ type field struct {
 func (f field) Has(option string) bool { return slices.Contains(words(f.Value), option) }
 
 // Lines reports whether f is a text field with several lines, which an input element would join.
-func (f field) Lines() bool { return f.Kind == "" && strings.ContainsAny(f.Value, "\r\n") }
+func (f field) Lines() bool { return f.Kind == "" && (f.Tall || strings.ContainsAny(f.Value, "\r\n")) }
 
 // words splits a list at commas and spaces.
 func words(list ...string) []string {
@@ -44,8 +45,10 @@ type draft struct {
 	Fields     []field
 	Error      string
 	Conflict   bool
-	Uncertain  bool   // the write may have happened despite Error
-	Secret     string // secret of a newly created token
+	Uncertain  bool         // the write may have happened despite Error
+	Secret     string       // secret of a newly created token
+	Warnings   warning.List // about a write that has succeeded
+	Loses      string       // what a deletion takes with it; optional
 
 	list     string // URL to redirect to after a deletion
 	endpoint string // equivalent API path, checked against http_config.block_endpoints
@@ -77,6 +80,9 @@ var errConflict = errors.New("somebody else has changed it in the meantime")
 func (c *call) editor() func(*call) (*draft, error) {
 	if c.section() == "acls" {
 		return map[string]func(*call) (*draft, error){"tokens": tokenDraft, "policies": policyDraft, "roles": roleDraft}[c.part(1)]
+	}
+	if c.section() == "zones" {
+		return zoneDraft
 	}
 	return map[string]func(*call) (*draft, error){"config": entryDraft, "queries": queryDraft, "intentions": intentionDraft}[c.section()]
 }
@@ -141,7 +147,7 @@ func submit(c *call) (any, error) {
 		return nil, missing("Unknown action.")
 	}
 	switch {
-	case err == nil && d.Secret != "":
+	case err == nil && (d.Secret != "" || len(d.Warnings) > 0):
 		d.Back = link
 		return c.showDraft(d, http.StatusOK)
 	case err == nil && len(warning.From(c.w.Header())) > 0:

@@ -30,6 +30,7 @@ func menu() []menuGroup {
 		}},
 		{"Traffic", []section{
 			{"dns", "DNS"},
+			{"zones", "DNS zones"},
 			{"drains", "Drains"},
 			{"queries", "Queries"},
 			{"mesh", "Mesh"},

@@ -211,6 +211,7 @@ func loaders() map[string][2]struct {
 		"nodes":       {{"nodes", nodes}, {"node", node}},
 		"kv":          {{"keys", keys}, {"key", key}},
 		"dns":         {{"dns", names}, {}},
+		"zones":       {{"zones", zones}, {"zone", dnsZone}},
 		"queries":     {{"queries", queries}, {"query", preparedQuery}},
 		"acls":        {{"acls", accessList}, {"acl", accessItem}},
 		"config":      {{"entries", entries}, {"entry", entry}},

@@ -91,6 +91,11 @@ func search(c *call, pg *page) error {
 		if g.Link != "" {
 			g.Hits = g.Hits[:min(len(g.Hits), c.limit(hitsPerKind))]
 		}
+		for i, h := range g.Hits {
+			if c.shrink > hitsPerKind && len(h.Link) > outputLong { // even one hit of each kind has made the page too large
+				g.Hits[i].Link = cmp.Or(g.Link, c.link(c.dc, "services"))
+			}
+		}
 		if len(g.Hits) > 0 {
 			g.exact = g.exact || g.Hits[0].is(q)
 			d.Groups = append(d.Groups, g)

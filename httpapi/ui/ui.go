@@ -38,6 +38,7 @@ type app struct {
 	templates map[string]*template.Template
 	waiting   atomic.Int64 // number of pending live update requests
 	drawings  drawings
+	zones     zoneCache
 	known     lastKnown
 }
 

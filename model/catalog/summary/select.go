@@ -16,6 +16,7 @@ const (
 	Nodes    = "nodes"
 	Causes   = "causes"
 	Links    = "links"
+	Findings = "findings"
 )
 
 // MaxSize is the maximum number of items in a Result.
@@ -39,9 +40,10 @@ type Result struct {
 	States          Health // matching rows by worst status, ignoring the Query.State filter
 	Matches         int    // number of matches across all pages
 
-	Rows   []Row
-	Causes []*Cause
-	Links  []Link
+	Rows     []Row
+	Causes   []*Cause
+	Links    []Link
+	Findings []Finding `cbor:",omitempty"`
 }
 
 // Select returns the page that q asks for. The since function, which may be nil, reports when a
@@ -57,6 +59,8 @@ func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Resu
 	case Causes:
 		all := c.causes(since)
 		r.Matches, r.Causes = len(all), page(all, q)
+	case Findings:
+		r.Findings, r.Matches = c.find(q)
 	case Links:
 		all := c.links(q.Search)
 		r.Matches, r.Links = len(all), page(all, q)
