@@ -12,7 +12,7 @@ const rootToken = "8a1c3c8e-52f1-4d4c-9a51-0f6b8b7c0002"
 // site is a server and a client agent in dc1 and a server in dc2, with ACLs and with failures
 // to look at.
 type site struct {
-	server, worker             *agent
+	server, worker, remote     *agent
 	base                       string
 	policy, role, token, query string // IDs
 }
@@ -50,7 +50,7 @@ acl { enabled = true default_policy = "deny" tokens { initial_management = %q ag
 	w.put("/v1/connect/intentions/exact?source=web&destination=db", `{"Action":"allow","Description":"orders"}`)
 	w.put("/v1/kv/app/leader?acquire="+w.create(http.MethodPut, "/v1/session/create", `{"Name":"scheduler","Node":"bare","NodeChecks":[]}`).ID,
 		"{\n  \"owner\": \"bare\",\n  \"term\": 7\n}")
-	s := &site{server: a[0], worker: w, base: w.url("/ui/")}
+	s := &site{server: a[0], worker: w, remote: a[2], base: w.url("/ui/")}
 	s.policy = w.create(http.MethodPut, "/v1/acl/policy", `{"Name":"app","Rules":"# for deployments\nkey_prefix \"app/\" {\n  policy = \"write\"\n}"}`).ID
 	s.role = w.create(http.MethodPut, "/v1/acl/role", `{"Name":"deployers","Policies":[{"Name":"app"}]}`).ID
 	s.token = w.create(http.MethodPut, "/v1/acl/token",
