@@ -155,6 +155,8 @@ type RaftServer struct {
 	ProtocolVersion string
 	Voter           bool
 	LastIndex       uint64
+	// Status is "alive", "failed" or "left" by gossip. It is "" if gossip does not know the server, and from earlier releases.
+	Status string `cbor:",omitempty" json:"-"`
 }
 
 // RaftConfigurationReply lists the servers in the raft configuration.

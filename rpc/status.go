@@ -12,10 +12,24 @@ type StatusRequest struct {
 	// Awaited makes the call fail if there is no leader, so that the router retries until a leader
 	// is elected.
 	Awaited bool
+	// Remote asks for LeaderReply.Remote. Earlier releases ignore it.
+	Remote bool `cbor:",omitempty"`
 }
 
 // LeaderReply carries the leader's address (host:port) and node ID, both empty if there is no leader.
-type LeaderReply struct{ Leader, ID string }
+type LeaderReply struct {
+	Leader, ID string
+	// Remote has the state of the other datacenters by name, from the server's memory. It needs no token, because anybody may
+	// ask each of them for its leader.
+	Remote []RemoteState `cbor:",omitempty"`
+}
+
+// RemoteState says whether a server has current names of another datacenter.
+type RemoteState struct {
+	Datacenter string
+	State      DatacenterState
+	Connected  bool // a server there answers
+}
 
 // PeersReply lists the addresses of all Raft servers.
 type PeersReply struct{ Peers []string }

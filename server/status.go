@@ -15,6 +15,13 @@ func (s statusOps) leader(_ context.Context, in *rpc.StatusRequest) (*rpc.Leader
 	if in.Awaited && out.ID == "" {
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
+	if in.Remote {
+		for _, name := range s.federated() {
+			m := s.deps.Mirror(name)
+			state := remoteStatus(name, m, nil, 0).State
+			out.Remote = append(out.Remote, rpc.RemoteState{Datacenter: name, State: state, Connected: m.Connected})
+		}
+	}
 	return out, nil
 }
 

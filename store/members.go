@@ -39,10 +39,10 @@ func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply
 		return nil, err
 	}
 	leader := m.s.LeaderID()
-	names := map[string]string{}
+	names, statuses := map[string]string{}, map[string]string{}
 	out := &rpc.RaftConfigurationReply{Index: index}
 	for _, c := range m.s.deps.pool() {
-		names[c.ID] = c.Name
+		names[c.ID], statuses[c.ID] = c.Name, c.Status
 		if c.Status == "alive" && m.s.isForeign(c.ClusterID) {
 			out.Foreign = append(out.Foreign, c.Name)
 		}
@@ -56,6 +56,7 @@ func (m Members) Configuration(ctx context.Context) (*rpc.RaftConfigurationReply
 		out.Servers = append(out.Servers, &rpc.RaftServer{
 			ID: string(sv.ID), Node: node, Address: string(sv.Address), Leader: string(sv.ID) == leader,
 			ProtocolVersion: "3", Voter: sv.Suffrage == raft.Voter, LastIndex: m.s.autopilot.lastIndex(string(sv.ID)),
+			Status: statuses[string(sv.ID)],
 		})
 	}
 	return out, nil
