@@ -1,8 +1,7 @@
 package ui
 
 import (
-	"cmp"
-	"math"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,45 +9,151 @@ import (
 	"consul.internal/rpc"
 )
 
-// dot marks a datacenter on the 400x260 map. The selected datacenter is at the center.
-type dot struct {
-	Name, Link string
-	X, Y, TX   float64
-	Here       bool
-	RTT        time.Duration
-	Known      bool
-}
-
-type rttCell struct {
-	RTT   time.Duration
-	Known bool
-	Same  bool
-	Level string // CSS class that sets the cell's color
-}
-
-type datacentersData struct {
-	Dots    []dot
-	Names   []string
-	Rows    []datacenterRow
-	Farther int // number of datacenters that are not on the map
-}
-
-type datacenterRow struct {
-	Name    string
-	Link    string
-	Here    bool
-	Servers int
-	Cells   []rttCell
-}
-
 const (
-	// mapSize is the maximum number of datacenters shown on the map and in the table.
-	mapSize = 24
+	// sitesShown is the maximum number of datacenters in the picture and in its table.
+	sitesShown = 128
+	// fanSize is the maximum number of remote datacenters that the picture draws large, one below the other.
+	fanSize = 6
+	// matrixSize is the maximum number of datacenters for the table of all round trips.
+	matrixSize = 12
+	// linksShown limits the list of links, and that of problems.
+	linksShown = 24
 	// datacentersInterval and serversInterval are the polling intervals for data that does not
 	// support blocking queries.
 	datacentersInterval = 5 * time.Second
 	serversInterval     = 2 * time.Second
 )
+
+type datacentersData struct {
+	*federation
+	Shown, Remote []*site // with and without the hub
+	Farther       int     // number of datacenters that are not shown
+	Fan           []curve // nil if the picture is a grid
+	Matrix        [][]time.Duration
+	linkLists
+}
+
+// curve leads from the hub to a datacenter, in a picture of 100 by 100.
+type curve struct {
+	wire
+	Line string
+}
+
+// linkLists is the data of the template "links".
+type linkLists struct {
+	Rows                    []rpc.ServerLink
+	Faults                  []string
+	MoreLinks, MoreProblems int
+}
+
+// linkLists returns the links and problems that concern a datacenter. All of them concern the hub.
+func (f *federation) linkLists(c *call, of *site) (l linkLists) {
+	for _, link := range f.Links {
+		if of.Here || link.Datacenter == of.Name {
+			l.Rows = append(l.Rows, link)
+		}
+	}
+	for _, p := range f.Problems {
+		if of.Here || p.Datacenter == of.Name {
+			l.Faults = append(l.Faults, shorten(p.String(), 2*outputShort))
+		}
+	}
+	most := c.limit(linksShown)
+	l.MoreLinks, l.Rows = max(0, len(l.Rows)-most), l.Rows[:min(most, len(l.Rows))]
+	l.MoreProblems, l.Faults = max(0, len(l.Faults)-most), l.Faults[:min(most, len(l.Faults))]
+	return l
+}
+
+// datacenters loads the picture of the federation. A datacenter's place depends only on its name.
+func datacenters(c *call, pg *page) error {
+	pg.Title = "Datacenters"
+	places, err := readPlaces(c)
+	if err != nil {
+		return err
+	}
+	f := readFederation(c)
+	d := &datacentersData{federation: f, Shown: f.worst(c.limit(sitesShown))}
+	// Each datacenter costs two calls, so a large federation is read less often.
+	pg.Data, pg.interval = d, datacentersInterval+time.Duration(len(d.Shown))*50*time.Millisecond
+	f.inspect(c, pg, d.Shown)
+	f.estimate(places)
+	d.Farther, d.linkLists = len(f.Sites)-len(d.Shown), f.linkLists(c, f.Hub)
+	d.Remote = slices.DeleteFunc(slices.Clone(d.Shown), func(s *site) bool { return s.Here })
+	if n := len(d.Remote); n <= fanSize {
+		for i, s := range d.Remote {
+			y := (float64(i) + 0.5) * 100 / float64(n)
+			d.Fan = append(d.Fan, curve{s.Wire, fmt.Sprintf("M0 50C55 50 45 %.2f 100 %.2f", y, y)})
+		}
+	}
+	if n := len(d.Shown); n > 2 && n <= matrixSize {
+		for _, from := range d.Shown {
+			row := make([]time.Duration, n)
+			for i, to := range d.Shown {
+				if !from.Silent() && !to.Silent() {
+					row[i], _ = medianRTT(places[from.Name], places[to.Name])
+				}
+			}
+			d.Matrix = append(d.Matrix, row)
+		}
+	}
+	return nil
+}
+
+type datacenterData struct {
+	Site, Hub *site
+	Drains    *drainsSection // nil if the datacenter does not answer
+	linkLists
+}
+
+// datacenter loads the page of one datacenter. It works while that datacenter does not answer.
+func datacenter(c *call, pg *page) error {
+	pg.Title, pg.interval = c.part(1), datacentersInterval
+	places, err := readPlaces(c)
+	if err != nil {
+		return err
+	}
+	f := readFederation(c)
+	i := slices.IndexFunc(f.Sites, func(s *site) bool { return s.Name == c.part(1) })
+	if i < 0 || len(c.at) > 2 {
+		return missing("This datacenter does not exist.")
+	}
+	s := f.Sites[i]
+	f.inspect(c, pg, []*site{s})
+	f.estimate(places)
+	d := &datacenterData{Site: s, Hub: f.Hub, linkLists: f.linkLists(c, s)}
+	if pg.Data = d; !s.Silent() {
+		leaderless := pg.Leaderless // that is about the datacenter of the address
+		d.Drains = drainsOf(c, pg, s.Name)
+		pg.Leaderless = leaderless
+	}
+	return nil
+}
+
+// readPlaces returns the network coordinates of the servers, by datacenter.
+func readPlaces(c *call) (map[string][]*catalog.NodeCoordinate, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CoordinateDatacenters,
+		&rpc.CoordinateDatacentersRequest{Target: rpc.Target{Token: c.target().Token}})
+	if err != nil {
+		return nil, err
+	}
+	places := map[string][]*catalog.NodeCoordinate{}
+	for _, dc := range out.Datacenters {
+		places[dc.Datacenter] = append(places[dc.Datacenter], dc.Coordinates...)
+	}
+	return places, nil
+}
+
+// estimate fills in the numbers of servers and the round trips that are not known, from the coordinates.
+func (f *federation) estimate(places map[string][]*catalog.NodeCoordinate) {
+	for _, s := range f.Sites {
+		if s.Servers == 0 {
+			s.Servers = len(places[s.Name])
+		}
+		if !s.Here && s.Wire.RTT == 0 && s.Wire.State == healthy {
+			s.Wire.RTT, _ = medianRTT(places[f.Hub.Name], places[s.Name])
+		}
+	}
+}
 
 // medianRTT returns the median round-trip time between the servers of two datacenters.
 func medianRTT(a, b []*catalog.NodeCoordinate) (time.Duration, bool) {
@@ -67,56 +172,6 @@ func medianRTT(a, b []*catalog.NodeCoordinate) (time.Duration, bool) {
 	return time.Duration(all[len(all)/2] * float64(time.Second)), true
 }
 
-// datacenters loads the round-trip times between datacenters.
-func datacenters(c *call, pg *page) error {
-	pg.Title, pg.interval = "Datacenters", datacentersInterval
-	d := &datacentersData{}
-	pg.Data = d
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CoordinateDatacenters,
-		&rpc.CoordinateDatacentersRequest{Target: rpc.Target{Token: c.target().Token}})
-	if err != nil {
-		return err
-	}
-	places := map[string][]*catalog.NodeCoordinate{}
-	for _, dc := range out.Datacenters {
-		places[dc.Datacenter] = append(places[dc.Datacenter], dc.Coordinates...)
-	}
-	names := c.datacenters(c)
-	far := func(name string) (time.Duration, bool) { return medianRTT(places[c.dc], places[name]) }
-	slices.SortStableFunc(names, func(a, b string) int {
-		x, _ := far(a)
-		y, _ := far(b)
-		return cmp.Or(boolFirst(a == c.dc, b == c.dc), cmp.Compare(x, y), cmp.Compare(a, b))
-	})
-	if len(names) > mapSize {
-		names, d.Farther = names[:mapSize], len(names)-mapSize
-	}
-	d.Names = names
-	var longest time.Duration
-	for _, name := range names {
-		t, _ := far(name)
-		longest = max(longest, t)
-	}
-	for i, name := range names {
-		row := datacenterRow{Name: name, Link: c.link(name, "services"), Here: name == c.dc, Servers: len(places[name])}
-		for _, other := range names {
-			t, ok := medianRTT(places[name], places[other])
-			row.Cells = append(row.Cells, rttCell{t, ok, name == other, rttLevel(t)})
-		}
-		d.Rows = append(d.Rows, row)
-		t, ok := far(name)
-		one := dot{Name: name, Link: row.Link, Here: row.Here, RTT: t, Known: ok, X: 200, Y: 130}
-		if i > 0 {
-			// A square-root scale spreads out nearby datacenters and keeps distant ones on the map.
-			away := 0.35 + 0.65*math.Sqrt(float64(t)/float64(max(longest, 1)))
-			angle := 2*math.Pi*float64(i-1)/float64(len(names)-1) - math.Pi/2 + 0.6
-			one.X, one.Y = 200+150*away*math.Cos(angle), 130+92*away*math.Sin(angle)
-		}
-		d.Dots = append(d.Dots, one)
-	}
-	return nil
-}
-
 func boolFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -125,18 +180,4 @@ func boolFirst(a, b bool) int {
 		return -1
 	}
 	return 1
-}
-
-// rttLevel returns the CSS class for a round-trip time. The classes roughly correspond to the
-// same site, the same country, the same continent, and beyond.
-func rttLevel(t time.Duration) string {
-	switch {
-	case t < 5*time.Millisecond:
-		return "near"
-	case t < 40*time.Millisecond:
-		return "mid"
-	case t < 120*time.Millisecond:
-		return "far"
-	}
-	return "away"
 }

@@ -3,6 +3,7 @@ package ui
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -89,7 +90,7 @@ func (c *call) update(d *drawing) edge.Raw {
 	if d.outage() {
 		h.Set("X-Outage", text(int(time.Since(d.began).Seconds()))) // tells the script to keep the current content
 	}
-	return d.body
+	return slices.Concat(d.alarm, d.body)
 }
 
 // wait blocks until the page's data changes, its polling interval elapses, or ctx is done.
@@ -97,7 +98,7 @@ func (pg *page) wait(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, w := range pg.watches {
+	for _, w := range slices.Concat(pg.watches, []watch{pg.recheck}) {
 		wg.Go(func() {
 			if err := w(ctx); err != nil {
 				sleep.For(ctx, liveRetry) // the next rendering shows the error

@@ -1,102 +1,119 @@
 package ui
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"maps"
 	"slices"
-	"sync"
-	"time"
+	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
+	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 
-// probeTimeout bounds the overview's status RPCs, so that an unreachable datacenter does not
-// hold up the page.
-const probeTimeout = 1500 * time.Millisecond
+const (
+	// causesPerPage is the number of causes that the overview reads, before it groups them.
+	causesPerPage = 40
+	// sitesOnOverview is the maximum number of datacenters in the overview's table.
+	sitesOnOverview = 6
+	// drainsOnOverview is the maximum number of drains that the overview lists.
+	drainsOnOverview = 8
+)
 
 type overviewData struct {
 	*summaryData
-	Datacenters []datacenterState
-	Farther     int // number of datacenters that are not shown
-	Unreachable bool
-	Partial     bool // the token cannot read some nodes or services
-	Voters      int
-	Autopilot   *rpc.AutopilotStateReply // nil if there is no leader or the token lacks operator:read
-	Drains      []*catalog.Drain         // the active ones; nil in the same cases
+	Headline   finding
+	Also       []finding
+	Tiles      []tile
+	Groups     []*causeGroup
+	Shown      []*site
+	Farther    int  // number of datacenters that are not shown
+	Partial    bool // the token cannot read some nodes or services
+	Drains     []*catalog.Drain
+	MoreDrains int
 }
 
-// Quorum returns the number of votes needed to elect a leader.
-func (d *overviewData) Quorum() int { return d.Voters/2 + 1 }
-
-// Servers returns the servers sorted by name, or nil if the autopilot state is unavailable.
-func (d *overviewData) Servers() []rpc.AutopilotServer {
-	if d.Autopilot == nil {
-		return nil
-	}
-	return slices.SortedFunc(maps.Values(d.Autopilot.Servers), func(a, b rpc.AutopilotServer) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-// Well reports whether nothing on the page needs attention.
-func (d *overviewData) Well() bool {
-	return d.Matches == 0 && !d.Partial && d.Leader != "" && !d.Unreachable && (d.Autopilot == nil || d.Autopilot.Healthy)
-}
-
-type datacenterState struct{ Name, State, Text string }
-
-// overview loads the causes of failures, and the state of datacenters and servers.
+// overview loads the status strip, the causes of failures, the drains and the datacenters.
 func overview(c *call, pg *page) error {
-	pg.Title, pg.interval = "Overview", datacentersInterval
-	causes, err := summaryPage(c, pg, summary.Causes, instancesPerPage)
+	pg.Title, pg.interval, pg.headline = "Overview", datacentersInterval, true
+	causes, err := summaryPage(c, pg, summary.Causes, causesPerPage)
 	if err != nil {
 		return err
 	}
-	d := &overviewData{summaryData: causes}
-	pg.Data, d.Leader = d, leaderAddress(c)
-	if peers, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: c.target()}); err == nil {
-		d.Voters = len(peers.Peers)
-	}
+	f := readFederation(c)
+	d := &overviewData{summaryData: causes, Groups: groupCauses(causes.Causes), Shown: f.worst(c.limit(sitesOnOverview))}
+	pg.Data, d.Farther = d, len(f.Sites)-len(d.Shown)
 	who, err := c.Principal(c.r)
 	d.Partial = err != nil || !who.Authorizer.Under(acl.Node, "", acl.Read) || !who.Authorizer.Under(acl.Service, "", acl.Read)
-	names := c.datacenters(c)
-	d.Datacenters, d.Farther = make([]datacenterState, min(len(names), mapSize)), max(0, len(names)-mapSize)
-
-	began := time.Now()
-	ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for i := range d.Datacenters {
-		wg.Go(func() { d.Datacenters[i] = probe(ctx, c, names[i]) })
+	if pg.Leaderless && f.Hub.Name == c.dc {
+		f.Hub.badge = badge{broken, noQuorum}
 	}
-	if d.Leader != "" && c.allowed(acl.Operator, "", acl.Read) {
-		// Ignore errors: without the autopilot state, the page just shows less detail.
-		d.Autopilot, _ = rpc.Call(ctx, c.Caller, rpc.AutopilotState,
-			&rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}})
-		in := &rpc.DrainListRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}}
-		if out, err := rpc.Call(ctx, c.Caller, rpc.DrainList, in); err == nil {
-			d.Drains = out.Drains
+	f.inspect(c, pg, d.Shown)
+
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	now := situation{call: c, federation: f, overviewData: d}
+	now.readVoters(c.with(ctx))
+	if c.allowed(acl.Operator, "", acl.Read) {
+		// The watch that a drain would need is left out, because the page is read again at each interval.
+		if out, err := rpc.Call(ctx, c.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()}); err == nil {
+			now.drains, now.knowsDrains = out.Drains, true
 		}
 	}
-	wg.Wait()
-	pg.waited = time.Since(began)
-	d.Unreachable = slices.ContainsFunc(d.Datacenters, func(s datacenterState) bool { return s.State == "critical" })
+	d.Drains = now.drains[:min(len(now.drains), c.limit(drainsOnOverview))]
+	d.MoreDrains = len(now.drains) - len(d.Drains)
+	findings := now.findings()
+	d.Headline, d.Also, d.Tiles = findings[0], findings[1:], now.tiles()
 	return nil
 }
 
-func probe(ctx context.Context, c *call, dc string) datacenterState {
-	out, err := rpc.Call(ctx, c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc, Token: c.target().Token}})
-	switch {
-	case errors.Is(err, fault.Invalid): // a followed datacenter supports only catalog reads
-		return datacenterState{dc, "none", "followed"}
-	case err != nil:
-		return datacenterState{dc, "critical", "no answer"}
-	case out.Leader == "":
-		return datacenterState{dc, "critical", "no leader"}
+// causeGroup is one or more causes with the same error.
+type causeGroup struct {
+	summary.Cause
+	State, Text string
+	Services    summary.Names // whose own checks fail
+}
+
+// groupCauses merges the causes whose checks have the same status and output. It returns the most severe first.
+func groupCauses(causes []*summary.Cause) (groups []*causeGroup) {
+	for _, cause := range causes {
+		check := cause.Check
+		g := &causeGroup{Cause: *cause, State: string(summary.OfCheck(check)), Text: strings.TrimSpace(check.Output)}
+		if g.Text == "" {
+			g.Text = strings.TrimSpace(check.Notes)
+		}
+		if check.ServiceID != "" {
+			g.Services = few([]string{check.ServiceName})
+		}
+		i := slices.IndexFunc(groups, func(o *causeGroup) bool {
+			return g.Text != "" && o.Text == g.Text && o.State == g.State &&
+				(o.Services.Count > 0 && g.Services.Count > 0 || o.Check.CheckID == check.CheckID)
+		})
+		if i < 0 {
+			groups = append(groups, g)
+			continue
+		}
+		o := groups[i]
+		o.Services, o.Nodes = union(o.Services, g.Services), union(o.Nodes, g.Nodes)
+		o.Down, o.Degraded = union(o.Down, g.Down), union(o.Degraded, g.Degraded)
+		if g.Since.At.Before(o.Since.At) {
+			o.Since = g.Since
+		}
 	}
-	return datacenterState{dc, "passing", ""}
+	compact.SortStable(groups, func(a, b *causeGroup) int { return a.Compare(&b.Cause) })
+	return groups
+}
+
+// union merges two lists. Names that a list has left out may be the same ones, so the count is the least possible.
+func union(a, b summary.Names) summary.Names {
+	all := slices.Concat(a.First, b.First)
+	slices.Sort(all)
+	all = slices.Compact(all)
+	return summary.Names{First: all, Count: max(len(all), a.Count, b.Count)}
+}
+
+// Few returns the first names of a list, for one line.
+func (*causeGroup) Few(n summary.Names) summary.Names {
+	return summary.Names{First: few(n.First).First, Count: n.Count}
 }

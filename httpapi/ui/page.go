@@ -29,6 +29,8 @@ type call struct {
 	shrink int
 	// afterWrite sends reads to the leader, so that the page reflects a form just submitted.
 	afterWrite bool
+	// condition is read before the page is loaded.
+	condition *condition
 }
 
 // limit scales the given length down by c.shrink, to a minimum of 1.
@@ -102,6 +104,8 @@ type page struct {
 	Old        time.Time // when the content was read, if it is a cached copy shown during an outage
 	Commands   []string  // shell commands that show the same data
 
+	alarm    []byte // the rendered banners for lost quorum and lost datacenters
+	headline bool   // the page has a headline that replaces the banners
 	section  string
 	template string
 	samePath []string // path of the equivalent page in other datacenters
@@ -113,6 +117,8 @@ type page struct {
 	order    string        // default sort column when ?sort is absent
 	waited   time.Duration // load time spent idle, excluded from the render cost
 	times    map[uint64]history.Moment
+	// recheck waits until the condition of the federation changes.
+	recheck watch
 }
 
 // outage reports whether the page could not be loaded because no server answered.
@@ -123,14 +129,14 @@ func (pg *page) live() bool { return !pg.static }
 // sum returns a hash of body. If pg.anyOrder is set, the order of rows and lines is ignored.
 func (pg *page) sum(body []byte) string {
 	if pg.outage() {
-		return "outage"
+		return "outage" + sum(pg.alarm)
 	}
 	if pg.anyOrder {
 		lines := strings.Split(strings.NewReplacer("<tr", "\n", "</tr>", "\n", "</pre>", "\n").Replace(string(body)), "\n")
 		slices.Sort(lines)
 		body = []byte(strings.Join(lines, "\n"))
 	}
-	return sum(body)
+	return sum(slices.Concat(pg.alarm, body))
 }
 
 // problem is an error that a page shows.
@@ -145,6 +151,9 @@ type problem struct {
 func (c *call) setProblem(pg *page, err error) {
 	pg.Problem, pg.status = problemOf(err)
 	p, cfg := pg.Problem, c.Settings()
+	if p.Outage && c.r.Method == http.MethodGet {
+		c.explainOutage(p)
+	}
 	hidden := pg.status == http.StatusNotFound && pg.template != "problem" && !cfg.DefaultAllow()
 	switch loggedIn := edge.OwnToken(c.r) != ""; {
 	case !cfg.ACLs:
@@ -168,7 +177,7 @@ func problemOf(err error) (*problem, int) {
 		return &problem{Title: "Not found", Text: e.Text}, http.StatusNotFound
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		err = fault.With(fault.Unavailable, err)
+		err = fault.Newf(fault.Unavailable, "The servers did not answer in time. Try again.")
 	}
 	switch fault.Of(err) {
 	case fault.NotFound:
@@ -177,8 +186,11 @@ func problemOf(err error) (*problem, int) {
 		return &problem{Title: "Not allowed", Text: err.Error(), Denied: true}, http.StatusForbidden
 	case fault.NoLeader:
 		return &problem{Title: "No leader", Outage: true,
-			Text: "The servers of this datacenter currently have no leader: " + err.Error()}, http.StatusInternalServerError
-	case fault.NoRoute, fault.Unavailable:
+			Text: "No leader answers for this datacenter. The Servers page shows which servers are down."}, http.StatusInternalServerError
+	case fault.NoRoute:
+		return &problem{Title: "Not reachable", Outage: true,
+			Text: "No server of that datacenter answers. The Datacenters page shows the links to it."}, http.StatusInternalServerError
+	case fault.Unavailable:
 		return &problem{Title: "Not reachable", Outage: true, Text: err.Error()}, http.StatusInternalServerError
 	case fault.Invalid:
 		return &problem{Title: "Invalid request", Text: err.Error()}, http.StatusBadRequest
@@ -217,7 +229,7 @@ func loaders() map[string][2]struct {
 		"config":      {{"entries", entries}, {"entry", entry}},
 		"events":      {{"events", events}, {}},
 		"drains":      {{"drains", drains}, {}},
-		"datacenters": {{"datacenters", datacenters}, {}},
+		"datacenters": {{"datacenters", datacenters}, {"datacenter", datacenter}},
 		"servers":     {{"servers", servers}, {}},
 	}
 }
@@ -225,7 +237,9 @@ func loaders() map[string][2]struct {
 // load returns the requested page, or an error page if loading fails.
 func (c *call) load() *page {
 	pg := &page{section: c.section(), template: "problem", status: http.StatusOK, samePath: []string{c.section()}}
-	err := c.fill(pg)
+	ctx, cancel := c.patience()
+	defer cancel()
+	err := c.with(ctx).fill(pg)
 	if err != nil {
 		c.setProblem(pg, err)
 		if pg.Title == "" {

@@ -2,10 +2,12 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
 
+	"consul.internal/internal/compact"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -17,7 +19,30 @@ type serversData struct {
 	Config                                   *catalog.Autopilot
 	Raft                                     *rpc.RaftConfigurationReply
 	StateProblem, RaftProblem, ConfigProblem *problem
-	Peers                                    []string
+	Voters                                   int
+	Dead                                     []string // the voters that are down
+}
+
+// Quorum returns the number of votes needed to elect a leader.
+func (d *serversData) Quorum() int { return d.Voters/2 + 1 }
+
+// votersOf counts the voters, and names those that gossip finds dead or that are among the unhealthy.
+func votersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
+	// Only a server of an earlier release reports no status at all.
+	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" })
+	for _, s := range raft.Servers {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		if told && s.Status == "" { // gossip has no name for it
+			dead = append(dead, s.Address)
+		} else if told && s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
+			dead = append(dead, s.Node)
+		}
+	}
+	slices.Sort(dead)
+	return voters, dead
 }
 
 // servers loads the state of raft and autopilot. It shows the parts that the token may
@@ -33,21 +58,25 @@ func servers(c *call, pg *page) error {
 		return err
 	}
 	d.Leader = leader.Leader
-	if peers, err := rpc.Call(ctx, c.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: c.target()}); err == nil {
-		d.Peers = peers.Peers
-	}
+	pg.Leaderless = d.Leader == ""
 	var refused error
 	if d.Raft, refused = rpc.Call(ctx, c.Caller, rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{ReadOptions: opts}); refused != nil {
 		d.RaftProblem, _ = problemOf(refused)
-	}
-	if d.State, err = rpc.Call(ctx, c.Caller, rpc.AutopilotState,
-		&rpc.AutopilotRequest{ReadOptions: rpc.ReadOptions{Target: c.target()}}); err != nil {
-		d.StateProblem, _ = problemOf(err)
 	} else {
-		d.Servers = slices.SortedFunc(maps.Values(d.State.Servers), func(a, b rpc.AutopilotServer) int {
-			return cmp.Or(boolFirst(a.Leader, b.Leader), boolFirst(a.Voter, b.Voter), cmp.Compare(a.Name, b.Name))
-		})
+		d.Voters, d.Dead = votersOf(d.Raft, nil)
 	}
+	if d.Leader != "" { // only a leader has autopilot's state
+		short, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		if d.State, err = rpc.Call(short, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: c.current()}); err != nil {
+			d.StateProblem, _ = problemOf(err)
+		} else {
+			d.Servers = slices.Collect(maps.Values(d.State.Servers))
+		}
+	}
+	compact.Sort(d.Servers, func(a, b rpc.AutopilotServer) int {
+		return cmp.Or(boolFirst(a.Leader, b.Leader), boolFirst(a.Voter, b.Voter), cmp.Compare(a.Name, b.Name))
+	})
 	for i := range d.Servers {
 		d.Servers[i].Version = strings.TrimSuffix(d.Servers[i].Version, ":") // some builds add a suffix
 	}

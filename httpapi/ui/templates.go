@@ -10,7 +10,7 @@ import (
 
 // readTemplates parses each page's template together with the shared templates.
 func (a *app) readTemplates() error {
-	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html", "pages/drains_section.html"}
+	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html", "pages/status_parts.html", "pages/drains_section.html"}
 	common := template.New("layout.html").Funcs(a.funcs())
 	for _, name := range shared {
 		if err := parseTemplate(common, name); err != nil {

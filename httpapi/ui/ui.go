@@ -164,7 +164,7 @@ type layoutData struct {
 	Datacenters                 []datacenterLink
 	ACLs, Token, Live           bool
 	Seen                        string
-	Body                        template.HTML
+	Body, Alarm                 template.HTML
 	Query                       url.Values
 	Said                        string // status message after a form submission
 }
@@ -205,12 +205,18 @@ func (a *app) page(c *call) (any, error) {
 // draw renders a page. It shortens the lists until the page is small enough.
 func (c *call) draw() (_ *drawing, err error) {
 	d := &drawing{began: time.Now()}
+	c.condition = c.readCondition(c.r.Context())
+	waited := time.Since(d.began)
 	for c.shrink = 1; ; c.shrink *= 2 {
 		d.page = c.load()
 		if d.body, err = c.body(d.page); err != nil {
 			return nil, err
 		}
 		if len(d.body) <= maxBody || d.static || c.shrink > keysPerPage {
+			d.waited += waited
+			if err := c.addAlarm(d.page); err != nil {
+				return nil, err
+			}
 			d.hash = d.sum(d.body)
 			c.remember(d)
 			return d, nil
@@ -224,6 +230,10 @@ func (c *call) show(pg *page) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.condition = c.readCondition(c.r.Context())
+	if err := c.addAlarm(pg); err != nil {
+		return nil, err
+	}
 	return c.write(pg, body)
 }
 
@@ -233,7 +243,7 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	s := layoutData{
 		page: pg, Base: a.path, DC: c.dc, Node: cfg.NodeName, Theme: themeOf(c.r), Here: c.address(), Section: pg.section,
 		Menu: menu(), ACLs: cfg.ACLs, Token: edge.OwnToken(c.r) != "", Live: pg.live(), Seen: pg.sum(body),
-		Body: template.HTML(body), Query: c.q, //nolint:gosec // output of a template
+		Body: template.HTML(body), Alarm: template.HTML(pg.alarm), Query: c.q, //nolint:gosec // output of a template
 	}
 	if s.ACLs && s.Token {
 		s.User = c.user(pg)

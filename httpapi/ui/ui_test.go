@@ -329,7 +329,7 @@ func everyPage(name string) []string {
 		"dc1/services", "dc1/services/" + n, "dc1/services/" + n + "/instances/" + n + "-0/" + n + "-0", "dc1/nodes", "dc1/nodes/" + n,
 		"dc1/kv/", "dc1/kv/" + n + "/", "dc1/kv/" + n + "/edit", "dc1/dns", "dc1/dns?name=" + url.QueryEscape(name), "dc1/queries", "dc1/queries/" + n,
 		"dc1/acls/tokens", "dc1/acls/policies", "dc1/acls/roles", "dc1/acls/tokens/" + n, "dc1/acls/policies/" + n, "dc1/acls/roles/" + n,
-		"dc1/config", "dc1/config/" + n + "/" + n, "dc1/events", "dc1/datacenters", "dc1/servers", ".login",
+		"dc1/config", "dc1/config/" + n + "/" + n, "dc1/events", "dc1/datacenters", "dc1/datacenters/dc2", "dc1/servers", ".login",
 		"dc1/overview", "dc1/changes?node=" + n, "dc1/sessions", "dc1/search?q=" + n, "dc1/mesh", "dc1/intentions?source=a&destination=" + n, "dc1/kv/?q=" + n,
 		"dc1/acls/tester?resource=key&name=" + n, "dc1/acls/tokens?new", "dc1/acls/tokens/a?edit", "dc1/acls/roles/a?edit", "dc1/acls/policies/a?edit",
 		"dc1/queries/a?edit", "dc1/config/a/b?edit", "dc1/intentions/a/b?edit",
@@ -686,9 +686,9 @@ func TestServicesCost(t *testing.T) {
 		code    int
 		most    int
 	}{
-		{2500, false, "", 200, 2},
-		{2500, true, "", 200, 3},
-		{2500, false, rpc.CatalogSummary.Name, 500, 1},
+		{2500, false, "", 200, 3},
+		{2500, true, "", 200, 4},
+		{2500, false, rpc.CatalogSummary.Name, 500, 2},
 	} {
 		w := &world{many: tt.many, name: "web", status: catalog.Warning, earlier: tt.earlier, failing: tt.failing}
 		r := get(serve(t, w, false, Config{}), "/ui/dc1/services")

@@ -31,9 +31,16 @@ export function follow(decorate, shown) {
     else write(old, `No answer since ${clock(lostSince)}.${showsData() ? " This is the last known state." : ""}`);
   }
 
-  function show(html) {
+  // parse shows the alarm of an update, also during an outage, and returns the rest.
+  function parse(html) {
     // It is the agent's own, escaped there, and scripts in it would not run.
     const next = new DOMParser().parseFromString(`<!doctype html><body>${html}`, "text/html").body;
+    morph(document.getElementById("alarm"), next.removeChild(next.firstChild));
+    return next;
+  }
+
+  function show(html) {
+    const next = parse(html);
     decorate(next);
     heldBack = morph(region, next) ? html : null;
     shown();
@@ -55,6 +62,8 @@ export function follow(decorate, shown) {
         seen = answer.headers.get("X-Live");
         if (answer.headers.has("X-Outage")) {
           lostSince ??= new Date(Date.now() - 1000 * answer.headers.get("X-Outage"));
+          heldBack = null;
+          parse(html);
         } else {
           lostSince = null;
           show(html);

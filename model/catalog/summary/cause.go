@@ -103,9 +103,16 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *Cause) int {
-		// "critical" sorts before "warning".
-		return cmp.Or(b.Down.Count-a.Down.Count, cmp.Compare(a.Check.Status, b.Check.Status), b.Affected()-a.Affected())
-	})
+	slices.SortStableFunc(all, (*Cause).Compare)
 	return all
+}
+
+// Compare orders causes by severity: failures by the services that they take down, then warnings, then maintenance.
+func (c *Cause) Compare(o *Cause) int {
+	severity := func(c *Cause) int {
+		var h Health
+		h.Add(OfCheck(c.Check))
+		return h.severity()
+	}
+	return cmp.Or(severity(c)-severity(o), o.Down.Count-c.Down.Count, o.Affected()-c.Affected())
 }

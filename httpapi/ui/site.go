@@ -1,0 +1,277 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/internal/compact"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc"
+)
+
+// probeTimeout bounds the questions to other datacenters, so that an unreachable one does not hold up a page.
+const probeTimeout = 1500 * time.Millisecond
+
+// The states of what the status pages show. They are classes of the style sheet.
+const (
+	broken   = "critical"
+	degraded = "warning"
+	planned  = "maintenance"
+	healthy  = "passing"
+	unknown  = "none"
+)
+
+// rankOf orders states, the worst first.
+func rankOf(state string) int {
+	if i := slices.Index([]string{broken, degraded, planned}, state); i >= 0 {
+		return i
+	}
+	return 3
+}
+
+// badge is a state with the words that show it.
+type badge struct{ State, Text string }
+
+// The texts of the two ways in which a datacenter fails.
+const (
+	noAnswer = "no answer"
+	noQuorum = "no quorum"
+)
+
+// Silent reports whether no server of the datacenter answers.
+func (b badge) Silent() bool { return b.Text == noAnswer }
+
+// NoQuorum reports whether the servers of the datacenter answer, and have no leader.
+func (b badge) NoQuorum() bool { return b.Text == noQuorum }
+
+// site is one datacenter on the status pages.
+type site struct {
+	Name, Link string
+	badge
+	Here, Primary bool
+	Servers       int                   // 0 if not known
+	Members       []rpc.AutopilotServer // sorted by name; nil without a leader or operator:read
+	Tolerance     int                   // how many of the Members may fail
+	Services      *serviceCounts        // nil if not known
+	Wire          wire
+	Status        rpc.DatacenterStatus
+}
+
+// Unhealthy returns the names of the servers that autopilot finds unhealthy.
+func (s *site) Unhealthy() (names []string) {
+	for _, m := range s.Members {
+		if !m.Healthy {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// Worst returns the worst state of the datacenter, its servers and its services.
+func (s *site) Worst() string {
+	switch n := s.Services; {
+	case s.State == broken, n != nil && n.Down.Count > 0:
+		return broken
+	case len(s.Unhealthy()) > 0, n != nil && n.Degraded.Count > 0:
+		return degraded
+	}
+	return s.State
+}
+
+// wire is the connection from the datacenter of the page to another one.
+type wire struct {
+	State, Path string
+	Relayed     bool
+	RTT         time.Duration // 0 if not known
+}
+
+// serviceCounts sums up the services of a datacenter.
+type serviceCounts struct {
+	All            int
+	Down, Degraded summary.Names
+	AtLeast        bool // more services are down than were counted
+	Maintenance    int
+}
+
+// countServices reads the list of services, which has the failing ones first.
+func countServices(c *call) *serviceCounts {
+	q := summary.Query{List: summary.Services, Size: tagsShown}
+	r, err := summarize(c, new(page), q)
+	failing := r.States.Critical + r.States.Warning
+	if r.States.Critical > len(r.Rows) {
+		q.Size = r.States.Critical
+		r, err = summarize(c, new(page), q)
+	}
+	if err != nil {
+		return nil
+	}
+	var down, others []string
+	for _, row := range r.Rows {
+		if row.Health.Down() {
+			down = append(down, row.Name)
+		} else if rankOf(row.State()) <= rankOf(degraded) {
+			others = append(others, row.Name)
+		}
+	}
+	n := &serviceCounts{All: r.Matches, Down: few(down), Degraded: few(others), Maintenance: r.States.Maintenance}
+	n.Degraded.Count, n.AtLeast = max(len(others), failing-len(down)), len(down) == summary.MaxSize && failing > len(down)
+	return n
+}
+
+// federation is the state of all datacenters, as one of them sees it.
+type federation struct {
+	Hub      *site
+	Sites    []*site // all, in the natural order of their names
+	Links    []rpc.ServerLink
+	Problems []rpc.ReportedProblem
+	Server   string // the server that reported the paths; "" if none did
+	Denied   bool   // the token may not read the paths
+}
+
+// readFederation returns the datacenters with the states that the condition has. The hub is the datacenter of the address.
+// If that is silent, the Datacenters pages show the view of the agent's datacenter.
+func readFederation(c *call) *federation {
+	f, own := new(federation), c.Settings().Datacenter
+	hub, names := c.dc, c.datacenters(c)
+	if c.condition.silent(hub) && c.section() == "datacenters" || !slices.Contains(names, hub) {
+		hub = own
+	}
+	compact.Sort(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
+	for _, name := range names {
+		s := &site{Name: name, Link: c.link(c.dc, "datacenters", name), Here: name == hub, badge: badgeOf(c.condition.of(name))}
+		if name == own {
+			s.badge = badge{healthy, "ok"}
+			if c.condition.leaderless {
+				s.badge = badge{broken, noQuorum}
+			}
+		}
+		if s.Here {
+			f.Hub = s
+		}
+		f.Sites = append(f.Sites, s)
+	}
+	return f
+}
+
+// badgeOf returns the zero value for an unknown state.
+func badgeOf(r rpc.RemoteState) badge {
+	switch {
+	case r.State == "":
+		return badge{}
+	case r.State == rpc.StateOK:
+		return badge{healthy, "ok"}
+	case r.State != rpc.StateLost:
+		return badge{degraded, string(r.State)}
+	case r.Connected:
+		return badge{broken, "lost"}
+	}
+	return badge{broken, noAnswer}
+}
+
+// worst returns up to n of the sites. It prefers the hub and those in trouble, and keeps their order.
+func (f *federation) worst(n int) []*site {
+	ranked := slices.Clone(f.Sites)
+	compact.SortStable(ranked, func(a, b *site) int { return cmp.Or(boolFirst(a.Here, b.Here), rankOf(a.State)-rankOf(b.State)) })
+	ranked = ranked[:min(n, len(ranked))]
+	return slices.DeleteFunc(slices.Clone(f.Sites), func(s *site) bool { return !slices.Contains(ranked, s) })
+}
+
+// inspect adds the paths, and the servers and services of the given sites. All calls run at once, and a failed one only leaves
+// its facts out.
+func (f *federation) inspect(c *call, pg *page, sites []*site) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
+	defer cancel()
+	operator := c.allowed(acl.Operator, "", acl.Read)
+	var wg sync.WaitGroup
+	for _, s := range sites {
+		if !c.condition.silent(s.Name) {
+			wg.Go(func() { s.inspect(c.with(ctx).in(s.Name), operator) })
+		}
+	}
+	var paths *rpc.FederationOverviewReply
+	if f.Denied = !operator; operator && len(f.Sites) > 1 {
+		longer, cancel := context.WithTimeout(c.r.Context(), rpc.OverviewWait+conditionTimeout)
+		defer cancel()
+		paths, _ = rpc.Call(longer, c.Caller, rpc.FederationOverview, &rpc.FederationOverviewRequest{Target: c.in(f.Hub.Name).target()})
+	}
+	wg.Wait()
+	pg.waited += time.Since(began)
+	statuses := map[string]rpc.DatacenterStatus{}
+	if paths != nil {
+		f.Server, f.Links, f.Problems = paths.Server, paths.Links, paths.Problems
+		compact.SortStable(f.Links, func(a, b rpc.ServerLink) int { return boolFirst(!a.Up, !b.Up) })
+		for _, dc := range paths.Datacenters {
+			statuses[dc.Datacenter] = dc
+		}
+	}
+	for _, s := range f.Sites {
+		s.Status, s.Primary = statuses[s.Name], paths != nil && paths.Primary == s.Name
+		if !s.Here {
+			s.Wire = f.wireTo(s)
+		}
+	}
+}
+
+func (s *site) inspect(c *call, operator bool) {
+	ctx := c.r.Context()
+	if s.State != healthy && !s.NoQuorum() {
+		switch out, err := rpc.Call(ctx, c.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: c.target()}); {
+		case errors.Is(err, fault.Invalid): // a followed datacenter supports only catalog reads
+			s.badge, operator = badge{unknown, "followed"}, false
+		case err != nil:
+			s.badge = badge{broken, noAnswer}
+			return
+		case out.Leader == "":
+			s.badge = badge{broken, noQuorum}
+		case s.State == "":
+			s.badge = badge{healthy, "ok"}
+		}
+	}
+	s.Services = countServices(c)
+	if operator && s.State != broken {
+		in := &rpc.AutopilotRequest{ReadOptions: c.current()}
+		if out, err := rpc.Call(ctx, c.Caller, rpc.AutopilotState, in); err == nil {
+			s.Members = slices.Collect(maps.Values(out.Servers))
+			compact.Sort(s.Members, func(a, b rpc.AutopilotServer) int { return cmp.Compare(a.Name, b.Name) })
+			s.Servers, s.Tolerance = len(s.Members), out.FailureTolerance
+		}
+	}
+}
+
+func (f *federation) wireTo(s *site) wire {
+	w, down, all := wire{State: healthy, Path: string(s.Status.Path)}, 0, 0
+	if s.Status.RTT != nil {
+		w.RTT = *s.Status.RTT
+	}
+	for _, l := range f.Links {
+		if l.Datacenter == s.Name {
+			if all++; !l.Up {
+				down++
+			}
+		}
+	}
+	switch path := s.Status.Path; {
+	case path == rpc.PathNone, path == "" && s.Silent():
+		return wire{State: broken, Path: "down"}
+	case path == "" && s.State == "":
+		return wire{State: unknown, Path: "unknown"}
+	case path == "":
+		w.Path = "up"
+	case path == rpc.PathRelayed:
+		w.Path, w.Relayed = "relayed by "+s.Status.ViaDatacenter, true
+	case path == rpc.PathForwarded:
+		w.Relayed = true
+	}
+	if down > 0 {
+		w.State, w.Path = degraded, text(down)+" of "+count(all, "link")+" down"
+	}
+	return w
+}

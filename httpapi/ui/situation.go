@@ -1,0 +1,219 @@
+package ui
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/compact"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc"
+)
+
+// situation turns the facts of the overview into its headline and tiles.
+type situation struct {
+	call *call
+	*federation
+	*overviewData
+	voters      int
+	dead        []string // the voters that are down
+	drains      []*catalog.Drain
+	knowsDrains bool
+}
+
+// finding is something that the reader should know, in plain words.
+type finding struct{ State, Title, Text, Link, Action string }
+
+// tile is one figure of the status strip.
+type tile struct{ State, Label, Value, Text, Link string }
+
+// readVoters asks any server, so that it works without a leader.
+func (s *situation) readVoters(c *call) {
+	if c.allowed(acl.Operator, "", acl.Read) {
+		in := &rpc.RaftConfigurationRequest{ReadOptions: c.options()}
+		if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.RaftConfiguration, in); err == nil {
+			s.voters, s.dead = votersOf(out, s.Hub.Unhealthy())
+		}
+	} else if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: c.target()}); err == nil {
+		s.voters = len(out.Peers)
+	}
+	s.Hub.Servers = cmp.Or(s.Hub.Servers, s.voters)
+}
+
+// naming returns a sentence such as "Service web is down" or "3 services are down".
+func naming(noun string, names summary.Names, one, many string) string {
+	if names.Count == 1 && len(names.First) == 1 {
+		return strings.ToUpper(noun[:1]) + noun[1:] + " " + shorten(names.First[0], shortText) + " " + one
+	}
+	return text(names.Count) + " " + noun + "s " + many
+}
+
+// listing joins the first names of a list.
+func listing(names summary.Names) string {
+	list := shorten(strings.Join(names.First, ", "), shortText)
+	if names.More() > 0 {
+		list += " and " + text(names.More()) + " more"
+	}
+	return list
+}
+
+// elsewhere returns the names of the other datacenters that match.
+func (s *situation) elsewhere(match func(*site) bool) summary.Names {
+	var names []string
+	for _, dc := range s.Sites {
+		if !dc.Here && match(dc) {
+			names = append(names, dc.Name)
+		}
+	}
+	return few(names)
+}
+
+// findings returns what is wrong or planned, the worst first, or else one finding that says so.
+func (s *situation) findings() (all []finding) {
+	to := func(section string) string { return s.call.link(s.call.dc, section) }
+	here, services := shorten(s.call.dc, shortText), cmp.Or(s.Hub.Services, new(serviceCounts))
+	if s.Hub.NoQuorum() {
+		f := finding{broken, "Quorum is lost in " + here, "There is no leader, so all writes fail. DNS answers with the last known state.",
+			to("servers"), "How to recover"}
+		if len(s.dead) > 0 {
+			f.Text = "Servers that are down: " + listing(few(s.dead)) + ". " + f.Text
+		}
+		all = append(all, f)
+	}
+	if lost := s.elsewhere(func(dc *site) bool { return dc.State == broken && !dc.NoQuorum() }); lost.Count > 0 {
+		all = append(all, finding{broken, naming("datacenter", lost, "is down or cut off", "are down or cut off"),
+			"There are no current names from " + listing(lost) + ". Failover goes to other datacenters.", to("datacenters"), "See the links"})
+	}
+	if lost := s.elsewhere(func(dc *site) bool { return dc.NoQuorum() }); lost.Count > 0 {
+		all = append(all, finding{broken, "Quorum is lost in " + listing(lost), "There is no leader, so all writes fail there.",
+			s.call.link(lost.First[0], "servers"), "How to recover"})
+	}
+	if n := services.Down; n.Count > 0 {
+		all = append(all, s.about(broken, n, "is down", "are down", "There is no healthy instance in "+here+" of "))
+	}
+	if len(s.dead) > 0 && s.Hub.State != broken {
+		all = append(all, finding{degraded, naming("server", few(s.dead), "is unhealthy", "are unhealthy"),
+			"The other servers have a leader, so writes work.", to("servers"), "See the servers"})
+	}
+	if slow := s.elsewhere(func(dc *site) bool { return dc.State == degraded }); slow.Count > 0 || len(s.Problems) > 0 {
+		f := finding{degraded, naming("datacenter", slow, "is not steady", "are not steady"),
+			"The names of " + listing(slow) + " are stale, or were until a moment ago.", to("datacenters"), "See the links"}
+		if len(s.Problems) > 0 {
+			f.Title, f.Text = "The federation has "+count(len(s.Problems), "problem"), shorten(s.Problems[0].String(), outputShort)
+		}
+		all = append(all, f)
+	}
+	if n := services.Degraded; n.Count > 0 {
+		all = append(all, s.about(degraded, n, "is degraded", "are degraded", "Some checks fail or warn for "))
+	}
+	if len(all) == 0 && slices.ContainsFunc(s.Groups, func(g *causeGroup) bool { return g.State != planned }) {
+		all = append(all, finding{degraded, "A check fails", "The causes are listed below.", to("nodes"), "See the nodes"})
+	}
+	if there := s.elsewhere(func(dc *site) bool { return dc.Services != nil && dc.Services.Down.Count > 0 }); there.Count > 0 {
+		all = append(all, finding{degraded, "Services are down in " + listing(there), "They have no healthy instance there.",
+			s.call.link(there.First[0], "overview"), "See the causes"})
+	}
+	if len(s.drains) > 0 {
+		what := shorten(s.drains[0].Selection(), shortText)
+		f := finding{planned, strings.ToUpper(what[:1]) + what[1:] + " is drained",
+			"This is planned. Lookups go to other instances until the drain ends.", to("drains"), "See the drains"}
+		if len(s.drains) > 1 {
+			f.Title = text(len(s.drains)) + " drains are active"
+		} else if len(s.drains[0].NodeMeta) > 0 {
+			f.Title = "Drained: " + what
+		}
+		all = append(all, f)
+	}
+	switch {
+	case len(all) > 0:
+		return all
+	case s.Partial:
+		return []finding{{State: unknown, Title: "No failure in sight", Text: "No check that your token may read fails."}}
+	case len(s.Groups) > 0:
+		return []finding{{State: healthy, Title: "All is well", Text: "Nothing fails in " + here + ". Some maintenance is going on."}}
+	}
+	return []finding{{State: healthy, Title: "All is well", Text: "Every check in " + here + " passes."}}
+}
+
+// about returns a finding about services.
+func (s *situation) about(state string, n summary.Names, one, many, why string) finding {
+	f := finding{state, naming("service", n, one, many), why + listing(n) + ".", s.call.link(s.call.dc, "services"), "See the services"}
+	if n.Count == 1 && len(n.First) == 1 {
+		f.Link, f.Action = s.call.link(s.call.dc, "services", n.First[0]), "See the service"
+	}
+	if state == broken && s.Hub.Services.AtLeast {
+		f.Title = "At least " + f.Title
+	}
+	return f
+}
+
+// tiles returns the status strip, the worst first.
+func (s *situation) tiles() []tile {
+	to := func(section string) string { return s.call.link(s.call.dc, section) }
+	quorum := tile{healthy, "Quorum", "OK", "needs " + text(s.voters/2+1) + " of " + count(s.voters, "server"), to("servers")}
+	switch {
+	case s.Hub.NoQuorum():
+		quorum.State, quorum.Value, quorum.Text = broken, "Lost", "writes fail"
+		if len(s.dead) > 0 {
+			quorum.Text = text(len(s.dead)) + " of " + count(s.voters, "server") + " down"
+		}
+	case s.voters == 0:
+		quorum.State, quorum.Value, quorum.Text = unknown, "–", "not known"
+	case s.Hub.Members != nil:
+		quorum.Value, quorum.Text = text(s.voters-len(s.dead))+" of "+text(s.voters), "servers; "+text(s.Hub.Tolerance)+" may fail"
+		if s.Hub.Tolerance == 0 {
+			quorum.Text = "servers; none may fail"
+		}
+		if len(s.dead) > 0 {
+			quorum.State = degraded
+		}
+	}
+
+	sites := tile{healthy, "Datacenters", text(len(s.Sites)), "all reachable", to("datacenters")}
+	if lost := s.elsewhere(func(dc *site) bool { return dc.State == broken }); lost.Count > 0 {
+		sites.State, sites.Value, sites.Text = broken, text(lost.Count)+" lost", listing(lost)
+	} else if len(s.Problems) > 0 {
+		sites.State, sites.Text = degraded, count(len(s.Problems), "problem")
+	} else if slow := s.elsewhere(func(dc *site) bool { return dc.State == degraded }); slow.Count > 0 {
+		sites.State, sites.Text = degraded, text(slow.Count)+" not steady"
+	} else if s.elsewhere(func(dc *site) bool { return dc.State == "" }).Count > 0 {
+		sites.State, sites.Text = unknown, "not all were asked"
+	}
+
+	services := tile{unknown, "Services", "–", "not known", to("services")}
+	switch n := s.Hub.Services; {
+	case n == nil:
+	case n.Down.Count > 0:
+		services.State, services.Value, services.Text = broken, text(n.Down.Count)+" down", "of "+text(n.All)
+		if n.Degraded.Count > 0 {
+			services.Text += "; " + text(n.Degraded.Count) + " degraded"
+		}
+	case n.Degraded.Count > 0:
+		services.State, services.Value, services.Text = degraded, text(n.Degraded.Count)+" degraded", "of "+text(n.All)+"; none down"
+	case s.Hub.State == broken:
+		services.Value, services.Text = text(n.All), "last known state"
+	case s.Partial:
+		services.Value, services.Text = text(n.All), "that you may read"
+	case n.Maintenance > 0:
+		services.State, services.Value, services.Text = healthy, text(n.All), text(n.Maintenance)+" with maintenance"
+	default:
+		services.State, services.Value, services.Text = healthy, text(n.All), "all healthy"
+	}
+
+	drains := tile{unknown, "Drains", "0", "none active", to("drains")}
+	if !s.knowsDrains {
+		drains.Value, drains.Text = "–", "not known"
+	} else if n := len(s.drains); n > 0 {
+		drains.State, drains.Value, drains.Text = planned, text(n)+" active", shorten(s.drains[0].Selection(), shortText)
+	}
+
+	queries := tile{unknown, "DNS queries", s.call.queryRate(), "a second, this agent", to("dns")}
+	if queries.Value == "" {
+		queries.Value, queries.Text = "–", "not known"
+	}
+	all := []tile{quorum, sites, services, drains, queries}
+	compact.SortStable(all, func(a, b tile) int { return rankOf(a.State) - rankOf(b.State) })
+	return all
+}

@@ -1,0 +1,177 @@
+package ui
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc"
+)
+
+// federated returns a world with n datacenters. dc7 is dead, dc5 is relayed, and one of the two links to dc3 is down.
+func federated(n int, prefix string) *world {
+	return &world{many: 3, name: "web", status: catalog.Passing, edit: func(reply any) error {
+		for i := 1; i <= n; i++ {
+			name := fmt.Sprint(prefix, i)
+			if i == 1 {
+				name = "dc1"
+			}
+			dc := rpc.DatacenterStatus{Datacenter: name, State: rpc.StateOK, Path: rpc.PathDirect, RTT: new(time.Duration(i) * 3 * time.Millisecond)}
+			switch i {
+			case 3:
+				dc.Path = rpc.PathLink
+			case 5:
+				dc.Path, dc.ViaDatacenter = rpc.PathRelayed, prefix+"2"
+			case 7:
+				dc.State, dc.Path, dc.RTT = rpc.StateLost, rpc.PathNone, nil
+			}
+			switch out := reply.(type) {
+			case *rpc.DatacentersReply:
+				out.Datacenters = append(out.Datacenters[:i-1], name)
+			case *rpc.LeaderReply:
+				if i > 1 {
+					out.Remote = append(out.Remote, rpc.RemoteState{Datacenter: name, State: dc.State, Connected: i != 7})
+				}
+			case *rpc.AutopilotStateReply:
+				out.Servers = map[string]rpc.AutopilotServer{"a": {Healthy: true}, "b": {Healthy: true}, "c": {Healthy: true}}
+			case *rpc.FederationOverviewReply:
+				out.Server, out.Primary, out.Datacenters = "server-1", "dc1", append(out.Datacenters, dc)
+				if i == 3 {
+					out.Links = []rpc.ServerLink{
+						{LocalServer: "server-1", Link: rpc.Link{Datacenter: name, Server: "hub-1", Address: "192.0.2.1:8300", Up: true, RTT: *dc.RTT}},
+						{LocalServer: "server-1", Link: rpc.Link{Datacenter: name, Server: "hub-2", Address: "192.0.2.2:8300"}},
+					}
+					out.Problems = []rpc.ReportedProblem{{FederationProblem: rpc.FederationProblem{Datacenter: name, Text: "the link is down"}}}
+				}
+			}
+		}
+		return nil
+	}}
+}
+
+func wordsOf(page string) string {
+	return strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, " ")), " ")
+}
+
+func TestFederationPicture(t *testing.T) {
+	for _, tt := range []struct {
+		n, drawn int
+		prefix   string
+	}{{7, 7, "dc"}, {100, 100, "dc"}, {300, 64, "dc"}, {100, 7, evil}} {
+		h := serve(t, federated(tt.n, tt.prefix), false, Config{})
+		page := get(h, "/ui/dc1/datacenters").Body.String()
+		if got := strings.Count(page, `<a class="site `); got < tt.drawn || len(page) > 100<<10 || strings.Contains(page, "<script>alert") {
+			t.Errorf("%+v: %d datacenters in %d bytes", tt, got, len(page))
+		}
+		if tt.prefix == evil {
+			continue
+		}
+		for _, want := range []string{"direct 6.00 ms dc2", "1 of 2 links down 9.00 ms dc3", "relayed by dc2 15 ms dc5", "down dc7 no answer", "hub-2 in dc3 down"} {
+			if !strings.Contains(wordsOf(page), want) {
+				t.Errorf("%+v: no %q in %.2000s", tt, want, wordsOf(page))
+			}
+		}
+	}
+}
+
+func TestAlarmOnEveryPage(t *testing.T) {
+	lost := serve(t, federated(7, "dc"), true, Config{})
+	leaderless := serve(t, &world{many: 3, name: "web", edit: func(reply any) error {
+		switch out := reply.(type) {
+		case *rpc.LeaderReply:
+			out.Leader = ""
+		case *rpc.AutopilotStateReply:
+			t.Error("a page waits for a leader that does not exist")
+		}
+		return nil
+	}}, true, Config{})
+	for _, path := range everyPage("web") {
+		if path == "web/services" { // it is asked for as a datacenter
+			continue
+		}
+		if page := wordsOf(get(lost, "/ui/"+path).Body.String()); !strings.Contains(page, "Datacenter dc7 is") {
+			t.Errorf("%s hides the lost datacenter: %.500s", path, page)
+		}
+		if path == "dc1/datacenters" || path == "dc1/overview" { // they ask the other datacenters, which have the same fake
+			continue
+		}
+		if page := wordsOf(get(leaderless, "/ui/"+path).Body.String()); !strings.Contains(page, "Quorum is lost in dc1. All writes fail") {
+			t.Errorf("%s hides the lost quorum: %.500s", path, page)
+		}
+	}
+}
+
+// TestAlarmWakesLivePage checks a page whose own data do not change.
+func TestAlarmWakesLivePage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dies := time.Now().Add(10 * time.Second)
+		h := serve(t, &world{many: 1, name: "web", edit: func(reply any) error {
+			if out, ok := reply.(*rpc.LeaderReply); ok && time.Now().After(dies) {
+				out.Remote = []rpc.RemoteState{{Datacenter: "dc2", State: rpc.StateLost}}
+			}
+			return nil
+		}}, false, Config{})
+		r := get(h, "/ui/dc1/services?.live="+get(h, "/ui/dc1/services?.live=new").Header().Get("X-Live"))
+		if r.Code != http.StatusOK || !strings.Contains(wordsOf(r.Body.String()), "dc2 is lost") || time.Since(dies) > 2*serversInterval {
+			t.Errorf("%d after %s: %.300s", r.Code, time.Since(dies), r.Body)
+		}
+	})
+}
+
+// TestStatusOfEarlierServers checks servers that report neither remote states, paths nor summaries.
+func TestStatusOfEarlierServers(t *testing.T) {
+	h := serve(t, &world{many: 2, name: "web", status: catalog.Critical, earlier: true, failing: rpc.FederationOverview.Name}, false, Config{})
+	for path, want := range map[string]string{"overview": "dc2 ok", "datacenters": "did not report the paths", "datacenters/dc2": "dc2 ok"} {
+		if r := get(h, "/ui/dc1/"+path); r.Code != http.StatusOK || !strings.Contains(wordsOf(r.Body.String()), want) {
+			t.Errorf("%s: %d %s", path, r.Code, wordsOf(r.Body.String()))
+		}
+	}
+}
+
+func TestOutageHasNoTransportError(t *testing.T) {
+	for _, kind := range []fault.Kind{fault.NoRoute, fault.NoLeader} {
+		if p, _ := problemOf(fault.Newf(kind, "rpc error: code = Unavailable")); !p.Outage || strings.Contains(p.Text, "rpc") {
+			t.Errorf("%v: %+v", kind, p)
+		}
+	}
+}
+
+func TestGroupCauses(t *testing.T) {
+	var causes []*summary.Cause
+	for _, c := range []catalog.Check{
+		{Node: "a", CheckID: catalog.NodeMaintenance, Status: catalog.Critical, Notes: "kernel"},
+		{Node: "a", ServiceID: "web", ServiceName: "web", Status: catalog.Warning, Output: "refused"},
+		{Node: "a", ServiceID: "db", ServiceName: "db", Status: catalog.Critical, Output: "refused"},
+		{Node: "b", ServiceID: "api", ServiceName: "api", Status: catalog.Critical, Output: "refused\n"},
+		{Node: "c", CheckID: "disk", Status: catalog.Critical},
+		{Node: "d", CheckID: "disk", Status: catalog.Critical},
+	} {
+		causes = append(causes, &summary.Cause{Check: &c, Nodes: few([]string{c.Node})})
+	}
+	got := ""
+	for _, g := range groupCauses(causes) {
+		got += fmt.Sprint(g.State, g.Services.First, g.Nodes.First, "; ")
+	}
+	if want := "critical[api db] [a b]; critical[] [c]; critical[] [d]; warning[web] [a]; maintenance[] [a]; "; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestVotersOf(t *testing.T) {
+	for statuses, want := range map[[3]string]string{{"alive", "failed", ""}: "3 [b c:8300]", {}: "3 []"} {
+		raft := &rpc.RaftConfigurationReply{Servers: []*rpc.RaftServer{{Node: "replica"}}}
+		for i, name := range []string{"a", "b", "c"} {
+			raft.Servers = append(raft.Servers, &rpc.RaftServer{Node: name, Address: name + ":8300", Voter: true, Status: statuses[i]})
+		}
+		if got := fmt.Sprint(votersOf(raft, nil)); got != want {
+			t.Errorf("%q: %s", statuses, got)
+		}
+	}
+}
