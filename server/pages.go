@@ -90,6 +90,11 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || c.Service == "" && hosts[c.Node]) &&
 				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
 		})
+		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) { // a dry run of the ACLs must not report this, since nothing is refused
+			for i, c := range out.Changes {
+				out.Changes[i] = c.By("")
+			}
+		}
 		return 0, nil
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/mesh/authority"
+	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -222,6 +223,9 @@ func (s *Server) Call(ctx context.Context, name string, in, out any) error {
 	m, ok := s.handlers[name]
 	if !ok {
 		return fault.Newf(fault.NotFound, "this server does not know the operation %q; it may run an older version than the caller", name)
+	}
+	if s.cfg.ACL.Enabled && rpc.ReadOf(in) == nil {
+		ctx = history.WithAuthor(ctx)
 	}
 	return m(ctx, in, out)
 }

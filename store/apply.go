@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/history"
 	"consul.internal/store/fsm"
 )
 
@@ -92,6 +93,7 @@ func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, bod
 	if !ok {
 		return nil, 0, fault.Newf(fault.Unknown, "bug: raft returned %T instead of the result of a write; please report this", f.Response())
 	}
+	s.state.History().Attribute(f.Index(), history.AuthorOf(ctx))
 	return r.Value, f.Index(), r.Err
 }
 

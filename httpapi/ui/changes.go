@@ -2,10 +2,12 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -17,12 +19,32 @@ type changesData struct {
 	Spans, Kinds []choice
 	Rows         []changeRow
 	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
+	Tokens       bool      // the reader may see which tokens made the changes
+}
+
+// read asks the leader if the tokens are wanted, because only it knows them. Otherwise, or if that fails, any server answers.
+func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.HistoryReply, error) {
+	if d.Tokens && (!c.condition.leaderless || c.dc != c.Settings().Datacenter) {
+		ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
+		defer cancel()
+		in.ReadOptions = c.current()
+		if out, err := rpc.Call(ctx, c.Caller, rpc.HistoryList, new(in)); err == nil {
+			return out, nil
+		}
+	}
+	in.ReadOptions = c.options()
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &in)
+	pg.Leaderless = err == nil && out.Consistency == rpc.Stale && !out.KnownLeader
+	return out, err
 }
 
 type changeRow struct {
 	*history.Change
 	Title, Link string
 }
+
+// Token returns the beginning of the accessor ID of the token that made the change.
+func (r changeRow) Token() string { return shortAccessor(r.Accessor) }
 
 // choices builds the options of a drop-down menu from alternating values and titles.
 func choices(chosen string, pairs ...string) (all []choice) {
@@ -49,8 +71,9 @@ func changes(c *call, pg *page) error {
 			"token", "tokens", "policy", "policies", "role", "roles"),
 	}
 	pg.Data = d
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &rpc.HistoryRequest{
-		ReadOptions: c.options(), Last: last, Kind: history.Kind(kind),
+	d.Tokens = c.Settings().ACLs && c.allowed(acl.ACL, "", acl.Read)
+	out, err := d.read(c, pg, rpc.HistoryRequest{
+		Last: last, Kind: history.Kind(kind),
 		Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
 	})
 	if errors.Is(err, fault.NotFound) {

@@ -51,10 +51,15 @@ type Change struct {
 	// From and To are a check's old and new status, or "" where the check does not exist.
 	From, To catalog.Status
 	Detail   string
+	// Accessor is the accessor ID of the token that made the change. Only the server that was the leader then knows it.
+	Accessor string `cbor:",omitempty"`
+	// Entry is the index of the log entry that made the change, or 0 if that is not known. Committed is that of the
+	// last entry in the same transaction.
+	Entry, Committed uint64 `cbor:"-" json:"-"`
 }
 
 // size estimates the memory retained by c, in bytes.
 func (c *Change) size() int {
-	const fixed = 200
+	const fixed = 232
 	return fixed + len(c.ID) + len(c.Name) + len(c.Node) + len(c.Service) + len(c.Detail)
 }

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/state"
@@ -225,6 +226,7 @@ func (r *Authorizer) Filter(ctx context.Context, t rpc.Target) (*Filter, error) 
 	if err != nil {
 		return nil, err
 	}
+	history.SetAuthor(ctx, b.Token.AccessorID)
 	who := b.principal()
 	if r.cfg.WouldDeny != nil && who.DefaultAllow() {
 		who = who.DryRun(func(p acl.Permission) { r.cfg.WouldDeny(ctx, b.Token.AccessorID, p) })

@@ -31,10 +31,41 @@ func (t *Txn) recordHistory() {
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
 				c, listed := describe(exported(before), exported(after))
+				c.Entry, c.Committed = t.index, t.index
+				if t.several {
+					c.Entry = modifyIndex(after)
+				}
 				t.s.history.Record(t.s.Index()+1, c, listed)
 			}
 		}
 	}
+}
+
+// modifyIndex returns the index of the log entry that wrote a record. It returns 0 for a deletion, and for a drain.
+func modifyIndex(rec any) uint64 {
+	switch r := rec.(type) {
+	case *catalog.Check:
+		return r.ModifyIndex
+	case *serviceRow:
+		return r.Service.ModifyIndex
+	case *catalog.Node:
+		return r.ModifyIndex
+	case *kv.Entry:
+		return r.ModifyIndex
+	case *kv.Session:
+		return r.ModifyIndex
+	case *configentry.Entry:
+		return r.ModifyIndex
+	case *prepared.Query:
+		return r.ModifyIndex
+	case *acl.Token:
+		return r.ModifyIndex
+	case *acl.Policy:
+		return r.ModifyIndex
+	case *acl.Role:
+		return r.ModifyIndex
+	}
+	return 0
 }
 
 // exported converts an internal record to a type that describe understands.

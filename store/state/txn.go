@@ -13,6 +13,7 @@ import (
 // Txn is a write transaction for one log entry, or for several consecutive entries (see Next). Commit
 // applies all of its changes, and Abort discards them.
 type Txn struct {
+	several  bool // the transaction has more than one log entry
 	newEpoch bool // the feed gets a batch even if no name changes
 
 	s *State
@@ -89,7 +90,7 @@ func (s *State) Begin(index uint64) *Txn {
 // entry had its own transaction.
 func (t *Txn) Next(index uint64) {
 	t.endEntry()
-	t.index = index
+	t.index, t.several = index, true
 }
 
 // endEntry finishes the current log entry. Writing the index rows is deferred unless there are new
