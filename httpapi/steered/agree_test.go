@@ -21,8 +21,8 @@ import (
 	"consul.internal/view"
 )
 
-// TestAllAgree checks in random worlds that ?steered, SRV weights, the frequency of A answers and explanations have the same
-// shares, that these add up to 1, and that a name with a healthy instance is never empty.
+// TestAllAgree checks in random worlds that ?steered, SRV weights, the frequency of A answers, explanations and surveys have
+// the same shares, that these add up to 1, and that a name with a healthy instance is never empty.
 func TestAllAgree(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range harness.Size[uint64](100, 1000) {
@@ -157,6 +157,17 @@ func (w *world) check() (kinds []string) {
 	z := zone.New(zone.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, rand.Shuffle)
 	srv := z.Answer(t.Context(), z.Parse(name), dns.TypeSRV)
 	e, explained := explain("SRV")
+	survey := w.h.Survey(t.Context(), SurveyRequest{Service: "web", Datacenter: "dc1"})
+	surveyed := func(weighted bool) map[string]float64 {
+		shares := map[string]float64{}
+		for _, s := range survey.Shares(weighted) {
+			shares[s.Instance.Service.Address] = s.Share
+		}
+		return shares
+	}
+	if (len(survey.Used) == 0) != (len(got.entries) == 0) {
+		t.Errorf("the survey uses %d targets, and ?steered has %d instances", len(survey.Used), len(got.entries))
+	}
 	if len(got.entries) == 0 {
 		want := map[string]int{"": dns.RcodeNameError, "503": dns.RcodeServerFailure}[got.text]
 		if w.mustAnswer() || srv.Rcode != want || e.Status != dns.RcodeToString[want] || want == 0 {
@@ -176,6 +187,7 @@ func (w *world) check() (kinds []string) {
 		}
 	}
 	w.same("the sum of the shares", map[string]float64{"": sum(shares)}, map[string]float64{"": 1}, exactly)
+	w.same("the shares of the survey", surveyed(true), shares, exactly)
 	if w.policy != nil || w.drained {
 		w.same("the shares that are explained for SRV", explained, shares, exactly)
 	}
@@ -190,6 +202,7 @@ func (w *world) check() (kinds []string) {
 	if w.policy.Weighted {
 		w.same("the shares that are explained for A", explained, shares, exactly)
 	}
+	w.same("the shares of the survey for A", surveyed(w.policy.Weighted), explained, exactly)
 	w.checkFrequency(z, z.Parse(name), explained)
 	return kinds
 }

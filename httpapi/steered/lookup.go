@@ -71,6 +71,13 @@ func (l *lookup) readable() *view.Service {
 	return f.Readable(l.found)
 }
 
+// restrict is like readable, and also notes whether something was left out.
+func (l *lookup) restrict() *view.Service {
+	svc := l.readable()
+	l.filtered = l.filtered || l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances))
+	return svc
+}
+
 // equal reports whether two lookups of a service lead to the same shares.
 func (l *lookup) equal(o lookup) bool {
 	switch {

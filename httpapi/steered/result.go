@@ -54,8 +54,7 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	n.Source = func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
 		reading(q.subject(service))
 		l := h.lookUp(ctx, q, datacenter, service)
-		svc := l.readable()
-		l.filtered = l.filtered || l.found != nil && (svc == nil || len(svc.Instances) < len(l.found.Instances))
+		svc := l.restrict()
 		mu.Lock()
 		defer mu.Unlock()
 		if !errors.Is(ctx.Err(), context.Canceled) { // else an earlier target has decided
