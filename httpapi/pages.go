@@ -22,6 +22,9 @@ func (s *Server) pages() []edge.Route {
 	if s.deps.Local != nil {
 		deps.Local = s.deps.Local
 	}
+	if s.deps.Steered != nil {
+		deps.Shares = s.deps.Steered
+	}
 	routes, err := ui.Routes(cfg.Pages, deps)
 	if err != nil {
 		s.log.Error("could not load the web pages; the HTTP API works without them", zap.Error(err))

@@ -67,6 +67,7 @@ type Deps struct {
 	Counts dnsnames.Counters  // optional
 	Local  Local              // optional
 	Proxy  proxy.Reporter     // optional
+	Shares Surveyor           // optional
 	Log    *zap.Logger
 	// Blocked reports whether the configuration blocks a path of the HTTP API. Optional.
 	Blocked func(path string) bool

@@ -75,18 +75,20 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 	s := &drainsSection{DC: c.dc, Service: service, Back: c.r.URL.EscapedPath()}
 	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()},
 		func(o *rpc.DrainListReply) *rpc.ReadMeta { return &o.ReadMeta })
-	switch fault.Of(err) {
-	case fault.Denied:
-		s.Note = "Your token needs operator:read to list drains."
-	case fault.NotFound:
-		s.Note = "Drains need release 0.3.0 on all servers of " + c.dc + "."
-	default:
-		s.Note = "The drains are not known, because " + c.dc + " does not answer."
-	}
 	if err != nil {
+		switch p, _ := problemOf(err); {
+		case p.Denied:
+			s.Note = "Your token needs operator:read to list drains."
+		case p.Outage:
+			s.Note = "The drains are not known, because " + c.dc + " does not answer."
+		case errors.Is(err, fault.NotFound):
+			s.Note = "Drains need release 0.3.0 on all servers of " + c.dc + "."
+		default:
+			s.Note = "The drains could not be read: " + shorten(p.Text, outputShort)
+		}
 		return s
 	}
-	s.Note, s.MayWrite = "", c.allowed(acl.Operator, "", acl.Write)
+	s.MayWrite = c.allowed(acl.Operator, "", acl.Write)
 	for _, d := range out.Drains {
 		switch {
 		case service != "" && !(d.Affects(service) && slices.ContainsFunc(instances, d.Covers)):

@@ -137,6 +137,8 @@ func (a *app) post(c *call) (any, error) {
 		return changeDrain(c)
 	case c.section() == "sessions":
 		return endSession(c)
+	case c.section() == "services" && c.part(2) == "routing":
+		return savePolicy(c)
 	case c.section() == "nodes", c.section() == "services":
 		return changeMaintenance(c)
 	case c.editor() != nil:

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/httpapi/metricsproxy"
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 
@@ -15,6 +16,7 @@ type serviceData struct {
 	filters
 	pager
 	Name    string
+	Tab     string // the path segment after the name; "" for the summary
 	DNSName string
 	Charts  string // dashboard URL; optional
 	Health  health // counts the instances that match every filter except State
@@ -22,9 +24,28 @@ type serviceData struct {
 	Strip   *strip
 	Rows    []instanceRow
 	Tags    []string
+
+	// Each tab sets some of these.
+	Flow      *flow
+	Drains    *drainsSection
+	Policy    *policyForm
+	Routing   []routingEntry
+	Peers     *servicePeers
+	Elsewhere []serviceThere
 }
 
-// service loads a service's instance list, or a single instance if the URL names one.
+// Tabs returns the tabs of the page. Their paths are those of Consul's pages, where those have one.
+func (d *serviceData) Tabs() []choice {
+	tabs := []choice{
+		{"", "Summary", false}, {"routing", "Routing", false}, {"topology", "Connections", false}, {"elsewhere", "Elsewhere", false},
+	}
+	for i := range tabs {
+		tabs[i].Chosen = tabs[i].Value == d.Tab
+	}
+	return tabs
+}
+
+// service loads a tab of a service's page, or a single instance if the URL names one.
 func service(c *call, pg *page) error {
 	name := c.part(1)
 	pg.Title = name
@@ -33,23 +54,50 @@ func service(c *call, pg *page) error {
 	}
 	pg.samePath = c.at[:2]
 	d := &serviceData{filters: filtersOf(c), Name: name}
+	if slices.ContainsFunc(d.Tabs(), func(t choice) bool { return t.Value != "" && t.Value == c.part(2) }) {
+		d.Tab, pg.samePath = c.part(2), c.at[:3]
+	}
 	pg.Data = d
 	out, err := readLive(c, pg, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: c.options(), Service: name}, instancesMeta)
 	if err != nil {
 		return err
 	}
-	if len(out.Instances) == 0 {
+	if len(out.Instances) == 0 && !leadsOn(c, name) {
 		return missing("This service is not registered in " + c.dc + ", or your token may not read it.")
 	}
 	d.DNSName = c.dnsName(name, "service")
-	c.addDig(pg, d.DNSName, "SRV")
-	c.addCurl(pg, "/v1/health/service/"+name, "pretty")
-	d.Charts = metricsproxy.Link(c.cfg.Dashboard, c.dc, out.Instances[0].Service.Name)
+	if len(out.Instances) > 0 {
+		d.Charts = metricsproxy.Link(c.cfg.Dashboard, c.dc, out.Instances[0].Service.Name)
+	}
+	for _, i := range out.Instances {
+		d.Total.Add(summary.OfInstance(i))
+	}
+	switch d.Tab {
+	case "routing":
+		d.loadRouting(c, pg, out.Instances)
+	case "topology":
+		d.Peers, err = peersOf(c, pg, name)
+	case "elsewhere":
+		d.loadElsewhere(c, pg)
+	default:
+		if d.State == "" { // whoever has chosen a state wants to see those instances
+			d.Flow = flowOf(c, pg, name, out.Instances, nil, wideFlow)
+			d.Drains = readDrains(c, pg, name, out.Instances)
+		}
+		d.loadInstances(c, out.Instances)
+		c.addDig(pg, d.DNSName, "SRV")
+		c.addCurl(pg, "/v1/health/service/"+name, "pretty")
+	}
+	return err
+}
+
+// loadInstances sets the rows of the instances that match the filters.
+func (d *serviceData) loadInstances(c *call, all []*catalog.Instance) {
 	tags := map[string]struct{}{}
+	order := map[*catalog.Instance]string{}
 	var kept []*catalog.Instance
 	var checks []*catalog.Check
-	for _, i := range out.Instances {
-		d.Total.Add(i.Status())
+	for _, i := range all {
 		checks = append(checks, i.Checks...)
 		for _, t := range i.Service.Tags {
 			if len(t) <= shortText {
@@ -60,26 +108,25 @@ func service(c *call, pg *page) error {
 			!matches(d.Search, i.Node.Name, i.Service.ID, i.Service.Address, i.Node.Address, strings.Join(i.Service.Tags, " ")) {
 			continue
 		}
-		d.Health.Add(i.Status())
-		if d.State == "" || stateOf(i.Status()) == d.State {
-			kept = append(kept, i)
+		d.Health.Add(summary.OfInstance(i))
+		if d.State == "" || stateOf(summary.OfInstance(i)) == d.State {
+			kept, order[i] = append(kept, i), summary.Natural(i.Node.Name+" "+i.Service.ID)
 		}
 	}
 	d.Tags = slices.Sorted(maps.Keys(tags))
 	d.Tags = d.Tags[:min(len(d.Tags), metaShown)]
 	slices.SortStableFunc(kept, func(a, b *catalog.Instance) int {
-		return cmp.Or(cmp.Compare(severity(stateOf(a.Status())), severity(stateOf(b.Status()))),
-			cmp.Compare(a.Node.Name, b.Node.Name), cmp.Compare(a.Service.ID, b.Service.ID))
+		return cmp.Or(cmp.Compare(severity(stateOf(summary.OfInstance(a))), severity(stateOf(summary.OfInstance(b)))),
+			cmp.Compare(order[a], order[b]))
 	})
 	kept, d.pager = paginate(c, kept, instancesPerPage)
-	hour := readLastHour(c, name, "")
+	hour := readLastHour(c, d.Name, "")
 	d.Strip = hour.strip(checks, nil)
 	for _, i := range kept {
 		row := instanceOf(i, checksShown, outputShort, false)
 		hour.addStrips(row.Checks)
 		d.Rows = append(d.Rows, row)
 	}
-	return nil
 }
 
 type instanceData struct {

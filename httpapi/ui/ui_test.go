@@ -58,6 +58,7 @@ type world struct {
 	closed    string        // blocked endpoint
 	cost      time.Duration // of a summary
 	summaries int
+	shares    Surveyor              // optional
 	edit      func(reply any) error // optional; changes a reply or makes the call fail
 }
 
@@ -281,7 +282,7 @@ func serve(t *testing.T, w *world, acls bool, cfg Config) http.HandlerFunc {
 		return edge.Settings{Datacenter: "dc1", NodeName: "here", ACLs: acls, KVMaxValueSize: 1000}
 	}}
 	blocked := func(path string) bool { return w.closed != "" && strings.HasPrefix(path, w.closed) }
-	routes, err := Routes(cfg, Deps{Base: base, Blocked: blocked, Events: w, DNS: w, Log: zaptest.NewLogger(t)})
+	routes, err := Routes(cfg, Deps{Base: base, Blocked: blocked, Shares: w.shares, Events: w, DNS: w, Log: zaptest.NewLogger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,6 +333,8 @@ func everyPage(name string) []string {
 		"dc1/config", "dc1/config/" + n + "/" + n, "dc1/events", "dc1/datacenters", "dc1/datacenters/dc2", "dc1/servers", ".login",
 		"dc1/overview", "dc1/changes?node=" + n, "dc1/sessions", "dc1/search?q=" + n, "dc1/mesh", "dc1/intentions?source=a&destination=" + n, "dc1/kv/?q=" + n,
 		"dc1/acls/tester?resource=key&name=" + n, "dc1/acls/tokens?new", "dc1/acls/tokens/a?edit", "dc1/acls/roles/a?edit", "dc1/acls/policies/a?edit",
+		"dc1/drains", "dc1/drains?zone=" + n, "dc1/services/" + n + "/topology", "dc1/services/" + n + "/elsewhere",
+		"dc1/services/" + n + "/routing", "dc1/services/" + n + "/routing?index=1&w1=1&service1=" + n + "&dc1=" + n + "&failover=" + n,
 		"dc1/queries/a?edit", "dc1/config/a/b?edit", "dc1/intentions/a/b?edit",
 		"dc1/services?q=" + url.QueryEscape(name) + "&tag=&state=", "dc1/nothing?q=" + url.QueryEscape(name), n + "/services",
 	}

@@ -27,7 +27,7 @@ export function find(live) {
   for (const [type, delay] of Object.entries({ input: 200, change: 0, submit: 0 })) {
     document.addEventListener(type, (event) => {
       const form = event.target.closest("form[data-find]");
-      if (!form) return;
+      if (!form || event.submitter?.formMethod === "post") return;
       event.preventDefault();
       clearTimeout(timer);
       timer = setTimeout(search, delay, form);

@@ -1,0 +1,378 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/steered"
+	"consul.internal/internal/compact"
+	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/steer"
+)
+
+// Surveyor divides the traffic of a name as this agent's DNS server does.
+type Surveyor interface {
+	Survey(context.Context, steered.SurveyRequest) *steered.Survey
+}
+
+const (
+	// surveyTimeout is how long a diagram waits for a datacenter that this agent has not asked before.
+	surveyTimeout = 500 * time.Millisecond
+	// flowInterval is how often a diagram is updated.
+	flowInterval = 2 * time.Second
+	// flowInstances is the number of instances up to which a diagram names each. More are grouped by their state.
+	flowInstances = 14
+)
+
+// flowState says what a part of a diagram does. It is also the part's CSS class.
+type flowState string
+
+// The states of instances come first, in the order in which a zone lists its groups.
+const (
+	flowServing     flowState = "serving"
+	flowStandby     flowState = "standby"
+	flowDrained     flowState = "drained"
+	flowMaintenance flowState = "maintenance"
+	flowFailing     flowState = "failing"
+	flowLost        flowState = "lost"
+	flowUnknown     flowState = "unknown"
+	flowEmpty       flowState = "empty"
+)
+
+func instanceStates() []flowState {
+	return []flowState{flowServing, flowStandby, flowDrained, flowMaintenance, flowFailing}
+}
+
+// flowNode is the name, a target, a zone, or instances. Its share is the sum of those of its children.
+type flowNode struct {
+	Title, Role string
+	Why, Link   string // only for the table
+	State       flowState
+	Share       float64
+	Depth       int
+
+	instances bool // it stands for one instance, or for several in the same state
+	count     map[flowState]int
+	children  []*flowNode
+}
+
+// Percent returns the share as text.
+func (n *flowNode) Percent() string { return shareText(n.Share) }
+
+func shareText(share float64) string {
+	if share > 0 && share < 0.001 {
+		return "<0.1%"
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", 100*share), ".0") + "%"
+}
+
+// Counts says how many instances below n are in which state, such as "3 healthy, 1 failing".
+func (n *flowNode) Counts() string {
+	if n.instances {
+		return ""
+	}
+	var parts []string
+	if healthy := n.count[flowServing] + n.count[flowStandby]; healthy > 0 {
+		parts = append(parts, text(healthy)+" healthy")
+	}
+	for _, s := range instanceStates()[2:] {
+		if n.count[s] > 0 {
+			parts = append(parts, text(n.count[s])+" "+strings.Replace(string(s), "maint", "in maint", 1))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// absorb adds the share and the instances of o to n, and updates the state of n.
+func (n *flowNode) absorb(o *flowNode) {
+	if n.count == nil {
+		n.count = map[flowState]int{}
+	}
+	n.Share += o.Share
+	for s, number := range o.count {
+		n.count[s] += number
+	}
+	n.State = flowEmpty
+	for _, s := range []flowState{flowMaintenance, flowFailing, flowDrained, flowStandby, flowServing} {
+		if n.count[s] > 0 {
+			n.State = s
+		}
+	}
+}
+
+func (n *flowNode) adopt(child *flowNode) {
+	n.children = append(n.children, child)
+	n.absorb(child)
+}
+
+// flow is the diagram of where the lookups of a name go.
+type flow struct {
+	Name         string
+	From         []choice // the places from which the user can look; nil if there is only one
+	Wide, Narrow *picture
+	Rows         []*flowNode
+	More         int      // rows that are not shown
+	Notes        []string // what is wrong
+	Remote       bool     // the clients are in another datacenter than this agent
+	Draft        bool
+	Unplaced     bool // the policy prefers near instances, and the client has no locality
+}
+
+// policyFunc returns the policy to use in place of the stored one of a service.
+type policyFunc = func(service string, stored *catalog.Policy) *catalog.Policy
+
+func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *steered.Survey {
+	ctx, cancel := context.WithTimeout(c.r.Context(), surveyTimeout)
+	defer cancel()
+	return c.Shares.Survey(ctx, steered.SurveyRequest{
+		Service: service, Token: edge.Token(c.r), Datacenter: c.dc, From: from, Policy: draft,
+	})
+}
+
+// leadsOn reports whether the name of a service without instances is answered with others.
+func leadsOn(c *call, service string) bool {
+	return c.Shares != nil && len(survey(c, service, nil, nil).Used) > 0
+}
+
+// flowOf draws the diagram of a service for a client in the zone of the parameter "from". The draft may be nil.
+func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft policyFunc, width int) *flow {
+	if c.Shares == nil {
+		return nil
+	}
+	suffix := ".service." + strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".")
+	f := &flow{Name: service + suffix, Remote: c.dc != c.Settings().Datacenter, Draft: draft != nil}
+	began := time.Now()
+	s := survey(c, service, f.chooseZone(c, local), draft)
+	pg.interval, pg.waited, pg.Filtered = flowInterval, pg.waited+time.Since(began), pg.Filtered || s.Filtered
+	root := flowTree(c, service, &s.Choice)
+	root.Role = suffix
+	f.Unplaced = orZero(s.Policy.Traffic).Prefer != "" && s.Policy.Client.Locality == catalog.Locality{} && f.From != nil
+	f.list(root, 0, c.limit(itemsPerPage))
+	root = root.pruned(c.limit(flowTargets), c.limit(flowZones))
+	f.Wide, f.Narrow = drawColumns(root, width), drawOutline(root)
+	switch resort := s.Account().Resort; {
+	case s.Doubt != nil:
+		f.Notes = append(f.Notes, "No instance is known: "+s.Doubt.Error()+".")
+	case len(s.Used) == 0:
+		f.Notes = append(f.Notes, "The name has no instance to answer with.")
+	case resort != "":
+		f.Notes = append(f.Notes, "The name is answered with "+resort+".")
+	}
+	if s.Stale && len(s.Used) > 0 {
+		f.Notes = append(f.Notes, "These shares rest on data that may be outdated.")
+	}
+	return f
+}
+
+// chooseZone sets f.From, and returns the locality that the user has chosen, or nil.
+func (f *flow) chooseZone(c *call, local []*catalog.Instance) (from *catalog.Locality) {
+	chosen := c.q.Get("from")
+	var zones []string
+	if chosen != "" {
+		from = &catalog.Locality{Zone: chosen}
+	}
+	for _, i := range local {
+		at := i.Locality()
+		zones = append(zones, at.Zone)
+		if from != nil && (at.Zone == chosen || from.Region == "") { // a zone without instances is taken to be in their region
+			from.Region = at.Region
+		}
+	}
+	if zones = distinct(zones, c.limit(zonesShown)); chosen != "" && !slices.Contains(zones, chosen) {
+		zones = append(zones, chosen)
+	}
+	if len(zones) > 0 {
+		f.From = []choice{{"", "this agent", chosen == ""}}
+		if f.Remote {
+			f.From[0].Title = "no zone"
+		}
+	}
+	for _, zone := range zones {
+		f.From = append(f.From, choice{zone, "zone " + shorten(zone, shortText), zone == chosen})
+	}
+	return from
+}
+
+// list adds n and all below it to the table.
+func (f *flow) list(n *flowNode, depth, most int) {
+	if n.Depth = depth; len(f.Rows) < most {
+		f.Rows = append(f.Rows, n)
+	} else {
+		f.More++
+	}
+	for _, child := range n.children {
+		f.list(child, depth+1, most)
+	}
+}
+
+// flowDetail says whether a diagram has zones, and whether it groups the instances.
+type flowDetail struct{ zoned, grouped bool }
+
+// flowTree arranges a choice by target, zone and instance.
+func flowTree(c *call, service string, ch *steer.Choice) *flowNode {
+	root := &flowNode{Title: service}
+	var detail flowDetail
+	total := 0
+	for n := range ch.Targets {
+		for _, o := range members(&ch.Targets[n]) {
+			total++
+			detail = flowDetail{zoned: detail.zoned || o.Instance.Locality().Zone != "", grouped: total > flowInstances}
+		}
+	}
+	var reserves []*flowNode // the failover targets that get nothing
+	legs, n := ch.Account().Legs, 0
+	for _, leg := range legs {
+		for at, account := range leg.Targets {
+			node := targetNode(c, service, &ch.Targets[n], sharesOf(ch, n), ch.Policy.Client, detail)
+			if node.State != flowServing {
+				node.Why = account.Why
+			}
+			switch {
+			case at > 0:
+				node.Role = "failover"
+			case len(legs) > 1:
+				node.Role = "split " + shareText(leg.Weight)
+			}
+			if n++; at > 0 && node.Share == 0 {
+				reserves = append(reserves, node)
+			} else {
+				root.adopt(node)
+			}
+		}
+	}
+	for _, node := range reserves { // several legs may have the same one
+		if !slices.ContainsFunc(root.children, func(o *flowNode) bool { return o.Title == node.Title }) {
+			root.adopt(node)
+		}
+	}
+	if root.State = flowServing; root.Share == 0 {
+		root.State = flowFailing
+		if len(root.count) == 1 && root.count[flowMaintenance] > 0 {
+			root.State = flowMaintenance
+		}
+	}
+	return root
+}
+
+// targetTitle names a target. It leaves out the name of the page's own service.
+func targetTitle(t *steer.Target, service string) string {
+	to := catalog.Target{Service: t.Service, Subset: t.Subset, Datacenter: t.Datacenter}
+	if catalog.EqualFold(t.Service, service) {
+		to.Service = ""
+	}
+	return targetText(to)
+}
+
+// members returns all instances of a target.
+func members(t *steer.Target) []steer.Other {
+	all := slices.Clone(t.Others)
+	for _, i := range t.Instances {
+		all = append(all, steer.Other{Instance: i})
+	}
+	return all
+}
+
+// sharesOf returns what the instances get through one target. Other targets may lead to the same instances.
+func sharesOf(ch *steer.Choice, target int) map[*catalog.Instance]float64 {
+	one := *ch
+	one.Levels = slices.DeleteFunc(slices.Clone(ch.Levels), func(l steer.Level) bool { return l.Target != target })
+	shares := map[*catalog.Instance]float64{}
+	for _, s := range one.Shares(ch.Policy.Traffic != nil && ch.Policy.Traffic.Weighted) { // as for address records
+		shares[s.Instance] = s.Share
+	}
+	return shares
+}
+
+// targetNode returns a target with its zones and instances.
+func targetNode(c *call, service string, t *steer.Target, shares map[*catalog.Instance]float64, from steer.Client, d flowDetail) *flowNode {
+	n := &flowNode{Title: targetTitle(t, service), State: flowEmpty}
+	byZone := map[string][]*flowNode{}
+	for _, o := range members(t) {
+		zone := catalog.Fold(o.Instance.Locality().Zone)
+		byZone[zone] = append(byZone[zone], instanceNode(c, t.Datacenter, o, shares[o.Instance]))
+		n.Link = c.link(t.Datacenter, "services", t.Service)
+	}
+	for _, zone := range slices.Sorted(maps.Keys(byZone)) {
+		leaves, parent := byZone[zone], n
+		if d.grouped {
+			leaves = groupByState(leaves)
+		} else {
+			compact.SortStable(leaves, func(a, b *flowNode) int {
+				return cmp.Compare(summary.Natural(a.Title+" "+a.Role), summary.Natural(b.Title+" "+b.Role))
+			})
+		}
+		switch {
+		case !d.zoned:
+		case zone == "":
+			parent = &flowNode{Title: "no zone"}
+		case catalog.EqualFold(zone, from.Locality.Zone) && catalog.EqualFold(t.Datacenter, from.Datacenter):
+			parent = &flowNode{Title: "zone " + zone, Role: "own zone"}
+		default:
+			parent = &flowNode{Title: "zone " + zone}
+		}
+		for _, leaf := range leaves {
+			parent.adopt(leaf)
+		}
+		if d.zoned {
+			n.adopt(parent)
+		}
+	}
+	switch {
+	case t.Lost:
+		if n.State = flowLost; n.Share == 0 {
+			n.children, n.count = nil, map[flowState]int{} // its last known instances would look healthy
+		}
+	case t.State == steer.Unknown:
+		n.State = flowUnknown
+	}
+	return n
+}
+
+func instanceNode(c *call, datacenter string, o steer.Other, share float64) *flowNode {
+	i, state := o.Instance, flowServing
+	switch {
+	case o.Health == steer.InMaintenance:
+		state = flowMaintenance
+	case o.Health != steer.Healthy:
+		state = flowFailing
+	case o.Drained:
+		state = flowDrained
+	case share == 0:
+		state = flowStandby
+	}
+	n := &flowNode{
+		Title: i.Service.ID, Role: "on " + i.Node.Name, State: state, Share: share, instances: true, count: map[flowState]int{state: 1},
+		Link: c.link(datacenter, "services", i.Service.Name, "instances", i.Node.Name, i.Service.ID),
+	}
+	if catalog.EqualFold(i.Service.ID, i.Service.Name) {
+		n.Title, n.Role = i.Node.Name, ""
+	}
+	return n
+}
+
+// groupByState merges the instances that have the same state.
+func groupByState(leaves []*flowNode) (groups []*flowNode) {
+	for _, s := range instanceStates() {
+		group := &flowNode{instances: true}
+		var last *flowNode
+		for _, leaf := range leaves {
+			if leaf.State == s {
+				group.absorb(leaf)
+				last = leaf
+			}
+		}
+		if group.Title = count(group.count[s], "instance"); group.count[s] > 1 {
+			groups = append(groups, group)
+		} else if last != nil {
+			groups = append(groups, last)
+		}
+	}
+	return groups
+}

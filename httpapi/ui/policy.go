@@ -1,0 +1,326 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/rpc"
+)
+
+const (
+	// maxFormLegs is one more than a split may have, so that the entry's own check names the limit.
+	maxFormLegs = 33
+	// maxLegOptions limits the datacenters in the lists of all legs together. With more, their names are typed.
+	maxLegOptions = 600
+)
+
+// policyForm edits the split, Prefer and Failover of a service's traffic policy. An unsaved policy is in the page's address,
+// with the parameter "index" for the version at which the user has begun.
+type policyForm struct {
+	Note      string // why there is no form
+	MayWrite  bool
+	Index     string
+	Legs      []legRow
+	Prefer    []choice
+	Failover  string
+	Inherited string   // the failover of "*"
+	Others    []string // the fields that are set, and that the form lacks
+	Editor    string   // the address of the whole entry's editor, if it exists
+	Edited    bool
+	Error     string
+	Warnings  warning.List
+	Theirs    string // the stored policy, if it has changed since the user has begun
+	Current   uint64 // its index
+}
+
+type legRow struct {
+	N                                         int
+	Weight, Rest, Datacenter, Service, Subset string
+	Datacenters                               []choice
+}
+
+// Row returns the position of the leg, counted from 1.
+func (l legRow) Row() int { return l.N + 1 }
+
+// readEntry returns a config entry, or nil if there is none.
+func readEntry(c *call, opts rpc.ReadOptions, kind, name string) (*configentry.Entry, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigGet, &rpc.ConfigGetRequest{ReadOptions: opts, Kind: kind, Name: name})
+	if fault.Of(err) == fault.NotFound {
+		return nil, nil
+	}
+	if err != nil || len(out.Entries) == 0 {
+		return nil, err
+	}
+	return out.Entries[0], nil
+}
+
+// inPrimary returns a copy of c for the primary datacenter. Other datacenters have config entries later, and with other indexes.
+func (c *call) inPrimary() *call {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: c.options()})
+	if err != nil || out.Datacenter == "" {
+		return c
+	}
+	return c.in(out.Datacenter)
+}
+
+func orZero[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}
+
+func policyIn(e *configentry.Entry) configentry.TrafficPolicy {
+	return orZero(orZero(e).Body.TrafficPolicy)
+}
+
+func weightText(w float64) string { return strconv.FormatFloat(math.Round(w*1e9)/1e9, 'f', -1, 64) }
+
+// policyFields returns the values with which the form shows a policy. If the weights are percentages, the first leg has none.
+func policyFields(e *configentry.Entry) url.Values {
+	p := policyIn(e)
+	f := url.Values{"index": {strconv.FormatUint(orZero(e).ModifyIndex, 10)}, "failover": {strings.Join(orZero(p.Failover), ", ")}}
+	if p.Prefer != nil {
+		f.Set("prefer", cmp.Or(string(*p.Prefer), "off"))
+	}
+	sum := 0.0
+	for i, l := range orZero(p.Split) {
+		n := text(i)
+		f["w"+n], f["dc"+n] = []string{weightText(orZero(l.Weight))}, []string{l.Datacenter}
+		f["service"+n], f["subset"+n] = []string{l.Service}, []string{l.ServiceSubset}
+		sum += orZero(l.Weight)
+	}
+	if weightText(sum) == "100" {
+		f.Del("w0")
+	}
+	return f
+}
+
+// splitOf reads the legs of a form. It leaves out those without a weight, except the first, which then gets the rest of 100.
+func splitOf(f url.Values) (legs []configentry.Leg, err error) {
+	get := func(name string, i int) string { return strings.TrimSpace(f.Get(name + text(i))) }
+	rest := 100.0
+	for i := range maxFormLegs {
+		leg := configentry.Leg{Weight: &rest, Datacenter: get("dc", i), Service: get("service", i), ServiceSubset: get("subset", i)}
+		if get("w", i) != "" {
+			w, err := strconv.ParseFloat(strings.TrimRight(get("w", i), " %"), 64)
+			if err != nil || !(w >= 0) || math.IsInf(w, 0) {
+				return nil, fault.Newf(fault.Invalid, "The weight %.20q is not a number such as 10.", get("w", i))
+			}
+			leg.Weight, rest = &w, math.Round((rest-w)*1e9)/1e9
+		} else if i > 0 {
+			continue
+		}
+		if i > 0 && stays(leg) && stays(legs[0]) {
+			return nil, fault.Newf(fault.Invalid, "Choose a datacenter, a service or a subset for the weight %s.", weightText(*leg.Weight))
+		}
+		legs = append(legs, leg)
+	}
+	switch {
+	case *legs[0].Weight < 0:
+		return nil, fault.Newf(fault.Invalid, "The weights add up to more than 100: lower them, or give the first row a weight too.")
+	case len(legs) == 1 && stays(legs[0]):
+		return nil, nil
+	}
+	return legs, nil
+}
+
+// stays reports whether a leg names no destination.
+func stays(l configentry.Leg) bool { return l.Datacenter+l.Service+l.ServiceSubset == "" }
+
+// editedPolicy returns the stored entry, which may be nil, with the fields of a form.
+func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*configentry.Entry, error) {
+	legs, err := splitOf(f)
+	if err != nil {
+		return nil, err
+	}
+	p := policyIn(stored)
+	if p.Split = nil; legs != nil {
+		p.Split = &legs
+	}
+	switch prefer := f.Get("prefer"); prefer {
+	case "":
+		p.Prefer = nil
+	case "off":
+		p.Prefer = new(catalog.Nearness(""))
+	default:
+		p.Prefer = new(catalog.Nearness(prefer))
+	}
+	if list := words(f.Get("failover")); len(list) > 0 {
+		p.Failover = &list
+	} else if len(orZero(p.Failover)) > 0 { // a stored empty list stays, because it turns off the failover of "*"
+		p.Failover = nil
+	}
+	e := &configentry.Entry{Kind: configentry.KindTrafficPolicy, Name: cmp.Or(orZero(stored).Name, service), Meta: orZero(stored).Meta}
+	e.Body.TrafficPolicy = &p
+	if err = e.CheckShape(); err == nil {
+		err = e.Prepare()
+	}
+	if err != nil {
+		return nil, fault.With(fault.Invalid, err)
+	}
+	return e, nil
+}
+
+// policyFormOf loads the form. It also returns the unsaved policy, if the address has a valid one.
+func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) {
+	const kind = configentry.KindTrafficPolicy
+	known := c.datacenters(c)
+	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	defer cancel()
+	primary := c.with(ctx).inPrimary()
+	stored, err := readEntry(primary, primary.options(), kind, service)
+	var defaults *configentry.Entry
+	if err == nil {
+		defaults, err = readEntry(primary, primary.options(), kind, catalog.AllServices)
+	}
+	if err != nil {
+		p, _ := problemOf(configentry.ExplainOldServer(err))
+		if p.Outage {
+			return &policyForm{Note: "The policy cannot be edited now: " + primary.dc + " stores it, and does not answer."}, nil
+		}
+		return &policyForm{Note: "The policy could not be read in " + primary.dc + ": " + p.Text}, nil
+	}
+	form = &policyForm{MayWrite: c.allowed(acl.Service, service, acl.Write), Edited: c.q.Has("index"), Current: orZero(stored).ModifyIndex}
+	fields := policyFields(stored)
+	if stored != nil {
+		form.Editor, form.Others = c.link(primary.dc, "config", kind, stored.Name)+"?edit", otherFields(policyIn(stored))
+	}
+	if form.Edited {
+		fields = c.q
+		if parse(fields.Get("index")) != form.Current {
+			if form.Theirs = "It was deleted."; stored != nil {
+				form.Theirs = shorten(documentOf(stored), outputLong)
+			}
+		}
+		if e, err := editedPolicy(service, stored, fields); err != nil {
+			form.Error = shorten(err.Error(), outputShort)
+		} else {
+			form.Warnings = e.Warnings(known)
+			draft = func(name string, p *catalog.Policy) *catalog.Policy {
+				if catalog.EqualFold(name, service) {
+					return configentry.EffectivePolicy(name, e, defaults)
+				}
+				return p
+			}
+		}
+	}
+	form.show(fields, policyIn(defaults), distinct(known, c.limit(maxLegOptions)))
+	if p := policyIn(stored); p.Failover != nil && len(*p.Failover) == 0 {
+		form.Inherited = ""
+	}
+	return form, draft
+}
+
+// otherFields names the fields of p that are set and that the form lacks.
+func otherFields(p configentry.TrafficPolicy) (names []string) {
+	for name, set := range map[string]bool{
+		"Weighted": p.Weighted != nil, "Answers": p.Answers != nil, "SpillBelow": p.SpillBelow != nil, "MinHealthy": p.MinHealthy != nil,
+		"Sticky": p.Sticky != nil, "Warmup": p.Warmup != nil, "LastResort": p.LastResort != nil, "MaxStale": p.MaxStale != nil,
+	} {
+		if set {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// show fills the form. It has one empty row for another leg.
+func (form *policyForm) show(f url.Values, defaults configentry.TrafficPolicy, datacenters []string) {
+	form.Index, form.Failover, form.Inherited = f.Get("index"), f.Get("failover"), strings.Join(orZero(defaults.Failover), ", ")
+	form.Prefer = []choice{
+		{"", "Default (" + cmp.Or(string(orZero(defaults.Prefer)), "none") + ")", false}, {"zone", "Own zone first", false},
+		{"region", "Own region first", false}, {"node", "Own node first", false}, {"off", "None", false},
+	}
+	for i := range form.Prefer {
+		form.Prefer[i].Chosen = form.Prefer[i].Value == f.Get("prefer")
+	}
+	rows := 2
+	for i := range maxFormLegs {
+		n := text(i)
+		l := legRow{N: i, Weight: f.Get("w" + n), Datacenter: f.Get("dc" + n), Service: f.Get("service" + n), Subset: f.Get("subset" + n)}
+		if form.Legs = append(form.Legs, l); l.Weight+l.Datacenter+l.Service+l.Subset != "" {
+			rows = min(i+2, maxFormLegs)
+		}
+	}
+	form.Legs = form.Legs[:rows]
+	if legs, _ := splitOf(f); len(legs) > 0 {
+		form.Legs[0].Rest = weightText(*legs[0].Weight)
+	} else if form.Error == "" {
+		form.Legs[0].Rest = "100"
+	}
+	for i := 0; i < rows && rows*len(datacenters) <= maxLegOptions; i++ {
+		l := &form.Legs[i]
+		l.Datacenters = []choice{{"", "own datacenter", l.Datacenter == ""}}
+		for _, dc := range distinct(append(slices.Clip(datacenters), l.Datacenter), maxLegOptions) {
+			l.Datacenters = append(l.Datacenters, choice{dc, dc, dc == l.Datacenter})
+		}
+	}
+}
+
+// savePolicy writes the policy of the form, if nobody else has changed it meanwhile.
+func savePolicy(c *call) (any, error) {
+	const kind = configentry.KindTrafficPolicy
+	ctx, cancel := context.WithTimeout(c.r.Context(), pageTimeout)
+	defer cancel()
+	service, f := c.part(1), c.r.PostForm
+	here := c.link(c.dc, "services", service, "routing")
+	if err := cmp.Or(c.unblocked("/v1/config"), c.unblocked("/v1/config/"+kind+"/"+service)); err != nil {
+		return c.failed(err)
+	}
+	if !f.Has("index") {
+		return nil, missing("Unknown action.")
+	}
+	primary := c.with(ctx).inPrimary()
+	stored, err := readEntry(primary, primary.current(), kind, service)
+	if err != nil {
+		return c.failed(configentry.ExplainOldServer(err))
+	}
+	index := parse(cmp.Or(f.Get("over"), f.Get("index")))
+	f.Del("over")
+	if from := c.q.Get("from"); from != "" {
+		f.Set("from", from)
+	}
+	unsaved := withNotice(here+"?"+f.Encode(), "unsaved") // that page says why
+	e, err := editedPolicy(service, stored, f)
+	if err != nil || index != orZero(stored).ModifyIndex {
+		return c.redirect(unsaved)
+	}
+	out, err := rpc.Call(ctx, c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{
+		Target: primary.target(), Put: e, Kind: kind, Name: e.Name, CAS: &index,
+	})
+	if f.Has("from") {
+		here += "?from=" + url.QueryEscape(f.Get("from"))
+	}
+	switch {
+	case err != nil:
+		f.Set("value", documentOf(e)) // the error page shows it
+		return c.failed(configentry.ExplainOldServer(err))
+	case !out.Done:
+		return c.redirect(unsaved)
+	case len(out.Warnings) == 0:
+		return c.redirect(withNotice(here, "saved"))
+	}
+	out.Warnings.AddTo(c.w.Header())
+	return c.show(&page{
+		Title: "Saved, with warnings", section: c.section(), template: "warnings", static: true, status: http.StatusOK,
+		samePath: c.at[:2], Data: warningsData{out.Warnings, here},
+	})
+}
+
+type warningsData struct {
+	Warnings warning.List
+	Back     string
+}
