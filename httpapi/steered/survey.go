@@ -20,6 +20,9 @@ type SurveyRequest struct {
 	Datacenter string
 	// From is the client's locality. If it is nil, the client is at this agent, or nowhere in particular in another datacenter.
 	From *catalog.Locality
+	// Connect asks for the instances of the mesh, and Spelled is the datacenter that an upstream names.
+	Connect bool
+	Spelled string
 	// Policy is that of resolve.Name. Optional.
 	Policy func(service string, stored *catalog.Policy) *catalog.Policy
 }
@@ -34,7 +37,7 @@ type Survey struct {
 // Survey divides the traffic as DNS does, among the instances that the token may read. A target that is not known when ctx
 // is done counts as unknown.
 func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
-	q := &question{Service: catalog.Fold(in.Service), Token: in.Token, Client: h.deps.Agent}
+	q := &question{Service: catalog.Fold(in.Service), Connect: in.Connect, Token: in.Token, Client: h.deps.Agent}
 	remote := !catalog.EqualFold(in.Datacenter, q.Client.Datacenter)
 	if remote || in.From != nil {
 		q.Client = steer.Client{Datacenter: in.Datacenter}
@@ -44,7 +47,8 @@ func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
 	}
 	n := &resolve.Name{
 		Service: q.Service, Client: q.Client, Now: time.Now(), Datacenters: h.deps.Datacenters, Joining: h.deps.Joining,
-		Policy: in.Policy, OnlyPassing: h.deps.DNS != nil && h.deps.DNS.OnlyPassing(), OneHop: true,
+		Datacenter: catalog.Fold(in.Spelled), Policy: in.Policy,
+		OnlyPassing: !in.Connect && h.deps.DNS != nil && h.deps.DNS.OnlyPassing(), OneHop: !in.Connect,
 	}
 	var mu sync.Mutex // lookups are concurrent
 	var lookups []lookup
