@@ -22,7 +22,7 @@ agent() { # DATACENTER NAME ADDRESS FLAGS...
 	local home=$dir/$1/$2
 	mkdir -p "$home/config"
 	set -m
-	"$binary" agent -datacenter="$1" -node="$2" -bind="$3" -client="$3" -data-dir="$home/data" -config-dir="$home/config" "${@:4}" >"$home/log" 2>&1 &
+	"$binary" agent -ui -datacenter="$1" -node="$2" -bind="$3" -client="$3" -data-dir="$home/data" -config-dir="$home/config" "${@:4}" >"$home/log" 2>&1 &
 	set +m
 	pids+=($!)
 }
@@ -153,7 +153,7 @@ $split
 The same during "consul drain -datacenter=dc1 -service=shop -for=3s":
 $drained
 
-Try in a second shell:
+The web pages are at http://127.0.1.100:8500/ui/. Try in a second shell:
   $binary explain $at shop.service.consul
   dig @127.0.2.100 -p 8600 web.service.dc1.consul SRV
   dig @127.0.1.100 -p 8600 +short web.service.all.consul
