@@ -34,7 +34,7 @@ var absent = map[string]string{
 	"consul_mesh_proxy_received_bytes":    "a connection in the mesh",
 	"consul_mesh_proxy_sent_bytes":        "a connection in the mesh",
 	"consul_mesh_proxy_trial":             "a connection in the mesh",
-	"consul_dns_top_questions":            "dns_config.top_names",
+	"consul_dns_top_questions":            "a name that was asked a hundred times",
 	"consul_dns_transfers":                "a secondary name server",
 	"consul_dns_updates":                  "a DNS update",
 	"consul_raft_leader_lastContact":      "a leader with followers",

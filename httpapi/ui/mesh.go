@@ -1,34 +1,54 @@
 package ui
 
 import (
+	"cmp"
+	"context"
 	"maps"
 	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"consul.internal/acl"
+	"consul.internal/internal/compact"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
-	"consul.internal/model/intention"
-	"golang.org/x/sync/errgroup"
+)
+
+const (
+	connectionsPerPage = 30
+	// judgeTime bounds the lookups for all connections of the page, and judges is the number that are made at once.
+	judgeTime = 2 * time.Second
+	judges    = 32
 )
 
 // connection is a pair of services linked by a configured upstream or by observed traffic.
 type connection struct {
-	summary.Link
-	Upstream bool
-	Decision *intention.Decision // nil if the token may not check this intention
-	Traffic  []proxy.PairStatus  // as seen by this agent, one entry for each side of the connection
+	summary.Link // its Datacenter is empty for that of the page
+	Upstream     bool
+	Traffic      []proxy.PairStatus // as seen by this agent, one entry for each side of the connection
+
+	Reach      standing // whether the destination has instances
+	Verdict    standing // the worst of Reach, the intentions and the traffic
+	Deciders   []decider
+	Registered bool // the destination has instances of its own, and thus a page
+
+	named string // the datacenter as the upstream spells it
 }
 
 type meshData struct {
 	filters
 	pager
 	Rows    []*connection
+	Graph   *graph
+	Health  health // the connections by their verdict
 	Counted string // the node whose traffic is shown, or ""
 	Omitted int
 }
 
 // mesh loads the service-to-service connections from the catalog's upstreams and from the
-// traffic seen by this agent.
+// traffic seen by this agent. The worst come first.
 func mesh(c *call, pg *page) error {
 	d := &meshData{filters: filtersOf(c)}
 	pg.Title, pg.Data, pg.interval = "Who talks to whom", d, datacentersInterval
@@ -39,32 +59,64 @@ func mesh(c *call, pg *page) error {
 	d.Omitted = out.Matches - len(out.Links)
 	all := map[summary.Link]*connection{}
 	for _, l := range out.Links {
-		all[l] = &connection{Link: l, Upstream: true}
+		row := &connection{Link: l, Upstream: true, named: l.Datacenter}
+		if catalog.EqualFold(l.Datacenter, c.dc) {
+			row.Datacenter = ""
+		}
+		all[row.Link] = cmp.Or(all[row.Link], row)
 	}
-	// Require the same permissions as /v1/internal/connect/proxy.
-	if own := c.Settings(); c.Proxy != nil && c.dc == own.Datacenter && c.allowed(acl.Agent, own.NodeName, acl.Read) {
-		d.Counted = own.NodeName
-		for _, t := range c.Proxy.Status(c.r.Context()).Traffic {
-			l := summary.Link{Source: t.Source, Destination: t.Destination}
-			if !matches(d.Search, l.Source, l.Destination) ||
-				!c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read) {
-				continue
-			}
-			if all[l] == nil {
-				all[l] = &connection{Link: l}
-			}
-			all[l].Traffic = append(all[l].Traffic, t)
+	d.addTraffic(c, all)
+
+	rows, began := slices.Collect(maps.Values(all)), time.Now()
+	ctx, cancel := context.WithTimeout(c.r.Context(), judgeTime)
+	defer cancel()
+	var g errgroup.Group
+	g.SetLimit(judges)
+	for _, row := range rows {
+		g.Go(func() error { row.judge(c.with(ctx)); return nil })
+	}
+	_ = g.Wait() // a row that could not be judged says so
+	if ctx.Err() != nil {
+		pg.waited = time.Since(began)
+	}
+	rows = slices.DeleteFunc(rows, func(row *connection) bool {
+		if row.Verdict.State != "none" {
+			d.Health.Add(catalog.Status(row.Verdict.State))
+		}
+		return d.State != "" && d.State != row.Verdict.State
+	})
+	compact.Sort(rows, func(a, b *connection) int {
+		return cmp.Or(severity(a.Verdict.State)-severity(b.Verdict.State), a.Compare(b.Link))
+	})
+	d.Rows, d.pager = paginate(c, rows, connectionsPerPage)
+	d.Graph = graphOf(d.Rows)
+	return nil
+}
+
+// addTraffic adds what this agent's proxy has carried. It requires the same permissions as /v1/internal/connect/proxy.
+func (d *meshData) addTraffic(c *call, all map[summary.Link]*connection) {
+	own := c.Settings()
+	if c.Proxy == nil || c.dc != own.Datacenter || !c.allowed(acl.Agent, own.NodeName, acl.Read) {
+		return
+	}
+	d.Counted = own.NodeName
+	// The proxy counts without datacenters, so a pair's traffic is shown at its first upstream.
+	first := map[summary.Link]*connection{}
+	for l, row := range all {
+		if l.Datacenter = ""; first[l] == nil || row.Datacenter < first[l].Datacenter {
+			first[l] = row
 		}
 	}
-	d.Rows, d.pager = paginate(c,
-		slices.SortedFunc(maps.Values(all), func(a, b *connection) int { return a.Compare(b.Link) }), 2*instancesPerPage)
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	for _, row := range d.Rows {
-		g.Go(func() error {
-			row.Decision, _ = decideConnection(c, row.Source, row.Destination) // on error the row shows "unknown"
-			return nil
-		})
+	for _, t := range c.Proxy.Status(c.r.Context()).Traffic {
+		l := summary.Link{Source: t.Source, Destination: t.Destination}
+		if !matches(d.Search, l.Source, l.Destination) ||
+			!c.allowed(acl.Service, l.Source, acl.Read) && !c.allowed(acl.Service, l.Destination, acl.Read) {
+			continue
+		}
+		if first[l] == nil {
+			all[l] = &connection{Link: l}
+			first[l] = all[l]
+		}
+		first[l].Traffic = append(first[l].Traffic, t)
 	}
-	return g.Wait()
 }

@@ -39,7 +39,7 @@ func TestStreams(t *testing.T) {
 	}
 	wg.Wait()
 	f.linksLeft(0)
-	want := []PairStatus{{Pair{Outbound, "web", "db"}, 0, 9, 0, total, total, "", 0}, {Pair{Inbound, "web", "db"}, 0, 9, 0, total, total, "", 0}}
+	want := []PairStatus{{Pair{Outbound, "web", "db"}, 0, 9, 0, total, total, "", 0, false}, {Pair{Inbound, "web", "db"}, 0, 9, 0, total, total, "", 0, false}}
 	if got := f.Status(t.Context()).Traffic; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}

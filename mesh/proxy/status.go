@@ -56,6 +56,7 @@ type PairStatus struct {
 	Connections, Errors, Sent, Received uint64
 	LastError                           string
 	OnTrial                             uint64 `json:",omitempty"` // denied connections that a trial has let through
+	Failing                             bool   `json:",omitempty"` // the last connection was refused
 }
 
 // Status probes the virtual address redirect and returns a snapshot of sidecars and traffic.
@@ -88,7 +89,7 @@ func (t *traffic) status() (all []PairStatus) {
 	defer t.mu.Unlock()
 	for p, c := range t.pairs {
 		all = append(all, PairStatus{p, c.open.Load(), c.total.Load(), c.failed.Load(),
-			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string)), c.trial.Load()})
+			c.sent.Load(), c.received.Load(), *cmp.Or(c.lastError.Load(), new(string)), c.trial.Load(), c.failing.Load()})
 	}
 	compact.Sort(all, func(a, b PairStatus) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(b.Side, a.Side))

@@ -94,12 +94,14 @@ type counts struct {
 	open                          atomic.Int64
 	total, failed, sent, received atomic.Uint64
 	trial                         atomic.Uint64 // denied connections that a trial has let through
+	failing                       atomic.Bool   // the last connection was refused
 	lastError                     atomic.Pointer[string]
 }
 
 func (c *counts) opened(setup time.Duration) {
 	c.open.Add(1)
 	c.total.Add(1)
+	c.failing.Store(false)
 	c.setup.Observe(setup)
 }
 
@@ -127,6 +129,9 @@ func (t *traffic) fail(p Pair, err error) {
 	c, text, kind := t.of(p), err.Error(), failure{Pair: p, reason: reasonOf(err)}
 	c.failed.Add(1)
 	c.lastError.Store(&text)
+	if kind.reason != reasonBroken {
+		c.failing.Store(true)
+	}
 	t.metrics.Counter(metrics.MeshErrors, append(c.labels, metrics.Label{Name: "reason", Value: kind.reason})...).Inc()
 	message := "refused a connection"
 	switch kind.reason {
