@@ -19,6 +19,8 @@ BINARY  := $(BUILD)/consul
 MAXSIZE := 40000000
 # These tags leave out code that libraries bring and nothing calls: gRPC's tracing pages, and the YAML of raft-autopilot's mocks.
 SMALL   := grpcnotrace,testify_yaml_fail
+# Commands and web pages gain nothing from inlining, which adds half a megabyte to them.
+COLD    := -gcflags 'consul.internal/cmd/...=-l' -gcflags 'consul.internal/httpapi/ui=-l'
 
 # The date is that of the commit, so that one commit gives one binary.
 REVISION   := $(shell git rev-parse HEAD 2>/dev/null)
@@ -58,7 +60,7 @@ help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the stripped, static binary build/consul
-	$(GO) build -tags $(SMALL) -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
+	$(GO) build -tags $(SMALL) $(COLD) -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
 discover: ## build build/consul-discover for retry_join = ["provider=..."] (a module of its own; some minutes)
 	$(GO) build -C cmd/consul-discover -ldflags '-s -w' -o $(abspath $(BINARY))-discover .
