@@ -165,6 +165,9 @@ func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft 
 	case resort != "":
 		f.Notes = append(f.Notes, "The name is answered with "+resort+".")
 	}
+	if s.Filtered {
+		f.Notes = append(f.Notes, "These shares count only the instances that your token may read. Those of DNS can differ.")
+	}
 	if s.Stale && len(s.Used) > 0 {
 		f.Notes = append(f.Notes, "These shares rest on data that may be outdated.")
 	}

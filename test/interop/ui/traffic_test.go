@@ -249,3 +249,38 @@ func TestTraffic(t *testing.T) {
 		b.inspect("flow-lost")
 	})
 }
+
+// TestTrafficWithTokens checks the diagram and its forms at a client agent with ACLs.
+func TestTrafficWithTokens(t *testing.T) {
+	s := newSite(t)
+	b, w := newBrowser(t, false, 1280, 860), s.worker
+	w.put("/v1/config", `{"Kind":"traffic-policy","Name":"web","Split":[{"Weight":75},{"Weight":25,"Service":"db"}]}`)
+	b.login(s.base, rootToken)
+
+	b.step("the page of a secondary datacenter saves in the primary", func(*testing.T) {
+		b.open(s.base + "dc2/services/web/routing")
+		b.write("input[name=w1]", "40")
+		b.sees("preview, not saved")
+		b.press("Save")
+		b.sees("Saved.")
+		b.open(s.base + "dc1/services/web")
+		b.draws("serving dc1 60%", "serving db in dc1 40%")
+	})
+	b.step("a reader sees only its service and changes nothing", func(t *testing.T) {
+		w.put("/v1/acl/policy", `{"Name":"reader","Rules":"service \"web\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"read\" }"}`)
+		b.open(s.base + ".login")
+		b.write("input[name=token]", w.create(http.MethodPut, "/v1/acl/token", `{"Policies":[{"Name":"reader"}]}`).SecretID)
+		b.click("css selector", "form.login button[type=submit]")
+		b.await("the login", `return !location.pathname.includes('.login')`)
+		b.open(s.base + "dc1/services/web/routing")
+		b.draws("serving dc1 100%", "empty db in dc1 0%")
+		b.sees("only the instances that your token may read")
+		b.sees("saving needs service:write")
+		b.sees("needs operator:read")
+		b.await("no link to db and no button", `return !document.querySelector('#flow a[href*="/db"], [formmethod=post], #drains .button')`)
+		b.inspect("flow-reader")
+		b.tolerated = "status of 403"
+		b.run(`const f = document.querySelector('#policy form'); f.method = 'post'; f.submit()`, nil)
+		b.sees("Not allowed")
+	})
+}
