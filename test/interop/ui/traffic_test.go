@@ -186,6 +186,15 @@ func TestTraffic(t *testing.T) {
 		b.press("End drain")
 		b.draws("serving dc1 100%")
 	})
+	b.step("another datacenter is drained from its page", func(*testing.T) {
+		b.open(dc1 + "datacenters/dc3")
+		b.follow("Drain all of dc3")
+		b.sees("has nowhere to go")
+		b.press("Start drain")
+		b.await("the drain on that page", `return location.pathname === '/ui/dc1/datacenters/dc3' && !!document.querySelector('#drains tbody tr')`)
+		b.press("End drain")
+		b.sees("Nothing is drained in dc3.")
+	})
 	b.step("a thousand instances with long names stay readable", func(*testing.T) {
 		const name = "recommendation-engine-for-the-european-storefront"
 		for n := 0; n < 1000; n += 50 {
