@@ -53,6 +53,8 @@ type ExplainedInstance struct {
 	Given   bool   // whether the answer includes the instance
 	Reason  string // why the instance was included or omitted
 
+	Maintenance bool `json:"-"` // the instance or its node is in maintenance mode
+
 	// These are set for a steered name.
 	Datacenter, Service, Zone, Level string  `json:",omitempty"`
 	Share                            float64 `json:",omitempty"` // the instance's part of the lookups
@@ -212,6 +214,6 @@ func explainedFor(name zone.Name, i *catalog.Instance) ExplainedInstance {
 func ExplainedOf(i *catalog.Instance) ExplainedInstance {
 	return ExplainedInstance{
 		Node: i.Node.Name, ID: i.Service.ID, Address: cmp.Or(i.Service.Address, i.Node.Address),
-		Port: i.Service.Port, Status: string(i.Status()),
+		Port: i.Service.Port, Status: string(i.Status()), Maintenance: i.InMaintenance(),
 	}
 }

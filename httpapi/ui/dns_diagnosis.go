@@ -64,7 +64,7 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 			d.Links = append(d.Links, pair{"Add a record", c.link(c.dc, "zones", e.Record.Zone) + "?" + add.Encode()})
 		}
 	case len(e.Instances) > 0:
-		c.diagnoseInstances(&d, e)
+		diagnoseInstances(&d, e)
 	case e.Status == "NOERROR" && (e.Record == nil || e.Label == ""):
 		d.Title = "The name has no " + e.Type + " record"
 		d.say("The name exists, but has records of other types only, or names below it.")
@@ -101,7 +101,7 @@ func (c *call) datacenterOf(e *dnsserver.Explanation) string {
 }
 
 // diagnoseInstances says why none of a name's instances is in the answer.
-func (c *call) diagnoseInstances(d *diagnosis, e *dnsserver.Explanation) {
+func diagnoseInstances(d *diagnosis, e *dnsserver.Explanation) {
 	d.State, d.Title = "critical", "No healthy instance"
 	reasons := map[string]int{}
 	var order []string
@@ -113,8 +113,13 @@ func (c *call) diagnoseInstances(d *diagnosis, e *dnsserver.Explanation) {
 			order = append(order, i.Reason)
 		}
 	}
+	if !slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return !i.Maintenance }) {
+		d.State, d.Title = "maintenance", "All instances are in maintenance"
+		d.say("The name resolves again when the maintenance of an instance ends, if its checks pass.")
+		return
+	}
 	for _, reason := range order[:min(len(order), nearNames)] {
-		d.say("%d of %s left out: %s.", reasons[reason], count(len(e.Instances), "instance"), reason)
+		d.say("The answer leaves out %d of %s: %s.", reasons[reason], count(len(e.Instances), "instance"), reason)
 	}
 	if len(order) > nearNames {
 		d.say("The table below has the other reasons.")

@@ -44,6 +44,7 @@ type queryChart struct {
 	Span, Half                      string // how far the left edge and the middle lie back
 	Top, Middle, Peak               string // rates
 	Replies, Missing, Failed, Stale string
+	Before                          int  // width of the part before the agent's start
 	Young                           bool // the agent has run for less than an hour
 }
 
@@ -70,8 +71,8 @@ func (c *call) queryTraffic() *queryTraffic {
 		return nil
 	}
 	samples, top := c.Counts.Traffic(), c.Counts.Top(observe.MaxNames)
-	if n := len(samples); n > 2 && samples[n-1].At.Sub(samples[n-2].At) < observe.Step/2 {
-		samples = append(samples[:n-2:n-2], samples[n-1]) // the rate of a very short period is mostly noise
+	if n := len(samples); n > 2 && samples[n-1].At.Sub(samples[n-2].At) < observe.Step {
+		samples = append(samples[:n-2:n-2], samples[n-1]) // the chart's last period is that of the current rates
 	}
 	hour := samples.Last(observe.Span)
 	t := &queryTraffic{
@@ -150,6 +151,7 @@ func chartOf(samples observe.Traffic) (ch queryChart) {
 	top := roundUp(peak)
 	ch.Span, ch.Half, ch.Top, ch.Middle, ch.Peak = ago(span), ago(span/2), perSecond(top), perSecond(top/2), perSecond(peak)
 	x := func(at time.Time) float64 { return chartWidth * max(0, 1-whole.To.Sub(at).Seconds()/span.Seconds()) }
+	ch.Before = int(x(whole.From))
 	// A path follows the baseline only below a count, so that an hour without failures has no red line.
 	path := func(count func(observe.Period) uint64) string {
 		var b strings.Builder

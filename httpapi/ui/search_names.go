@@ -86,7 +86,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 		}
 	}
 	if skipped > 0 {
-		g.Gap = "Searched for whole names only: " + count(skipped, "DNS zone") + ". A zone's page searches all of it."
+		g.Gap = "In " + count(skipped, "DNS zone") + ", this search finds whole names only. The page of a zone searches all its records."
 	}
 	return g, nil
 }
