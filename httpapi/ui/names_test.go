@@ -23,7 +23,8 @@ import (
 type namesWorld struct {
 	world
 	zone   *dnszone.Zone
-	dead   int // number of other datacenters, none of which answers
+	dead   int  // number of other datacenters, none of which answers
+	lost   bool // the servers know that of the first one
 	asked  atomic.Int64
 	writes int
 }
@@ -63,6 +64,11 @@ func (w *namesWorld) Call(ctx context.Context, method string, in, out any) error
 		out.Datacenters = []string{"dc1"}
 		for i := range w.dead {
 			out.Datacenters = append(out.Datacenters, fmt.Sprint("dead", i))
+		}
+	case *rpc.LeaderReply:
+		out.Leader = "here"
+		if w.lost {
+			out.Remote = []rpc.RemoteState{{Datacenter: "dead0", State: rpc.StateLost}}
 		}
 	case *rpc.ZoneListReply:
 		out.Zones = []dnszone.Info{w.zone.Info()}
@@ -195,6 +201,10 @@ func TestSearchWithDeadDatacenters(t *testing.T) {
 			if !strings.Contains(page, want) {
 				t.Errorf("the page lacks %q", want)
 			}
+		}
+		w.dead, w.lost, began = 1, true, time.Now()
+		if page := w.page(t, "search?q=web", ""); time.Since(began) > 0 || !strings.Contains(page, "from dead0") {
+			t.Errorf("the search has waited %s for a lost datacenter, or does not name it", time.Since(began))
 		}
 	})
 }

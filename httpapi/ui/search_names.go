@@ -119,6 +119,10 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	found, errs := make([]hitGroup, len(asked)), make([]error, len(asked))
 	var wg sync.WaitGroup
 	for i, dc := range asked {
+		if c.condition.silent(dc) { // waiting for it would delay every search of an outage
+			errs[i] = fault.Unavailable
+			continue
+		}
 		there := c.with(ctx)
 		there.dc = dc
 		wg.Go(func() { found[i], errs[i] = there.findRemoteServices(q) })
