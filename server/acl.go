@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store"
@@ -111,7 +112,15 @@ func (s aclOps) authorizeChange(ctx context.Context, t rpc.Target) error {
 	if err := s.requireACLLeader(ctx, t); err != nil {
 		return err
 	}
+	s.noteAuthor(ctx, t)
 	return s.authorize(t, acl.ACL, "", acl.Write)
+}
+
+// noteAuthor tells the history which token makes a change. The method authorize cannot, because it has no context.
+func (s aclOps) noteAuthor(ctx context.Context, t rpc.Target) {
+	if b, err := s.Authenticate(ctx, t.Token); err == nil {
+		history.SetAuthor(ctx, b.Token.AccessorID)
+	}
 }
 
 // requireACLLeader returns an error if ACLs are disabled, the request is for another datacenter,

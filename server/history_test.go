@@ -47,3 +47,22 @@ func TestChangesNameTheirTokens(t *testing.T) {
 		}
 	}
 }
+
+func TestChangesOfACLsNameTheirTokens(t *testing.T) {
+	m := newMatrix(t)
+	admin := m.token("admin", `acl = "write"`)
+	want := do(t, m, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: asking(admin)}).Token.AccessorID
+	check := func(kind history.Kind, verb string) {
+		t.Helper()
+		c := do(t, m, rpc.HistoryList, &rpc.HistoryRequest{ReadOptions: asking(master), Kind: kind, Last: time.Hour}).Changes[0]
+		if c.Verb != verb || c.Accessor != want {
+			t.Errorf("a %s was %s by %q; want %s by %q", kind, c.Verb, c.Accessor, verb, want)
+		}
+	}
+	do(t, m, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: writing(admin), Set: acl.Policy{Name: "new"}})
+	check(history.Policy, history.Created)
+	token := do(t, m, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: writing(admin)}).Token
+	check(history.Token, history.Created)
+	do(t, m, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: writing(admin), ID: token.AccessorID})
+	check(history.Token, history.Deleted)
+}
