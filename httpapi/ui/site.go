@@ -147,7 +147,7 @@ func readFederation(c *call) *federation {
 	for _, name := range names {
 		s := &site{Name: name, Link: c.link(c.dc, "datacenters", name), Here: name == hub, badge: badgeOf(c.condition.of(name))}
 		if name == own {
-			s.badge = badge{healthy, "ok"}
+			s.badge = badge{healthy, "up"}
 			if c.condition.leaderless {
 				s.badge = badge{broken, noQuorum}
 			}
@@ -166,7 +166,7 @@ func badgeOf(r rpc.RemoteState) badge {
 	case r.State == "":
 		return badge{}
 	case r.State == rpc.StateOK:
-		return badge{healthy, "ok"}
+		return badge{healthy, "up"}
 	case r.State != rpc.StateLost:
 		return badge{degraded, string(r.State)}
 	case r.Connected:
@@ -232,7 +232,7 @@ func (s *site) inspect(c *call, operator bool) {
 		case out.Leader == "":
 			s.badge = badge{broken, noQuorum}
 		case s.State == "":
-			s.badge = badge{healthy, "ok"}
+			s.badge = badge{healthy, "up"}
 		}
 	}
 	s.Services = countServices(c)

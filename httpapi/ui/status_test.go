@@ -128,7 +128,7 @@ func TestAlarmWakesLivePage(t *testing.T) {
 // TestStatusOfEarlierServers checks servers that report neither remote states, paths nor summaries.
 func TestStatusOfEarlierServers(t *testing.T) {
 	h := serve(t, &world{many: 2, name: "web", status: catalog.Critical, earlier: true, failing: rpc.FederationOverview.Name}, false, Config{})
-	for path, want := range map[string]string{"overview": "dc2 ok", "datacenters": "did not report the paths", "datacenters/dc2": "dc2 ok"} {
+	for path, want := range map[string]string{"overview": "dc2 up", "datacenters": "did not report the paths", "datacenters/dc2": "dc2 up"} {
 		if r := get(h, "/ui/dc1/"+path); r.Code != http.StatusOK || !strings.Contains(wordsOf(r.Body.String()), want) {
 			t.Errorf("%s: %d %s", path, r.Code, wordsOf(r.Body.String()))
 		}

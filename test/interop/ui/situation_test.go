@@ -17,7 +17,7 @@ func shop(t *testing.T) []*agent {
 		}
 	}
 	const local, remote = `server = true bootstrap_expect = 3 retry_join = ["FIRST"]`, `server = true bootstrap_expect = 1 retry_join_wan = ["FIRST"]`
-	a := newAgents(t, "", `primary_datacenter = "dc1" retry_interval = "1s" retry_interval_wan = "1s"`,
+	a := newAgents(t, "", `primary_datacenter = "dc1" retry_interval = "1s" retry_interval_wan = "1s" autopilot { cleanup_dead_servers = false }`,
 		member("server-1", "a", local), member("server-2", "b", local), member("server-3", "c", local),
 		member("worker", "a", `retry_join = ["FIRST"]`),
 		member("server-4", "a", remote+` datacenter = "dc2"`), member("server-5", "a", remote+` datacenter = "dc3"`))
@@ -238,6 +238,7 @@ func TestWho(t *testing.T) {
 		(&agent{t: t, addr: w.addr, secret: writer.SecretID}).put("/v1/kv/app/release", "7")
 		b.open(dc1 + "changes")
 		b.has("tr:has(a[href$='"+writer.AccessorID+"'])", "app/release")
+		b.has("tr:has([data-label=Token] a)", "Ada Lovelace")
 		b.portray("changes-tokens")
 		b.login(s.base, writer.SecretID)
 		b.open(dc1 + "changes")
