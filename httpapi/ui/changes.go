@@ -24,7 +24,7 @@ type changesData struct {
 
 // read asks the leader if the tokens are wanted, because only it knows them. Otherwise, or if that fails, any server answers.
 func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.HistoryReply, error) {
-	if d.Tokens && (!c.condition.leaderless || c.dc != c.Settings().Datacenter) {
+	if d.Tokens && !c.lacksLeader() {
 		ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
 		defer cancel()
 		in.ReadOptions = c.current()

@@ -47,6 +47,12 @@ func (k *condition) silent(dc string) bool {
 	return r.State == rpc.StateLost && !r.Connected
 }
 
+// lacksLeader reports whether a read from the leader of the page's datacenter would only wait.
+func (c *call) lacksLeader() bool {
+	k := c.condition
+	return k != nil && (k.leaderless && c.dc == c.Settings().Datacenter || k.of(c.dc).State == rpc.StateLost)
+}
+
 // patience returns the context for loading a page. A datacenter that is known to be silent gets only a short try.
 func (c *call) patience() (context.Context, context.CancelFunc) {
 	if c.condition.silent(c.dc) && c.section() != "datacenters" {

@@ -90,6 +90,9 @@ func notice(c *call) string {
 // fails, it reads from any server.
 func readCurrent[Req, Resp any](c *call, pg *page, m rpc.Method[Req, Resp], in *Req, meta func(*Resp) *rpc.ReadMeta) (*Resp, error) {
 	opts := rpc.ReadOf(in)
+	if c.lacksLeader() {
+		return readLive(c, pg, m, in, meta)
+	}
 	opts.Consistency = rpc.Default
 	out, err := readLive(c, pg, m, in, meta)
 	if err == nil {

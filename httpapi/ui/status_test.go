@@ -1,14 +1,17 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -84,11 +87,8 @@ func TestFederationPicture(t *testing.T) {
 func TestAlarmOnEveryPage(t *testing.T) {
 	lost := serve(t, federated(7, "dc"), true, Config{})
 	leaderless := serve(t, &world{many: 3, name: "web", edit: func(reply any) error {
-		switch out := reply.(type) {
-		case *rpc.LeaderReply:
+		if out, ok := reply.(*rpc.LeaderReply); ok {
 			out.Leader = ""
-		case *rpc.AutopilotStateReply:
-			t.Error("a page waits for a leader that does not exist")
 		}
 		return nil
 	}}, true, Config{})
@@ -99,11 +99,41 @@ func TestAlarmOnEveryPage(t *testing.T) {
 		if page := wordsOf(get(lost, "/ui/"+path).Body.String()); !strings.Contains(page, "Datacenter dc7 is") {
 			t.Errorf("%s hides the lost datacenter: %.500s", path, page)
 		}
-		if path == "dc1/datacenters" || path == "dc1/overview" { // they ask the other datacenters, which have the same fake
-			continue
-		}
-		if page := wordsOf(get(leaderless, "/ui/"+path).Body.String()); !strings.Contains(page, "Quorum is lost in dc1. All writes fail") {
+		if page := wordsOf(get(leaderless, "/ui/"+path).Body.String()); !strings.Contains(page, "Quorum is lost in dc1") ||
+			!strings.Contains(page, "writes fail") {
 			t.Errorf("%s hides the lost quorum: %.500s", path, page)
+		}
+	}
+}
+
+// withoutLeader is a Caller whose servers have no leader. It fails the test for a read that would wait for one.
+type withoutLeader struct {
+	*world
+	t *testing.T
+}
+
+func (w withoutLeader) Call(ctx context.Context, method string, in, out any) error {
+	if _, ok := out.(*rpc.LeaderReply); ok {
+		return nil
+	}
+	if opts := rpc.ReadOf(in); opts != nil && opts.Consistency != rpc.Stale {
+		w.t.Errorf("%s waits for a leader", method)
+	}
+	return w.world.Call(ctx, method, in, out)
+}
+
+func TestPagesDoNotWaitForLeader(t *testing.T) {
+	base := &edge.Base{
+		Caller:   withoutLeader{&world{many: 2, name: "web"}, t},
+		Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} },
+	}
+	routes, err := Routes(Config{}, Deps{Base: base})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"overview", "servers", "datacenters", "datacenters/dc1", "changes", "kv/", "kv/a/edit"} {
+		if _, err := routes[0].Handle(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/ui/dc1/"+path, nil)); err != nil {
+			t.Errorf("%s: %v", path, err)
 		}
 	}
 }

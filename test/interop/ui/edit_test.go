@@ -33,7 +33,9 @@ func TestTasks(t *testing.T) {
 		b.open(dc1 + "services/web")
 		b.sees("dig @" + w.addr + " -p 8600 web.service.dc1.consul SRV")
 		b.open(s.base + "dc2/overview")
-		b.sees("All is well")
+		b.has(".headline.warning", "Services are down in dc1")
+		b.has("[data-key=Services]", "all healthy")
+		b.lacks("#causes")
 	})
 	b.step("search", func(*testing.T) {
 		b.open(dc1 + "events")
