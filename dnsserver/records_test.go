@@ -220,6 +220,21 @@ func TestChangeKeepsOtherAnswersPacked(t *testing.T) {
 	}
 }
 
+// TestAliasOfHostNamesIsNotPacked checks that the fast path does not repeat the outcome of one of a service's host names.
+func TestAliasOfHostNamesIsNotPacked(t *testing.T) {
+	s, dir := ownNames(t, nil, zones.New(t, "corp.example", dnszone.Settings{}, "set two.corp.example ALIAS two.service.consul"))
+	for _, host := range []string{"down.service.consul", "www.example.net"} {
+		i := instanceAt("two", host, catalog.Passing)
+		dir.Apply(changefeed.Batch{Index: dir.Index() + 1, Changes: []changefeed.Change{
+			{Op: changefeed.NodeSet, Node: i.Node}, {Op: changefeed.InstanceSet, Instance: i},
+		}})
+	}
+	ask(t, s, question("two.corp.example.", dns.TypeA), false)
+	if isPacked(s, pack(t, "two.corp.example.", dns.TypeA)) {
+		t.Error("the answer is packed")
+	}
+}
+
 func isPacked(s *Server, req []byte) bool {
 	var q fastpath.Query
 	if !fastpath.Parse(req, &q) {

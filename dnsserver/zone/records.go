@@ -52,7 +52,7 @@ type Own struct {
 	// BySerial says that any change of the zone may change the answer. Otherwise only a change of a name in the answer does,
 	// or one of NS or DNAME records.
 	BySerial bool
-	Mixed    bool // a CNAME record has led to the catalog
+	Mixed    bool // a CNAME record has led to the catalog, or an ALIAS to a host name
 	Referral bool
 }
 

@@ -180,6 +180,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 		return r
 	}
 	if CountAliases(r.Answer) > 0 { // the target has a host name
+		q.own.Mixed = true // the next reply may follow the host name of another instance
 		if flat := Flattened(r.Answer); flat != nil {
 			return Reply{Answer: flat}
 		}
