@@ -91,7 +91,7 @@ func (s *situation) findings() (all []finding) {
 			s.call.link(lost.First[0], "servers"), "How to recover"})
 	}
 	if n := services.Down; n.Count > 0 {
-		all = append(all, s.about(broken, n, "is down", "are down", "There is no healthy instance in "+here+" of "))
+		all = append(all, s.about(broken, n, "is down", "are down", here+" has no healthy instance of "))
 	}
 	if len(s.dead) > 0 && s.Hub.State != broken {
 		all = append(all, finding{degraded, naming("server", few(s.dead), "is unhealthy", "are unhealthy"),
