@@ -50,6 +50,7 @@ func TestTasks(t *testing.T) {
 		b.open(dc1 + "kv/")
 		b.click("css selector", ".fold")
 		b.lists("app/,config/,leader,name,top")
+		b.follow("Show values")
 		b.sees("shop second line")
 		b.write("input[name=q]", "lead")
 		b.follow("app/leader")
@@ -101,9 +102,9 @@ func TestTasks(t *testing.T) {
 	b.step("access", func(*testing.T) {
 		b.open(dc1 + "acls/policies?new")
 		b.write("input[name=name]", "ops")
-		b.write("#code", "operator = \"read\"\nkeys \"a\" {}")
+		b.write("#code", "operator = \"read\"\nkey \"a\" { policy = \"maybe\" }")
 		b.press("Save")
-		b.await("the line", `return document.querySelector('.wrong')?.textContent.startsWith('keys') === true`)
+		b.await("the line", `return document.querySelector('.wrong')?.textContent.startsWith('key') === true`)
 		b.write("#code", `operator = "read"`)
 		save()
 		for _, path := range []string{"roles/" + s.role, "tokens/" + s.token} {

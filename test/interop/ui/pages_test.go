@@ -111,7 +111,7 @@ func TestPages(t *testing.T) {
 		b.sees("cache")
 		b.follow("web")
 		b.sees("web.service.dc1.consul")
-		b.follow("web-2")
+		b.click("css selector", ".card a[href$=web-2]")
 		b.sees("asks for /health")
 		b.follow("worker")
 		b.sees("Checks of the node")
