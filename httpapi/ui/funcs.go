@@ -51,7 +51,6 @@ func (a *app) funcs() template.FuncMap {
 		"stamp":   func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"rowKey":  func(parts ...any) string { return sum(fmt.Appendln(nil, parts...)) },
 		"query":   func(k, v string) string { return "?" + url.Values{k: {v}}.Encode() },
-		"add":     func(a, b float64) float64 { return a + b },
 	}
 }
 
