@@ -101,6 +101,9 @@ contents:
   - src: ../docs/*.md # as they stand here, so that their links lead where they should
     dst: /usr/share/doc/consul/docs/
     file_info: {mode: 0644}
+  - src: ../docs/service.png
+    dst: /usr/share/doc/consul/docs/service.png
+    file_info: {mode: 0644}
   - src: ../docs/reference/*.md
     dst: /usr/share/doc/consul/docs/reference/
     file_info: {mode: 0644}
