@@ -55,4 +55,6 @@ type ConfigEntriesReply struct {
 	ReadMeta
 	Entries  []*configentry.Entry
 	HasZones bool `cbor:",omitempty"` // answers AwaitZones
+	// WithPolicies repeats that of the request. A server of release 0.2.0 that forwards the call drops both.
+	WithPolicies bool `cbor:",omitempty"`
 }

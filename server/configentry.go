@@ -171,7 +171,7 @@ func (s configOps) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.Co
 	if err != nil {
 		return nil, err
 	}
-	out := new(rpc.ConfigEntriesReply)
+	out := &rpc.ConfigEntriesReply{WithPolicies: in.WithPolicies}
 	err = s.read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, out.Entries = s.store.State().ConfigEntries().List(ws, in.Kind)
 		if in.AwaitZones {

@@ -1,8 +1,10 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,6 +56,53 @@ func TestEntriesActOnceWrittenAgain(t *testing.T) {
 		if got := routing(st); got != allRouting || !st.State().HasPolicies() {
 			t.Errorf("after the same entries were written again: %s", got)
 		}
+	})
+}
+
+// oldRelay forwards calls as release 0.2.0 does while it is on: without the fields that it does not know.
+type oldRelay struct {
+	rpc.Caller
+	on atomic.Bool
+}
+
+func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
+	list, ok := in.(*rpc.ConfigListRequest)
+	if !ok || !r.on.Load() {
+		return r.Caller.Call(ctx, method, in, out)
+	}
+	err := r.Caller.Call(ctx, method, &rpc.ConfigListRequest{ReadOptions: list.ReadOptions}, out)
+	entries := out.(*rpc.ConfigEntriesReply).Entries
+	for n, e := range entries {
+		entries[n] = new(*e)
+		entries[n].Active = false
+	}
+	return err
+}
+
+func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, _, upgradePrimary := besideOldServer(t, server.Config{Datacenter: "dc1"}, server.Deps{})
+		relay := &oldRelay{Caller: primary}
+		s, st, upgrade := besideOldServer(t, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
+		upgradePrimary()
+		upgrade()
+		background(t, s.ReplicateConfig)
+		has := func(want int, written ...string) {
+			t.Helper()
+			for _, text := range written {
+				do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+				time.Sleep(time.Second)
+			}
+			time.Sleep(10 * time.Second)
+			if len(stored(st)) != want || routing(st) != allRouting {
+				t.Errorf("want %d entries: %s in %s", want, routing(st), stored(st))
+			}
+		}
+		has(4, httpForAll, webSplitter, webBalancer, `{"Kind":"traffic-policy","Name":"a","Sticky":true}`)
+		relay.on.Store(true)
+		has(6, `{"Kind":"service-defaults","Name":"a"}`, `{"Kind":"service-defaults","Name":"b"}`, `{"Kind":"traffic-policy","Name":"b","Sticky":true}`)
+		relay.on.Store(false)
+		has(7)
 	})
 }
 

@@ -117,6 +117,7 @@ func (s *Server) ReplicateConfig(ctx context.Context) {
 // configCopier copies the config entries of the primary datacenter.
 type configCopier struct {
 	*Server
+	partial bool // the last reply came through a server that knows no traffic policies
 	skipped bool // the last pull left out traffic policies, because a server of this datacenter cannot read them
 	// zones is closed and set to nil when the primary has a DNS zone. It is optional.
 	zones chan struct{}
@@ -124,7 +125,7 @@ type configCopier struct {
 
 func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 	in := &rpc.ConfigListRequest{ReadOptions: s.primaryReadOptions(index), WithPolicies: true, AwaitZones: s.zones != nil}
-	if s.skipped {
+	if s.skipped || s.partial {
 		in.MaxWait = upgradeInterval
 	}
 	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, in)
@@ -139,14 +140,26 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 	_, have := s.store.State().ConfigEntries().List(nil, "")
 	gone := map[[2]string]bool{}
 	known := map[[2]string]*configentry.Entry{}
+	partial := s.lacksPolicies(out)
+	if partial && !s.partial {
+		s.deps.Log.Warn("config entries come from the primary datacenter through a server of an older release, so the copies of "+
+			"traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.primary()))
+	}
+	s.partial = partial
 	for _, e := range have {
-		gone[[2]string{e.Kind, e.Name}] = true
+		if !partial || !isPolicy(e) {
+			gone[[2]string{e.Kind, e.Name}] = true
+		}
 		known[[2]string{e.Kind, e.Name}] = e
 	}
 	var tooOld error
 	for _, e := range out.Entries {
 		key := [2]string{e.Kind, e.Name}
 		delete(gone, key)
+		if partial && known[key].IsActive() && e.Routes() { // that server has dropped the mark too
+			marked := *e
+			marked.Active, e = true, &marked
+		}
 		if e.Active && !known[key].IsActive() {
 			if err := s.store.CanWritePolicies(); err != nil {
 				waiting := *e
@@ -187,6 +200,19 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 	}
 	s.skipped = tooOld != nil
 	return out.Index, nil
+}
+
+// lacksPolicies reports whether a server between here and the primary datacenter has left out the traffic policies. A primary
+// of an older release has none.
+func (s *Server) lacksPolicies(out *rpc.ConfigEntriesReply) bool {
+	if out.WithPolicies || slices.ContainsFunc(out.Entries, isPolicy) {
+		return false
+	}
+	if s.deps.Outdated == nil {
+		return true
+	}
+	_, old := s.deps.Outdated(fsm.SteeringLevel)
+	return !slices.Contains(old, s.primary())
 }
 
 func (s *Server) writeConfigReplica(ctx context.Context, c *fsm.ChangeConfig) error {
