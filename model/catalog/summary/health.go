@@ -42,8 +42,10 @@ func (h Health) All() int { return h.Passing + h.Warning + h.Critical + h.Mainte
 func (h Health) Down() bool { return h.Critical > 0 && h.Passing+h.Warning == 0 }
 
 // State returns the worst status counted, or "none" if all counts are zero.
-func (h Health) State() string {
-	return [...]string{"critical", "critical", "warning", "maintenance", "none", "passing"}[h.severity()]
+func (h Health) State() string { return stateOf(h.severity()) }
+
+func stateOf(severity int) string {
+	return [...]string{"critical", "critical", "warning", "maintenance", "none", "passing"}[severity]
 }
 
 // severity returns a sort key that orders the worst state first.

@@ -78,7 +78,7 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	tagged := tagFilter(all, strings.ToLower(strings.TrimSpace(q.Tag)))
 	list := withSidecars(all, func(it *Item) bool { return (q.Search == "" || it.matches(q.Search)) && tagged(it) })
 	list = slices.DeleteFunc(list, func(it *Item) bool {
-		state := it.State()
+		state := stateOf(it.rank)
 		r.States.Add(catalog.Status(state))
 		return q.State != "" && q.State != state
 	})
@@ -95,16 +95,10 @@ func (r *Result) selectRows(all []*Item, q Query) {
 		}
 		order = func(a, b *Item) int { return cmp.Or(parsed[a].Compare(parsed[b]), cmp.Compare(a.Address, b.Address)) }
 	default:
-		order = func(a, b *Item) int {
-			return cmp.Or(a.deciding().severity()-b.deciding().severity(), b.Failing.Count-a.Failing.Count)
-		}
+		order = func(a, b *Item) int { return cmp.Or(a.rank-b.rank, b.Failing.Count-a.Failing.Count) }
 	}
-	slices.SortFunc(list, func(a, b *Item) int {
-		if n := order(a, b); n != 0 {
-			return n
-		}
-		return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortStableFunc(list, func(a, b *Item) int { return strings.Compare(a.order, b.order) }) // it is nearly in that order
+	slices.SortStableFunc(list, order)
 	if reversed {
 		slices.Reverse(list)
 	}
@@ -132,7 +126,7 @@ func withSidecars(all []*Item, wanted func(*Item) bool) []*Item {
 			for _, i := range it.instances {
 				with.Sidecars.Add(OfInstance(i))
 			}
-			list[at], list[n] = &with, nil
+			list[at], list[n] = with.ranked(), nil
 		}
 	}
 	return slices.DeleteFunc(list, func(it *Item) bool { return it == nil })

@@ -46,6 +46,7 @@ func (r Row) State() string { return r.deciding().State() }
 type Item struct {
 	Row
 	order     string // the Natural key of the name
+	rank      int    // the severity of Row.State
 	proxies   string // the folded name of the service for which all instances are sidecars, or ""
 	instances []*catalog.Instance
 	node      *catalog.Node
@@ -71,7 +72,7 @@ func Service(name string, instances []*catalog.Instance) *Item {
 	}
 	slices.Sort(it.Tags)
 	it.Tags = slices.Compact(it.Tags)
-	return it
+	return it.ranked()
 }
 
 // Node summarises a node, given all the checks on it.
@@ -93,6 +94,11 @@ func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 	slices.Sort(failing)
 	failing = slices.Compact(failing)
 	it.Failing = Names{failing[:min(len(failing), maxNames)], len(failing)}
+	return it.ranked()
+}
+
+func (it *Item) ranked() *Item {
+	it.rank = it.deciding().severity()
 	return it
 }
 

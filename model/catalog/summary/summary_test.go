@@ -103,3 +103,17 @@ func TestCauses(t *testing.T) {
 		}
 	}
 }
+
+func BenchmarkSelect(b *testing.B) {
+	var all Catalog
+	for n := range 10000 {
+		i := &catalog.Instance{Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{}}
+		if n%100 == 0 {
+			i.Checks = []*catalog.Check{{Status: catalog.Critical}}
+		}
+		all.Services = append(all.Services, Service(fmt.Sprintf("service-%05d", n), []*catalog.Instance{i}))
+	}
+	for b.Loop() {
+		all.Select(Query{List: Services, Size: 60}, nil)
+	}
+}
