@@ -43,7 +43,7 @@ func names(c *call, pg *page) error {
 		pg.static, pg.anyOrder, pg.interval = d.Traffic == nil, false, trafficInterval
 		return nil
 	}
-	// Require agent:read, like /v1/internal/dns/explain: the result is not filtered by token.
+	// Require agent:read, like /v1/internal/dns/explain: the result shows the agent's views.
 	if err := c.Need(c.r, acl.Agent, c.Settings().NodeName, acl.Read); err != nil {
 		return err
 	}

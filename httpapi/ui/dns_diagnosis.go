@@ -160,13 +160,17 @@ func (c *call) diagnoseAbsent(d *diagnosis, e *dnsserver.Explanation) {
 	case slices.Contains(names, e.Label):
 		d.Title = "No instance is in the answer"
 		d.say("The %s %s exists in %s, but DNS sees no instance for this name.", noun, e.Label, dc)
+	case resource == acl.Service && slices.Contains(names, e.Tag+"."+e.Label):
+		d.Title = "DNS cannot name this service"
+		d.say("The service %s.%s exists, but DNS takes the part before the last dot for a tag. Register it under a name without dots.",
+			e.Tag, e.Label)
 	default:
 		d.Title = "No such " + noun
 		if !c.allowed(resource, e.Label, acl.Read) {
 			noun += " that your token may read"
 		}
 		d.say("%s has no %s with the name %s.", dc, noun, e.Label)
-		c.offerInstead(d, e, e.Label, nearest(e.Label, names))
+		c.offerInstead(d, e, e.Label, nearest(e.Label, nameable(resource, names)))
 	}
 }
 
@@ -193,10 +197,17 @@ func (c *call) offerServices(d *diagnosis, e *dnsserver.Explanation) {
 		return
 	}
 	label, _, _ := strings.Cut(catalog.Fold(e.Name), ".")
-	for _, service := range nearest(label, names) {
+	for _, service := range nearest(label, nameable(acl.Service, names)) {
 		name := c.completeName(service)
 		d.Near = append(d.Near, pair{name, c.explainLink(name, e.Type)})
 	}
+}
+
+// nameable removes the names that are no host names, apart from underscores. That of a service must be a single label.
+func nameable(what acl.Resource, names []string) []string {
+	return slices.DeleteFunc(names, func(n string) bool {
+		return !catalog.ValidDNSName(strings.ReplaceAll(n, "_", "x")) || what == acl.Service && strings.Contains(n, ".")
+	})
 }
 
 // namesOf returns the folded and sorted names of the services, nodes or prepared queries that the token may read.
