@@ -81,11 +81,12 @@ type alarm struct {
 	Own      string
 	NoQuorum []string      // the agent's datacenter, and that of the page
 	Lost     summary.Names // remote datacenters
+	AtLinks  bool          // the page is the one that shows the links
 }
 
 // addAlarm renders the banners of pg, and makes it update when they change.
 func (c *call) addAlarm(pg *page) error {
-	k, d := c.condition, alarm{Own: c.Settings().Datacenter}
+	k, d := c.condition, alarm{Own: c.Settings().Datacenter, AtLinks: c.section() == "datacenters" && len(c.at) == 1}
 	if !pg.headline || pg.Problem != nil {
 		if k.leaderless {
 			d.NoQuorum = []string{d.Own}

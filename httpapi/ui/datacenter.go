@@ -89,7 +89,7 @@ func datacenters(c *call, pg *page) error {
 		for _, from := range d.Shown {
 			row := make([]time.Duration, n)
 			for i, to := range d.Shown {
-				if !from.Silent() && !to.Silent() {
+				if from != to && !from.Silent() && !to.Silent() {
 					row[i], _ = medianRTT(places[from.Name], places[to.Name])
 				}
 			}

@@ -21,6 +21,7 @@ type field struct {
 	Kind                     string   // "" (text), "hidden", "code", "one" or "many"
 	Options                  []string // choices for the "one" and "many" kinds
 	Tall                     bool     // a text field that takes several lines
+	Focus                    bool     // a text field of one line that has the cursor at first
 	Line                     int      // line number of the error in a "code" field, or 0
 	Theirs                   *string  // after a conflict, the stored value if it differs from the user's
 }

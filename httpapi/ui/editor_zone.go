@@ -86,13 +86,13 @@ func settingsDraft(c *call, z dnszone.Info) *draft {
 	list, name := c.link(c.dc, "zones"), dnszone.Display(z.Name)
 	d := &draft{Noun: "DNS zone", Name: name, Index: z.ModifyIndex, Back: list, list: list, endpoint: "/v1/dns/zones/" + name, primary: true}
 	if name == "" {
-		d.Fields = []field{{Name: "name", Label: "Name", Hint: "such as corp.example"}}
+		d.Fields = []field{{Name: "name", Label: "Name", Hint: "such as corp.example", Focus: true}}
 	} else {
 		d.Back, d.Loses = c.link(c.dc, "zones", name), count(z.Records, "record")
 	}
 	others := field{
-		Name: "others", Label: "Names that the zone lacks", Kind: "one", Options: []string{hideOthers, forwardOthers}, Value: hideOthers,
-		Hint: "NXDOMAIN says that they do not exist; choose the recursors if the domain also has public names",
+		Name: "others", Label: "If a name has no record", Kind: "one", Options: []string{hideOthers, forwardOthers}, Value: hideOthers,
+		Hint: "NXDOMAIN answers “no such name”; choose the recursors if the domain also has public names",
 	}
 	if z.Settings.FallThrough {
 		others.Value = forwardOthers
@@ -132,7 +132,7 @@ func newRecordDraft(c *call, zone string) *draft {
 		hint = "such as printer, for printer." + dnszone.Display(zone) + "; @ is the zone itself"
 	}
 	d.Fields = []field{
-		{Name: "name", Label: "Name", Hint: hint, Value: shorten(c.q.Get("name"), outputLong)},
+		{Name: "name", Label: "Name", Hint: hint, Value: shorten(c.q.Get("name"), outputLong), Focus: true},
 		{
 			Name: "type", Label: "Type", Hint: "A is an IPv4 address; an ALIAS follows a service", Kind: "one", Value: "A",
 			Options: []string{"A", "AAAA", "ALIAS", "CNAME", "TXT", "MX", "SRV", "PTR", "NS", "CAA", "HTTPS"},

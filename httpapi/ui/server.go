@@ -26,6 +26,18 @@ type serversData struct {
 // Quorum returns the number of votes needed to elect a leader.
 func (d *serversData) Quorum() int { return d.Voters/2 + 1 }
 
+// LeaderName returns the name of the leader, or "" if the token may not read it.
+func (d *serversData) LeaderName() string {
+	if d.RaftProblem == nil {
+		for _, s := range d.Raft.Servers {
+			if s.Address == d.Leader {
+				return s.Node
+			}
+		}
+	}
+	return ""
+}
+
 // votersOf counts the voters, and names those that gossip finds dead or that are among the unhealthy.
 func votersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
 	// Only a server of an earlier release reports no status at all.

@@ -48,6 +48,14 @@ const (
 // Silent reports whether no server of the datacenter answers.
 func (b badge) Silent() bool { return b.Text == noAnswer }
 
+// Word returns the state as the pages name it. A silent datacenter is lost, as in "consul federation status".
+func (b badge) Word() string {
+	if b.Silent() {
+		return string(rpc.StateLost)
+	}
+	return cmp.Or(b.Text, "unknown")
+}
+
 // NoQuorum reports whether the servers of the datacenter answer, and have no leader.
 func (b badge) NoQuorum() bool { return b.Text == noQuorum }
 
@@ -98,6 +106,7 @@ type serviceCounts struct {
 	Down, Degraded summary.Names
 	AtLeast        bool // more services are down than were counted
 	Maintenance    int
+	Hidden         bool // the token sees no service, and may not read all
 }
 
 // countServices reads the list of services, which has the failing ones first.
@@ -122,6 +131,10 @@ func countServices(c *call) *serviceCounts {
 	}
 	n := &serviceCounts{All: r.Matches, Down: few(down), Degraded: few(others), Maintenance: r.States.Maintenance}
 	n.Degraded.Count, n.AtLeast = max(len(others), failing-len(down)), len(down) == summary.MaxSize && failing > len(down)
+	if n.All == 0 {
+		who, err := c.Principal(c.r)
+		n.Hidden = err != nil || !who.Authorizer.Under(acl.Service, "", acl.Read)
+	}
 	return n
 }
 
@@ -260,11 +273,16 @@ func (f *federation) wireTo(s *site) wire {
 	}
 	switch path := s.Status.Path; {
 	case path == rpc.PathNone, path == "" && s.Silent():
-		return wire{State: broken, Path: "down"}
+		return wire{State: broken, Path: "lost"}
 	case path == "" && s.State == "":
 		return wire{State: unknown, Path: "unknown"}
 	case path == "":
 		w.Path = "up"
+	case path == rpc.PathRelayed && (s.Status.ViaDatacenter == f.Hub.Name || s.Status.ViaDatacenter == s.Name):
+		// No third datacenter is involved.
+		if w.Path = string(rpc.PathDirect); down < all {
+			w.Path = string(rpc.PathLink)
+		}
 	case path == rpc.PathRelayed:
 		w.Path, w.Relayed = "relayed by "+s.Status.ViaDatacenter, true
 	case path == rpc.PathForwarded:

@@ -83,7 +83,7 @@ func (s *situation) findings() (all []finding) {
 		all = append(all, f)
 	}
 	if lost := s.elsewhere(func(dc *site) bool { return dc.State == broken && !dc.NoQuorum() }); lost.Count > 0 {
-		all = append(all, finding{broken, naming("datacenter", lost, "is down or cut off", "are down or cut off"),
+		all = append(all, finding{broken, naming("datacenter", lost, "is lost", "are lost"),
 			"There are no current names from " + listing(lost) + ". Failover goes to other datacenters.", to("datacenters"), "See the links"})
 	}
 	if lost := s.elsewhere(func(dc *site) bool { return dc.NoQuorum() }); lost.Count > 0 {
@@ -91,7 +91,7 @@ func (s *situation) findings() (all []finding) {
 			s.call.link(lost.First[0], "servers"), "How to recover"})
 	}
 	if n := services.Down; n.Count > 0 {
-		all = append(all, s.about(broken, n, "is down", "are down", here+" has no healthy instance of "))
+		all = append(all, s.about(broken, n, "is down", "are down", "In "+here+", there is no healthy instance of "))
 	}
 	if len(s.dead) > 0 && s.Hub.State != broken {
 		all = append(all, finding{degraded, naming("server", few(s.dead), "is unhealthy", "are unhealthy"),
@@ -109,11 +109,11 @@ func (s *situation) findings() (all []finding) {
 		all = append(all, s.about(degraded, n, "is degraded", "are degraded", "Some checks fail or warn for "))
 	}
 	if len(all) == 0 && slices.ContainsFunc(s.Groups, func(g *causeGroup) bool { return g.State != planned }) {
-		all = append(all, finding{degraded, "A check fails", "The causes are listed below.", to("nodes"), "See the nodes"})
+		all = append(all, finding{degraded, "A check fails", "The failing checks are listed below.", to("nodes"), "See the nodes"})
 	}
 	if there := s.elsewhere(func(dc *site) bool { return dc.Services != nil && dc.Services.Down.Count > 0 }); there.Count > 0 {
 		all = append(all, finding{degraded, "Services are down in " + listing(there), "They have no healthy instance there.",
-			s.call.link(there.First[0], "overview"), "See the causes"})
+			s.call.link(there.First[0], "overview"), "See the failing checks"})
 	}
 	if len(s.drains) > 0 {
 		what := shorten(s.drains[0].Selection(), shortText)
@@ -162,9 +162,10 @@ func (s *situation) tiles() []tile {
 	case s.voters == 0:
 		quorum.State, quorum.Value, quorum.Text = unknown, "–", "not known"
 	case s.Hub.Members != nil:
-		quorum.Value, quorum.Text = text(s.voters-len(s.dead))+" of "+text(s.voters), "servers; "+text(s.Hub.Tolerance)+" may fail"
+		quorum.Value = text(s.voters-len(s.dead)) + " of " + text(s.voters) + " up"
+		quorum.Text = "can lose " + count(s.Hub.Tolerance, "server")
 		if s.Hub.Tolerance == 0 {
-			quorum.Text = "servers; none may fail"
+			quorum.Text = "cannot lose a server"
 		}
 		if len(s.dead) > 0 {
 			quorum.State = degraded
@@ -185,6 +186,8 @@ func (s *situation) tiles() []tile {
 	services := tile{unknown, "Services", "–", "not known", to("services")}
 	switch n := s.Hub.Services; {
 	case n == nil:
+	case n.Hidden:
+		services.Text = "not visible to you"
 	case n.Down.Count > 0:
 		services.State, services.Value, services.Text = broken, text(n.Down.Count)+" down", "of "+text(n.All)
 		if n.Degraded.Count > 0 {

@@ -76,7 +76,7 @@ func TestFederationPicture(t *testing.T) {
 		if tt.prefix == evil {
 			continue
 		}
-		for _, want := range []string{"direct 6.00 ms dc2", "1 of 2 links down 9.00 ms dc3", "relayed by dc2 15 ms dc5", "down dc7 no answer", "hub-2 in dc3 down"} {
+		for _, want := range []string{"direct 6.00 ms dc2", "1 of 2 links down 9.00 ms dc3", "relayed by dc2 15 ms dc5", "lost dc7 lost", "hub-2 in dc3 down"} {
 			if !strings.Contains(wordsOf(page), want) {
 				t.Errorf("%+v: no %q in %.2000s", tt, want, wordsOf(page))
 			}
@@ -203,5 +203,36 @@ func TestVotersOf(t *testing.T) {
 		if got := fmt.Sprint(votersOf(raft, nil)); got != want {
 			t.Errorf("%q: %s", statuses, got)
 		}
+	}
+}
+
+func TestOnlyThirdDatacenterRelays(t *testing.T) {
+	for via, want := range map[string]wire{
+		"dc1": {healthy, "direct", false, time.Second}, "dc2": {healthy, "direct", false, time.Second},
+		"dc3": {healthy, "relayed by dc3", true, time.Second},
+	} {
+		f := &federation{Hub: &site{Name: "dc1"}}
+		to := &site{Name: "dc2", Status: rpc.DatacenterStatus{Path: rpc.PathRelayed, ViaDatacenter: via, RTT: new(time.Second)}}
+		if got := f.wireTo(to); got != want {
+			t.Errorf("through a server of %s: got %+v, want %+v", via, got, want)
+		}
+	}
+}
+
+func TestBoxSaysWhatIsDown(t *testing.T) {
+	h := serve(t, &world{many: 1, name: "web", status: catalog.Critical}, false, Config{})
+	picture, _, _ := strings.Cut(get(h, "/ui/dc1/datacenters").Body.String(), "</figure>")
+	if !strings.Contains(wordsOf(picture), "1 service down") {
+		t.Error(wordsOf(picture))
+	}
+}
+
+func TestOverviewWithoutLogin(t *testing.T) {
+	page := wordsOf(pageWith(t, new(world), nil, "", "overview"))
+	if strings.Contains(page, "0 services") || !strings.Contains(page, "services hidden") || !strings.Contains(page, "Log in to see the services") {
+		t.Error(page)
+	}
+	if page := wordsOf(pageWith(t, new(world), nil, `service_prefix "" { policy = "read" }`, "overview")); !strings.Contains(page, "0 services") {
+		t.Error(page)
 	}
 }

@@ -14,7 +14,11 @@ func TestCalm(t *testing.T) {
 	b.step("a shared link asks for a login", func(*testing.T) {
 		for _, page := range []string{"services/web", "nodes/worker", "kv/top/edit", "services", "overview"} {
 			b.open(dc1 + page)
-			b.sees("Log in to see it")
+			if page == "overview" {
+				b.sees("Log in to see the services")
+			} else {
+				b.sees("Log in to see it")
+			}
 			b.sees("Log in with a token")
 		}
 		doomed := w.create(http.MethodPut, "/v1/acl/token", `{"Policies":[{"Name":"global-management"}]}`)

@@ -112,7 +112,7 @@ func TestSituations(t *testing.T) {
 	b.step("all is well", func(*testing.T) {
 		b.open(dc1 + "overview")
 		b.has(".figure", "3 of 3")
-		situation("well", "passing", "All is well", "1 may fail")
+		situation("well", "passing", "All is well", "can lose 1 server")
 		b.await("a rate", `return /^[1-9]/.test(document.querySelector('.figure[href$="/dns"] b').textContent)`)
 		b.lacks(".alarm, main .critical, main .warning")
 	})
@@ -132,6 +132,7 @@ func TestSituations(t *testing.T) {
 		situation("service-down", "critical", "Service payments is down", "1 down")
 		b.open(w.url("/ui/dc2/datacenters"))
 		b.has(".site.critical", "Down: payments")
+		b.has(".site.critical", "1 service down")
 	})
 	b.step("the same error is one row, above maintenance", func(*testing.T) {
 		w.put("/v1/agent/maintenance?enable=true&reason=new+kernel", "")
@@ -159,11 +160,12 @@ func TestSituations(t *testing.T) {
 		b.open(dc1 + "kv/")
 		a[5].kill()
 		b.has(".alarm", "Datacenter dc3 is lost")
-		situation("dead-datacenter", "critical", "Datacenter dc3 is down", "1 lost")
+		situation("dead-datacenter", "critical", "Datacenter dc3 is lost", "1 lost")
 	})
 	b.step("a dead datacenter keeps its place, and its link is down", func(t *testing.T) {
 		b.follow("See the links")
-		b.has("li:has(.wire.critical) .site.critical", "dc3 no answer")
+		b.has("li:has(.wire.critical) .site.critical", "dc3 lost")
+		b.lacks(".alarm a")
 		b.portray("federation-dead")
 		b.run(`document.getElementById('alarm').hidden = true`, nil)
 		if b.run(places, &after); after != before {
@@ -192,6 +194,7 @@ func TestSituations(t *testing.T) {
 		a[2].kill()
 		b.open(dc1 + "servers")
 		b.has("#dead", "server-3")
+		b.has(".line", "leader server-")
 		b.has("tr:has(.edge.critical) [data-label='Last contact']", "no answer")
 		b.portray("servers-one-dead")
 	})
@@ -224,6 +227,8 @@ func TestWho(t *testing.T) {
 		const shown = `return [...document.querySelectorAll('nav[aria-label=Pages] li a')].filter(a => a.checkVisibility()).map(a => a.text).join() === arguments[0]`
 		b.resize(390, 800)
 		defer b.resize(1280, 860)
+		b.await("the whole button", `return user.innerText.trim() === 'Account' && user.scrollWidth <= user.clientWidth`)
+		b.shoot("account-phone")
 		b.await("the status pages", shown, "Overview,Datacenters,Servers,Changes")
 		b.follow("Catalog")
 		b.await("the catalog's pages", shown, "Services,Nodes")
