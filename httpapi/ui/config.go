@@ -93,9 +93,6 @@ const (
 	// pageTimeout is how long a page may take to load before it shows an error.
 	pageTimeout = 20 * time.Second
 
-	// parallel is the number of concurrent reads for one page.
-	parallel = 8
-
 	// maxBody is the maximum size of a page's dynamic content, chosen to keep the whole page
 	// under 100 KB.
 	maxBody = 80 << 10

@@ -36,6 +36,8 @@ type drainsSection struct {
 	MayWrite    bool
 	Offers      []pair // what can be drained, with the address of its preview
 	Other       string // the address of the form for other drains
+
+	active []*catalog.Drain // all of the datacenter
 }
 
 // drainsOf loads the drains section for a datacenter, which may differ from that of the page. It takes at most asideTimeout.
@@ -88,7 +90,7 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 		}
 		return s
 	}
-	s.MayWrite = c.allowed(acl.Operator, "", acl.Write)
+	s.MayWrite, s.active = c.allowed(acl.Operator, "", acl.Write), out.Drains
 	for _, d := range out.Drains {
 		switch {
 		case service != "" && !(d.Affects(service) && slices.ContainsFunc(instances, d.Covers)):
@@ -101,7 +103,34 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 	return s
 }
 
-// offer adds the zones and the whole datacenter to s.Offers.
+// inEffect returns the drains of the datacenter. If they cannot be listed, it returns those that the diagram of the service shows.
+func (s *drainsSection) inEffect(c *call, pg *page) []*catalog.Drain {
+	if s.Note == "" || c.Shares == nil {
+		return s.active
+	}
+	began := time.Now()
+	targets := survey(c, s.Service, nil, nil).Targets
+	pg.interval, pg.waited = flowInterval, pg.waited+time.Since(began)
+	for _, t := range targets {
+		if catalog.EqualFold(t.Datacenter, c.dc) && catalog.EqualFold(t.Service, s.Service) {
+			return t.Drains
+		}
+	}
+	return nil
+}
+
+func isDrained(i *catalog.Instance, drains []*catalog.Drain) bool {
+	return slices.ContainsFunc(drains, func(d *catalog.Drain) bool { return d.Affects(i.Service.Name) && d.Covers(i) })
+}
+
+// has reports whether an active drain takes out all that the offer for a zone would. The zone "" is the whole datacenter.
+func (s *drainsSection) has(zone string) bool {
+	return slices.ContainsFunc(s.active, func(d *catalog.Drain) bool {
+		return d.Affects(s.Service) && len(d.NodeMeta) == 0 && (d.Zone == "" || catalog.EqualFold(d.Zone, zone))
+	})
+}
+
+// offer adds the zones and the whole datacenter to s.Offers, unless they are drained.
 func (s *drainsSection) offer(c *call, zones []string) {
 	address := func(key, value string) string {
 		q := url.Values{key: {value}}
@@ -113,10 +142,12 @@ func (s *drainsSection) offer(c *call, zones []string) {
 		}
 		return c.link(c.dc, "drains") + "?" + q.Encode()
 	}
-	for _, zone := range distinct(zones, c.limit(zonesShown)) {
+	for _, zone := range distinct(slices.DeleteFunc(zones, s.has), c.limit(zonesShown)) {
 		s.Offers = append(s.Offers, pair{"zone " + zone, address("zone", zone)})
 	}
-	s.Offers = append(s.Offers, pair{"all of " + c.dc, address("whole", "true")})
+	if !s.has("") {
+		s.Offers = append(s.Offers, pair{"all of " + c.dc, address("whole", "true")})
+	}
 	if c.section() != "drains" {
 		s.Other = address("other", "true")
 	}

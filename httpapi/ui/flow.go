@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/steered"
 	"consul.internal/internal/compact"
@@ -43,6 +44,7 @@ const (
 	flowFailing     flowState = "failing"
 	flowLost        flowState = "lost"
 	flowUnknown     flowState = "unknown"
+	flowHidden      flowState = "hidden"
 	flowEmpty       flowState = "empty"
 )
 
@@ -64,7 +66,12 @@ type flowNode struct {
 }
 
 // Percent returns the share as text.
-func (n *flowNode) Percent() string { return shareText(n.Share) }
+func (n *flowNode) Percent() string {
+	if n.State == flowHidden {
+		return "?"
+	}
+	return shareText(n.Share)
+}
 
 func shareText(share float64) string {
 	if share > 0 && share < 0.001 {
@@ -116,7 +123,7 @@ func (n *flowNode) adopt(child *flowNode) {
 type flow struct {
 	Name         string
 	From         []choice // the places from which the user can look; nil if there is only one
-	Wide, Narrow *picture
+	Wide, Narrow *picture // nil if DNS cannot name the service
 	Rows         []*flowNode
 	More         int      // rows that are not shown
 	Notes        []string // what is wrong
@@ -138,7 +145,21 @@ func survey(c *call, service string, from *catalog.Locality, draft policyFunc) *
 
 // leadsOn reports whether the name of a service without instances is answered with others.
 func leadsOn(c *call, service string) bool {
-	return c.Shares != nil && len(survey(c, service, nil, nil).Used) > 0
+	if c.Shares == nil {
+		return false
+	}
+	s := survey(c, service, nil, nil)
+	return len(s.Used) > 0 || s.Filtered && c.allowed(acl.Service, service, acl.Read) &&
+		slices.ContainsFunc(s.Targets, func(t steer.Target) bool { return !catalog.EqualFold(t.Service, service) })
+}
+
+// fitsLabel reports whether a query can name a service. DNS also answers for labels that are not those of a host name, such as my_svc.
+func fitsLabel(service string) bool { return len(service) <= 63 && !strings.Contains(service, ".") }
+
+// readsAll reports whether the user's token may read every instance that a service can have.
+func (c *call) readsAll(service string) bool {
+	who, err := c.Principal(c.r)
+	return err == nil && who.Authorizer.Allowed(acl.Service, service, acl.Read) && who.Authorizer.Under(acl.Node, "", acl.Read)
 }
 
 // flowOf draws the diagram of a service for a client in the zone of the parameter "from". The draft may be nil.
@@ -146,12 +167,20 @@ func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft 
 	if c.Shares == nil {
 		return nil
 	}
-	suffix := ".service." + strings.Trim(cmp.Or(c.cfg.Domain, "consul"), ".")
+	suffix := ".service." + c.domain()
 	f := &flow{Name: service + suffix, Remote: c.dc != c.Settings().Datacenter, Draft: draft != nil}
+	if !fitsLabel(service) {
+		f.Notes = []string{"No lookup reaches this service, because DNS cannot name a service with a dot or with more than 63 bytes. " +
+			"Register it under a name of letters, digits and hyphens."}
+		return f
+	}
+	if !catalog.ValidDNSLabel(service) {
+		f.Notes = []string{"This name is not a valid host name, so some clients refuse to look it up. Letters, digits and inner hyphens are safe."}
+	}
 	began := time.Now()
 	s := survey(c, service, f.chooseZone(c, local), draft)
 	pg.interval, pg.waited, pg.Filtered = flowInterval, pg.waited+time.Since(began), pg.Filtered || s.Filtered
-	root := flowTree(c, service, &s.Choice)
+	root := flowTree(c, service, &s.Choice, s.Filtered)
 	root.Role = suffix
 	f.Unplaced = orZero(s.Policy.Traffic).Prefer != "" && s.Policy.Client.Locality == catalog.Locality{} && f.From != nil
 	f.list(root, 0, c.limit(itemsPerPage))
@@ -160,12 +189,14 @@ func flowOf(c *call, pg *page, service string, local []*catalog.Instance, draft 
 	switch resort := s.Account().Resort; {
 	case s.Doubt != nil:
 		f.Notes = append(f.Notes, "No instance is known: "+s.Doubt.Error()+".")
+	case root.State == flowHidden:
+		f.Notes = append(f.Notes, "The name leads to instances that are hidden from your token. DNS can still answer with them.")
 	case len(s.Used) == 0:
 		f.Notes = append(f.Notes, "The name has no instance to answer with.")
 	case resort != "":
 		f.Notes = append(f.Notes, "The name is answered with "+resort+".")
 	}
-	if s.Filtered {
+	if s.Filtered && root.State != flowHidden {
 		f.Notes = append(f.Notes, "These shares count only the instances that your token may read. Those of DNS can differ.")
 	}
 	if s.Stale && len(s.Used) > 0 {
@@ -218,8 +249,8 @@ func (f *flow) list(n *flowNode, depth, most int) {
 // flowDetail says whether a diagram has zones, and whether it groups the instances.
 type flowDetail struct{ zoned, grouped bool }
 
-// flowTree arranges a choice by target, zone and instance.
-func flowTree(c *call, service string, ch *steer.Choice) *flowNode {
+// flowTree arranges a choice by target, zone and instance. It is filtered if the token may not read all of its instances.
+func flowTree(c *call, service string, ch *steer.Choice, filtered bool) *flowNode {
 	root := &flowNode{Title: service}
 	var detail flowDetail
 	total := 0
@@ -234,7 +265,9 @@ func flowTree(c *call, service string, ch *steer.Choice) *flowNode {
 	for _, leg := range legs {
 		for at, account := range leg.Targets {
 			node := targetNode(c, service, &ch.Targets[n], sharesOf(ch, n), ch.Policy.Client, detail)
-			if node.State != flowServing {
+			if filtered && node.State == flowEmpty && !c.readsAll(ch.Targets[n].Service) {
+				node.State, node.Why = flowHidden, "your token may not read its instances"
+			} else if node.State != flowServing {
 				node.Why = account.Why
 			}
 			switch {
@@ -257,7 +290,9 @@ func flowTree(c *call, service string, ch *steer.Choice) *flowNode {
 	}
 	if root.State = flowServing; root.Share == 0 {
 		root.State = flowFailing
-		if len(root.count) == 1 && root.count[flowMaintenance] > 0 {
+		if slices.ContainsFunc(root.children, func(t *flowNode) bool { return t.State == flowHidden }) {
+			root.State = flowHidden
+		} else if len(root.count) == 1 && root.count[flowMaintenance] > 0 {
 			root.State = flowMaintenance
 		}
 	}

@@ -52,7 +52,7 @@ func TestFlowHasTheSharesOfSteer(t *testing.T) {
 			want[s.Instance.Service.ID] = s.Share
 		}
 		f, states := new(flow), map[flowState]int{}
-		f.list(flowTree(&call{app: new(app)}, "web", &ch), 0, 100)
+		f.list(flowTree(&call{app: new(app)}, "web", &ch, false), 0, 100)
 		for _, n := range f.Rows {
 			if n.instances {
 				if states[n.State]++; math.Abs(n.Share-want[n.Title]) > 1e-9 {
@@ -71,7 +71,7 @@ func TestFlowOfAnySize(t *testing.T) {
 	for _, name := range []string{"web", strings.Repeat(evil, 20)} {
 		for _, size := range [][3]int{{1, 0, 0}, {1, 0, 2}, {2, 0, 500}, {1, 3, 1000}, {3, 50, 300}, {32, 9, 60}} {
 			ch := spread(name, size[0], size[1], size[2], nil)
-			root := flowTree(&call{app: new(app)}, name, &ch).pruned(flowTargets, flowZones)
+			root := flowTree(&call{app: new(app)}, name, &ch, false).pruned(flowTargets, flowZones)
 			for _, p := range []*picture{drawColumns(root, wideFlow), drawColumns(root, besideFlow), drawOutline(root)} {
 				for n, a := range p.Cards {
 					for _, b := range p.Cards[:n] {

@@ -80,7 +80,7 @@ func notice(c *call) string {
 		"released": "The lock was released.", "ended": "The session was ended.",
 		"maintain": "Maintenance was started.", "resume": "Maintenance was ended.",
 		"drained": "The drain has started.", "undrained": "The drain has ended.",
-		"unsaved": "Not saved. The form says why.",
+		"unsaved": "Not saved. The form says why.", "unchanged": "There was no change to save.",
 		"primary": "This is stored in the primary datacenter, and is edited there.",
 		"unnamed": "A key needs a name.",
 	}[c.q.Get("said")]

@@ -2,12 +2,9 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"consul.internal/acl"
 	"consul.internal/internal/compact"
@@ -67,18 +64,8 @@ func mesh(c *call, pg *page) error {
 	}
 	d.addTraffic(c, all)
 
-	rows, began := slices.Collect(maps.Values(all)), time.Now()
-	ctx, cancel := context.WithTimeout(c.r.Context(), judgeTime)
-	defer cancel()
-	var g errgroup.Group
-	g.SetLimit(judges)
-	for _, row := range rows {
-		g.Go(func() error { row.judge(c.with(ctx)); return nil })
-	}
-	_ = g.Wait() // a row that could not be judged says so
-	if ctx.Err() != nil {
-		pg.waited = time.Since(began)
-	}
+	rows := slices.Collect(maps.Values(all))
+	judgeAll(c, pg, rows)
 	rows = slices.DeleteFunc(rows, func(row *connection) bool {
 		if row.Verdict.State != "none" {
 			d.Health.Add(catalog.Status(row.Verdict.State))

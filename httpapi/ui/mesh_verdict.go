@@ -2,8 +2,12 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/steered"
@@ -26,6 +30,22 @@ const maxDeciders = 4
 
 // Words of verdicts that the graph draws differently.
 const denied, partlyDenied = "denied", "partly denied"
+
+// judgeAll judges the connections of a page. It takes at most judgeTime.
+func judgeAll(c *call, pg *page, rows []*connection) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(c.r.Context(), judgeTime)
+	defer cancel()
+	var g errgroup.Group
+	g.SetLimit(judges)
+	for _, row := range rows {
+		g.Go(func() error { row.judge(c.with(ctx)); return nil })
+	}
+	_ = g.Wait() // a row that could not be judged says so
+	if ctx.Err() != nil {
+		pg.waited = time.Since(began)
+	}
+}
 
 // judge finds out where the connection leads, and whether it can work.
 func (row *connection) judge(c *call) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,7 @@ type policyForm struct {
 	MayWrite  bool
 	Index     string
 	Legs      []legRow
+	Unit      string // of the weights
 	Prefer    []choice
 	Failover  string
 	Inherited string   // the failover of "*"
@@ -139,15 +141,29 @@ func splitOf(f url.Values) (legs []configentry.Leg, err error) {
 // stays reports whether a leg names no destination.
 func stays(l configentry.Leg) bool { return l.Datacenter+l.Service+l.ServiceSubset == "" }
 
+// sameSplit reports whether two forms have the same texts in their legs.
+func sameSplit(a, b url.Values) bool {
+	for i := range maxFormLegs {
+		for _, name := range []string{"w", "dc", "service", "subset"} {
+			if a.Get(name+text(i)) != b.Get(name+text(i)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // editedPolicy returns the stored entry, which may be nil, with the fields of a form.
 func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*configentry.Entry, error) {
-	legs, err := splitOf(f)
-	if err != nil {
-		return nil, err
-	}
 	p := policyIn(stored)
-	if p.Split = nil; legs != nil {
-		p.Split = &legs
+	if !sameSplit(f, policyFields(stored)) { // the form cannot tell every split from none, and rounds weights
+		legs, err := splitOf(f)
+		if err != nil {
+			return nil, err
+		}
+		if p.Split = nil; legs != nil {
+			p.Split = &legs
+		}
 	}
 	switch prefer := f.Get("prefer"); prefer {
 	case "":
@@ -164,7 +180,8 @@ func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*con
 	}
 	e := &configentry.Entry{Kind: configentry.KindTrafficPolicy, Name: cmp.Or(orZero(stored).Name, service), Meta: orZero(stored).Meta}
 	e.Body.TrafficPolicy = &p
-	if err = e.CheckShape(); err == nil {
+	err := e.CheckShape()
+	if err == nil {
 		err = e.Prepare()
 	}
 	if err != nil {
@@ -256,8 +273,16 @@ func (form *policyForm) show(f url.Values, defaults configentry.TrafficPolicy, d
 		}
 	}
 	form.Legs = form.Legs[:rows]
+	form.Unit = "%"
 	if legs, _ := splitOf(f); len(legs) > 0 {
 		form.Legs[0].Rest = weightText(*legs[0].Weight)
+		sum := 0.0
+		for _, l := range legs {
+			sum += *l.Weight
+		}
+		if weightText(sum) != "100" {
+			form.Unit = "parts"
+		}
 	} else if form.Error == "" {
 		form.Legs[0].Rest = "100"
 	}
@@ -298,12 +323,18 @@ func savePolicy(c *call) (any, error) {
 	if err != nil || index != orZero(stored).ModifyIndex {
 		return c.redirect(unsaved)
 	}
-	out, err := rpc.Call(ctx, c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{
-		Target: primary.target(), Put: e, Kind: kind, Name: e.Name, CAS: &index,
-	})
 	if f.Has("from") {
 		here += "?from=" + url.QueryEscape(f.Get("from"))
 	}
+	if reflect.DeepEqual(policyIn(e), policyIn(stored)) {
+		if !c.allowed(acl.Service, service, acl.Write) {
+			return c.failed(fault.Newf(fault.Denied, "Your token needs service:write on %.80q to save its policy.", service))
+		}
+		return c.redirect(withNotice(here, "unchanged"))
+	}
+	out, err := rpc.Call(ctx, c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{
+		Target: primary.target(), Put: e, Kind: kind, Name: e.Name, CAS: &index,
+	})
 	switch {
 	case err != nil:
 		f.Set("value", documentOf(e)) // the error page shows it

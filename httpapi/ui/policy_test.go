@@ -22,6 +22,7 @@ func policyEntry(t *testing.T, fields string) *configentry.Entry {
 
 func TestUnchangedFormKeepsThePolicy(t *testing.T) {
 	for _, fields := range []string{
+		`"Split":[{"Weight":100}]`, `"Split":[{"Weight":1}]`, `"Split":[{"Weight":0.1234567891234},{"Weight":1,"Service":"b"}]`,
 		`"Failover":[],"Prefer":"","Meta":{"owner":"shop"}`,
 		`"Split":[{"Weight":33.3},{"Weight":66.7,"Datacenter":"dc2"},{"Weight":0,"Service":"old","ServiceSubset":"v1"}]`,
 		`"Split":[{"Weight":9,"ServiceSubset":"a"},{"Weight":1}],"Failover":["dc2","nearest"],"Prefer":"node"`,
@@ -69,7 +70,8 @@ func TestSavePolicy(t *testing.T) {
 	}{
 		{form: "index=7&prefer=zone", written: true, want: "routing?said=saved"},
 		{form: "index=6&prefer=zone", want: "index=6&prefer=zone&said=unsaved"},
-		{form: "index=6&over=7", written: true, want: "said=saved"},
+		{form: "index=6&over=7&prefer=zone", written: true, want: "said=saved"},
+		{form: "index=7&w0=&w1=&prefer=&failover=", want: "said=unchanged"},
 		{form: "index=7&prefer=zone", lateConflict: true, want: "said=unsaved"},
 		{form: "index=7&prefer=moon", want: "said=unsaved"},
 		{form: "index=7", closed: "/v1/config", want: "block_endpoints"},

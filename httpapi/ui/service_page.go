@@ -17,12 +17,12 @@ type serviceData struct {
 	pager
 	Name    string
 	Tab     string // the path segment after the name; "" for the summary
-	DNSName string
+	DNSName string // empty if DNS cannot name the service
 	Charts  string // dashboard URL; optional
 	Health  health // counts the instances that match every filter except State
 	Total   health
 	Strip   *strip
-	Rows    []instanceRow
+	Rows    []servedRow
 	Tags    []string
 
 	// Each tab sets some of these.
@@ -32,6 +32,12 @@ type serviceData struct {
 	Routing   []routingEntry
 	Peers     *servicePeers
 	Elsewhere []serviceThere
+}
+
+// servedRow is an instance on the page of its service.
+type servedRow struct {
+	instanceRow
+	Drained bool
 }
 
 // Tabs returns the tabs of the page. Their paths are those of Consul's pages, where those have one.
@@ -65,7 +71,9 @@ func service(c *call, pg *page) error {
 	if len(out.Instances) == 0 && !leadsOn(c, name) {
 		return missing("This service is not registered in " + c.dc + ", or your token may not read it.")
 	}
-	d.DNSName = c.dnsName(name, "service")
+	if fitsLabel(name) {
+		d.DNSName = c.completeName(name)
+	}
 	if len(out.Instances) > 0 {
 		d.Charts = metricsproxy.Link(c.cfg.Dashboard, c.dc, out.Instances[0].Service.Name)
 	}
@@ -80,19 +88,21 @@ func service(c *call, pg *page) error {
 	case "elsewhere":
 		d.loadElsewhere(c, pg)
 	default:
+		drains := readDrains(c, pg, name, out.Instances)
 		if d.State == "" { // whoever has chosen a state wants to see those instances
-			d.Flow = flowOf(c, pg, name, out.Instances, nil, wideFlow)
-			d.Drains = readDrains(c, pg, name, out.Instances)
+			d.Flow, d.Drains = flowOf(c, pg, name, out.Instances, nil, wideFlow), drains
 		}
-		d.loadInstances(c, out.Instances)
-		c.addDig(pg, d.DNSName, "SRV")
+		d.loadInstances(c, out.Instances, drains.inEffect(c, pg))
+		if d.DNSName != "" {
+			c.addDig(pg, d.DNSName, "SRV")
+		}
 		c.addCurl(pg, "/v1/health/service/"+name, "pretty")
 	}
 	return err
 }
 
 // loadInstances sets the rows of the instances that match the filters.
-func (d *serviceData) loadInstances(c *call, all []*catalog.Instance) {
+func (d *serviceData) loadInstances(c *call, all []*catalog.Instance, drains []*catalog.Drain) {
 	tags := map[string]struct{}{}
 	order := map[*catalog.Instance]string{}
 	var kept []*catalog.Instance
@@ -125,13 +135,14 @@ func (d *serviceData) loadInstances(c *call, all []*catalog.Instance) {
 	for _, i := range kept {
 		row := instanceOf(i, checksShown, outputShort, false)
 		hour.addStrips(row.Checks)
-		d.Rows = append(d.Rows, row)
+		d.Rows = append(d.Rows, servedRow{row, isDrained(i, drains)})
 	}
 }
 
 type instanceData struct {
 	instanceRow
 	Maintenance *maintenance
+	Drained     bool
 }
 
 // instance loads the detail page of a service instance.
@@ -144,7 +155,8 @@ func instance(c *call, pg *page, name string) error {
 	}
 	for _, i := range out.Instances {
 		if strings.EqualFold(i.Node.Name, node) && i.Service.ID == id {
-			d := instanceData{instanceOf(i, c.limit(2*checksShown), outputLong, true), c.maintenanceOf(i.Node, i.Service, i.Checks)}
+			drained := isDrained(i, readDrains(c, pg, name, nil).inEffect(c, pg))
+			d := instanceData{instanceOf(i, c.limit(2*checksShown), outputLong, true), c.maintenanceOf(i.Node, i.Service, i.Checks), drained}
 			pg.Data = d
 			readLastHour(c, name, node).addStrips(d.Checks)
 			readTimes(c, pg, i.Service.CreateIndex, i.Service.ModifyIndex)

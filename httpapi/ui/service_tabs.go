@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -109,16 +107,16 @@ type peerList struct {
 }
 
 type peerRow struct {
-	Name, Datacenter string
-	Query            bool
-	Decision         *intention.Decision // nil if it is not known
-	There            *serviceThere       // only for upstreams
+	connection
+	Name  string // of the other end
+	In    string // its datacenter
+	Query bool   // it is a prepared query, which is not judged
 }
 
 // add adds a row, unless the list has it or is full.
 func (l *peerList) add(row peerRow, most int) {
 	switch {
-	case slices.ContainsFunc(l.Rows, func(r *peerRow) bool { return *r == row }):
+	case slices.ContainsFunc(l.Rows, func(r *peerRow) bool { return r.Name == row.Name && r.In == row.In && r.Query == row.Query }):
 	case len(l.Rows) < most:
 		l.Rows = append(l.Rows, &row)
 	default:
@@ -143,8 +141,9 @@ func peersOf(c *call, pg *page, name string) (*servicePeers, error) {
 			p.Sidecars[at].Health.Add(summary.OfInstance(i))
 		}
 		for _, u := range catalog.Objects(i.Service.Proxy.Upstreams) {
+			to := summary.Link{Source: name, Destination: u.Text("DestinationName"), Datacenter: u.Text("Datacenter")}
 			p.Upstreams.add(peerRow{
-				Name: u.Text("DestinationName"), Datacenter: cmp.Or(u.Text("Datacenter"), c.dc),
+				connection: connection{Link: to, named: to.Datacenter}, Name: to.Destination, In: cmp.Or(to.Datacenter, c.dc),
 				Query: u.Text("DestinationType") == "prepared_query",
 			}, most)
 		}
@@ -156,7 +155,7 @@ func peersOf(c *call, pg *page, name string) (*servicePeers, error) {
 	p.Callers.More = links.Matches > len(links.Links)
 	for _, l := range links.Links {
 		if catalog.EqualFold(l.Destination, name) && catalog.EqualFold(cmp.Or(l.Datacenter, c.dc), c.dc) {
-			p.Callers.add(peerRow{Name: l.Source, Datacenter: c.dc}, most)
+			p.Callers.add(peerRow{connection: connection{Link: l, named: l.Datacenter}, Name: l.Source, In: c.dc}, most)
 		}
 	}
 	in := &rpc.IntentionListRequest{ReadOptions: c.options(), Sources: []string{name}, Destinations: []string{name}}
@@ -166,29 +165,15 @@ func peersOf(c *call, pg *page, name string) (*servicePeers, error) {
 	} else {
 		p.IntentionsHidden = true
 	}
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	decide := func(row *peerRow, source, destination string) {
-		g.Go(func() error {
-			row.Decision, _ = decideConnection(c, source, destination) // on error the row shows "unknown"
-			return nil
-		})
-	}
-	for _, row := range p.Callers.Rows {
-		decide(row, row.Name, name)
-	}
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, row := range p.Upstreams.Rows {
+	var rows []*connection
+	for _, row := range slices.Concat(p.Callers.Rows, p.Upstreams.Rows) {
 		if !row.Query {
-			decide(row, name, row.Name)
-			wg.Go(func() { row.There = new(healthThere(c.with(ctx).in(row.Datacenter), row.Name, true)) })
+			rows = append(rows, &row.connection)
 		}
 	}
-	wg.Wait()
+	judgeAll(c, pg, rows)
 	pg.interval = datacentersInterval
-	return p, g.Wait()
+	return p, nil
 }
 
 // serviceThere is the health of a service in one datacenter.
@@ -198,10 +183,10 @@ type serviceThere struct {
 	Silent, Denied bool
 }
 
-// healthThere counts the instances of a service in c.dc, or its mesh endpoints if connect is set.
-func healthThere(c *call, service string, connect bool) serviceThere {
+// healthThere counts the instances of a service in c.dc.
+func healthThere(c *call, service string) serviceThere {
 	row := serviceThere{Datacenter: c.dc}
-	in := &rpc.ServiceRequest{ReadOptions: c.options(), Service: service, Connect: connect}
+	in := &rpc.ServiceRequest{ReadOptions: c.options(), Service: service}
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HealthService, in)
 	if err == nil {
 		for _, i := range out.Instances {
@@ -224,7 +209,7 @@ func (d *serviceData) loadElsewhere(c *call, pg *page) {
 	d.Elsewhere = make([]serviceThere, len(names))
 	var wg sync.WaitGroup
 	for n, dc := range names {
-		wg.Go(func() { d.Elsewhere[n] = healthThere(c.with(ctx).in(dc), d.Name, false) })
+		wg.Go(func() { d.Elsewhere[n] = healthThere(c.with(ctx).in(dc), d.Name) })
 	}
 	wg.Wait()
 	pg.interval, pg.waited = datacentersInterval, time.Since(began)

@@ -110,7 +110,7 @@ func TestPages(t *testing.T) {
 		b.follow("Services")
 		b.sees("cache")
 		b.follow("web")
-		b.sees("web.service.dc1.consul")
+		b.sees("web.service.consul")
 		b.click("css selector", ".card a[href$=web-2]")
 		b.sees("asks for /health")
 		b.follow("worker")

@@ -106,6 +106,11 @@ func TestTraffic(t *testing.T) {
 			t.Error("the preview has written the policy")
 		}
 		b.inspect("flow-preview")
+		const box = `const box = id => document.getElementById(id).getBoundingClientRect();`
+		b.await("no gap under the diagram", box+`return box('drains').top - box('flow').bottom < 50 && box('policy').left > box('flow').right`)
+		b.resize(390, 860)
+		b.await("the form first on a phone", box+`return box('policy').bottom <= box('flow').top`)
+		b.resize(1280, 860)
 		b.press("Save")
 		b.sees("Saved.")
 		if got := stored(); got != "{[{90 <nil>} {10 dc2}] <nil> <nil> <nil>}" {
@@ -172,6 +177,7 @@ func TestTraffic(t *testing.T) {
 		b.inspect("drains")
 		b.open(dc1 + "services/web")
 		b.draws("drained zone b 0%", "drained web-3 drained", "serving web-1 33.3%", "standby dc3 0%")
+		b.await("the drained instances", `return document.querySelectorAll('#instances .st.drained').length === 2`)
 		b.inspect("flow-drained")
 		b.press("End drain")
 		b.sees("The drain has ended.")
@@ -179,7 +185,7 @@ func TestTraffic(t *testing.T) {
 	})
 	b.step("one service is drained from its page", func(*testing.T) {
 		b.follow("Drain")
-		b.follow("Drain all of dc1")
+		b.follow("Drain web in all of dc1")
 		b.sees("moves to web in dc3")
 		b.press("Start drain")
 		b.draws("drained dc1 0%", "serving dc3 100%")
@@ -229,7 +235,7 @@ func TestTraffic(t *testing.T) {
 		b.open(dc1 + "services/web/topology")
 		b.await("each part", `const text = id => document.getElementById(id).innerText;
 			return text('sidecars').includes('web-proxy') && /shop in dc1\s+denied/.test(text('callers')) && !text('callers').includes('webhooks') &&
-				/db in dc2\s+no instance/.test(text('upstreams')) && document.querySelector('#upstreams a').pathname === '/ui/dc1/services/shop' &&
+				/db in dc2\s+not in the mesh/.test(text('upstreams')) && document.querySelector('#upstreams a').pathname === '/ui/dc1/services/shop' &&
 				text('intentions').includes('not yet') && !text('intentions').includes('mail')`)
 		b.inspect("service-connections")
 		b.open(dc1 + "services/web/routing")
@@ -282,7 +288,7 @@ func TestTrafficWithTokens(t *testing.T) {
 		b.click("css selector", "form.login button[type=submit]")
 		b.await("the login", `return !location.pathname.includes('.login')`)
 		b.open(s.base + "dc1/services/web/routing")
-		b.draws("serving dc1 100%", "empty db in dc1 0%")
+		b.draws("serving dc1 100%", "hidden db in dc1 ?")
 		b.sees("only the instances that your token may read")
 		b.sees("saving needs service:write")
 		b.sees("needs operator:read")
