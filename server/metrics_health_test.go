@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
+	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"consul.internal/server"
 )
@@ -45,6 +46,19 @@ func TestHealthMetrics(t *testing.T) {
 
 		do(t, s, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "node-a"}})
 		shows(8, `consul_health_services_omitted{datacenter="dc1"} 0`)
+
+		const name = "db"
+		do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+			Node: &catalog.Node{Name: name, Address: "10.0.0.1"}, Service: &catalog.Service{Name: name},
+			Checks: []*catalog.Check{{CheckID: catalog.ServiceMaintenancePrefix + name, ServiceID: name, Status: catalog.Critical}},
+		}})
+		do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+			Node: &catalog.Node{Name: name, Address: "10.0.0.1"},
+			Service: &catalog.Service{Kind: definition.KindProxy, Name: name + "-sidecar-proxy", Port: 1,
+				Proxy: catalog.Proxy{DestinationServiceName: name, DestinationServiceID: name}},
+			Checks: []*catalog.Check{{CheckID: "alias", ServiceID: name + "-sidecar-proxy", Status: catalog.Critical}},
+		}})
+		shows(16, name+`-sidecar-proxy",status="maintenance"} 1`, name+`-sidecar-proxy",status="critical"} 0`)
 
 		r.SetFilter(metrics.Filter{})
 		shows(0)

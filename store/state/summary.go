@@ -101,7 +101,7 @@ func serviceSummary(tx *memdb.Txn, name string) *summary.Item {
 	var instances []*catalog.Instance
 	for row := range rows.all() {
 		i := bareInstance(tx, row)
-		i.Checks = checksOf(tx, row)
+		i.Checks, i.DestinationInMaintenance = checksOf(tx, row), destinationInMaintenance(tx, row)
 		instances = append(instances, i)
 	}
 	return summary.Service(instances[0].Service.Name, instances)

@@ -67,12 +67,24 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 		}
 		return groups[k]
 	}
+	// The other checks of an instance in maintenance may fail, and that of its sidecar always does.
+	planned := map[[2]string]bool{}
+	for _, service := range c.Services {
+		for _, i := range service.instances {
+			if service.Health.Maintenance > 0 && i.InMaintenance() {
+				planned[[2]string{i.Node.Name, i.Service.ID}] = true
+			}
+		}
+	}
+	quiet := func(check *catalog.Check) bool {
+		return check.Status == catalog.Passing || !check.IsMaintenance() && planned[[2]string{check.Node, check.ServiceID}]
+	}
 	for _, node := range c.Nodes {
 		if node.Health.Passing == node.Health.All() {
 			continue
 		}
 		for _, check := range node.checks {
-			if check.Status == catalog.Passing {
+			if quiet(check) {
 				continue
 			}
 			g := groupOf(check)
@@ -92,7 +104,7 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 		down := service.Health.Down()
 		for _, i := range service.instances {
 			for _, check := range i.Checks {
-				if check.Status == catalog.Passing {
+				if quiet(check) {
 					continue
 				}
 				if g := groupOf(check); down && check.Status == catalog.Critical {

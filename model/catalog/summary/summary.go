@@ -82,12 +82,17 @@ func Node(n *catalog.Node, checks []*catalog.Check) *Item {
 		it.Zone = n.Locality.Zone
 	}
 	var failing []string
+	planned := func(c *catalog.Check) bool { // the checks alone do not name a sidecar's service, but its usual ID does
+		return slices.ContainsFunc(checks, func(m *catalog.Check) bool {
+			return m.IsMaintenance() && (m.ServiceID == "" || m.ServiceID == c.ServiceID || m.ServiceID+"-sidecar-proxy" == c.ServiceID)
+		})
+	}
 	for _, c := range checks {
 		it.Health.Add(OfCheck(c))
 		it.Maintenance = it.Maintenance || c.CheckID == catalog.NodeMaintenance
 		if c.ServiceID == "" {
 			it.Own.Add(OfCheck(c))
-		} else if OfCheck(c) == catalog.Critical {
+		} else if c.Status == catalog.Critical && !planned(c) {
 			failing = append(failing, c.ServiceName)
 		}
 	}
@@ -119,6 +124,8 @@ func Of(inventory []*catalog.Inventory) (c Catalog) {
 			name := catalog.Fold(s.Name)
 			byName[name] = append(byName[name], &catalog.Instance{
 				Node: n.Node, Service: s, Checks: slices.Concat(checks[""], checks[catalog.Fold(s.ID)]),
+				DestinationInMaintenance: s.Proxy.DestinationServiceID != "" &&
+					slices.ContainsFunc(checks[catalog.Fold(s.Proxy.DestinationServiceID)], (*catalog.Check).IsMaintenance),
 			})
 		}
 	}

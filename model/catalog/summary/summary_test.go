@@ -78,6 +78,23 @@ func TestRowsAreCalm(t *testing.T) {
 	}
 }
 
+func TestSidecarFollowsMaintenance(t *testing.T) {
+	for _, planned := range []*catalog.Check{{CheckID: catalog.NodeMaintenance}, {CheckID: catalog.ServiceMaintenancePrefix + "db", ServiceID: "db"}} {
+		planned.Node, planned.Status = "n", catalog.Critical
+		all := Of([]*catalog.Inventory{{
+			Node: &catalog.Node{Name: "n"},
+			Services: []*catalog.Service{{ID: "db", Name: "db"}, {
+				ID: "db-sidecar-proxy", Name: "db-sidecar-proxy", Proxy: catalog.Proxy{DestinationServiceName: "db", DestinationServiceID: "db"},
+			}},
+			Checks: []*catalog.Check{planned, {Node: "n", CheckID: "alias", ServiceID: "db-sidecar-proxy", Status: catalog.Critical}},
+		}})
+		rows, causes := all.Select(Query{List: Services, Size: 9}, nil).Rows, all.Select(Query{List: Causes, Size: 9}, nil).Causes
+		if len(rows) != 1 || rows[0].State() != "maintenance" || len(causes) != 1 || causes[0].Check != planned || all.Nodes[0].Failing.Count != 0 {
+			t.Errorf("%s: %+v, %d causes, failing %v", planned.CheckID, rows, len(causes), all.Nodes[0].Failing)
+		}
+	}
+}
+
 func TestNatural(t *testing.T) {
 	names := []string{"", "0", "9", "a", "a-2", "A-010", "a-11", "a-11b", "a-100", "a.1", "a1", "aa", "b"}
 	for n := range names[1:] {
