@@ -65,6 +65,12 @@ func TestMesh(t *testing.T) {
 			}
 		}
 	})
+	b.step("maintenance behind a redirect", func(*testing.T) {
+		w.put("/v1/catalog/register", `{"Node":"mesh-1","Address":"127.0.7.9",
+			"Check":{"CheckID":"_service_maintenance:payments-proxy","ServiceID":"payments-proxy","Status":"critical"}}`)
+		b.row("orders → payments", "in maintenance")
+		b.row("storefront → door", "in maintenance", "at payments")
+	})
 	b.step("an upstream keeps its datacenter", func(t *testing.T) {
 		b.row("orders → ledger in dc2", "allowed", "1 healthy")
 		b.click("css selector", "td a[href$='/dc2/services/ledger']")
