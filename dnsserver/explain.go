@@ -54,8 +54,6 @@ type ExplainedInstance struct {
 	Reason  string // why the instance was included or omitted
 
 	Maintenance bool `json:"-"` // the instance or its node is in maintenance mode
-	// Of is the instance's service, for the check of rights. Its Datacenter is "" if it is that of the Explanation.
-	Of catalog.Target `json:"-"`
 
 	// These are set for a steered name.
 	Datacenter, Service, Zone, Level string  `json:",omitempty"`
@@ -197,7 +195,6 @@ func traceQuery(ctx context.Context, z *zone.Zone, src zone.Source, name zone.Na
 	name.Datacenter = datacenter
 	for _, i := range instances[:min(len(instances), MaxExplained)] {
 		e := ExplainedOf(i)
-		e.Of.Datacenter = datacenter
 		e.Given, e.Reason = z.CandidateVerdict(ctx, name, qtype, i, r, whole)
 		if !catalog.EqualFold(datacenter, out.Datacenter) {
 			e.Reason += " (failover to " + datacenter + ")"
@@ -217,6 +214,6 @@ func explainedFor(name zone.Name, i *catalog.Instance) ExplainedInstance {
 func ExplainedOf(i *catalog.Instance) ExplainedInstance {
 	return ExplainedInstance{
 		Node: i.Node.Name, ID: i.Service.ID, Address: cmp.Or(i.Service.Address, i.Node.Address),
-		Port: i.Service.Port, Status: string(i.Status()), Maintenance: i.InMaintenance(), Of: catalog.Target{Service: i.Service.Name},
+		Port: i.Service.Port, Status: string(i.Status()), Maintenance: i.InMaintenance(),
 	}
 }

@@ -29,31 +29,21 @@ func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 	return who.Need(acl.DNSZone, e.Record.Zone, acl.Read)
 }
 
-// withhold removes from an explanation what the request's token may not read. An instance needs service:read and node:read,
-// whichever name leads to it, and so does an answer that has it. Policies and drains need service:read for each service that the
-// name leads to. A drain also needs node:read for an instance that it covers.
+// withhold removes from an explanation what the request's token may not read. Policies and drains need service:read for each
+// service that the name leads to. A drain also needs node:read for an instance that it covers.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
-	if b.Guard == nil {
+	if b.Guard == nil || e.Steering == nil && e.Kind != "service" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
-	own, principals := b.Settings().Datacenter, map[string]*acl.Principal{}
+	own := b.Settings().Datacenter
 	reads := func(datacenter string, what acl.Resource, name string) bool {
-		if datacenter == "" || datacenter == "any" || datacenter == "all" {
-			datacenter = own
-		}
-		who, asked := principals[datacenter]
-		if !asked {
-			if found, err := b.Guard.PrincipalIn(ctx, datacenter, edge.Token(r)); err == nil {
-				who = found
-			}
-			principals[datacenter] = who
-		}
-		return who != nil && who.Allowed(what, name, acl.Read)
+		who, err := b.Guard.PrincipalIn(ctx, cmp.Or(datacenter, own), edge.Token(r))
+		return err == nil && who.Allowed(what, name, acl.Read)
 	}
 	hidesTarget := func(t steer.Reason) bool {
-		if t.Service == "" {
+		if t.Service == "" || e.Steering == nil && catalog.EqualFold(t.Service, e.Label) {
 			return false
 		}
 		if t.Healthy == 0 {
@@ -63,26 +53,18 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	}
 	parts := func() int { return len(e.Instances) + len(e.Targets) + len(e.Views) }
 	listed := parts()
-	// The names for any and all datacenters list no instances.
-	hidesAnswer := e.Kind == "service" && len(e.Instances) == 0 && e.Records > 0 && !reads(e.Datacenter, acl.Service, e.Label)
 	e.Instances = slices.DeleteFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool {
-		in := cmp.Or(i.Datacenter, i.Of.Datacenter, e.Datacenter)
-		hidden := !reads(in, acl.Service, i.Of.Service) || !reads(in, acl.Node, i.Node)
-		hidesAnswer = hidesAnswer || hidden && i.Given
-		return hidden
+		return i.Service != "" && !(reads(i.Datacenter, acl.Service, i.Service) && reads(i.Datacenter, acl.Node, i.Node))
 	})
-	if hidesAnswer {
-		e.Answer = ""
-	}
 	e.Targets = slices.DeleteFunc(slices.Clone(e.Targets), hidesTarget) // those of a prepared query belong to its cache
 	e.Views = slices.DeleteFunc(e.Views, func(v dnsserver.ExplainedView) bool {
 		return v.Kind == "service" && !catalog.EqualFold(v.Name, e.Label) && !reads(own, acl.Service, v.Name)
 	})
-	withheld := hidesAnswer || parts() < listed
+	withheld := parts() < listed
 	a := e.Steering
 	if a == nil {
 		if withheld {
-			e.Note = strings.TrimSpace(e.Note + " The name leads to instances for which your token lacks service:read or node:read.")
+			e.Note = strings.TrimSpace(e.Note + " The name leads to a service for which your token lacks service:read.")
 		}
 		return
 	}

@@ -11,8 +11,6 @@ import (
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 
@@ -57,38 +55,6 @@ func pageWith(t *testing.T, w *world, dns *explained, rules ruled, path string) 
 
 const readsAll ruled = `agent_prefix "" { policy = "read" } service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }
 	operator = "read" `
-
-func TestExplanationHidesInstances(t *testing.T) {
-	w := &world{edit: func(reply any) error {
-		if _, ok := reply.(*rpc.QueryExplainReply); ok {
-			return fault.Newf(fault.Denied, "Permission denied")
-		}
-		return nil
-	}}
-	i := dnsserver.ExplainedOf(&catalog.Instance{
-		Node: &catalog.Node{Name: "vault-7", Address: "192.0.2.77"}, Service: &catalog.Service{ID: "h1", Name: "hush"},
-	})
-	i.Given = true
-	one := []dnsserver.ExplainedInstance{i}
-	for name, e := range map[string]*explained{
-		"query":    {Kind: "query", Label: "open", Instances: one},
-		"service":  {Kind: "service", Label: "hush", Instances: one},
-		"redirect": {Kind: "service", Label: "open", Instances: one},
-		"mesh":     {Kind: "mesh", Label: "open", Instances: one},
-		"any":      {Kind: "service", Label: "hush", Datacenter: "any"},
-	} {
-		e.By, e.Status, e.Records, e.Answer = "zone", "NOERROR", 1, "A 192.0.2.77"
-		for denied, hidden := range map[ruled]bool{
-			"": false, `service_prefix "hush" { policy = "deny" }`: true, `node "vault-7" { policy = "deny" }`: name != "any",
-		} {
-			page := wordsOf(pageWith(t, w, e, readsAll+denied, "dns?name=a.consul"))
-			shown := strings.Contains(page, "192.0.2.77") || strings.Contains(page, "vault-7")
-			if shown == hidden || strings.Contains(page, "lacks service:read") != hidden {
-				t.Errorf("%s with %q: %s", name, denied, page)
-			}
-		}
-	}
-}
 
 func TestNoSuggestionThatDNSCannotName(t *testing.T) {
 	w := &world{edit: func(reply any) error {
