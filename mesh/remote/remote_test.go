@@ -24,6 +24,7 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
@@ -33,6 +34,7 @@ import (
 	"consul.internal/model/changefeed"
 	"consul.internal/model/definition"
 	"consul.internal/model/intention"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -65,7 +67,8 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{T: t, dir: must(os.MkdirTemp("", "")), root: issue(nil, ""), metrics: metrics.New(metrics.DefaultConfig())}
 	t.Cleanup(func() { _ = os.RemoveAll(m.dir) })
 	m.leaves = map[string]*tls.Certificate{"web": issue(m.root, "/ns/default/dc/dc1/svc/web"), "db": issue(m.root, "/ns/default/dc/dc1/svc/db")}
-	m.settings = Settings{Config: proxy.Config{Datacenter: "dc1", Bind: "127.0.0.1", Wait: time.Minute}, Default: intention.Default{ACLAllow: true}}
+	own := harness.Loopback(t) // nothing else takes the sidecar's port there while it is closed
+	m.settings = Settings{Config: proxy.Config{Datacenter: "dc1", Bind: own, Wait: time.Minute}, Default: intention.Default{ACLAllow: true}}
 	program := must(net.Listen("unix", m.dir+"/program"))
 	t.Cleanup(func() { _ = program.Close() })
 	go func() {
@@ -76,7 +79,7 @@ func newMachine(t *testing.T) *machine {
 			}()
 		}
 	}()
-	free := must(net.Listen("tcp", "127.0.0.1:0"))
+	free := must(net.Listen("tcp", own+":0"))
 	_ = free.Close()
 	m.sidecars = []*catalog.Service{
 		{Kind: definition.KindProxy, ID: "db-sidecar", Port: free.Addr().(*net.TCPAddr).Port, Proxy: catalog.Proxy{
@@ -87,7 +90,7 @@ func newMachine(t *testing.T) *machine {
 			map[string]any{"DestinationName": "nearest", "DestinationType": "prepared_query", "LocalBindSocketPath": m.dir + "/query"},
 		}}},
 	}
-	m.instance = &catalog.Instance{Node: &catalog.Node{Name: "n", Address: "127.0.0.1"}, Service: m.sidecars[0]}
+	m.instance = &catalog.Instance{Node: &catalog.Node{Name: "n", Address: own}, Service: m.sidecars[0]}
 	m.startAgent()
 	return m
 }
@@ -168,7 +171,7 @@ func (m *machine) Query(_ context.Context, _, name, token string) (proxy.Result,
 
 func (m *machine) startProcess() *Process {
 	p := New(Config{m.dir + "/agent", m.dir + "/handover"},
-		Deps{Log: zap.NewNop(), SetLevel: func(zapcore.Level) {}, Replace: func() { m.replaced.Add(1) }})
+		Deps{Log: zaptest.NewLogger(m.T), SetLevel: func(zapcore.Level) {}, Replace: func() { m.replaced.Add(1) }})
 	m.Cleanup(func() { _ = p.Close() })
 	must(0, p.Open(m.Context()))
 	m.until("the sidecars", func() bool {
@@ -207,7 +210,7 @@ func ping(c net.Conn) error {
 }
 
 func (m *machine) listensInbound() bool {
-	c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: m.sidecars[0].Port})
+	c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.ParseIP(m.instance.Node.Address), Port: m.sidecars[0].Port})
 	if err == nil {
 		_ = c.Close()
 	}
