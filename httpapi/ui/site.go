@@ -51,7 +51,7 @@ func (b badge) Silent() bool { return b.Text == noAnswer }
 // Word returns the state as the pages name it. A silent datacenter is lost, as in "consul federation status".
 func (b badge) Word() string {
 	if b.Silent() {
-		return string(rpc.StateLost)
+		return "lost: " + noAnswer
 	}
 	return cmp.Or(b.Text, "unknown")
 }
