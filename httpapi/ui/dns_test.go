@@ -38,7 +38,7 @@ func (e *explained) Explain(context.Context, string, string, netip.Addr) (*dnsse
 	return &out, nil
 }
 
-// pageWith returns a page for a visitor who is not logged in, and has the given rules.
+// pageWith returns a page as the anonymous token sees it with the given rules.
 func pageWith(t *testing.T, w *world, dns *explained, rules ruled, path string) string {
 	t.Helper()
 	base := &edge.Base{Caller: w, Guard: rules, Settings: func() edge.Settings { return edge.Settings{Datacenter: "dc1", ACLs: true} }}

@@ -75,7 +75,7 @@ func (n *flowNode) pruned(targets, zones int) *flowNode {
 	return root
 }
 
-// limited copies n and its children. If these are too many, one node stands for those with the smallest shares.
+// limited copies n and its children. If these are too many, those with the smallest shares are merged into one node.
 func (n *flowNode) limited(most int, noun string) *flowNode {
 	ranked := slices.Clone(n.children)
 	compact.SortStable(ranked, func(a, b *flowNode) int { return int(1e9 * (b.Share - a.Share)) })

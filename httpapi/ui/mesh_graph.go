@@ -62,6 +62,7 @@ func graphOf(rows []*connection) *graph {
 	g, rows := new(graph), slices.Clone(rows)
 	compact.Sort(rows, func(a, b *connection) int { return a.Compare(b.Link) }) // so that a failure moves nothing
 	vertexOf := func(name, dc string) *vertex {
+		name = cmp.Or(name, "(unknown)")
 		at := slices.IndexFunc(g.Vertices, func(v *vertex) bool { return v.Name == name && v.Datacenter == dc })
 		if at < 0 {
 			at, g.Vertices = len(g.Vertices), append(g.Vertices, &vertex{Name: name, Datacenter: dc})
@@ -70,7 +71,7 @@ func graphOf(rows []*connection) *graph {
 	}
 	for _, row := range rows {
 		if row.Source != row.Destination || row.Datacenter != "" {
-			a := &arrow{connection: row, from: vertexOf(cmp.Or(row.Source, "(unknown)"), ""), to: vertexOf(cmp.Or(row.Destination, "(unknown)"), row.Datacenter)}
+			a := &arrow{connection: row, from: vertexOf(row.Source, ""), to: vertexOf(row.Destination, row.Datacenter)}
 			a.from.out, a.to.Reach, g.Arrows = append(a.from.out, a), row.Reach, append(g.Arrows, a)
 		}
 	}

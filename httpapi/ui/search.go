@@ -45,7 +45,7 @@ func search(c *call, pg *page) error {
 	d := &searchData{filters: filtersOf(c)}
 	pg.Data = d
 	q := strings.TrimSpace(d.Search)
-	// The DNS name of a service, node or prepared query stands for that object.
+	// The DNS name of a service, node or prepared query finds that object too.
 	name, isName := c.catalogName(q)
 	byLabel := func(kind zone.Kind, dc string, find finder) finder {
 		return func(q string) (hitGroup, error) {

@@ -89,7 +89,7 @@ func service(c *call, pg *page) error {
 		d.loadElsewhere(c, pg)
 	default:
 		drains := readDrains(c, pg, name, out.Instances)
-		if d.State == "" { // whoever has chosen a state wants to see those instances
+		if d.State == "" { // with a filter by state, the diagram would push the matches down
 			d.Flow, d.Drains = flowOf(c, pg, name, out.Instances, nil, wideFlow), drains
 		}
 		d.loadInstances(c, out.Instances, drains.inEffect(c, pg))

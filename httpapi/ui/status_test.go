@@ -76,7 +76,9 @@ func TestFederationPicture(t *testing.T) {
 		if tt.prefix == evil {
 			continue
 		}
-		for _, want := range []string{"direct 6.00 ms dc2", "1 of 2 links down 9.00 ms dc3", "relayed by dc2 15 ms dc5", "lost dc7 lost", "hub-2 in dc3 down"} {
+		for _, want := range []string{
+			"direct 6.00 ms dc2", "1 of 2 links down 9.00 ms dc3", "relayed by dc2 15 ms dc5", "lost dc7 lost", "hub-2 in dc3 down",
+		} {
 			if !strings.Contains(wordsOf(page), want) {
 				t.Errorf("%+v: no %q in %.2000s", tt, want, wordsOf(page))
 			}

@@ -108,7 +108,7 @@ func (r *Result) selectRows(all []*Item, q Query) {
 	}
 }
 
-// withSidecars returns the wanted items. A wanted service stands in for its sidecars, and gets their health.
+// withSidecars returns the wanted items. The sidecars of a wanted service are left out, and counted in its Sidecars.
 func withSidecars(all []*Item, wanted func(*Item) bool) []*Item {
 	list := slices.Clone(all)
 	for n, it := range all {

@@ -39,7 +39,7 @@ func (r *Row) deciding() Health {
 	return r.Health
 }
 
-// State returns the state of a node by its own checks, or the worst one of a service's instances and sidecars.
+// State returns the worst state of a service's instances and sidecars. For a node it ignores the checks of services.
 func (r Row) State() string { return r.deciding().State() }
 
 // Item is a Row together with the records it was computed from. It is immutable.

@@ -220,9 +220,9 @@ func TestWho(t *testing.T) {
 	s := newSite(t)
 	b, w, dc1 := newBrowser(t, false, 1280, 860), s.worker, s.base+"dc1/"
 	admin := w.create(http.MethodPut, "/v1/acl/token",
-		`{"Description":"Ada Lovelace, on call for the platform team in this week","Policies":[{"Name":"global-management"}]}`)
+		`{"Description":"Duty engineer, on call for the platform team in this week","Policies":[{"Name":"global-management"}]}`)
 	b.login(s.base, admin.SecretID)
-	b.step("the header says who is logged in", func(*testing.T) { b.has("#user", "Logged in as Ada Lovelace") })
+	b.step("the header names the token", func(*testing.T) { b.has("#user", "Logged in as Duty engineer") })
 	b.step("a phone shows the entries of one group", func(*testing.T) {
 		const shown = `return [...document.querySelectorAll('nav[aria-label=Pages] li a')].filter(a => a.checkVisibility()).map(a => a.text).join() === arguments[0]`
 		b.resize(390, 800)
@@ -243,7 +243,7 @@ func TestWho(t *testing.T) {
 		(&agent{t: t, addr: w.addr, secret: writer.SecretID}).put("/v1/kv/app/release", "7")
 		b.open(dc1 + "changes")
 		b.has("tr:has(a[href$='"+writer.AccessorID+"'])", "app/release")
-		b.has("tr:has([data-label=Token] a)", "Ada Lovelace")
+		b.has("tr:has([data-label=Token] a)", "Duty engineer")
 		b.portray("changes-tokens")
 		b.login(s.base, writer.SecretID)
 		b.open(dc1 + "changes")
