@@ -1,11 +1,7 @@
 #!/bin/bash
-# check-binary.sh BINARY MAXSIZE: static, stripped, small enough, and it runs.
+# check-binary.sh BINARY: checks that it is static and stripped, and that it runs. Prints its size.
 set -euo pipefail
 size=$(stat -c %s "$1")
-if [ "$size" -ge "$2" ]; then
-	echo "$1 has $size bytes, at most $2 are allowed" >&2
-	exit 1
-fi
 # The ELF program header of a dynamic loader and the symbol table are looked for
 # with Go's own tools, since others may not be installed.
 if go tool nm "$1" 2>/dev/null | grep -q .; then

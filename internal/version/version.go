@@ -6,7 +6,7 @@ const (
 	// API is the release of Consul whose interfaces this program has.
 	API = "1.21.0"
 	// Release is this program's own release. CHANGELOG.md has a section for each.
-	Release = "0.3.0"
+	Release = "0.4.0"
 	// Version is what the program reports. Clients compare it with versions of Consul, so Release
 	// is build metadata, which comparisons ignore. A prerelease suffix would fail constraints
 	// such as ">= 1.8.0" in Nomad.
@@ -23,7 +23,7 @@ var (
 	BuildDate = "1970-01-01T00:00:01Z"
 )
 
-// Build returns the version and short revision, such as "1.21.0+0.3.0:0a1b2c3d", as used in
+// Build returns the version and short revision, such as "1.21.0+0.4.0:0a1b2c3d", as used in
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 
