@@ -29,6 +29,8 @@ const (
 	// stopMargin is added to that time before a container that has survived its stop signal is registered again.
 	stopMargin = time.Minute
 	sigKill    = "9"
+	// maxEventID limits the ID of a container that only events have named. The engines use 64 characters.
+	maxEventID = 128
 )
 
 // event is a message about a container or a network.
@@ -98,11 +100,19 @@ func (s *Source) outdateAll() {
 	s.loop.Trigger()
 }
 
-// note triggers a comparison that inspects the container of an event.
+// note records what an event reports, and triggers a comparison that inspects its container.
 func (s *Source) note(e *event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k := cmp.Or(s.known[e.Actor.ID], s.known[e.Actor.Attributes.Container]); k != nil {
+	k := cmp.Or(s.known[e.Actor.ID], s.known[e.Actor.Attributes.Container])
+	if k != nil {
+		k.report.note(e.Action)
+	} else if r := (report{}); len(s.known) < 2*maxContainers && len(e.Actor.ID) <= maxEventID && r.note(e.Action) {
+		// Its instances may be from before the agent's start, and no list may have succeeded since.
+		k = &known{listed: listed{ID: e.Actor.ID}, report: r}
+		s.known[k.ID] = k
+	}
+	if k != nil {
 		k.expires = time.Time{}
 		if strings.HasPrefix(e.Action, "health_status") {
 			k.settles = time.Now().Add(healthDelay)

@@ -36,7 +36,7 @@ func instances(cfg *Config, c *container) ([]*agent.ContainerInstance, error) {
 	var out []*agent.ContainerInstance
 	for _, s := range r.services() {
 		in := &agent.ContainerInstance{ContainerID: c.ID, ContainerName: c.name(), Service: s}
-		in.Health, in.HealthOutput = c.health()
+		in.Health, in.HealthOutput = health(c.State.Health.Status)
 		out = append(out, in)
 	}
 	if len(r.notes) == 0 {
@@ -50,9 +50,9 @@ func instances(cfg *Config, c *container) ([]*agent.ContainerInstance, error) {
 
 func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// health returns the result of the container's own health check, if it has one. The output of its command could hold secrets.
-func (c *container) health() (catalog.Status, string) {
-	switch c.State.Health.Status {
+// health returns the result of a container's own health check, if it has one. The output of its command could hold secrets.
+func health(status string) (catalog.Status, string) {
+	switch status {
 	case "", "none":
 		return "", ""
 	case "healthy":

@@ -31,7 +31,7 @@ type Source struct {
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	known map[string]*known // the containers of the last list, by ID
+	known map[string]*known // the containers of the last list, and those that events have reported on since, by ID
 }
 
 // known is what was last read about a listed container. Podman needs milliseconds for each, so it is reused until an event
@@ -45,6 +45,7 @@ type known struct {
 	settles  time.Time // a reply before this time may not have its latest health
 	stopped  time.Time // when it was last told to stop, by the engine's clock
 	stopping time.Time // until when that counts
+	report   report
 }
 
 // running is what the source keeps of a running container. It has none of its environment.
@@ -59,11 +60,11 @@ type running struct {
 
 // New returns a Source that does nothing before Open.
 func New(cfg Config, deps Deps) *Source {
-	s := &Source{cfg: cfg, engine: newEngine(cfg.Socket, deps), log: deps.Logger, stop: func() {}}
+	s := &Source{cfg: cfg, engine: newEngine(cfg.Socket, deps), log: deps.Logger, stop: func() {}, known: map[string]*known{}}
 	s.loop = reconcile.New(
 		reconcile.Config{Source: "the container engine at " + cfg.Socket, Every: compareEvery, Gap: compareGap, Timeout: compareTimeout},
 		reconcile.Deps[string, *agent.ContainerInstance]{
-			List: s.list, Target: deps.Target, Logger: deps.Logger,
+			List: s.list, Reported: s.reported, Target: deps.Target, Logger: deps.Logger,
 			Equal:  func(a, b *agent.ContainerInstance) bool { return reflect.DeepEqual(a, b) },
 			Object: func(_ string, in *agent.ContainerInstance) string { return object(in.ContainerName) },
 		})
@@ -129,6 +130,7 @@ func (s *Source) track(all []listed) <-chan *known {
 		case !time.Now().Before(k.expires):
 			old = append(old, k)
 		}
+		k.Names = l.Names // an event has none
 		next[l.ID] = k
 	}
 	for _, k := range old {
@@ -145,6 +147,7 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 	if time.Now().Before(k.settles) {
 		k.expires = k.settles
 	}
+	events := k.report.events
 	s.mu.Unlock()
 	c, err := s.engine.inspect(ctx, k.ID)
 	var r *running
@@ -156,6 +159,9 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 	defer s.mu.Unlock()
 	if err == nil {
 		k.running, k.err, k.failures = r, nil, 0
+		if k.report.events == events {
+			k.report = report{}
+		}
 		return
 	}
 	k.failures++
@@ -163,9 +169,10 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 	k.expires = time.Now().Add(sleep.Doubled(k.failures, time.Second, compareEvery))
 }
 
-// serves reports whether the container runs and has not been told to stop.
-func (k *known) serves() bool {
-	return k.running != nil && (k.stopped.Before(k.running.started) || !time.Now().Before(k.stopping))
+// out reports whether events have said that the container has ended, is paused, or was told to stop.
+func (k *known) out() bool {
+	stopping := k.running != nil && !k.stopped.Before(k.running.started) && time.Now().Before(k.stopping)
+	return stopping || k.report.ended || k.report.paused
 }
 
 // wanted returns the instances of the known containers. Of two containers with one ID, the one that started first has it.
@@ -186,7 +193,7 @@ func (s *Source) wanted() list {
 		if k.err != nil || k.expires.Equal(k.settles) {
 			retry = min(retry, time.Until(k.expires))
 		}
-		if k.serves() {
+		if k.running != nil && !k.out() {
 			serving = append(serving, k.running)
 		}
 	}
@@ -204,7 +211,7 @@ func (s *Source) wanted() list {
 			case len(out.Wanted) == maxInstances:
 				problem = fmt.Errorf("older containers already have %d instances, which is the limit", maxInstances)
 			default:
-				out.Wanted[in.Service.ID], byID[catalog.Fold(in.Service.ID)] = in, in
+				out.Wanted[in.Service.ID], byID[catalog.Fold(in.Service.ID)] = s.known[c.id].report.withHealth(in), in
 			}
 		}
 		if name := object(c.name); problem != nil && out.Problems[name] == nil {

@@ -1,11 +1,12 @@
 // Package reconcile keeps a target equal to the list of a source.
 //
 // It follows three rules. An event only triggers a comparison with the full list, so a missed event does no harm. A source that
-// does not answer deletes nothing. Only what the target reports as its own is ever removed.
+// does not answer deletes nothing, except what it has itself reported as ended. Only what the target reports as its own is ever removed.
 package reconcile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -48,12 +49,16 @@ type Config struct {
 	Timeout time.Duration // bounds the reading of both lists, and again the changes
 }
 
-// Deps are the two sides of a Loop. The loop calls them from one goroutine.
+// Deps are the two sides of a Loop. The loop calls them from one goroutine, except that List may run during the others
+// if Reported is set.
 type Deps[K comparable, V any] struct {
-	// List returns the full list of the source. After an error nothing is changed.
-	List   func(ctx context.Context) (List[K, V], error)
-	Target Target[K, V]
-	Equal  func(a, b V) bool
+	// List returns the full list of the source. After an error only Reported changes entries.
+	List func(ctx context.Context) (List[K, V], error)
+	// Reported returns an entry as the source's events have left it, or false if it has ended. It applies while List fails or
+	// is slow, and to the entries that List.Keep keeps. It may be nil.
+	Reported func(V) (V, bool)
+	Target   Target[K, V]
+	Equal    func(a, b V) bool
 	// Object names the object that an entry comes from, as in List.Problems. All its entries share one log line.
 	Object func(K, V) string
 	Logger *zap.Logger
@@ -61,6 +66,9 @@ type Deps[K comparable, V any] struct {
 
 // firstRetry is the first pause after a comparison or a change has failed. It doubles up to Config.Every.
 const firstRetry = 500 * time.Millisecond
+
+// slowList is how often Deps.Reported is applied while a list is awaited.
+const slowList = time.Second
 
 // Loop compares a source with its target, after each trigger and at intervals.
 type Loop[K comparable, V any] struct {
@@ -148,11 +156,11 @@ func (l *Loop[K, V]) run(ctx context.Context) {
 func (l *Loop[K, V]) compare(ctx context.Context) error {
 	list, owned, err := l.read(ctx)
 	if err != nil {
-		return err
+		return errors.Join(err, l.applyReported(ctx))
 	}
 	failed := map[K]failure[K, V]{}
 	var due []Change[K, V]
-	for _, c := range difference(list, owned, l.deps.Equal) {
+	for _, c := range l.difference(list, owned) {
 		if f, ok := l.failed[c.Key]; ok && l.same(f.change, c) && time.Now().Before(f.retry) {
 			failed[c.Key] = f
 			continue
@@ -186,7 +194,7 @@ func (l *Loop[K, V]) compare(ctx context.Context) error {
 func (l *Loop[K, V]) read(ctx context.Context) (List[K, V], map[K]V, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
 	defer cancel()
-	list, err := l.deps.List(ctx)
+	list, err := l.list(ctx)
 	if err != nil {
 		return list, nil, err
 	}
@@ -195,6 +203,54 @@ func (l *Loop[K, V]) read(ctx context.Context) (List[K, V], map[K]V, error) {
 		return list, nil, fmt.Errorf("cannot read what is registered: %w", err)
 	}
 	return list, owned, nil
+}
+
+// list calls Deps.List. A source that shuts down can leave the request hanging, so its events apply meanwhile.
+func (l *Loop[K, V]) list(ctx context.Context) (list List[K, V], err error) {
+	if l.deps.Reported == nil {
+		return l.deps.List(ctx)
+	}
+	listed := make(chan struct{})
+	l.wg.Go(func() {
+		defer close(listed)
+		list, err = l.deps.List(ctx)
+	})
+	for {
+		select {
+		case <-listed:
+			return list, err
+		case <-time.After(slowList):
+			_ = l.applyReported(ctx) // the end of the comparison repeats a change that has failed, and reports it
+		}
+	}
+}
+
+// applyReported changes the entries as the source's events say, without a list. It adds none.
+func (l *Loop[K, V]) applyReported(ctx context.Context) error {
+	if l.deps.Reported == nil || ctx.Err() != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
+	defer cancel()
+	owned, err := l.deps.Target.Owned(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot read what is registered: %w", err)
+	}
+	changes := l.difference(List[K, V]{Keep: func(K, V) bool { return true }}, owned)
+	errs := l.apply(ctx, changes)
+	var done outcome
+	for _, c := range changes {
+		switch {
+		case errs[c.Key] != nil:
+			err = fmt.Errorf("cannot apply an event about %s: %w", l.deps.Object(c.Key, c.Value), errs[c.Key])
+		case c.Remove:
+			done.removed++
+		default:
+			done.written++
+		}
+	}
+	l.report.applied(done)
+	return err
 }
 
 func (l *Loop[K, V]) apply(ctx context.Context, changes []Change[K, V]) map[K]error {
@@ -211,17 +267,27 @@ func (l *Loop[K, V]) same(a, b Change[K, V]) bool {
 }
 
 // difference returns the changes that make owned equal to the list, with the removals last.
-func difference[K comparable, V any](list List[K, V], owned map[K]V, equal func(a, b V) bool) []Change[K, V] {
-	var changes []Change[K, V]
+func (l *Loop[K, V]) difference(list List[K, V], owned map[K]V) []Change[K, V] {
+	var changes, removals []Change[K, V]
 	for key, want := range list.Wanted {
-		if have, ok := owned[key]; !ok || !equal(want, have) {
+		if have, ok := owned[key]; !ok || !l.deps.Equal(want, have) {
 			changes = append(changes, Change[K, V]{Key: key, Value: want})
 		}
 	}
 	for key, have := range owned {
-		if _, ok := list.Wanted[key]; !ok && (list.Keep == nil || !list.Keep(key, have)) {
-			changes = append(changes, Change[K, V]{Key: key, Value: have, Remove: true})
+		if _, wanted := list.Wanted[key]; wanted {
+			continue
+		}
+		next, stays := have, list.Keep != nil && list.Keep(key, have)
+		if stays && l.deps.Reported != nil {
+			next, stays = l.deps.Reported(have)
+		}
+		switch {
+		case !stays:
+			removals = append(removals, Change[K, V]{Key: key, Value: have, Remove: true})
+		case !l.deps.Equal(next, have):
+			changes = append(changes, Change[K, V]{Key: key, Value: next})
 		}
 	}
-	return changes
+	return append(changes, removals...)
 }

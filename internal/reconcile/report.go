@@ -57,6 +57,14 @@ func (r *report) failed(err error) {
 	r.current.Failures++
 }
 
+// applied counts changes that were made without a list.
+func (r *report) applied(o outcome) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current.Written += o.written
+	r.current.Removed += o.removed
+}
+
 func (r *report) compared(o outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
