@@ -2,10 +2,12 @@ package configs
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"text/template"
 )
 
 // locator resolves the address keys of a configuration.
@@ -58,6 +60,10 @@ func (r *locator) expand(key, text string) string {
 		return strings.TrimSpace(text)
 	}
 	out, err := r.host.Expand(text)
+	if _, ran := errors.AsType[template.ExecError](err); ran { // such as GetDefaultInterfaces without a default route
+		r.passingf(key, "%s: %v", key, err)
+		return ""
+	}
 	if err != nil {
 		r.errorf(key, "%s: %v", key, err)
 		return ""
@@ -97,7 +103,11 @@ func (r *locator) one(key string, text *string) netip.Addr {
 	case len(fields) == 0:
 		return netip.Addr{}
 	case len(fields) > 1:
-		r.errorf(key, "%s: multiple addresses found: %s; choose one", key, strings.Join(fields, ", "))
+		report := r.errorf
+		if strings.Contains(*text, "{{") { // an interface can have its old and its new address for a while
+			report = r.passingf
+		}
+		report(key, "%s: multiple addresses found: %s; choose one", key, strings.Join(fields, ", "))
 		return netip.Addr{}
 	case strings.HasPrefix(expanded, "unix:"):
 		r.errorf(key, "%s cannot be a unix socket: use an IP address", key)

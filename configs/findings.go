@@ -12,6 +12,7 @@ type findings struct {
 	where     hclconf.Found
 	checkOnly bool
 	errs      []string
+	passing   int // how many of errs may pass without a change of the configuration
 	warnings  []string
 	said      map[string]bool // messages already reported
 }
@@ -50,6 +51,13 @@ func (f *findings) errorf(key, format string, args ...any) {
 	}
 }
 
+// passingf records an error that comes from the present state of this machine.
+func (f *findings) passingf(key, format string, args ...any) {
+	before := len(f.errs)
+	f.errorf(key, format, args...)
+	f.passing += len(f.errs) - before
+}
+
 func (f *findings) warnf(key, format string, args ...any) {
 	msg := f.at(key) + fmt.Sprintf(format, args...)
 	if f.fresh(msg) {
@@ -64,7 +72,7 @@ func (f *findings) network(key, format string, args ...any) {
 		f.warnf(key, "%s", fmt.Sprintf(format, args...)+" (checked on this machine)")
 		return
 	}
-	f.errorf(key, format, args...)
+	f.passingf(key, format, args...)
 }
 
 func (f *findings) err() error {

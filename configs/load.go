@@ -39,7 +39,7 @@ func Validate(paths []string, format string, host Host) (*Settings, []string, er
 }
 
 // Resolve reads, merges and checks all sources of the input. A reload calls it again
-// with the same input.
+// with the same input. An error is a fault.Mistake unless all its causes may pass, as a missing address does.
 func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	l := &loader{in: in, where: hclconf.Found{}, merged: defaultFile()}
 	l.opts = hclconf.Options{Loose: true, Warn: l.warn, Seen: l.idle}.Many()
@@ -50,7 +50,7 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	switch in.Format {
 	case "", "hcl", "json":
 	default:
-		return nil, nil, fault.Newf(fault.Invalid, "-config-format must be either 'hcl' or 'json', not %q", in.Format)
+		return nil, nil, fault.Mistake(fault.Newf(fault.Invalid, "-config-format must be either 'hcl' or 'json', not %q", in.Format))
 	}
 	for _, path := range in.Files {
 		l.path(path)
@@ -60,7 +60,7 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	}
 	l.take(in.flagTree(), true)
 	if len(l.errs) > 0 {
-		return nil, nil, fault.With(fault.Invalid, errors.Join(l.errs...))
+		return nil, nil, invalid(errors.Join(l.errs...), len(l.errs) > l.passing)
 	}
 	l.implied()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
@@ -69,9 +69,17 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	}
 	s := r.settings()
 	if err := r.err(); err != nil {
-		return nil, nil, fault.With(fault.Invalid, err)
+		return nil, nil, invalid(err, len(r.errs) > r.passing)
 	}
 	return s, r.warnings, nil
+}
+
+// invalid returns err as an error of Resolve.
+func invalid(err error, mistake bool) error {
+	if mistake {
+		err = fault.Mistake(err)
+	}
+	return fault.With(fault.Invalid, err)
 }
 
 // loader merges configuration sources into a single file struct.
@@ -82,6 +90,7 @@ type loader struct {
 	where    hclconf.Found // the source that set each key
 	warnings []string
 	errs     []error
+	passing  int // as in findings
 	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
 	comparing                  bool // set by Merge: positions are dropped, and values that cannot be decoded are skipped
@@ -132,6 +141,9 @@ func (l *loader) path(path string) {
 		info, err := os.Stat(full) // follows symlinks
 		if err != nil {
 			l.fail("config: Open failed on %s. %w", full, opened(err))
+			if errors.Is(err, os.ErrNotExist) {
+				l.passing++ // the target of a link may still appear
+			}
 			continue
 		}
 		if info.IsDir() {

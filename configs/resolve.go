@@ -178,7 +178,7 @@ func (r *resolver) nodeName() string {
 	if name == "" {
 		var err error
 		if name, err = r.host.Hostname(); err != nil || name == "" {
-			r.errorf("", "node_name is not set and this machine has no host name: %v; set node_name", err)
+			r.passingf("", "node_name is not set and this machine has no host name: %v; set node_name", err)
 			return ""
 		}
 		if r.f.NodeName != nil {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"consul.internal/configs"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 )
 
@@ -14,7 +15,7 @@ import (
 func Check(s *configs.Settings) error {
 	const id = "00000000-0000-4000-8000-000000000000" // placeholder: the node ID may not exist yet
 	agent := agentConfig(s, id)
-	errs := []error{checkPools(s, id), agent.Validate(), checkDNSCertificate(s)}
+	errs := []error{checkPools(s, id), agent.Validate(), checkDNSCertificate(s), wireConfig(s).Validate()}
 	if s.Server.Enabled {
 		raft := s.Raft
 		raft.NodeID = id
@@ -31,7 +32,7 @@ func Check(s *configs.Settings) error {
 
 func checkDNSCertificate(s *configs.Settings) error {
 	if len(s.Addresses.DNSTLS) > 0 && s.TLS.HTTPS.CertFile == "" && !s.TLS.HTTPS.UseAutoCert {
-		return errors.New(
+		return fault.InKey("ports.dns_tls",
 			"ports.dns_tls is open but there is no certificate for it: set cert_file and key_file in tls.https or tls.defaults")
 	}
 	return nil

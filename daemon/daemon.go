@@ -24,6 +24,7 @@ import (
 	"consul.internal/federation/pools"
 	"consul.internal/httpapi"
 	"consul.internal/internal/audit"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc"
@@ -122,13 +123,13 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	d.latest.Store(settings)
 	err := Check(settings)
 	if err != nil {
-		return nil, err
+		return nil, fault.Mistake(err)
 	}
 	if d.tls, err = tlsx.New(d.meshTLS(settings)); err != nil {
-		return nil, settings.Place(err)
+		return nil, fault.MistakeIfRead(settings.Place(err))
 	}
 	if err := settings.Raft.CheckRestore(); err != nil {
-		return nil, err
+		return nil, fault.MistakeIfRead(settings.Place(&fault.KeyError{Key: "restore", Err: err}))
 	}
 	// Validation is complete; the code below may write to the data directory.
 	if d.nodeID, err = nodeid.Load(settings.Paths.DataDir, settings.Node.ID); err != nil {
@@ -166,7 +167,7 @@ func (d *Daemon) Err() error { return d.err }
 func (d *Daemon) Open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, d.Close())
+			err = errors.Join(d.settings.Place(err), d.Close())
 		}
 	}()
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))

@@ -10,6 +10,7 @@ import (
 	"consul.internal/dnsserver/prepared"
 	"consul.internal/federation/followed"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/steer"
@@ -67,7 +68,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	}
 	sources, err := followedSources(s, d.opts.Network)
 	if err != nil {
-		return err
+		return fault.MistakeIfRead(err)
 	}
 	if err := v.openDisk(ctx, d); err != nil {
 		return err

@@ -125,10 +125,10 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 	k := &keyring{path: cfg.KeyringFile}
 	if cfg.InMemory && k.path != "" {
 		if _, err := os.Stat(k.path); err == nil && len(wanted) == 0 {
-			return nil, fault.Newf(fault.Invalid,
+			return nil, fault.Mistake(fault.InKey("disable_keyring_file",
 				"this agent's gossip was encrypted: "+
 					"%s has its keys, but disable_keyring_file says not to use it and no key is configured; "+
-					"set encrypt, or remove the file to gossip in plain text", k.path)
+					"set encrypt, or remove the file to gossip in plain text", k.path))
 		}
 		k.path = ""
 	}

@@ -10,6 +10,8 @@ import (
 	"os/user"
 	"strconv"
 	"syscall"
+
+	"consul.internal/internal/fault"
 )
 
 // Socket is a Unix socket to listen on, with its owner and mode.
@@ -64,7 +66,7 @@ func (k *Socket) own() error {
 	if k.Mode != "" {
 		mode, err := strconv.ParseUint(k.Mode, 8, 32)
 		if err != nil {
-			return fmt.Errorf("unix_sockets.mode %q is not an octal mode such as 0660", k.Mode)
+			return fault.Mistake(fault.InKey("unix_sockets.mode", "unix_sockets.mode %q is not an octal mode such as 0660", k.Mode))
 		}
 		if err := os.Chmod(k.Path, fs.FileMode(mode)&fs.ModePerm); err != nil {
 			return err
@@ -77,7 +79,7 @@ func (k *Socket) own() error {
 			u, err = user.LookupId(k.User)
 		}
 		if err != nil {
-			return fmt.Errorf("unix_sockets.user: %w", err)
+			return fault.Mistake(fault.InKey("unix_sockets.user", "unix_sockets.user: %w", err))
 		}
 		if uid, err = strconv.Atoi(u.Uid); err != nil {
 			return err
@@ -89,7 +91,7 @@ func (k *Socket) own() error {
 			g, err = user.LookupGroupId(k.Group)
 		}
 		if err != nil {
-			return fmt.Errorf("unix_sockets.group: %w", err)
+			return fault.Mistake(fault.InKey("unix_sockets.group", "unix_sockets.group: %w", err))
 		}
 		if gid, err = strconv.Atoi(g.Gid); err != nil {
 			return err

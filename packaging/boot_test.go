@@ -65,7 +65,10 @@ func TestBooted(t *testing.T) {
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skipf("NOT TESTED under a booted systemd, which does not get up here: %v\n%s", runErr, out)
 	}
-	want := []string{"booted", "installed", "started", "user", "answers", "reloaded", "upgraded", "answers again", "mesh", "separate proxy", "removed", "purged"}
+	want := []string{
+		"booted", "installed", "started", "user", "answers", "reloaded", "upgraded", "answers again", "mesh", "separate proxy",
+		"twenty restarts", "late address", "mistakes", "removed", "purged",
+	}
 	if got := strings.Split(strings.TrimSpace(string(steps)), "\n"); !slices.Equal(got, want) || err != nil || runErr != nil {
 		log, _ := os.ReadFile(filepath.Join(*bootDir, "probe.log"))
 		t.Errorf("steps %q, %v, %v\n%s", got, err, runErr, log)

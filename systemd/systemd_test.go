@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -202,6 +203,36 @@ func TestTemplateIsTheSameUnit(t *testing.T) {
 		"StateDirectory=consul consul-snapshots", "StateDirectoryMode=0700"} {
 		if !strings.Contains(strings.Join(plain, "\n")+"\n", want+"\n") {
 			t.Errorf("consul.service lacks %s", want)
+		}
+	}
+}
+
+// TestUnitsKeepTrying checks that only a mistake in the configuration leaves a unit stopped.
+func TestUnitsKeepTrying(t *testing.T) {
+	units, err := filepath.Glob("*.service")
+	if err != nil || len(units) == 0 {
+		t.Fatal(units, err)
+	}
+	for _, unit := range units {
+		for _, want := range []string{
+			"StartLimitIntervalSec=0", "Restart=on-failure", "Environment=CONSUL_EX_CONFIG=1", "RestartPreventExitStatus=78",
+		} {
+			if !slices.Contains(directives(t, unit), want) {
+				t.Errorf("%s lacks %s", unit, want)
+			}
+		}
+	}
+}
+
+func TestRedirectRefusesWrongPort(t *testing.T) {
+	for _, port := range []string{"http", "0", "65536"} {
+		for variable, want := range map[string]int{"": 2, "1": 78} {
+			// The function stands in for nft, and its failure ends the script before it changes this machine.
+			cmd := exec.Command("sh", "-c", `nft() { exit 99; }; . ./mesh-redirect`, "mesh-redirect", "start", port)
+			cmd.Env = append(os.Environ(), "CONSUL_EX_CONFIG="+variable)
+			if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {
+				t.Errorf("port %s with %q: exit code %d, want %d\n%s", port, variable, cmd.ProcessState.ExitCode(), want, out)
+			}
 		}
 	}
 }

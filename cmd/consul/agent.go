@@ -21,6 +21,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 )
@@ -38,7 +39,10 @@ machine. Both answer DNS and HTTP.
     $ consul agent -config-dir=/etc/consul.d
 
 SIGHUP reloads the configuration. SIGTERM and SIGINT stop the agent; a second one
-stops it at once. SIGUSR2 stops it for a restart: its services stay in DNS.`)
+stops it at once. SIGUSR2 stops it for a restart: its services stay in DNS.
+
+The exit code is 1 if the agent cannot start. With CONSUL_EX_CONFIG=1, which the
+systemd units set, it is 78 for a mistake in the configuration.`)
 	c.Flags = new(configs.Input).FlagSet() // for -h
 	c.Raw = func(args []string) int { return runAgent(a, args) }
 	return c
@@ -46,11 +50,11 @@ stops it at once. SIGUSR2 stops it for a restart: its services stay in DNS.`)
 
 func runAgent(a *command.App, args []string) int {
 	code, err := agent(a, args)
-	if errors.Is(err, errUsage) {
-		return 1
-	}
-	if err != nil && !errors.Is(err, errForced) {
+	if err != nil && !errors.Is(err, errUsage) && !errors.Is(err, errForced) {
 		a.Fail("==> %s", command.Lines(strings.TrimRight(err.Error(), "\n")))
+	}
+	if fault.IsMistake(err) {
+		return command.MistakeCode()
 	}
 	return code
 }
@@ -68,10 +72,10 @@ func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, nil, err
 		}
-		return nil, nil, errUsage
+		return nil, nil, fault.Mistake(errUsage)
 	}
 	if err := configs.Extra(fs.Args()); err != nil {
-		return nil, nil, err
+		return nil, nil, fault.Mistake(err)
 	}
 	return configs.Resolve(in, configs.SystemHost())
 }

@@ -64,6 +64,11 @@ func startChild(t *testing.T, args ...string) *child {
 
 func startChildAs(t *testing.T, attr *syscall.SysProcAttr, args ...string) *child {
 	t.Helper()
+	return startChildWith(t, attr, nil, args...)
+}
+
+func startChildWith(t *testing.T, attr *syscall.SysProcAttr, env []string, args ...string) *child {
+	t.Helper()
 	c := &child{t: t, exited: make(chan struct{})}
 	socket := filepath.Join(t.TempDir(), "n")
 	var err error
@@ -74,6 +79,7 @@ func startChildAs(t *testing.T, attr *syscall.SysProcAttr, args ...string) *chil
 	c.cmd = exec.Command(os.Args[0], args...)
 	c.cmd.Env = []string{asProgram + "=1", "NOTIFY_SOCKET=" + socket, "PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(),
 		"GOCOVERDIR=" + t.TempDir()} // or make cover would add a warning to its output
+	c.cmd.Env = append(c.cmd.Env, env...)
 	c.cmd.Stdout, c.cmd.Stderr, c.cmd.SysProcAttr = &c.stdout, &c.stderr, attr
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func New(cfg Config, deps Deps) *Process {
 // agent that is away. After an error, the other process goes on.
 func (p *Process) Open(context.Context) (err error) {
 	p.codec, err = codec.New()
-	if err = errors.Join(err, checkDirectory(p.cfg.Agent), checkDirectory(p.cfg.Handover)); err != nil {
+	if err = errors.Join(err, p.cfg.Validate()); err != nil {
 		return err
 	}
 	if err = p.succeed(); err != nil {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"consul.internal/internal/fault"
 )
 
 // listenPrivate listens on a Unix socket that only this user and root can connect to. If this is root, the socket gets the
@@ -60,10 +62,16 @@ func publish(dir, hidden, name string) error {
 // checkDirectory returns an error if every user could put a socket at path, and so pose as the agent or as the old proxy.
 func checkDirectory(path string) error {
 	if info, err := os.Stat(filepath.Dir(path)); err == nil && info.Mode()&0o002 != 0 {
-		return fmt.Errorf("every user can write to %s, and could take the place of the socket %s; choose another directory",
-			filepath.Dir(path), filepath.Base(path))
+		return fault.Mistake(fmt.Errorf(
+			"every user can write to %s, and could take the place of the socket %s; choose another directory",
+			filepath.Dir(path), filepath.Base(path)))
 	}
 	return nil
+}
+
+// Validate returns an error if another user could take the place of a socket.
+func (c Config) Validate() error {
+	return errors.Join(checkDirectory(c.Agent), checkDirectory(c.Handover))
 }
 
 // sendFile passes the descriptor of file to the peer.

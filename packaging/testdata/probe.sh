@@ -149,6 +149,55 @@ while [ -e "/proc/$workers" ]; do sleep 0.2; done
 echoes 4 alone
 consul doctor | tee /dev/stderr | grep -q 'connections to virtual addresses reach the proxy'
 step separate proxy
+exec 4>&-
+show() { systemctl show --property="$2" --value "$1"; }
+for unit in consul consul@east consul-proxy consul-mesh; do
+	for _ in $(seq 20); do systemctl restart $unit; done
+	systemctl is-active $unit
+done
+answers
+step twenty restarts
+# Three agents wait for one address: by its number, by a template, and as the only private one.
+late=(number template any)
+binds=(10.99.0.1 '{{ GetPrivateIP }}' 0.0.0.0)
+for i in 0 1 2; do
+	install -d -m 0750 -g consul "/etc/consul@${late[i]}.d"
+	printf 'bind_addr = "%s"\nports { http = 1950%d, dns = 1960%d, serf_lan = 1930%d }\n' "${binds[i]}" $i $i $i >"/etc/consul@${late[i]}.d/agent.hcl"
+	systemctl start --no-block "consul@${late[i]}"
+done
+sleep 60
+ip link add late type veth
+ip address add 10.99.0.1/24 dev late
+ip link set late up
+for i in 0 1 2; do
+	unit=consul@${late[i]}
+	[ "$(show $unit NRestarts)" -gt 10 ]
+	timeout 60 sh -c "until systemctl is-active --quiet $unit; do sleep 0.2; done"
+	curl -fsS "http://127.0.0.1:1950$i/v1/agent/members" | grep -F '"10.99.0.1"'
+done
+step late address
+# stops UNIT TEXT: the unit fails at its next start and is not started again, and the journal has the text.
+stops() {
+	if systemctl restart "$1"; then return 1; fi
+	sleep 5
+	[ "$(show "$1" ActiveState) $(show "$1" ExecMainStatus) $(show "$1" NRestarts)" = "failed 78 0" ]
+	journalctl --no-pager -u "$1" | grep -F -- "$2"
+}
+printf '\n  log_levle = "info"\n' | tee typo.hcl >/etc/consul@east.d/typo.hcl
+stops consul /etc/consul.d/typo.hcl:2:3
+stops consul@east /etc/consul@east.d/typo.hcl:2:3
+mkdir /run/systemd/system/consul-{proxy,mesh}.service.d
+printf '[Service]\nExecStart=\nExecStart=/usr/bin/consul connect sidecars -sokcet=x\n' >/run/systemd/system/consul-proxy.service.d/typo.conf
+printf '[Service]\nEnvironment=PORT=99999\n' >/run/systemd/system/consul-mesh.service.d/typo.conf
+systemctl daemon-reload
+stops consul-proxy -sokcet
+stops consul-mesh 'PORT is 1 to 65535'
+rm typo.hcl /etc/consul@east.d/typo.hcl /run/systemd/system/consul-*.service.d/typo.conf
+systemctl daemon-reload
+systemctl start consul consul@east consul-proxy consul-mesh
+answers
+instance=$(pid consul@east)
+step mistakes
 dpkg --remove consul
 [ "$(systemctl is-active consul)" != active ]
 [ ! -e "/proc/$first" ]

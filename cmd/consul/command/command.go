@@ -27,6 +27,8 @@ type Command struct {
 	// Raw is optional and replaces Do. It receives all arguments, with the flags
 	// unparsed.
 	Raw func(args []string) int
+	// Service is set for a command that a unit runs. A wrong flag then ends it with MistakeCode.
+	Service bool
 
 	synopsis string       // one-line summary for the command list
 	usage    string       // the part after "Usage: "
@@ -75,6 +77,9 @@ func (c *Command) Run(args []string) int {
 		if errors.Is(err, flag.ErrHelp) {
 			c.Say("%s", Lines(c.Help()))
 			return 0
+		}
+		if c.Service {
+			return MistakeCode()
 		}
 		return 1 // the flag set has printed the error
 	}

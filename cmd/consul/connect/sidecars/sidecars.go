@@ -32,6 +32,7 @@ On SIGHUP it starts the installed binary, which takes over the listeners. The ol
 with its last connection. On SIGTERM open connections get five seconds.
 
     $ consul connect sidecars -socket /run/consul/proxy.sock`)
+	c.Service = true
 	var cfg remote.Config
 	c.Flags.StringVar(&cfg.Agent, "socket", "/run/consul/proxy.sock", "The agent's connect.proxy_socket.")
 	c.Flags.StringVar(&cfg.Handover, "handover-socket", "",
@@ -39,9 +40,13 @@ with its last connection. On SIGTERM open connections get five seconds.
 	asJSON := c.Flags.Bool("log-json", false, "Writes the log as JSON. Its level is the agent's.")
 	c.Do = func(args []string) int {
 		if !c.NoArguments(args) {
-			return 1
+			return command.MistakeCode()
 		}
 		cfg.Handover = cmp.Or(cfg.Handover, cfg.Agent+".handover")
+		if err := cfg.Validate(); err != nil {
+			c.Fail("Error running the proxy: %s", err)
+			return command.MistakeCode()
+		}
 		log, err := logx.New(logx.Config{JSON: *asJSON, Name: "proxy"}, c.Out)
 		if err == nil {
 			defer log.Close()
