@@ -38,6 +38,17 @@ func (b *Principal) Under(r Resource, prefix string, want Access) bool {
 	return allowed
 }
 
+// NeedAny returns an error unless access is allowed to at least one name. In a dry run it also reports would-be denials.
+func (b *Principal) NeedAny(r Resource, want Access) error {
+	if !b.Any(r, "", want) {
+		return b.Need(r, "", want)
+	}
+	if b.dryRun.observes(r) && !b.strict.Any(r, "", want) {
+		b.dryRun.record(Permission{Resource: r, Access: want, Scope: AnyName})
+	}
+	return nil
+}
+
 func (d *dryRun) observes(r Resource) bool { return d != nil && d.reported.Load()&(1<<r) == 0 }
 
 func (d *dryRun) record(p Permission) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/rpc"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
 	"golang.org/x/sync/errgroup"
@@ -266,6 +267,30 @@ func TestHTTPMatrix(t *testing.T) {
 		})
 	}
 	t.Logf("%d requests with %d tokens", asked, len(bearers))
+}
+
+// TestHTTPWithoutTokenWritesNothing sends every request without a token. None may add to the log.
+func TestHTTPWithoutTokenWritesNothing(t *testing.T) {
+	rows, m, c := readHTTPMatrix(t), newMatrix(t), newHTTPClient(t)
+	m.checkRoutes(rows)
+	ask(m, rpc.CARoots, &rpc.CARootsRequest{Create: true})
+	const tries = 5 // the agent's own writes can fall into a request, but not into each
+	for _, r := range rows {
+		wrote := 0
+		for range tries {
+			before := m.Store().RaftStatus().Last
+			if _, err := m.request(c, r, new(bearer), ""); err != nil {
+				t.Fatal(err)
+			}
+			if m.Store().RaftStatus().Last == before {
+				break
+			}
+			wrote++
+		}
+		if wrote == tries {
+			t.Errorf("%s writes to the log", r.name())
+		}
+	}
 }
 
 // ask sends the request of a row with the token of each bearer and returns the number

@@ -35,6 +35,8 @@ func web() *catalog.Service {
 // do0 performs an operation with all rights.
 func do0[Req, Resp any](t *testing.T, m *matrix, op rpc.Method[Req, Resp], in *Req) *Resp {
 	t.Helper()
+	before := m.st.RaftStatus().Last
+	defer func() { m.trusted += m.st.RaftStatus().Last - before }()
 	return do(t, m.TrustedCaller(), op, in)
 }
 
@@ -149,6 +151,9 @@ func catalogCalls() map[string]call {
 		return func(m *matrix, s string) (bool, error) {
 			// Another change in the same request, with a management token, must not extend the rights.
 			other := rpc.SyncChange{Register: &rpc.RegisterRequest{Target: by(master), Registration: catalog.Registration{Node: n1(), Service: web()}}}
+			if s == "" { // TestNoTokenWritesNothing would count that write
+				other = of(by(s))
+			}
 			out, err := rpc.Call(m.t.Context(), m, rpc.CatalogSync, &rpc.SyncRequest{Target: by(master), Changes: []rpc.SyncChange{other, of(by(s))}})
 			if err == nil {
 				err = errors.Join(out.Results[0].Err(), out.Results[1].Err())
@@ -377,6 +382,14 @@ func queryCalls() map[string]call {
 			return &rpc.QueryApplyRequest{Target: by(s), Op: op, Query: &in}
 		})
 	}
+	withoutName := func(op rpc.QueryOp, q func(*matrix) query.Query) call {
+		return plain(rpc.QueryApply, func(m *matrix, s string) *rpc.QueryApplyRequest {
+			in := q(m)
+			in.Service = web
+			return &rpc.QueryApplyRequest{Target: by(s), Op: op, Query: &in}
+		})
+	}
+	stored := func(m *matrix) query.Query { return query.Query{ID: m.unnamed} }
 	get := func(id func(*matrix) string) call {
 		return plain(rpc.QueryGet, func(m *matrix, s string) *rpc.QueryGetRequest {
 			return &rpc.QueryGetRequest{ReadOptions: asking(s), ID: id(m)}
@@ -396,16 +409,20 @@ func queryCalls() map[string]call {
 		}, func(_ *matrix, out *rpc.QueryExecuteReply) bool { return len(out.Instances) == 1 })
 	}
 	return map[string]call{
-		"Query.Apply create":          apply(rpc.QueryCreate, query.Query{Name: "q9"}),
-		"Query.Apply create unnamed":  apply(rpc.QueryCreate, query.Query{}),
-		"Query.Apply create template": apply(rpc.QueryCreate, query.Query{Template: query.Template{Type: query.PrefixMatch}}),
-		"Query.Apply update":          apply(rpc.QueryUpdate, query.Query{Name: "q"}),
-		"Query.Apply rename":          apply(rpc.QueryUpdate, query.Query{Name: "q9"}),
-		"Query.Apply delete":          apply(rpc.QueryDelete, query.Query{}),
-		"Query.Get":                   get(named),
-		"Query.Get unnamed":           get(unnamed),
-		"Query.List":                  list(named),
-		"Query.List unnamed":          list(unnamed),
+		"Query.Apply create":            apply(rpc.QueryCreate, query.Query{Name: "q9"}),
+		"Query.Apply create unnamed":    apply(rpc.QueryCreate, query.Query{}),
+		"Query.Apply create template":   apply(rpc.QueryCreate, query.Query{Template: query.Template{Type: query.PrefixMatch}}),
+		"Query.Apply create in session": withoutName(rpc.QueryCreate, func(m *matrix) query.Query { return query.Query{Session: m.session} }),
+		"Query.Apply update unnamed":    withoutName(rpc.QueryUpdate, stored),
+		"Query.Apply delete unnamed":    withoutName(rpc.QueryDelete, stored),
+		"Query.Apply delete unknown":    withoutName(rpc.QueryDelete, func(*matrix) query.Query { return query.Query{ID: n1ID} }),
+		"Query.Apply update":            apply(rpc.QueryUpdate, query.Query{Name: "q"}),
+		"Query.Apply rename":            apply(rpc.QueryUpdate, query.Query{Name: "q9"}),
+		"Query.Apply delete":            apply(rpc.QueryDelete, query.Query{}),
+		"Query.Get":                     get(named),
+		"Query.Get unnamed":             get(unnamed),
+		"Query.List":                    list(named),
+		"Query.List unnamed":            list(unnamed),
 		"Query.Explain": plain(rpc.QueryExplain, func(_ *matrix, s string) *rpc.QueryExecuteRequest {
 			return &rpc.QueryExecuteRequest{ReadOptions: asking(s), Query: "q"}
 		}),

@@ -68,6 +68,7 @@ type matrix struct {
 	unnamed string
 	tokened string // with a token of its own
 	clean   uint64 // index of the state in which nothing needs a reset
+	trusted uint64 // number of log entries that do0 has written
 }
 
 func newMatrix(t *testing.T) *matrix {
@@ -165,6 +166,22 @@ func TestMatrix(t *testing.T) {
 		})
 	}
 	t.Logf("%d calls in the name of %d tokens", asked, len(bearers))
+}
+
+// TestNoTokenWritesNothing calls every operation without a token. None may add to the log, not even with a write that fails.
+func TestNoTokenWritesNothing(t *testing.T) {
+	rows, m := readMatrix(t), newMatrix(t)
+	calls := m.calls()
+	checkCovered(t, rows, calls)
+	do0(t, m, rpc.CARoots, &rpc.CARootsRequest{Create: true})
+	m.reset(t)
+	for _, r := range rows {
+		before := m.st.RaftStatus().Last - m.trusted
+		_, err := calls[r.name()](m, "")
+		if added := m.st.RaftStatus().Last - m.trusted - before; added > 0 {
+			t.Errorf("%s has written %d log entries, and returned %v", r.name(), added, err)
+		}
+	}
 }
 
 // checkCovered checks that every method has a row, and every row a call.

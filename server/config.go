@@ -34,6 +34,8 @@ type Config struct {
 	SessionTTLMin time.Duration
 	// SessionGrace is how long the sessions of a silent node last; 0 ends them when it is marked critical.
 	SessionGrace time.Duration
+	// MaxObjects is the number of prepared queries, and of config entries, at which requests can add no more; 0 means 100,000.
+	MaxObjects int
 	// ACL configures access control; the zero value permits everything.
 	ACL ACL
 	// CA configures the mesh's certificate authority. Its Disabled, Datacenter and Primary fields

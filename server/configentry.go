@@ -94,6 +94,11 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 		return nil, err
 	}
 	_, replaced := s.store.State().ConfigEntries().Get(nil, kind, name)
+	if in.Put != nil && replaced == nil && !in.Restore {
+		if err := s.checkRoom(ctx, "config entries", s.store.State().ConfigEntries().Count()); err != nil {
+			return nil, err
+		}
+	}
 	out := new(rpc.ConfigApplyReply)
 	return out, s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
 		change.Put = s.activated(in.Put)

@@ -83,6 +83,11 @@ func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) 
 			if err != nil {
 				return 0, err
 			}
+			if entries := s.store.State().ConfigEntries(); change.Put != nil && entries.Set().Get(change.Put.Kind, change.Put.Name) == nil {
+				if err := s.checkRoom(ctx, "config entries", entries.Count()); err != nil {
+					return 0, err
+				}
+			}
 			if done, err := store.ChangeConfig(ctx, s.store, change); done || err != nil {
 				return 0, err
 			}

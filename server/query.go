@@ -16,6 +16,7 @@ import (
 	"consul.internal/server/authz"
 	"consul.internal/steer"
 	"consul.internal/store"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 	"github.com/hashicorp/go-uuid"
 )
@@ -70,6 +71,11 @@ func (s queryOps) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.Qu
 	if err := s.checkSession(q); err != nil {
 		return nil, err
 	}
+	if in.Op == rpc.QueryCreate {
+		if err := s.checkRoom(ctx, "prepared queries", s.store.State().Queries().Count()); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.write(ctx, func(ctx context.Context) (uint64, error) {
 		return store.PutQuery(ctx, s.store, q, in.Op == rpc.QueryUpdate && !restorable(q.ID, in.Restore))
 	}); err != nil {
@@ -111,14 +117,22 @@ func (s queryOps) authorizeChange(ctx context.Context, in *rpc.QueryApplyRequest
 			return err
 		}
 	}
-	var old *query.Query
-	if in.Op != rpc.QueryCreate {
-		_, old = s.store.State().Queries().Get(nil, next.ID)
+	if in.Op == rpc.QueryCreate {
+		return v.ChangeQuery(nil, next)
 	}
-	if in.Op == rpc.QueryDelete {
-		next = nil
+	old, err := lookUp(ctx, s.Server, func() *query.Query {
+		_, q := s.store.State().Queries().Get(nil, next.ID)
+		return q
+	})
+	switch {
+	case err != nil:
+		return err
+	case in.Op != rpc.QueryDelete:
+		return v.ChangeQuery(old, next)
+	case old == nil: // this needs no right, so it must not reach the log
+		return state.MissingQuery(next.ID)
 	}
-	return v.ChangeQuery(old, next)
+	return v.ChangeQuery(old, nil)
 }
 
 func (s queryOps) get(ctx context.Context, in *rpc.QueryGetRequest) (*rpc.QueriesReply, error) {

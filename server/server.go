@@ -274,6 +274,18 @@ func (s *Server) verifyLeader(ctx context.Context) error {
 	return err
 }
 
+// lookUp returns the object that a write is about, or nil. Before it returns nil, it makes sure that this server has applied
+// all writes, which a follower and a new leader may not have.
+func lookUp[T any](ctx context.Context, s *Server, get func() *T) (*T, error) {
+	if found := get(); found != nil {
+		return found, nil
+	}
+	if err := s.verifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	return get(), nil
+}
+
 // LeaderID returns the node ID of the leader, or "" if there is none.
 func (s *Server) LeaderID() string { return s.store.LeaderID() }
 

@@ -49,15 +49,19 @@ func (s sessionOps) destroy(ctx context.Context, in *rpc.SessionRequest) (*rpc.E
 	if in.ID == "" {
 		return nil, required("ID")
 	}
-	// Destroying a session that does not exist needs no permission.
 	v, err := s.ChangeAuthorizer(ctx, in.Target)
 	if err != nil {
 		return nil, err
 	}
-	if _, old := s.store.State().Sessions().Get(nil, in.ID); old != nil {
-		if err := v.Need(acl.Session, authz.CanonicalNode(s.store.State(), old.Node), acl.Write); err != nil {
-			return nil, err
-		}
+	old, err := lookUp(ctx, s.Server, func() *kv.Session {
+		_, session := s.store.State().Sessions().Get(nil, in.ID)
+		return session
+	})
+	if err != nil || old == nil { // a session that does not exist needs no right, so it must not reach the log
+		return new(rpc.Empty), err
+	}
+	if err := v.Need(acl.Session, authz.CanonicalNode(s.store.State(), old.Node), acl.Write); err != nil {
+		return nil, err
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()

@@ -1,6 +1,8 @@
 package authz
 
 import (
+	"fmt"
+
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/query"
@@ -9,8 +11,8 @@ import (
 // hiddenToken replaces a prepared query's token for callers that may not see it.
 const hiddenToken = "<hidden>"
 
-// hasRules reports whether ACL query rules apply to q. An unnamed query is open to anyone who
-// knows its ID, but an unnamed template matches all names and is therefore subject to rules.
+// hasRules reports whether ACL query rules apply to q. Anyone who knows the ID of an unnamed query
+// may read it, but an unnamed template matches all names and is therefore subject to rules.
 func hasRules(q *query.Query) bool { return q.Name != "" || q.IsTemplate() }
 
 // Query returns an error if a query's definition may not be accessed.
@@ -40,11 +42,10 @@ func (v *Filter) Redacted(q *query.Query) *query.Query {
 	return &c
 }
 
-// ChangeQuery returns an error unless the token has query:write for both the old and the new
-// definition. Either may be nil.
-func (v *Filter) ChangeQuery(old, next *query.Query) error {
+// ChangeQuery returns an error unless the token may write both the old and the new definition. Either may be nil.
+func (v ChangeAuthorizer) ChangeQuery(old, next *query.Query) error {
 	if next != nil {
-		if err := v.Query(next, acl.Write); err != nil {
+		if err := v.writeQuery(next); err != nil {
 			return err
 		}
 		if next.Token == hiddenToken {
@@ -54,5 +55,21 @@ func (v *Filter) ChangeQuery(old, next *query.Query) error {
 	if old == nil {
 		return nil
 	}
-	return v.Query(old, acl.Write)
+	return v.writeQuery(old)
+}
+
+// writeQuery returns an error unless the token may write q. No rule can name an unnamed query, so it takes the right to its
+// session, or to any query.
+func (v ChangeAuthorizer) writeQuery(q *query.Query) error {
+	if hasRules(q) {
+		return v.Need(acl.Query, q.Name, acl.Write)
+	}
+	_, session := v.State.Sessions().Get(nil, q.Session)
+	if session != nil && v.Allowed(acl.Session, CanonicalNode(v.State, session.Node), acl.Write) {
+		return nil
+	}
+	if err := v.NeedAny(acl.Query, acl.Write); err != nil {
+		return fmt.Errorf("%w (a query without a name needs that right for some name, or a Session that the token may write)", err)
+	}
+	return nil
 }

@@ -42,6 +42,9 @@ func (r ConfigEntries) List(ws memdb.WatchSet, kind string) (uint64, []*configen
 	return indexAt(tx, ws, keyKind+kind, nil), slices.Collect(withPrefix[*configentry.Entry](tx, tableConfig, primary, joinKey(kind)))
 }
 
+// Count returns the number of entries of all kinds.
+func (r ConfigEntries) Count() int { return r.s.db.Load().counts.Load().configEntries }
+
 // Get returns the entry with the given kind and name, or nil, and its index for blocking queries.
 func (r ConfigEntries) Get(ws memdb.WatchSet, kind, name string) (uint64, *configentry.Entry) {
 	tx := r.s.read(ws)
@@ -103,6 +106,8 @@ func (t ConfigWriter) Put(in *configentry.Entry, cas *uint64, copied bool) (bool
 			return true, nil
 		}
 		e.CreateIndex = old.CreateIndex
+	} else {
+		t.counts.configEntries++
 	}
 	t.put(tableConfig, key, &e)
 	if e.Active || old.IsActive() {
@@ -123,6 +128,7 @@ func (t ConfigWriter) Delete(kind, name string, cas *uint64, copied bool) (bool,
 		return false, nil
 	}
 	t.remove(tableConfig, key, old)
+	t.counts.configEntries--
 	if old.Active {
 		t.routingChanged(kind, name)
 	}

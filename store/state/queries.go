@@ -51,6 +51,9 @@ func (r Queries) List(ws memdb.WatchSet) (uint64, []*prepared.Query) {
 	return indexAt(tx, ws, keyQueries, nil), slices.Collect(withPrefix[*prepared.Query](tx, tableQueries, primary, ""))
 }
 
+// Count returns the number of queries.
+func (r Queries) Count() int { return r.s.db.Load().counts.Load().queries }
+
 // Get returns the query with the given ID, or nil.
 func (r Queries) Get(ws memdb.WatchSet, id string) (uint64, *prepared.Query) {
 	tx := r.s.read(ws)
@@ -84,7 +87,7 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 	q := in.Clone()
 	old, exists := get[*prepared.Query](t, tableQueries, queryKey(q.ID))
 	if update && !exists {
-		return missingQuery(q.ID)
+		return MissingQuery(q.ID)
 	}
 	for _, other := range t.sameName(q) {
 		if queryKey(other.ID) == queryKey(q.ID) {
@@ -103,6 +106,8 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 	if exists {
 		q.CreateIndex = old.CreateIndex
 		t.remove(tableQueries, queryKey(q.ID), old) // the old row's secondary keys may differ
+	} else {
+		t.counts.queries++
 	}
 	t.put(tableQueries, queryKey(q.ID), q)
 	t.raise(keyQueries)
@@ -128,7 +133,7 @@ func (t QueryWriter) sameName(q *prepared.Query) (out []*prepared.Query) {
 func (t QueryWriter) Delete(id string) error {
 	q, ok := get[*prepared.Query](t, tableQueries, queryKey(id))
 	if !ok {
-		return missingQuery(id)
+		return MissingQuery(id)
 	}
 	t.delete(q)
 	return nil
@@ -136,10 +141,12 @@ func (t QueryWriter) Delete(id string) error {
 
 func (t QueryWriter) delete(q *prepared.Query) {
 	t.remove(tableQueries, queryKey(q.ID), q)
+	t.counts.queries--
 	t.raise(keyQueries)
 }
 
-func missingQuery(id string) error {
+// MissingQuery returns the error for a change to a query that does not exist.
+func MissingQuery(id string) error {
 	return fault.Newf(fault.NotFound, "Cannot modify non-existent prepared query: '%s'", id)
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	prepared "consul.internal/model/query"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 )
@@ -200,9 +202,15 @@ func (r *Restore) Commit(index uint64) error {
 	return nil
 }
 
-// count counts the records of the catalog.
-func (r *Restore) count() *catalog.Counts {
-	c := new(catalog.Counts)
+// count counts the restored records.
+func (r *Restore) count() *counts {
+	c := new(counts)
+	for range withPrefix[*prepared.Query](r.tx, tableQueries, primary, "") {
+		c.queries++
+	}
+	for range withPrefix[*configentry.Entry](r.tx, tableConfig, primary, "") {
+		c.configEntries++
+	}
 	for range withPrefix[*catalog.Node](r.tx, tableNodes, primary, "") {
 		c.Nodes++
 	}

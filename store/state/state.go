@@ -29,7 +29,7 @@ type database struct {
 	replaced  chan struct{}   // closed when a restore replaces the database, so that every query runs again
 	immediate map[string]bool // tables with a unique secondary index; see records.immediate
 	restored  uint64          // see Restored
-	counts    atomic.Pointer[catalog.Counts]
+	counts    atomic.Pointer[counts]
 	summary   summaryCache
 	warmup    atomic.Pointer[warmupUse]                       // see UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // see ServiceInstances
@@ -52,7 +52,7 @@ func newDatabase() *database {
 	db, err := memdb.NewMemDB(tables)
 	must(err)
 	d := &database{MemDB: db, replaced: make(chan struct{}), immediate: map[string]bool{}}
-	d.counts.Store(new(catalog.Counts))
+	d.counts.Store(new(counts))
 	for name, table := range tables.Tables {
 		for _, index := range table.Indexes {
 			d.immediate[name] = d.immediate[name] || index.Unique && index.Name != primary
@@ -69,6 +69,12 @@ func (s *State) Index() uint64 { return s.index.Load() }
 // old indexes, so without this floor a blocking query would miss the restore.
 func (s *State) Restored() uint64 { return s.db.Load().restored }
 
+// counts has the numbers of records that are maintained with each write.
+type counts struct {
+	catalog.Counts
+	queries, configEntries int
+}
+
 // Counts returns the number of objects in the catalog. The counts are maintained incrementally, so
 // the call is cheap.
 func (s *State) Counts(ws memdb.WatchSet) (index uint64, c catalog.Counts) {
@@ -76,7 +82,7 @@ func (s *State) Counts(ws memdb.WatchSet) (index uint64, c catalog.Counts) {
 	ws.Add(db.replaced)
 	tx := db.Txn(false)
 	index = max(indexAt(tx, ws, keyNodes, nil), indexAt(tx, ws, keyServices, nil))
-	return index, *db.counts.Load() // loaded last, so the counts are at least as new as index
+	return index, db.counts.Load().Counts // loaded last, so the counts are at least as new as index
 }
 
 // read begins a read transaction. ws may be nil.

@@ -19,7 +19,7 @@ type Txn struct {
 	s *State
 	indexWriter
 
-	counts   catalog.Counts
+	counts   counts
 	stamping stamping
 
 	names   map[string]*nameRow // previous rows of the service names that this log entry changed
