@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
-	"consul.internal/model/configentry"
-	prepared "consul.internal/model/query"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	prepared "consul.internal/model/query"
 )
 
 // Snapshot is an immutable, point-in-time view of the state.
