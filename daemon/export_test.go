@@ -48,6 +48,9 @@ func (d *Daemon) ReloadUnchanged() error { return d.Reload(d.latest.Load()) }
 // Primary returns the primary datacenter, as /v1/agent/self shows it.
 func (d *Daemon) Primary() string { return process{d}.Self().Config["PrimaryDatacenter"].(string) }
 
+// ReplicationStopped reports whether the primary holds other data.
+func (d *Daemon) ReplicationStopped() bool { return d.srv.ReplicationStopped() }
+
 // PromotionProblems returns the server's problems with promotions.
 func (d *Daemon) PromotionProblems() []rpc.FederationProblem { return d.srv.PromotionProblems() }
 

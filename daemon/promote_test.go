@@ -141,15 +141,30 @@ func (s *sites) wantProblem(key, text string) {
 	}
 }
 
+func (s *sites) uncopiedFiles(key string) []string {
+	files, err := filepath.Glob(filepath.Join(s.nodes[key].dir, "uncopied-changes-*.json"))
+	mustSucceed(s.t, err)
+	return files
+}
+
+func (s *sites) removeUncopied(key string) {
+	for _, file := range s.uncopiedFiles(key) {
+		mustSucceed(s.t, os.Remove(file))
+	}
+}
+
 // wantUncopied checks the changes that a server has saved, such as "created token", and returns the text of the file.
 func (s *sites) wantUncopied(key string, want ...string) string {
 	s.t.Helper()
-	if !s.await(time.Minute, func() bool { return !s.nodes[key].d.Store().State().Promotion(nil).Unsaved }) {
+	if !s.await(time.Minute, func() bool {
+		c := s.nodes[key].d.Store().State().Cluster()
+		return len(c.Replica.Unsaved) == 0 && (c.Promotion == nil || !c.Promotion.Unsaved)
+	}) {
 		s.t.Fatalf("%s has not saved its changes", key)
 	}
-	files, err := filepath.Glob(filepath.Join(s.nodes[key].dir, "uncopied-changes-*.json"))
-	if err != nil || len(files) != min(len(want), 1) {
-		s.t.Fatalf("%s has saved %v, %v; want %v", key, files, err, want)
+	files := s.uncopiedFiles(key)
+	if len(files) != min(len(want), 1) {
+		s.t.Fatalf("%s has saved %v; want %v", key, files, want)
 	}
 	if len(want) == 0 {
 		return ""
@@ -240,7 +255,7 @@ func TestPromoteAfterLoss(t *testing.T) {
 		s.wantToken("1s1 2s1 3s1", uncopied, false)
 		s.wantToken("1s1 2s1 3s1", later, false)
 		s.wantEntries("1s1 2s1 3s1", "copied returned")
-		s.wantProblem("2s1", "the former primary dc1 has saved changes")
+		s.wantProblem("2s1", "dc1 has saved changes that dc2 has never copied")
 		s.acceptAt("1s1", "dc2", rootToken)
 		s.wantProblem("1s1", "")
 		s.wantProblem("2s1", "")

@@ -199,10 +199,12 @@ func ExpectData(in any, id string) {
 	}
 }
 
-func (m *ReadMeta) dataChecked() bool { return m.DataChecked }
+func (m *ReadMeta) dataChecked() (string, bool) { return m.DataCluster, m.DataChecked }
 
-// DataChecked reports whether a reply is that of a read, and has DataChecked set.
-func DataChecked(out any) bool {
-	m, ok := out.(interface{ dataChecked() bool })
-	return ok && m.dataChecked()
+// DataChecked reports whether a reply is that of a read, and has DataChecked set. It also returns DataCluster.
+func DataChecked(out any) (cluster string, checked bool) {
+	if m, ok := out.(interface{ dataChecked() (string, bool) }); ok {
+		return m.dataChecked()
+	}
+	return "", false
 }

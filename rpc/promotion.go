@@ -45,12 +45,17 @@ type ExchangeReply struct {
 	// Witnessed is the proof of the last promotion of History for the token that Witness names.
 	Witnessed []byte             `cbor:",omitempty"`
 	Copies    *promotion.CopyAge `cbor:",omitempty"` // for a trial that was verified
-	Unsaved   bool               `cbor:",omitempty"` // see promotion.Record
+	Unsaved   bool               `cbor:",omitempty"` // it has yet to compare some kinds with its primary
 	Uncopied  bool               `cbor:",omitempty"` // it has saved changes that were never copied
+	// Held answers a trial with the kinds of which the datacenter has objects. Source identifies the data that they belong to.
+	Held   promotion.Kinds `cbor:",omitempty"`
+	Source string          `cbor:",omitempty"`
 }
 
 // PromotionBaseReply has the objects that a datacenter held when it was promoted.
 type PromotionBaseReply struct {
 	ReadMeta
 	Base promotion.Digest
+	// HandedOver is the cluster of the former primary, if the datacenter has got everything from it.
+	HandedOver string `cbor:",omitempty"`
 }

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
@@ -56,16 +57,16 @@ func (s *Server) ReplicateACL(ctx context.Context) {
 	defer s.aclReplication.update(func(r *rpc.ACLReplicationReply) { r.Running = false })
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf(replicatedPolicies, a.pullPolicies,
+		s.replicate(ctx, s.aclReplicationOf(promotion.Policy, a.pullPolicies,
 			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedIndex }))
 	})
 	wg.Go(func() {
-		s.replicate(ctx, s.aclReplicationOf(replicatedRoles, a.pullRoles,
+		s.replicate(ctx, s.aclReplicationOf(promotion.Role, a.pullRoles,
 			func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedRoleIndex }))
 	})
 	if s.replicatesTokens() {
 		wg.Go(func() {
-			s.replicate(ctx, s.aclReplicationOf(replicatedTokens, a.pullTokens,
+			s.replicate(ctx, s.aclReplicationOf(promotion.Token, a.pullTokens,
 				func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedTokenIndex }))
 		})
 	}
@@ -74,9 +75,9 @@ func (s *Server) ReplicateACL(ctx context.Context) {
 
 // aclReplicationOf wraps pull in a replication that records its progress and errors for
 // rpc.ACLReplication.
-func (s *Server) aclReplicationOf(name string, pull func(context.Context, uint64) (uint64, error),
+func (s *Server) aclReplicationOf(kind promotion.Kind, pull func(context.Context, uint64) (uint64, error),
 	index func(*rpc.ACLReplicationReply) *uint64) replication {
-	return replication{name, func(ctx context.Context, from uint64) (uint64, error) {
+	return replication{kind, func(ctx context.Context, from uint64) (uint64, error) {
 		at, err := pull(ctx, from)
 		s.aclReplication.update(func(r *rpc.ACLReplicationReply) {
 			now := time.Now().UTC().Truncate(time.Second)
@@ -131,6 +132,9 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 	if err != nil {
 		return 0, err
 	}
+	if err := s.saveUncopied(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
+		return 0, err
+	}
 	_, have := s.acls().Policies()
 	put, gone := diff(have, out.Policies, func(p *acl.Policy) string { return p.ID },
 		func(a, b *acl.Policy) bool { return string(a.Hash) == string(b.Hash) })
@@ -145,6 +149,9 @@ func (s aclReplicator) pullPolicies(ctx context.Context, index uint64) (uint64, 
 func (s aclReplicator) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 	out, err := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.primaryReadOptions(index)})
 	if err != nil {
+		return 0, err
+	}
+	if err := s.saveUncopied(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
 		return 0, err
 	}
 	_, have := s.acls().Roles()
@@ -174,6 +181,9 @@ func (s aclReplicator) pullTokens(ctx context.Context, index uint64) (uint64, er
 	if slices.ContainsFunc(want, func(t *acl.Token) bool { return t.SecretID == hiddenSecret }) {
 		return 0, fault.Newf(fault.Denied,
 			"the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
+	}
+	if err := s.saveUncopied(ctx, promotion.Token, tokenObjects(want)); err != nil {
+		return 0, err
 	}
 	_, have := s.acls().Tokens()
 	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },

@@ -126,12 +126,11 @@ func (s *Server) paused(ctx context.Context, do func() error) error {
 
 // editPromotionRecord stores a changed copy of the record. The edit returns the ID of the data to copy from now on, or "".
 func (s *Server) editPromotionRecord(ctx context.Context, edit func(r *promotion.Record) (source string)) error {
-	select {
-	case s.promotions.editing <- struct{}{}:
-		defer func() { <-s.promotions.editing }()
-	case <-ctx.Done():
-		return fault.With(fault.Unavailable, context.Cause(ctx))
+	done, err := s.promotions.editing.take(ctx)
+	if err != nil {
+		return err
 	}
+	defer done()
 	var next promotion.Record
 	if r := s.promotionRecord(); r != nil {
 		next = *r

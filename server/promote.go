@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -54,6 +55,9 @@ func (s *Server) promote(ctx context.Context, in *rpc.PromoteRequest) (*promotio
 			"datacenter %s has just learned that %s was promoted; repeat the command", own, now.Datacenter)
 	}
 	if err := s.planPromotion(out, token, replies, in); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(s.checkCopies(ctx, out, replies, in.Force), s.warnOfRights(ctx, out, token)); err != nil {
 		return nil, err
 	}
 	out.Others = s.followers(trial, replies, out.Handover)
@@ -136,7 +140,7 @@ func (s *Server) checkReleases(out *promotion.Outcome) error {
 // newPromotion returns a promotion of this datacenter, signed by token unless that is nil.
 func (s *Server) newPromotion(token *acl.Token, generation uint64, trial bool) promotion.Promotion {
 	p := promotion.Promotion{
-		Generation: generation, Time: time.Now().UnixMilli(), Datacenter: s.cfg.Datacenter, DataID: s.dataID(), Trial: trial,
+		Generation: generation, Time: time.Now().UnixMilli(), Datacenter: s.cfg.Datacenter, DataID: s.promotedData(), Trial: trial,
 		Cluster:  s.store.State().Cluster().ID,
 		Replaces: s.promotionsInForce().Replaced(s.cfg.Datacenter, s.configuredPrimary(), s.primary()),
 	}
@@ -145,6 +149,15 @@ func (s *Server) newPromotion(token *acl.Token, generation uint64, trial bool) p
 		p.Proof = p.Sign(token.SecretID)
 	}
 	return p
+}
+
+// promotedData returns the ID of the data with which this datacenter would be promoted. A secondary that has copied only some
+// kinds keeps the ID, so that the others follow a forced promotion.
+func (s *Server) promotedData() string {
+	if s.isPrimary() || len(s.missingKinds()) == len(s.copiedKinds()) {
+		return s.dataID()
+	}
+	return s.store.State().Cluster().DataID()
 }
 
 // exchangeWith calls exchange for some datacenters at once, and returns the replies of those that answer.
@@ -189,7 +202,7 @@ func (s *Server) planPromotion(out *promotion.Outcome, token *acl.Token,
 		obstacle = "the other datacenters know another cluster under its name, and do not use this one"
 	case s.source.expected() == "":
 		obstacle = "it has never copied from the primary " + out.Former
-	case former == nil || former.DataID != s.dataID(): // lost, or rebuilt without its data
+	case former == nil || former.DataID != s.source.expected(): // lost, or rebuilt without its data
 		if in.Handover {
 			obstacle = fmt.Sprintf("the primary %s does not answer with its data, so it cannot hand over", out.Former)
 		}
@@ -230,7 +243,7 @@ func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, ou
 		}
 	}
 	if !out.Handover {
-		return s.storePromotion(ctx, h)
+		return s.storePromotion(ctx, h, false)
 	}
 	reply, err := s.sendPromotions(ctx, out.Former, &rpc.ExchangeRequest{History: h})
 	if err == nil && reply.Primary != p.Datacenter {
@@ -245,7 +258,7 @@ func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, ou
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s stopped answering during the handover, and saves what was not copied: %v",
 			out.Former, err))
 	}
-	return s.storePromotion(ctx, h)
+	return s.storePromotion(ctx, h, out.Handover)
 }
 
 // copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the duties, and
@@ -253,21 +266,19 @@ func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, ou
 func (s *Server) copyOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Promote.Takes/4)
 	defer cancel()
-	if r := s.promotionRecord(); r != nil && r.Unsaved {
-		if err := s.awaitPromoted(ctx); err != nil {
-			return err
-		}
+	pulls := []replication{
+		{promotion.ConfigEntry, (&configCopier{Server: s}).pull}, {promotion.Zone, s.pullZones}, {promotion.TSIGKey, s.pullKeys},
 	}
-	pulls := []func(context.Context, uint64) (uint64, error){(&configCopier{Server: s}).pull, s.pullZones}
 	if a := (aclReplicator{s}); s.cfg.ACL.Enabled {
-		pulls = append(pulls, a.pullPolicies, a.pullRoles, a.pullTokens)
+		pulls = append(pulls,
+			replication{promotion.Policy, a.pullPolicies}, replication{promotion.Role, a.pullRoles}, replication{promotion.Token, a.pullTokens})
 	}
-	for _, pull := range pulls {
-		if _, err := pull(context.WithValue(ctx, handoverKey{}, true), 0); err != nil {
-			return err
-		}
+	var failed error
+	for _, r := range pulls { // a kind that fails must not keep the revocations from a forced promotion
+		_, err := s.pull(context.WithValue(ctx, handoverKey{}, true), r, 0)
+		failed = cmp.Or(failed, err)
 	}
-	return nil
+	return failed
 }
 
 // handoverKey marks the context of copyOnce.
@@ -301,20 +312,11 @@ func (s *Server) followers(p promotion.Promotion, replies map[string]*rpc.Exchan
 
 // copies describes this datacenter's copies. It returns nil in the primary.
 func (s *Server) copies() (all []promotion.Copies) {
-	counts := map[objectKind]int{}
-	for _, o := range s.ownObjects() {
-		counts[o.kind]++
-	}
 	replications := s.Replications()
-	for _, k := range []struct {
-		what string
-		kind objectKind
-	}{
-		{replicatedTokens, kindToken}, {replicatedPolicies, kindPolicy}, {replicatedRoles, kindRole}, {replicatedConfig, kindEntry},
-		{replicatedZones, kindZone},
-	} {
-		if i := slices.IndexFunc(replications, func(r ReplicationStatus) bool { return r.What == k.what }); i >= 0 {
-			all = append(all, promotion.Copies{What: k.what, Count: counts[k.kind], CopyAge: replications[i].age()})
+	for _, kind := range allKinds() {
+		what := kindName(kind)
+		if i := slices.IndexFunc(replications, func(r ReplicationStatus) bool { return r.What == what }); i >= 0 {
+			all = append(all, promotion.Copies{What: what, Count: len(s.ownObjects(kind).byKey()), CopyAge: replications[i].age()})
 		}
 	}
 	return all

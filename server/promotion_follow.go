@@ -86,7 +86,8 @@ func (s *Server) consider(ctx context.Context, h promotion.History, vouched bool
 			return promotion.Outdated, nil
 		}
 		if why == "" {
-			return refusal, s.follow(ctx, h[:i+1])
+			why, err = s.follow(ctx, h[:i+1])
+			return cmp.Or(refusal, why), err
 		}
 		if refusal == "" {
 			refusal = why
@@ -95,33 +96,92 @@ func (s *Server) consider(ctx context.Context, h promotion.History, vouched bool
 	return refusal, nil
 }
 
-// follow stores the last promotion of h. That may be this datacenter's own, after an interrupted handover or the restore of
-// an older snapshot. The datacenter then first copies what its former primary has.
-func (s *Server) follow(ctx context.Context, h promotion.History) error {
-	return s.paused(ctx, func() error {
+// follow stores the last promotion of h, or returns the reason why it does not.
+func (s *Server) follow(ctx context.Context, h promotion.History) (promotion.Refusal, error) {
+	if h.Last().Datacenter == s.cfg.Datacenter && !s.isPrimary() && s.deps.Remote != nil {
+		return s.resume(ctx, h)
+	}
+	return "", s.paused(ctx, func() error {
 		if !s.isNews(h.Last()) {
 			return nil
 		}
-		if h.Last().Datacenter == s.cfg.Datacenter && !s.isPrimary() && s.deps.Remote != nil {
-			out, err := s.sendPromotions(ctx, s.primary(), &rpc.ExchangeRequest{})
-			if err == nil && out.HeldData == s.dataID() {
-				_ = s.copyOnce(ctx) // the former primary saves what this misses
-			}
-		}
-		return s.storePromotion(ctx, h)
+		return s.storePromotion(ctx, h, false)
 	})
 }
 
-func (s *Server) dataID() string { return s.store.State().Cluster().DataID() }
+// awaitPromoted returns an error until this datacenter may copy from a promoted one, which must have finished its handover.
+func (s *Server) awaitPromoted(ctx context.Context) error {
+	p, memory := s.promotionsInForce().Last(), &s.promotions
+	ready := func() bool {
+		memory.mu.Lock()
+		defer memory.mu.Unlock()
+		return p.Generation == 0 || memory.confirmed.Compare(p) == 0
+	}
+	if ready() {
+		return nil
+	}
+	done, err := memory.asking.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if ready() {
+		return nil
+	}
+	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: p.Datacenter}, Consistency: rpc.Consistent}}
+	out, err := rpc.Call(ctx, s.deps.Remote, rpc.StatusPrimary, in)
+	if err != nil {
+		return err
+	}
+	if out.Datacenter != p.Datacenter {
+		return fault.Newf(fault.Unavailable, "the promoted datacenter %s still has %.80q as its primary", p.Datacenter, out.Datacenter)
+	}
+	memory.mu.Lock()
+	defer memory.mu.Unlock()
+	memory.confirmed = p
+	return nil
+}
 
-// storePromotion makes the last promotion of h the one in force. The caller has paused the duties.
-func (s *Server) storePromotion(ctx context.Context, h promotion.History) error {
+// prepareReplica changes the description of the copies for the promotion p. That comes before p is stored, because a crash in
+// between must not leave a secondary that replaces its copies without saving them.
+func (s *Server) prepareReplica(ctx context.Context, p promotion.Promotion, handedOver bool) error {
+	promoted, wasPrimary, sameData := p.Datacenter == s.cfg.Datacenter, s.isPrimary(), p.DataID == s.dataID()
+	return s.editReplica(ctx, func(r *promotion.Replica) {
+		switch {
+		case promoted && wasPrimary:
+		case promoted:
+			r.Unsaved, r.Earlier, r.HandedOver = nil, "", handedOver
+			if p.DataID == s.source.expected() {
+				r.Missing = nil
+			}
+		case wasPrimary:
+			r.Change("", allKinds())
+			s.uncopied.begin()
+			if r.Missing = nil; !sameData {
+				r.Missing = allKinds()
+			}
+		default:
+			s.changePrimary(r, "")
+		}
+	})
+}
+
+// storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver says that it has
+// got everything from the former primary. The caller has paused the duties.
+func (s *Server) storePromotion(ctx context.Context, h promotion.History, handedOver bool) error {
 	p, own, former := h.Last(), s.cfg.Datacenter, s.primary()
+	held := cmp.Or(s.source.expected(), s.dataID())
+	if former == own {
+		held = s.dataID()
+	}
+	if err := s.prepareReplica(ctx, p, handedOver); err != nil {
+		return err
+	}
 	err := s.editPromotionRecord(ctx, func(r *promotion.Record) (source string) {
 		switch {
 		case p.Datacenter == own && former == own:
 		case p.Datacenter == own:
-			r.Base, r.Unsaved = s.ownObjects().digest(), false
+			r.Base, r.Unsaved = s.digest(), false
 		case former == own:
 			r.WasPrimary, r.Unsaved, source = true, true, p.DataID
 			if h.Has(r.Last()) { // the winner has copied from this datacenter, so its base is the newer one
@@ -129,12 +189,13 @@ func (s *Server) storePromotion(ctx context.Context, h promotion.History) error 
 			}
 		}
 		r.Overrides = h.Replaced(p.Datacenter, slices.Concat(r.Overrides, []string{former, s.configuredPrimary()})...)
-		r.History, r.HeldData = h, s.dataID()
+		r.History, r.HeldData = h, held
 		return source
 	})
 	if err != nil {
 		return err
 	}
+	s.promotions.lostData.Store(nil)
 	s.promotions.wake()
 	s.deps.Log.Warn("a promotion has changed the primary datacenter", zap.String("primary", p.Datacenter), zap.String("former", former),
 		zap.Uint64("generation", p.Generation), zap.String("accessor", p.Accessor))
@@ -171,14 +232,16 @@ func (s *Server) exchangePromotions(ctx context.Context, in *rpc.ExchangeRequest
 		s.doubt(in.History.Last().Datacenter)
 	}
 	if in.Trial != nil {
+		out.Held, out.Source = s.heldKinds(), cmp.Or(s.source.expected(), s.dataID())
 		if out.Refusal = s.verifyPromotion(ctx, *in.Trial); out.Refusal == "" {
 			out.Copies = s.oldestCopies()
 		}
 	}
 	r, h := s.promotionRecord(), s.promotionsInForce()
 	out.Primary, out.DataID, out.Generation = s.primary(), s.dataID(), r.Last().Generation
+	out.Unsaved, out.Uncopied = !s.isPrimary() && len(s.unsavedKinds()) > 0, len(s.savedFiles()) > 0
 	if h != nil {
-		out.HeldData, out.Unsaved, out.Uncopied = r.HeldData, r.Unsaved, r.Saved != nil
+		out.HeldData = r.HeldData
 	}
 	if h.Last().Compare(in.History.Last()) > 0 {
 		out.History, out.Witnessed = h, s.witness(h.Last(), in.Witness)
@@ -224,7 +287,7 @@ func (s *Server) vouches(datacenter string, out *rpc.ExchangeReply) bool {
 // acceptPromotion follows the promotion of a datacenter on an operator's word, and reports whether there was one to follow.
 // The operator needs the rights of a promotion, because the new primary controls all tokens.
 func (s *Server) acceptPromotion(ctx context.Context, datacenter, secret string) (bool, error) {
-	if !s.promotions.refuses(datacenter) {
+	if datacenter == s.cfg.Datacenter || !s.promotions.refuses(datacenter) {
 		return false, nil
 	}
 	out, err := s.sendPromotions(ctx, datacenter, &rpc.ExchangeRequest{})
@@ -237,5 +300,6 @@ func (s *Server) acceptPromotion(ctx context.Context, datacenter, secret string)
 	if err := cmp.Or(s.mayPromote(ctx, secret), s.store.RequireLevel(fsm.FederationLevel)); err != nil {
 		return false, err
 	}
-	return true, s.follow(ctx, out.History)
+	_, err = s.follow(ctx, out.History) // only a promotion of this datacenter can still be refused
+	return true, err
 }

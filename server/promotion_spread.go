@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/sleep"
@@ -43,11 +44,13 @@ func (sv RemoteServer) outdated() bool {
 // promotions is a server's memory about promotions.
 type promotions struct {
 	pauses   chan pause    // see paused
-	editing  chan struct{} // full during editPromotionRecord
-	saving   chan struct{} // full during awaitPromoted
+	editing  turn          // of editPromotionRecord
+	asking   turn          // of awaitPromoted
 	due      chan struct{} // wakes SpreadPromotions
 	asked    chan struct{} // closed after this process's first round of exchanges
 	hasAsked func()        // closes asked
+
+	lostData atomic.Pointer[time.Time] // when this leader last failed to resume its datacenter's promotion
 
 	mu        sync.Mutex
 	peers     map[string]*peer    // by datacenter; empty unless this server is the leader
@@ -66,7 +69,7 @@ type peer struct {
 }
 
 func (p *promotions) init() {
-	p.editing, p.saving, p.due = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	p.editing, p.asking, p.due = make(turn, 1), make(turn, 1), make(chan struct{}, 1)
 	p.pauses, p.asked = make(chan pause), make(chan struct{})
 	p.hasAsked = sync.OnceFunc(func() { close(p.asked) })
 	p.peers = map[string]*peer{}
@@ -140,7 +143,12 @@ func (s *Server) remoteDatacenters() map[string][]RemoteServer {
 // servers change.
 func (s *Server) SpreadPromotions(ctx context.Context) {
 	p := &s.promotions
-	defer p.reset()
+	defer func() { // the next leader may change all this
+		p.reset()
+		p.lostData.Store(nil)
+		s.replicaMemory.set(nil)
+		s.uncopied.begin()
+	}()
 	var last promotion.Promotion
 	var search peer // paces the random exchanges
 	var tidied time.Time
@@ -285,6 +293,10 @@ func (s *Server) peerProblem(datacenter string, o *peer) (problem rpc.Federation
 	own := s.cfg.Datacenter
 	switch {
 	case o.reply == nil:
+	case o.refusal != "" && o.reply.History.Last().Datacenter == own:
+		return lostDataProblem(own)
+	case o.reply.Refusal != "" && datacenter == s.primary() && o.reply.Primary != datacenter:
+		return lostDataProblem(datacenter)
 	case o.refusal != "":
 		promoted := o.reply.History.Last().Datacenter
 		return rpc.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
@@ -298,17 +310,17 @@ func (s *Server) peerProblem(datacenter string, o *peer) (problem rpc.Federation
 			datacenter, own, o.reply.Refusal.Reason())}
 	case o.reply.Uncopied && o.reply.Primary == own:
 		return rpc.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
-			"the former primary %[1]s has saved changes that were never copied; \"consul federation status\" in %[1]s names the file",
-			datacenter)}
+			"%[1]s has saved changes that %[2]s has never copied; \"consul federation status\" in %[1]s names the file",
+			datacenter, own)}
 	}
 	return problem
 }
 
-// PromotionProblems returns the faults after a promotion that an operator must correct. Only the leader knows those of
+// PromotionProblems returns the faults after a change of the primary that an operator must correct. Only the leader knows those of
 // other datacenters.
 func (s *Server) PromotionProblems() (all []rpc.FederationProblem) {
-	if r := s.promotionRecord(); r != nil && r.Saved != nil {
-		all = append(all, rpc.FederationProblem{Datacenter: s.primary(), Text: s.describeSaved(r.Saved)})
+	for _, saved := range s.savedFiles() {
+		all = append(all, rpc.FederationProblem{Datacenter: s.primary(), Text: s.describeSaved(saved)})
 	}
 	p := &s.promotions
 	p.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/configentry"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
@@ -29,42 +30,46 @@ const (
 	upgradeInterval = 5 * time.Second
 )
 
-// The names of the replications.
-const (
-	replicatedConfig   = "config entries"
-	replicatedZones    = "DNS zones"
-	replicatedPolicies = "ACL policies"
-	replicatedRoles    = "ACL roles"
-	replicatedTokens   = "ACL tokens"
-)
-
 // replication copies one kind of object from the primary to a secondary datacenter.
 type replication struct {
-	name string
+	kind promotion.Kind
 	// pull asks the primary for changes after index, with a blocking query, and copies them. It
 	// returns the index for the next call.
 	pull func(ctx context.Context, index uint64) (uint64, error)
 }
 
+// pull runs r once, and records whether its kind was ever copied. A refusal shows that the primary may have objects of that kind.
+func (s *Server) pull(ctx context.Context, r replication, index uint64) (uint64, error) {
+	next, err := r.pull(ctx, index)
+	switch {
+	case err == nil:
+		err = s.noteCopied(ctx, r.kind)
+	case errors.Is(err, fault.Denied) && (r.kind == promotion.ConfigEntry || r.kind == promotion.Zone):
+		err = errors.Join(err, s.noteMissing(ctx, r.kind))
+	}
+	return next, err
+}
+
 // replicate runs r in a loop, backing off after failures, until ctx is done.
 func (s *Server) replicate(ctx context.Context, r replication) {
-	log := s.deps.Log.With(zap.String("what", r.name), zap.String("primary", s.primary()))
+	name := kindName(r.kind)
+	log := s.deps.Log.With(zap.String("what", name), zap.String("primary", s.primary()))
 	var index uint64
 	failures, current := 0, false
-	s.replications.update(r.name, func(*ReplicationStatus) {})
-	defer s.replications.remove(r.name)
+	s.replications.update(name, func(*ReplicationStatus) {})
+	defer s.replications.remove(name)
 	for ctx.Err() == nil {
 		began := time.Now()
 		next, err := uint64(0), s.awaitPromoted(ctx)
 		if err == nil {
-			next, err = r.pull(ctx, index)
+			next, err = s.pull(ctx, r, index)
 		}
 		if err == nil {
 			if next < index {
 				next = 0 // the primary was restored or replaced: copy everything again
 			}
 			index, failures = next, 0
-			s.replications.update(r.name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })
+			s.replications.update(name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })
 			if !current {
 				log.Info("replication from the primary datacenter is up to date", zap.Uint64("index", index))
 				current = true
@@ -87,7 +92,7 @@ func (s *Server) replicate(ctx context.Context, r replication) {
 		}
 		failures++
 		current = false
-		s.replications.update(r.name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
+		s.replications.update(name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
 		pause := sleep.Doubled(failures, retryMin, retryMax)
 		if stopped {
 			pause = sourceInterval
@@ -111,7 +116,7 @@ func (s *Server) ReplicateConfig(ctx context.Context) {
 	wg.Go(func() { s.source.watch(ctx) })
 	zones := make(chan struct{})
 	wg.Go(func() { s.replicateZones(ctx, zones) })
-	s.replicate(ctx, replication{replicatedConfig, (&configCopier{Server: s, zones: zones}).pull})
+	s.replicate(ctx, replication{promotion.ConfigEntry, (&configCopier{Server: s, zones: zones}).pull})
 }
 
 // configCopier copies the config entries of the primary datacenter.
@@ -136,6 +141,11 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 		close(s.zones)
 		s.zones = nil
 	}
+	if s.zones != nil && !s.hasZones() {
+		if err := s.noteNoZones(ctx); err != nil {
+			return 0, err
+		}
+	}
 	// Write only entries that differ, and delete those that the primary does not have.
 	_, have := s.store.State().ConfigEntries().List(nil, "")
 	gone := map[[2]string]bool{}
@@ -146,6 +156,10 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 			"traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.primary()))
 	}
 	s.partial = partial
+	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !partial || !isPolicy(e) })
+	if err := s.saveUncopied(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
+		return 0, err
+	}
 	for _, e := range have {
 		if !partial || !isPolicy(e) {
 			gone[[2]string{e.Kind, e.Name}] = true

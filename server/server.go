@@ -37,13 +37,15 @@ type Server struct {
 	overviews      overviewCache
 	authority      *authority.Authority
 	// replications tracks the progress of replication from the primary datacenter.
-	replications replicationStatuses
-	source       source
-	promotions   promotions
-	zoneTurn     chan struct{} // see lockZones
-	uploads      uploads
-	checkers     *checkers.Duty
-	keyWarning   logx.Throttle // see copyTSIGKeys
+	replications  replicationStatuses
+	source        source
+	replicaMemory replicaMemory
+	uncopied      uncopiedFile
+	promotions    promotions
+	zoneTurn      chan struct{} // see lockZones
+	uploads       uploads
+	checkers      *checkers.Duty
+	keyWarning    logx.Throttle // see copyTSIGKeys
 	// followed is nil unless this Server answers for a followed datacenter; see Serve.
 	followed *Followed
 }
@@ -109,7 +111,8 @@ type Deps struct {
 func New(cfg Config, deps Deps) *Server {
 	cfg.SessionTTLMin = cmp.Or(cfg.SessionTTLMin, kv.MinTTL)
 	s := &Server{cfg: cfg, deps: deps, store: deps.Store, handlers: map[string]handler{}, streams: map[string]streamHandler{}}
-	s.source.s, s.source.deciding = s, make(chan struct{}, 1)
+	s.source.s, s.source.deciding = s, make(turn, 1)
+	s.replicaMemory.editing, s.uncopied.writing = make(turn, 1), make(turn, 1)
 	s.zoneTurn, s.uploads = make(chan struct{}, 1), uploads{}
 	s.Authorizer = authz.New(authz.Config{
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
@@ -380,6 +383,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		break
 	}
 	meta.Consistency, meta.DataChecked = opts.Consistency, opts.DataID != ""
+	if meta.DataChecked {
+		meta.DataCluster = s.store.State().Cluster().ID
+	}
 	meta.KnownLeader = s.store.LeaderAddr() != ""
 	meta.LastContact = s.store.Age()
 	if s.followed != nil {

@@ -59,7 +59,9 @@ func openAs(t *testing.T, bootstrap bool, hold time.Duration, change func(*serve
 		}
 	}
 	deps := server.Deps{Store: st, Log: log}
-	as := server.Config{Datacenter: "dc1", RPCHoldTimeout: hold, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute}
+	as := server.Config{
+		Datacenter: "dc1", DataDir: t.TempDir(), RPCHoldTimeout: hold, DefaultQueryTime: time.Minute, MaxQueryTime: time.Minute,
+	}
 	change(&as, &deps)
 	return server.New(as, deps), st
 }

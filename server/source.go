@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
-	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -26,9 +25,7 @@ const sourceInterval = 2 * time.Second
 type source struct {
 	s *Server
 
-	// deciding is full while the expected ID is compared and replaced. That includes a write, so waiting for it must end
-	// with the caller's context, which a mutex cannot do.
-	deciding chan struct{}
+	deciding turn // taken while the expected ID is compared and replaced
 
 	mu       sync.Mutex
 	unstored string // the expected ID, while some servers are too old to store it
@@ -44,7 +41,7 @@ func (s *Server) checkData(t rpc.Target) error {
 	if promoted := s.promotionsInForce().Last().Datacenter; promoted != "" && promoted != s.cfg.Datacenter {
 		return fmt.Errorf("datacenter %s is not the primary, because %s was promoted", s.cfg.Datacenter, promoted)
 	}
-	switch s.store.State().Cluster().DataID() {
+	switch s.dataID() {
 	case t.DataID:
 		return nil
 	case "":
@@ -67,7 +64,8 @@ func (s *Server) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) (*rp
 	if err := s.verifyLeader(ctx); err != nil {
 		return nil, err
 	}
-	if out.DataID = s.store.State().Cluster().DataID(); out.DataID == "" {
+	out.DataID, out.DataCluster = s.dataID(), s.store.State().Cluster().ID
+	if out.DataID == "" {
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	return out, nil
@@ -87,94 +85,98 @@ func (p *source) Call(ctx context.Context, method string, in, out any) error {
 	}
 	rpc.ExpectData(in, p.expected())
 	err := p.s.deps.Remote.Call(ctx, method, in, out)
+	cluster, checked := rpc.DataChecked(out)
 	switch {
-	case err == nil && rpc.DataChecked(out):
+	case err == nil && checked:
 		p.setStopped(false)
-		return nil
+		return p.s.noteCluster(ctx, cluster)
 	case err == nil, errors.Is(err, fault.Conflict): // the primary has not compared the ID, or may have refused it
 		return cmp.Or(p.verify(ctx), err)
 	}
 	return err
 }
 
-// ask returns the ID of the primary's data. It needs no token, because an empty primary knows none.
+// ask returns the primary's status with the ID of its data. It needs no token, because an empty primary knows none.
 //
 // Release 0.2.0 names no ID. Once an ID is known, the cluster ID of such a primary replaces
 // it: the two are equal until the data are restored into another cluster.
-func (p *source) ask(ctx context.Context) (string, error) {
+func (p *source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	to := rpc.Target{Datacenter: p.s.primary()}
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
 	out, err := rpc.Call(ctx, p.s.deps.Remote, rpc.StatusPrimary, in)
-	if err != nil {
-		return "", err
-	}
-	if out.DataID != "" || p.expected() == "" {
-		return out.DataID, nil
+	if err != nil || out.DataID != "" || p.expected() == "" {
+		return out, err
 	}
 	stats, err := rpc.Call(ctx, p.s.deps.Remote, rpc.RaftStats, &rpc.RaftStatsRequest{Target: to})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if stats.ClusterID == "" {
-		return "", fault.Newf(fault.NoLeader, "No cluster leader")
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	return stats.ClusterID, nil
+	out.DataID = stats.ClusterID
+	return out, nil
 }
 
 // verify returns an error unless the primary holds the expected data. The first data that this
 // datacenter meets become the expected ones, and so do any data while it has no copies to lose.
 func (p *source) verify(ctx context.Context) error {
-	id, err := p.ask(ctx)
+	primary, err := p.ask(ctx)
 	if err != nil {
 		return err
 	}
-	done, err := p.decide(ctx)
+	done, err := p.deciding.take(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if want := p.expected(); want != "" && id != want && p.hasCopies() {
+	if want := p.expected(); want != "" && primary.DataID != want && p.hasCopies() {
 		p.setStopped(true)
 		return errOtherData(p.s.primary())
 	}
-	return p.expect(ctx, id)
+	return p.expect(ctx, primary)
 }
 
 // accept makes the primary's present data the expected ones, and reports whether they are other data.
 func (p *source) accept(ctx context.Context) (bool, error) {
 	bounded, cancel := context.WithTimeout(ctx, 2*primaryTimeout)
 	defer cancel()
-	id, err := p.ask(bounded)
+	primary, err := p.ask(bounded)
 	switch {
 	case err != nil && !p.isStopped():
 		return false, nil
 	case err != nil: // drop the kind, which would make the caller try again at other servers
 		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v",
 			p.s.primary(), err)
+	case p.s.promotionsInForce() != nil && primary.Datacenter != p.s.primary() && primary.DataID != p.expected():
+		return false, fault.Newf(fault.Conflict, "%s", lostDataProblem(p.s.primary()).Text)
 	}
-	done, err := p.decide(ctx)
+	done, err := p.deciding.take(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer done()
 	was := p.expected()
-	return was != "" && was != id, p.expect(ctx, id)
+	return was != "" && was != primary.DataID, p.expect(ctx, primary)
 }
 
-// decide waits until no other call compares or replaces the expected ID. The caller calls done afterwards.
-func (p *source) decide(ctx context.Context) (done func(), err error) {
-	select {
-	case p.deciding <- struct{}{}:
-		return func() { <-p.deciding }, nil
-	case <-ctx.Done():
-		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
-	}
-}
-
-// expect makes id the expected ID, if this server is the leader. The caller has called decide.
-func (p *source) expect(ctx context.Context, id string) error {
+// expect makes the data of the primary the expected ones, if this server is the leader. The caller has taken the turn.
+func (p *source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
+	id := primary.DataID
 	if id == "" || !p.s.store.IsLeader() {
 		return nil
+	}
+	if id != p.expected() {
+		err := p.s.editReplica(ctx, func(r *promotion.Replica) {
+			p.s.changePrimary(r, primary.DataCluster)
+			r.Missing = allKinds()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := p.s.noteCluster(ctx, primary.DataCluster); err != nil {
+		return err
 	}
 	stored := id == p.s.store.State().Cluster().Source
 	if !stored {
@@ -198,13 +200,7 @@ func (p *source) expect(ctx context.Context, id string) error {
 
 // hasCopies reports whether this datacenter holds anything that comes from the primary.
 func (p *source) hasCopies() bool {
-	st := p.s.store.State()
-	_, entries := st.ConfigEntries().List(nil, "")
-	_, policies := st.ACLs(nil).Policies()
-	_, roles := st.ACLs(nil).Roles()
-	_, tokens := st.ACLs(nil).Tokens()
-	global := slices.ContainsFunc(tokens, func(t *acl.Token) bool { return !t.Local })
-	return len(entries)+len(policies)+len(roles) > 0 || global || st.CA(nil) != nil || p.s.hasZones()
+	return len(p.s.heldKinds()) > 0 || p.s.store.State().CA(nil) != nil
 }
 
 func (p *source) isStopped() bool {
@@ -260,6 +256,8 @@ type tokenSource func() *Server
 // Call implements rpc.Caller.
 func (server tokenSource) Call(ctx context.Context, method string, in, out any) error {
 	s := server()
-	rpc.ExpectData(in, s.source.expected())
+	if !s.hasLostData() { // otherwise the former primary would refuse, and no token could restore a snapshot here
+		rpc.ExpectData(in, s.source.expected())
+	}
 	return s.deps.Remote.Call(ctx, method, in, out)
 }

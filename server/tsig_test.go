@@ -191,30 +191,31 @@ func TestKeysAreCopied(t *testing.T) {
 			c.ACL.ReplicationToken = func() string { return token.Token.SecretID }
 		})
 		runDuties(t, two.ReplicateConfig)
-		want := func(when string, requests int, keys ...*dnszone.TSIGKey) {
+		want := func(when string, keys ...*dnszone.TSIGKey) {
 			t.Helper()
+			before := len(link.seen)
 			time.Sleep(10 * time.Minute)
 			_, have := st.State().TSIGKeys(nil)
-			if !slices.EqualFunc(have, keys, (*dnszone.TSIGKey).Same) || requests >= 0 && len(link.seen) != requests {
-				t.Errorf("%s: %+v after %d requests", when, have, len(link.seen))
+			if requests := len(link.seen) - before; !slices.EqualFunc(have, keys, (*dnszone.TSIGKey).Same) || requests > 12 {
+				t.Errorf("%s: %+v after %d requests; want one a minute", when, have, requests)
 			}
 		}
 		do(t, two, rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: by(master), Zone: "keys.example.", Create: true})
-		want("without keys", 0)
+		want("without keys")
 		k := zoneWithKey(t, two)
-		want("created", 1, k)
+		want("created", k)
 		other := do(t, two, rpc.TSIGCreate, keyRequest(master, "other")).Key
-		want("another one", 2, k, other)
+		want("another one", k, other)
 		do(t, two, rpc.TSIGDelete, keyRequest(master, "other"))
-		want("deleted", 3, k)
+		want("deleted", k)
 		grant(id, "read")
 		other = do(t, two, rpc.TSIGCreate, keyRequest(master, "other")).Key
 		signUpdate(t, other, 300, "add a.keys.example. 5 A 10.0.0.1").want(t, two, dns.RcodeSuccess)
-		want("without the right to secrets", -1)
+		want("without the right to secrets")
 		if _, z := st.State().Zone(nil, k.Zone); z.Records() != 1 {
 			t.Error("the zone is not copied")
 		}
 		grant(id, "write")
-		want("with the right again", -1, k, other)
+		want("with the right again", k, other)
 	})
 }

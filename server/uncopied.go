@@ -3,21 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/compact"
-	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
-	"consul.internal/model/configentry"
-	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -25,120 +17,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// objectKind is a kind of object that secondary datacenters copy.
-type objectKind string
-
-const (
-	kindToken  objectKind = "token"
-	kindPolicy objectKind = "policy"
-	kindRole   objectKind = "role"
-	kindEntry  objectKind = "config-entry"
-	kindZone   objectKind = "dns-zone"
-	kindTSIG   objectKind = "tsig-key"
-)
-
-// object is a token, a policy, a role, a config entry, a DNS zone or a TSIG key.
-type object struct {
-	kind    objectKind
-	id      string
-	content promotion.Sum
-	value   any
-}
-
-// objects has everything that secondary datacenters copy, by the sum of kind and ID.
-type objects map[promotion.Sum]object
-
-// objectsOf leaves out local and expired tokens.
-func objectsOf(tokens []*acl.Token, policies []*acl.Policy, roles []*acl.Role, entries []*configentry.Entry) objects {
-	all := objects{}
-	add := func(kind objectKind, id string, content []byte, value any) {
-		all[promotion.SumOf([]byte(string(kind)+" "+id))] = object{kind, id, promotion.SumOf(content), value}
-	}
-	for _, t := range tokens {
-		if !t.Local && !t.Expired(time.Now()) {
-			add(kindToken, strings.ToLower(t.AccessorID), t.Hash, t)
-		}
-	}
-	for _, p := range policies {
-		add(kindPolicy, strings.ToLower(p.ID), p.Hash, p)
-	}
-	for _, r := range roles {
-		add(kindRole, strings.ToLower(r.ID), r.Hash, r)
-	}
-	for _, e := range entries {
-		add(kindEntry, e.Kind+"/"+e.Name, fmt.Append(nil, e.Sum()), e)
-	}
-	return all
-}
-
-func (all objects) withZones(zones []dnszone.Info, keys []*dnszone.TSIGKey) objects {
-	for _, k := range keys {
-		name := dnszone.Display(k.Name)
-		all[promotion.SumOf([]byte(string(kindTSIG)+" "+name))] = object{kindTSIG, name, promotion.Sum(k.Sum()), k.WithoutSecret()}
-	}
-	for _, z := range zones {
-		name := dnszone.Display(z.Name)
-		all[promotion.SumOf([]byte(string(kindZone)+" "+name))] = object{kindZone, name, promotion.Sum(z.Sum), z}
-	}
-	return all
-}
-
-func (s *Server) ownObjects() objects {
-	st := s.store.State()
-	now := st.ACLs(nil)
-	_, tokens := now.Tokens()
-	_, policies := now.Policies()
-	_, roles := now.Roles()
-	_, entries := st.ConfigEntries().List(nil, "")
-	_, keys := st.TSIGKeys(nil)
-	_, all := st.Zones(nil)
-	var zones []dnszone.Info
-	for _, z := range all {
-		zones = append(zones, z.Info())
-	}
-	if !s.cfg.ACL.Enabled {
-		return objectsOf(nil, nil, nil, entries).withZones(zones, keys)
-	}
-	return objectsOf(tokens, policies, roles, entries).withZones(zones, keys)
-}
-
-func (all objects) digest() promotion.Digest {
-	sums := make(map[promotion.Sum]promotion.Sum, len(all))
-	for key, o := range all {
-		sums[key] = o.content
-		if z, ok := o.value.(dnszone.Info); ok {
-			sums[zoneIndexKey(z.Name)] = promotion.Sum(z.ModifyIndex)
-		}
-	}
-	return promotion.NewDigest(sums)
-}
-
-// primaryObjects reads the objects of the primary datacenter.
-func (s *Server) primaryObjects(ctx context.Context) (objects, error) {
-	opts := s.primaryReadOptions(0)
-	config, err := rpc.Call(ctx, &s.source, rpc.ConfigList, &rpc.ConfigListRequest{ReadOptions: opts, WithPolicies: true})
-	if err != nil {
-		return nil, err
-	}
-	keys := new(rpc.TSIGListReply)
-	zones, err := s.primaryZones(ctx, 0)
-	if err == nil && zones.KeySum != 0 {
-		keys, err = s.primaryTSIGKeys(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if !s.cfg.ACL.Enabled {
-		return objectsOf(nil, nil, nil, config.Entries).withZones(zones.Zones, keys.Keys), nil
-	}
-	tokens, errTokens := rpc.Call(ctx, &s.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts, Global: true})
-	policies, errPolicies := rpc.Call(ctx, &s.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: opts})
-	roles, errRoles := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: opts})
-	if err := cmp.Or(errTokens, errPolicies, errRoles); err != nil {
-		return nil, err
-	}
-	return objectsOf(tokens.Tokens, policies.Policies, roles.Roles, config.Entries).withZones(zones.Zones, keys.Keys), nil
-}
+// A new or rebuilt primary may lack objects whose last copy is in this datacenter. A change of the primary therefore marks the
+// kinds as unsaved. Each replication then compares its own objects with the primary's reply, and saves the differences to a file
+// before it writes any of that reply. The kinds do not wait for each other, so that one that fails holds up no revocation.
 
 // promotionBase serves rpc.PromotionBase.
 func (s *Server) promotionBase(ctx context.Context, in *rpc.ReadOptions) (*rpc.PromotionBaseReply, error) {
@@ -150,18 +31,21 @@ func (s *Server) promotionBase(ctx context.Context, in *rpc.ReadOptions) (*rpc.P
 		if r := s.store.State().Promotion(ws); r != nil {
 			out.Base = r.Base
 		}
+		if r := s.replica(); r.HandedOver {
+			out.HandedOver = r.Cluster
+		}
 		return 0, nil
 	})
 }
 
-// uncopiedChange is an entry in the file of a former primary.
+// uncopiedChange is an entry in a file of uncopied changes.
 type uncopiedChange struct {
-	Kind   objectKind
+	Kind   promotion.Kind
 	ID     string
 	Change string // "created", "changed" or "deleted", compared with the new primary
-	Object any    // as the former primary had it; after a deletion, as the new primary has it
-	// Inherited is set if the object was like this already when this datacenter was promoted. The new primary was then
-	// promoted with another copy, which may be older or newer.
+	Object any    // as this datacenter had it; after a deletion, as the new primary has it
+	// Inherited is set if this datacenter has copied the object, and has not changed it. The new primary began with another
+	// copy, which may be older or newer.
 	Inherited bool `json:",omitempty"`
 }
 
@@ -172,7 +56,7 @@ const (
 
 // uncopied returns the changes in ours that theirs lacks. The bases have the objects with which each side was promoted,
 // and may be nil. An object that is still as in their base was not changed here: the difference comes from the new primary.
-func uncopied(ours, theirs objects, ourBase, theirBase promotion.Digest) (changes []uncopiedChange) {
+func uncopied(ours, theirs map[promotion.Sum]object, ourBase, theirBase promotion.Digest) (changes []uncopiedChange) {
 	both := maps.Clone(theirs)
 	maps.Copy(both, ours)
 	if sums := theirBase.Sums(); sums != nil {
@@ -191,79 +75,71 @@ func uncopied(ours, theirs objects, ourBase, theirBase promotion.Digest) (change
 		}
 		changes = append(changes, uncopiedChange{o.kind, o.id, change, o.value, inherited != nil && inherited[key] == ours[key].content})
 	}
-	compact.Sort(changes, func(a, b uncopiedChange) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
 	return changes
 }
 
-// awaitPromoted returns an error until this datacenter may copy from a promoted one. That one must have finished its
-// handover, and a former primary must have saved its uncopied changes.
-func (s *Server) awaitPromoted(ctx context.Context) error {
-	p, memory := s.promotionsInForce().Last(), &s.promotions
-	ready := func() bool {
-		memory.mu.Lock()
-		defer memory.mu.Unlock()
-		return p.Generation == 0 || memory.confirmed.Compare(p) == 0 && !s.promotionRecord().Unsaved
+// unsavedKinds returns the kinds that must be saved before they are replaced. Release 0.3.0 lists none for a former primary.
+func (s *Server) unsavedKinds() promotion.Kinds {
+	kinds := s.replica().Unsaved.Without(allKinds().Without(s.copiedKinds()...)...)
+	if r := s.promotionRecord(); r != nil && r.Unsaved && len(kinds) == 0 {
+		return s.copiedKinds()
 	}
-	if ready() {
+	return kinds
+}
+
+// saveUncopied saves the objects of an unsaved kind that differ from theirs, the primary's. A replication calls it
+// after each reply, and before it writes.
+func (s *Server) saveUncopied(ctx context.Context, kind promotion.Kind, theirs objects) error {
+	if !s.unsavedKinds().Has(kind) {
 		return nil
 	}
-	select {
-	case memory.saving <- struct{}{}:
-		defer func() { <-memory.saving }()
-	case <-ctx.Done():
-		return fault.With(fault.Unavailable, context.Cause(ctx))
+	r := s.promotionRecord()
+	asPrimary := r != nil && r.Unsaved
+	changes, err := s.findUncopied(ctx, kind, theirs, asPrimary)
+	if err == nil {
+		err = s.reportUncopied(ctx, kind, changes, asPrimary)
 	}
-	if ready() {
-		return nil
-	}
-	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: p.Datacenter}, Consistency: rpc.Consistent}}
-	out, err := rpc.Call(ctx, s.deps.Remote, rpc.StatusPrimary, in)
 	if err != nil {
-		return err
+		return fmt.Errorf("could not save the %s that the primary %s lacks, so they are not replaced: %w", kindName(kind), s.primary(), err)
 	}
-	if out.Datacenter != p.Datacenter {
-		return fault.Newf(fault.Unavailable, "the promoted datacenter %s still has %.80q as its primary", p.Datacenter, out.Datacenter)
-	}
-	if s.promotionRecord().Unsaved {
-		if err := s.saveUncopied(ctx); err != nil {
-			return fmt.Errorf("this former primary copies nothing until it has saved the changes that were never copied from it: %w", err)
-		}
-	}
-	memory.mu.Lock()
-	defer memory.mu.Unlock()
-	memory.confirmed = p
 	return nil
 }
 
-// saveUncopied writes the changes that the new primary lacks to a private file, and notes that in the record.
-func (s *Server) saveUncopied(ctx context.Context) error {
-	r := s.promotionRecord()
-	theirs, err := s.primaryObjects(ctx)
-	if err != nil {
-		return err
+// findUncopied returns the differences of one kind that are worth saving. Those of a former primary are its own writes, and
+// those of a secondary are copies.
+func (s *Server) findUncopied(ctx context.Context, kind promotion.Kind, primary objects, asPrimary bool) ([]uncopiedChange, error) {
+	ours, theirs, r := s.ownObjects(kind).byKey(), primary.byKey(), s.promotionRecord()
+	if len(uncopied(ours, theirs, nil, nil)) == 0 {
+		return nil, nil
 	}
-	base, err := rpc.Call(ctx, &s.source, rpc.PromotionBase, new(s.primaryReadOptions(0)))
-	if err != nil {
-		return err
-	}
-	changes := uncopied(s.ownObjects(), theirs, r.Base, base.Base)
-	if r.HeldData != r.Last().DataID { // a rebuilt primary never had the objects that it lacks
-		changes = slices.DeleteFunc(changes, func(c uncopiedChange) bool { return c.Change == deleted || s.isBuiltin(c) })
-	}
-	if err := s.addUncopiedRecords(ctx, changes, base.Base); err != nil {
-		return err
-	}
-	saved := r.Saved
-	if len(changes) > 0 {
-		if saved, err = s.writeUncopied(changes); err != nil {
-			return err
+	base := new(rpc.PromotionBaseReply)
+	sameData := r != nil && r.HeldData == r.Last().DataID && r.HeldData == s.source.expected()
+	if sameData {
+		out, err := rpc.Call(ctx, &s.source, rpc.PromotionBase, new(s.primaryReadOptions(0)))
+		switch {
+		case err == nil:
+			base = out
+		case !errors.Is(err, fault.Denied): // without the base, the file only lists more
+			return nil, err
 		}
-		s.deps.Log.Error("this former primary has changes that were never copied", zap.String("problem", s.describeSaved(saved)))
 	}
-	return s.editPromotionRecord(ctx, func(r *promotion.Record) string {
-		r.Unsaved, r.Base, r.Saved = false, nil, saved
-		return ""
+	if !asPrimary && base.HandedOver != "" && base.HandedOver == s.replica().Earlier { // these copies only lag
+		return nil, nil
+	}
+	var ourBase promotion.Digest
+	if asPrimary {
+		ourBase = r.Base
+	}
+	changes := slices.DeleteFunc(uncopied(ours, theirs, ourBase, base.Base), func(c uncopiedChange) bool {
+		if c.Change == deleted { // only a primary deletes, and a rebuilt one never had the objects that it lacks
+			return !asPrimary || !sameData
+		}
+		return !sameData && s.isBuiltin(c)
 	})
+	for i := range changes {
+		changes[i].Inherited = changes[i].Inherited || !asPrimary
+	}
+	return s.withUncopiedRecords(ctx, changes, base.Base)
 }
 
 // isBuiltin reports whether a change concerns a token that every primary creates by itself.
@@ -272,41 +148,50 @@ func (s *Server) isBuiltin(c uncopiedChange) bool {
 	return ok && (t.SecretID == s.cfg.ACL.InitialManagement || t.AccessorID == acl.AnonymousID && len(t.Policies)+len(t.Roles) == 0)
 }
 
-func (s *Server) writeUncopied(changes []uncopiedChange) (*promotion.Saved, error) {
-	now := time.Now().UTC()
-	name := fmt.Sprintf("uncopied-changes-%s-%d-%s.json",
-		s.cfg.Datacenter, s.promotionRecord().Last().Generation, now.Format("20060102T150405Z"))
-	saved := &promotion.Saved{Node: s.cfg.Node, File: filepath.Join(cmp.Or(s.cfg.DataDir, os.TempDir()), name), Changes: len(changes)}
-	for _, c := range changes {
-		if c.Change == deleted {
-			saved.Deletions++
-		}
-	}
-	text, err := json.MarshalIndent(struct {
-		Datacenter, Primary string
-		Saved               time.Time
-		Changes             []uncopiedChange
-	}{s.cfg.Datacenter, s.primary(), now.Truncate(time.Second), changes}, "", "  ")
+// reportUncopied writes the changes of a kind to the file, if there are any, and notes that the kind is saved.
+func (s *Server) reportUncopied(ctx context.Context, kind promotion.Kind, changes []uncopiedChange, asPrimary bool) error {
+	done, err := s.uncopied.writing.take(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return saved, durable.WriteFile(saved.File, append(text, '\n'))
-}
-
-func (s *Server) describeSaved(saved *promotion.Saved) string {
-	return fmt.Sprintf("changes of the former primary %s were never copied and are undone "+
-		"(%d, of which %d are deletions or revocations); server %s has them in %s; "+
-		"repeat those that you need, then run in %[1]s: consul federation accept %[6]s",
-		s.cfg.Datacenter, saved.Changes, saved.Deletions, saved.Node, saved.File, s.primary())
-}
-
-// dismissSaved ends the report of uncopied changes. The file stays.
-func (s *Server) dismissSaved(ctx context.Context) error {
-	if r := s.promotionRecord(); r == nil || r.Saved == nil {
+	defer done()
+	unsaved := s.unsavedKinds()
+	if !unsaved.Has(kind) { // another replication has saved it, and it may be replaced already
 		return nil
 	}
-	return s.editPromotionRecord(ctx, func(r *promotion.Record) string {
-		r.Saved = nil
-		return ""
+	var saved *promotion.Saved
+	if len(changes) > 0 {
+		file, err := s.writeUncopied(changes, asPrimary)
+		if err != nil {
+			return err
+		}
+		saved = &file
+		message := "this datacenter has copies that its primary lacks"
+		if asPrimary {
+			message = "this former primary has changes that were never copied"
+		}
+		s.deps.Log.Error(message, zap.String("what", kindName(kind)), zap.String("problem", s.describeSaved(file)))
+	}
+	last := len(unsaved) == 1
+	if asPrimary && (saved != nil || last) {
+		err := s.editPromotionRecord(ctx, func(r *promotion.Record) string {
+			r.Saved = cmp.Or(saved, r.Saved)
+			if last {
+				r.Unsaved, r.Base = false, nil
+			}
+			return ""
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if last {
+		s.uncopied.begin()
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) {
+		r.Unsaved = r.Unsaved.With(unsaved...).Without(kind)
+		if saved != nil {
+			r.Report(*saved)
+		}
 	})
 }

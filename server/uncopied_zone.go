@@ -10,10 +10,10 @@ import (
 	"consul.internal/rpc"
 )
 
-// uncopiedZone is a DNS zone in the file of a former primary.
+// uncopiedZone is a DNS zone in a file of uncopied changes.
 type uncopiedZone struct {
 	Settings dnszone.Settings
-	Changes  []uncopiedSet // those that the former primary made after the new one's last copy
+	Changes  []uncopiedSet // those that were made after the new primary's last copy
 }
 
 // uncopiedSet has the form of a change in the HTTP API.
@@ -30,19 +30,21 @@ func zoneIndexKey(name string) promotion.Sum {
 	return promotion.SumOf([]byte("dns-zone-index " + name))
 }
 
-// addUncopiedRecords gives each change that has created or changed a zone its records. The base is the new primary's.
-func (s *Server) addUncopiedRecords(ctx context.Context, changes []uncopiedChange, base promotion.Digest) error {
+// withUncopiedRecords gives each change that has created or changed a zone its records. It leaves out a zone that only lags.
+// The base is the new primary's.
+func (s *Server) withUncopiedRecords(ctx context.Context, changes []uncopiedChange, base promotion.Digest) (all []uncopiedChange, _ error) {
 	sums := base.Sums()
-	for i, c := range changes {
+	for _, c := range changes {
 		info, ok := c.Object.(dnszone.Info)
 		if !ok || c.Change == deleted {
+			all = append(all, c)
 			continue
 		}
 		var theirs *dnszone.Zone
 		var copied uint64
 		_, ours := s.store.State().Zone(nil, info.Name)
 		if ours == nil { // a snapshot was restored meanwhile
-			return dnszone.ErrOtherBase
+			return nil, dnszone.ErrOtherBase
 		}
 		if c.Change == changed {
 			p, _, err := rpc.FetchZone(ctx, &s.source, s.primaryReadOptions(0), info.Name, ours)
@@ -50,12 +52,16 @@ func (s *Server) addUncopiedRecords(ctx context.Context, changes []uncopiedChang
 				theirs, err = ours.Apply(p)
 			}
 			if err != nil {
-				return err
+				return nil, err
 			}
 		}
-		changes[i].Object = uncopiedZone{ours.Settings, uncopiedSets(ours, theirs, copied)}
+		sets := uncopiedSets(ours, theirs, copied)
+		if theirs == nil || len(sets) > 0 || !ours.Settings.Same(theirs.Settings) {
+			c.Object = uncopiedZone{ours.Settings, sets}
+			all = append(all, c)
+		}
 	}
-	return nil
+	return all, nil
 }
 
 // uncopiedSets returns what was written to ours after the index copied. Each side has given its later writes a higher index.

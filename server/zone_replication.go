@@ -1,19 +1,22 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
 )
 
-// replicateZones copies the primary's DNS zones until ctx is done. If this datacenter has none, it begins when inPrimary is
-// closed, so that a federation without zones sends no request for them.
+// replicateZones copies the primary's DNS zones and their TSIG keys until ctx is done. If this datacenter has neither, it begins
+// when inPrimary is closed, so that a federation without zones sends no request for them.
 func (s *Server) replicateZones(ctx context.Context, inPrimary <-chan struct{}) {
 	if !s.hasZones() {
 		select {
@@ -22,12 +25,23 @@ func (s *Server) replicateZones(ctx context.Context, inPrimary <-chan struct{}) 
 			return
 		}
 	}
-	s.replicate(ctx, replication{replicatedZones, s.pullZones})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.replicate(ctx, replication{promotion.TSIGKey, s.pullKeys}) })
+	s.replicate(ctx, replication{promotion.Zone, s.pullZones})
 }
 
+// hasZones reports whether this datacenter has a DNS zone or a TSIG key.
 func (s *Server) hasZones() bool {
-	_, all := s.store.State().Zones(nil)
-	return len(all) > 0
+	_, zones := s.store.State().Zones(nil)
+	_, keys := s.store.State().TSIGKeys(nil)
+	return len(zones)+len(keys) > 0
+}
+
+// noteNoZones does the bookkeeping of replicateZones while neither this datacenter nor the primary has a zone.
+func (s *Server) noteNoZones(ctx context.Context) error {
+	return cmp.Or(s.saveUncopied(ctx, promotion.Zone, zoneObjects(nil)), s.saveUncopied(ctx, promotion.TSIGKey, keyObjects(nil)),
+		s.noteCopied(ctx, promotion.Zone, promotion.TSIGKey))
 }
 
 // primaryZones lists the primary's zones that have changed after index, and waits for one unless index is 0.
@@ -46,6 +60,12 @@ func (s *Server) pullZones(ctx context.Context, index uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if index > 0 && s.unsavedKinds().Has(promotion.Zone) { // saving needs the whole list
+		return s.pullZones(ctx, 0)
+	}
+	if err := s.saveUncopied(ctx, promotion.Zone, zoneObjects(out.Zones)); err != nil {
+		return 0, err
+	}
 	_, all := s.store.State().Zones(nil)
 	unlisted := map[string]uint64{}
 	for _, z := range all {
@@ -59,23 +79,41 @@ func (s *Server) pullZones(ctx context.Context, index uint64) (uint64, error) {
 	for name, own := range unlisted {
 		if index > 0 {
 			sum += own
-		} else if err := s.writeZoneCopy(ctx, func() (uint64, error) { return s.store.DeleteZone(ctx, name) }); err != nil {
+		} else if err := s.deleteZoneCopy(ctx, name); err != nil {
 			return 0, err
 		}
 	}
 	if index > 0 && sum != out.Sum { // a zone was deleted, or the primary was restored
 		return s.pullZones(ctx, 0)
 	}
+	var failed error // a zone that fails does not hold up the others
 	for _, listed := range out.Zones {
 		err := s.copyZone(ctx, listed)
 		if errors.Is(err, dnszone.ErrOtherBase) { // the write of a cancelled pull has taken effect meanwhile
 			err = s.copyZone(ctx, listed)
 		}
-		if err != nil {
-			return 0, fmt.Errorf("could not copy DNS zone %s: %w", dnszone.Display(listed.Name), err)
+		if err == nil {
+			continue
+		}
+		failed = cmp.Or(failed, fmt.Errorf("could not copy DNS zone %s: %w", dnszone.Display(listed.Name), err))
+		if ctx.Err() != nil || errors.Is(err, fault.Unavailable) || errors.Is(err, fault.NoRoute) || errors.Is(err, fault.NoLeader) {
+			break
 		}
 	}
-	return out.Index, s.copyTSIGKeys(ctx, out.KeySum)
+	if failed != nil {
+		return 0, errors.Join(failed, s.noteMissing(ctx, promotion.Zone))
+	}
+	return out.Index, nil
+}
+
+// deleteZoneCopy deletes a zone. That deletes its TSIG keys too, so they must be saved first.
+func (s *Server) deleteZoneCopy(ctx context.Context, name string) error {
+	if s.unsavedKinds().Has(promotion.TSIGKey) {
+		if _, err := s.pullKeys(ctx, 0); err != nil {
+			return err
+		}
+	}
+	return s.writeZoneCopy(ctx, func() (uint64, error) { return s.store.DeleteZone(ctx, name) })
 }
 
 // copyZone fetches and writes what this datacenter lacks of a zone.

@@ -269,7 +269,7 @@ func TestUncopiedRecordsAreSaved(t *testing.T) {
 		do(t, one, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "gone.example."})
 		time.Sleep(time.Minute)
 		out := do(t, two, rpc.Promote, &rpc.PromoteRequest{})
-		if c := out.Copies[len(out.Copies)-1]; c.What != "DNS zones" || c.Count != 3 || c.Age < time.Minute {
+		if c := out.Copies[len(out.Copies)-2]; c.What != "DNS zones" || c.Count != 3 || c.Age < time.Minute {
 			t.Errorf("the copies are %+v", out.Copies)
 		}
 		editZone(t, two, "theirs.example", "set theirs.example A 10.0.0.4")

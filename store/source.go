@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -15,6 +16,16 @@ func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
 		return false, nil
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Source: id})
+	return err == nil, err
+}
+
+// RecordReplica stores the description of this datacenter's copies. It stores nothing and returns false while a server runs a
+// release that would drop it.
+func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) (bool, error) {
+	if s.sharedLevel() < fsm.ContinuityLevel {
+		return false, nil
+	}
+	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Replica: r})
 	return err == nil, err
 }
 
@@ -38,6 +49,9 @@ func restoredInto(now, saved state.Cluster, shared uint16) state.Cluster {
 	c.Origin, c.Source = "", ""
 	if now.Promotion.Last().Compare(saved.Promotion.Last()) >= 0 { // a restore does not undo a promotion
 		c.Promotion = now.Promotion
+	}
+	if shared < fsm.ContinuityLevel {
+		c.Replica = promotion.Replica{}
 	}
 	if shared < fsm.OutageLevel {
 		return c

@@ -16,7 +16,7 @@ const (
 const ReplicationStopped = "leader.replication.stopped"
 
 // replicated are the kinds of replicated data.
-var replicated = []string{"config-entries", "dns-zones", "acl-policies", "acl-roles", "acl-tokens"}
+var replicated = []string{"config-entries", "dns-zones", "tsig-keys", "acl-policies", "acl-roles", "acl-tokens"}
 
 // Replication returns the name of a metric about one kind of replicated data.
 func Replication(what, figure string) string { return "leader.replication." + what + "." + figure }

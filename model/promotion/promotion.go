@@ -148,11 +148,13 @@ type Record struct {
 	Saved *Saved `cbor:",omitempty"`
 }
 
-// Saved says where a former primary has put the changes that were never copied.
+// Saved says where a datacenter has put the changes that its primary has never copied.
 type Saved struct {
-	Node, File string
-	Changes    int
-	Deletions  int // how many of the changes
+	Node, File string `cbor:",omitempty" level:"6"`
+	Changes    int    `cbor:",omitempty" level:"6"`
+	Deletions  int    `cbor:",omitempty" level:"6"` // how many of the changes
+	// Copies is set if the datacenter was no primary. It is never set in a Record.
+	Copies bool `cbor:",omitempty" level:"8"`
 }
 
 // Last returns the promotion that this datacenter has followed last, or the zero value. r may be nil.
@@ -182,6 +184,7 @@ const (
 	NoCopies Refusal = "no-copies"
 	Outdated Refusal = "outdated"
 	Unused   Refusal = "unused"
+	NoData   Refusal = "no-data" // of the promoted datacenter itself
 )
 
 // Reason returns the refusal as a clause about the refusing datacenter.
@@ -195,6 +198,8 @@ func (r Refusal) Reason() string {
 		return "it cannot verify the promoting token without acl.enable_token_replication"
 	case Unused:
 		return "it knows another cluster under the promoted datacenter's name"
+	case NoData:
+		return "it has lost the data with which it was promoted"
 	case Outdated:
 		return "some of its servers run an earlier release"
 	}

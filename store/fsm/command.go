@@ -10,6 +10,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
+	"consul.internal/model/promotion"
 	"consul.internal/model/query"
 	"consul.internal/store/state"
 )
@@ -47,7 +48,11 @@ const (
 // A server stops at a command with a higher level, because it cannot know what it would miss. A
 // leader therefore writes no command above the level that all servers share, and omits newer fields
 // (see Trim).
-const Level = 7
+const Level = 8
+
+// ContinuityLevel is the command level that introduced the jumps of zones' serials, the names that drains keep, and the field
+// Everywhere of traffic policies.
+const ContinuityLevel = 8
 
 // ZoneLevel is the command level that introduced DNS zones and the ACL rule for them.
 const ZoneLevel = 7
@@ -104,6 +109,8 @@ type InitCluster struct {
 	Source string `cbor:",omitempty" level:"4"`
 	// NoRestore says that the cluster will not get the data of a former one.
 	NoRestore bool `cbor:",omitempty" level:"4"`
+	// Replica replaces state.Cluster.Replica. Release 0.3.0 skips it.
+	Replica *promotion.Replica `cbor:",omitempty" level:"8"`
 }
 
 // SetAutopilot is the body of a TypeAutopilot command.
@@ -157,6 +164,9 @@ func newCommands(c codec) map[Type]command {
 		TypeCluster: newCommand(FirstLevel, c, func(tx *state.Txn, in *InitCluster) (any, error) {
 			if in.Source != "" {
 				tx.SetSource(in.Source)
+			}
+			if in.Replica != nil {
+				tx.SetReplica(*in.Replica)
 			}
 			if in.NoRestore {
 				tx.RuleOutRestore()

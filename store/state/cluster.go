@@ -21,8 +21,10 @@ type Cluster struct {
 	Autopilot *catalog.Autopilot
 	// Origin is the ID of the cluster that created the data, if they were restored into another one.
 	Origin string `cbor:",omitempty"`
-	// Source is the DataID of the primary datacenter from which a secondary has copied.
+	// Source is the DataID of the primary datacenter from which a secondary copies.
 	Source string `cbor:",omitempty"`
+	// Replica describes the copies of a secondary.
+	Replica promotion.Replica `cbor:",omitzero"`
 	// Promotion is nil until this datacenter has followed a promotion.
 	Promotion *promotion.Record `cbor:",omitempty"`
 }
@@ -75,6 +77,13 @@ func (t *Txn) InitCluster(id string, expect int) string {
 func (t *Txn) SetSource(id string) {
 	c := t.cluster()
 	c.Source = id
+	t.putCluster(c)
+}
+
+// SetReplica replaces the description of this datacenter's copies.
+func (t *Txn) SetReplica(r promotion.Replica) {
+	c := t.cluster()
+	c.Replica = r
 	t.putCluster(c)
 }
 

@@ -24,7 +24,7 @@ With ACLs the datacenter needs enable_token_replication, and the token must be g
 and have acl:write and operator:write. Keep that token until all datacenters follow.`).WithClient(true)
 	dryRun := c.Flags.Bool("dry-run", false, "Only show what the promotion would do.")
 	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
-	force := c.Flags.Bool("force", false, "Promote although the primary answers and cannot hand over, or was never copied.")
+	force := c.Flags.Bool("force", false, "Promote although the primary answers and cannot hand over, or some of its objects were never copied.")
 	return c.DoWithClient(func(client *api.Client) int {
 		promote := func(dryRun, handover bool) (out promotion.Outcome, ok bool) {
 			in := struct{ DryRun, Force, Handover bool }{dryRun, *force, handover}

@@ -1,0 +1,149 @@
+package server
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/promotion"
+)
+
+// allKinds returns every kind of object that secondary datacenters copy.
+func allKinds() promotion.Kinds {
+	return promotion.Kinds{promotion.Token, promotion.Policy, promotion.Role, promotion.ConfigEntry, promotion.Zone, promotion.TSIGKey}
+}
+
+// kindName returns the name of a kind in messages, which is also the name of its replication.
+func kindName(kind promotion.Kind) string {
+	return map[promotion.Kind]string{
+		promotion.Token: "ACL tokens", promotion.Policy: "ACL policies", promotion.Role: "ACL roles",
+		promotion.ConfigEntry: "config entries", promotion.Zone: "DNS zones", promotion.TSIGKey: "TSIG keys",
+	}[kind]
+}
+
+// object is a token, a policy, a role, a config entry, a DNS zone or a TSIG key.
+type object struct {
+	kind    promotion.Kind
+	id      string
+	content promotion.Sum
+	value   any
+}
+
+// objects is a list whose sums are computed as it is read.
+type objects iter.Seq[object]
+
+func objectsOf[T any](items []T, describe func(T) object) objects {
+	return func(yield func(object) bool) {
+		for _, item := range items {
+			if !yield(describe(item)) {
+				return
+			}
+		}
+	}
+}
+
+// byKey returns the objects by the sum of kind and ID.
+func (list objects) byKey() map[promotion.Sum]object {
+	all := map[promotion.Sum]object{}
+	for o := range list {
+		all[promotion.SumOf([]byte(string(o.kind)+" "+o.id))] = o
+	}
+	return all
+}
+
+func (list objects) empty() bool {
+	for range list {
+		return false
+	}
+	return true
+}
+
+// tokenObjects leaves out local and expired tokens.
+func tokenObjects(tokens []*acl.Token) objects {
+	copied := slices.DeleteFunc(slices.Clone(tokens), func(t *acl.Token) bool { return t.Local || t.Expired(time.Now()) })
+	return objectsOf(copied, func(t *acl.Token) object {
+		return object{promotion.Token, strings.ToLower(t.AccessorID), promotion.SumOf(t.Hash), t}
+	})
+}
+
+func policyObjects(policies []*acl.Policy) objects {
+	return objectsOf(policies, func(p *acl.Policy) object {
+		return object{promotion.Policy, strings.ToLower(p.ID), promotion.SumOf(p.Hash), p}
+	})
+}
+
+func roleObjects(roles []*acl.Role) objects {
+	return objectsOf(roles, func(r *acl.Role) object {
+		return object{promotion.Role, strings.ToLower(r.ID), promotion.SumOf(r.Hash), r}
+	})
+}
+
+func entryObjects(entries []*configentry.Entry) objects {
+	return objectsOf(entries, func(e *configentry.Entry) object {
+		return object{promotion.ConfigEntry, e.Kind + "/" + e.Name, promotion.SumOf(fmt.Append(nil, e.Sum())), e}
+	})
+}
+
+func zoneObjects(zones []dnszone.Info) objects {
+	return objectsOf(zones, func(z dnszone.Info) object {
+		return object{promotion.Zone, dnszone.Display(z.Name), promotion.Sum(z.Sum), z}
+	})
+}
+
+func keyObjects(keys []*dnszone.TSIGKey) objects {
+	return objectsOf(keys, func(k *dnszone.TSIGKey) object {
+		return object{promotion.TSIGKey, dnszone.Display(k.Name), promotion.Sum(k.Sum()), k}
+	})
+}
+
+// ownObjects returns this datacenter's objects of one kind.
+func (s *Server) ownObjects(kind promotion.Kind) objects {
+	st := s.store.State()
+	switch kind {
+	case promotion.Token:
+		_, tokens := st.ACLs(nil).Tokens()
+		return tokenObjects(tokens)
+	case promotion.Policy:
+		_, policies := st.ACLs(nil).Policies()
+		return policyObjects(policies)
+	case promotion.Role:
+		_, roles := st.ACLs(nil).Roles()
+		return roleObjects(roles)
+	case promotion.ConfigEntry:
+		_, entries := st.ConfigEntries().List(nil, "")
+		return entryObjects(entries)
+	case promotion.Zone:
+		_, zones := st.Zones(nil)
+		var infos []dnszone.Info
+		for _, z := range zones {
+			infos = append(infos, z.Info())
+		}
+		return zoneObjects(infos)
+	case promotion.TSIGKey:
+		_, keys := st.TSIGKeys(nil)
+		return keyObjects(keys)
+	}
+	return zoneObjects(nil) // a kind of a later release
+}
+
+// digest describes all objects of this datacenter.
+func (s *Server) digest() promotion.Digest {
+	all := map[promotion.Sum]object{}
+	for _, kind := range s.copiedKinds() {
+		maps.Copy(all, s.ownObjects(kind).byKey())
+	}
+	sums := make(map[promotion.Sum]promotion.Sum, len(all))
+	for key, o := range all {
+		sums[key] = o.content
+		if z, ok := o.value.(dnszone.Info); ok {
+			sums[zoneIndexKey(z.Name)] = promotion.Sum(z.ModifyIndex)
+		}
+	}
+	return promotion.NewDigest(sums)
+}

@@ -1,0 +1,156 @@
+package server
+
+import (
+	"context"
+	"reflect"
+	"sync"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
+)
+
+// turn lets one caller at a time do something that includes a write. Waiting for it ends with the caller's context, which a
+// mutex cannot do. Its capacity is 1.
+type turn chan struct{}
+
+// take waits for the turn. The caller calls done afterwards.
+func (t turn) take(ctx context.Context) (done func(), err error) {
+	select {
+	case t <- struct{}{}:
+		return func() { <-t }, nil
+	case <-ctx.Done():
+		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+}
+
+// replicaMemory holds the leader's promotion.Replica while some servers are too old to store it.
+type replicaMemory struct {
+	editing turn
+
+	mu       sync.Mutex
+	unstored *promotion.Replica
+}
+
+func (m *replicaMemory) get() *promotion.Replica {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unstored
+}
+
+func (m *replicaMemory) set(r *promotion.Replica) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unstored = r
+}
+
+// replica returns what this datacenter knows about its copies.
+func (s *Server) replica() promotion.Replica {
+	if r := s.replicaMemory.get(); r != nil {
+		return *r
+	}
+	return s.store.State().Cluster().Replica
+}
+
+// editReplica stores a changed copy of the record. It writes nothing if the stored record is the same.
+func (s *Server) editReplica(ctx context.Context, edit func(r *promotion.Replica)) error {
+	done, err := s.replicaMemory.editing.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	next := s.replica()
+	edit(&next)
+	stored := reflect.DeepEqual(next, s.store.State().Cluster().Replica)
+	if !stored {
+		err = s.write(ctx, func(ctx context.Context) (_ uint64, err error) {
+			stored, err = s.store.RecordReplica(ctx, &next)
+			return 0, err
+		})
+	}
+	switch {
+	case err != nil:
+		return err
+	case stored:
+		s.replicaMemory.set(nil)
+	default:
+		s.replicaMemory.set(&next)
+	}
+	return nil
+}
+
+// dataID identifies the data that this datacenter holds. A secondary claims the ID of its primary's data only when it has copied
+// every kind. It could otherwise become a primary from which the others copy the absence of their objects.
+func (s *Server) dataID() string {
+	c := s.store.State().Cluster()
+	if len(s.missingKinds()) > 0 {
+		return c.FirstID()
+	}
+	return c.DataID()
+}
+
+// copiedKinds returns the kinds that this datacenter copies while it is a secondary.
+func (s *Server) copiedKinds() promotion.Kinds {
+	kinds := promotion.Kinds{promotion.ConfigEntry, promotion.Zone, promotion.TSIGKey}
+	switch {
+	case !s.cfg.ACL.Enabled:
+		return kinds
+	case !s.replicatesTokens():
+		return kinds.With(promotion.Policy, promotion.Role)
+	}
+	return allKinds()
+}
+
+// missingKinds returns the kinds that this datacenter should have copied, and never has.
+func (s *Server) missingKinds() promotion.Kinds {
+	return s.replica().Missing.Without(allKinds().Without(s.copiedKinds()...)...)
+}
+
+// heldKinds returns the kinds of which this datacenter has objects.
+func (s *Server) heldKinds() (held promotion.Kinds) {
+	for _, kind := range s.copiedKinds() {
+		if !s.ownObjects(kind).empty() {
+			held = append(held, kind)
+		}
+	}
+	return held
+}
+
+// noteCluster records which cluster has answered as the primary. If that is another one than before, the primary was rebuilt or
+// changed by the files, and may lack objects that only its secondaries have.
+func (s *Server) noteCluster(ctx context.Context, cluster string) error {
+	if cluster == "" || cluster == s.replica().Cluster || !s.store.IsLeader() {
+		return nil
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) {
+		if r.Cluster != "" && r.Cluster != cluster {
+			s.changePrimary(r, cluster)
+		}
+		r.Cluster = cluster
+	})
+}
+
+// changePrimary makes each replication save its differences from the given cluster before it replaces anything.
+func (s *Server) changePrimary(r *promotion.Replica, cluster string) {
+	held := s.heldKinds()
+	if record := s.promotionRecord(); record != nil && record.Unsaved { // its deletions count too
+		held = held.With(s.unsavedKinds()...)
+	}
+	r.Change(cluster, held)
+	s.uncopied.begin()
+}
+
+// noteCopied records that the given kinds are as in the primary.
+func (s *Server) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
+	if missing := s.replica().Missing; len(missing.Without(kinds...)) == len(missing) && s.replicaMemory.get() == nil {
+		return nil
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.Without(kinds...) })
+}
+
+// noteMissing records that the primary has objects of a kind, if this datacenter has none.
+func (s *Server) noteMissing(ctx context.Context, kind promotion.Kind) error {
+	if s.replica().Missing.Has(kind) || !s.ownObjects(kind).empty() {
+		return nil
+	}
+	return s.editReplica(ctx, func(r *promotion.Replica) { r.Missing = r.Missing.With(kind) })
+}
