@@ -51,7 +51,8 @@ func withBlockLab(t *testing.T, keys, dns, settings string, test func(b blockLab
 
 func serveAs(h http.Handler, token, request string) (int, string) {
 	method, path, _ := strings.Cut(request, " ")
-	r := httptest.NewRequest(method, "http://127.0.0.1"+path, nil)
+	path, body, _ := strings.Cut(path, " ")
+	r := httptest.NewRequest(method, "http://127.0.0.1"+path, strings.NewReader(body))
 	r.RemoteAddr = "127.0.0.1:1"
 	r.Header.Set("X-Consul-Token", token)
 	reply := httptest.NewRecorder()
@@ -59,7 +60,7 @@ func serveAs(h http.Handler, token, request string) (int, string) {
 	return reply.Code, reply.Body.String()
 }
 
-// wants sends a request such as "GET /v1/kv/a" to each of the agents, and checks the status and a part of the body.
+// wants sends a request such as "PUT /v1/kv/a BODY" to each of the agents, and checks the status and a part of the body.
 func (b blockLab) wants(keys, token, request string, status int, text string) {
 	b.t.Helper()
 	for key := range strings.FieldsSeq(keys) {
@@ -126,6 +127,34 @@ func TestBlockWhileCutOff(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestBlockedTokenIsNotForwarded sends each write that a secondary passes on to its primary.
+func TestBlockedTokenIsNotForwarded(t *testing.T) {
+	for _, settings := range []string{"enable_token_replication = true", "enable_token_replication = false"} {
+		t.Run(settings, func(t *testing.T) {
+			withBlockLab(t, "1s1 2s1", "", settings, func(b blockLab) {
+				b.createEachKind("1s1", "kept")
+				insist(b.sites, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: rpc.Target{Token: b.admin}, Accessor: b.victim.AccessorID})
+				primary := b.nodes["1s1"].d.Store().State()
+				policy, role := primary.ACLs(nil).PolicyNamed("kept").ID, primary.ACLs(nil).RoleNamed("kept").ID
+				for _, request := range []string{
+					"PUT /v1/acl/token {}", "PUT /v1/acl/token/" + b.victim.AccessorID + "/clone {}", "DELETE /v1/acl/token/" + b.victim.AccessorID,
+					`PUT /v1/acl/policy {"Name":"new"}`, "DELETE /v1/acl/policy/" + policy,
+					`PUT /v1/acl/role {"Name":"new"}`, "DELETE /v1/acl/role/" + role,
+					`PUT /v1/config {"Kind":"service-defaults","Name":"new"}`, "DELETE /v1/config/service-defaults/kept",
+					`PUT /v1/connect/intentions/exact?source=a&destination=b {"Action":"allow"}`,
+					"PUT /v1/dns/zones/new.example", "DELETE /v1/dns/zones/kept.example",
+					`PUT /v1/dns/records {"Changes":[{"Verb":"set","Name":"a.kept.example","Type":"A","Data":["10.0.0.1"]}]}`,
+					`PUT /v1/dns/keys/new {"Zone":"kept.example"}`, "DELETE /v1/dns/keys/kept",
+				} {
+					b.wants("2s1", victimSecret, request, http.StatusForbidden, "blocked")
+				}
+				b.wants("2s1", victimSecret, `PUT /v1/config?dc=dc1 {"Kind":"service-defaults","Name":"new"}`, http.StatusOK, "true")
+				b.wants("2s1", rootToken, `PUT /v1/acl/role {"Name":"new"}`, http.StatusOK, "new")
+			})
+		})
 	}
 }
 

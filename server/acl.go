@@ -91,18 +91,12 @@ func (s aclOps) permitted(_ context.Context, in *rpc.ACLPermittedRequest) (*rpc.
 // datacenter is the primary, in which case the caller must perform the write.
 func forwardToPrimary[Req, Resp any](ctx context.Context, s aclOps,
 	w *rpc.ACLWrite, m rpc.Method[Req, Resp], in *Req) (*Resp, bool, error) {
-	switch {
-	case s.primary() == s.cfg.Datacenter:
+	if s.isPrimary() {
 		return nil, false, nil
-	case w.Forwarded:
-		return nil, true, fault.Newf(fault.Invalid,
-			"ACLs of datacenter %q are stored in %q: set the same primary_datacenter on all servers"+afterPromotion,
-			s.cfg.Datacenter, s.primary())
-	case s.deps.Remote == nil:
-		return nil, true, fault.Newf(fault.NoRoute, "No path to datacenter")
 	}
+	again := w.Forwarded
 	w.Datacenter, w.Forwarded = s.primary(), true
-	out, err := rpc.Call(ctx, s.deps.Remote, m, in)
+	out, err := forwardWrite(ctx, s.Server, w.Target, again, m, in)
 	return out, true, err
 }
 

@@ -26,29 +26,12 @@ func handleConfigEntries(s *Server, c configOps) {
 	handleIntentions(s)
 }
 
-// checkForward returns an error if a config entry write cannot be forwarded to the primary
-// datacenter.
-func (s *Server) checkForward(forwarded bool) error {
-	if forwarded {
-		return fault.Newf(fault.Invalid,
-			"config entries and DNS zones of datacenter %q are stored in %q: set the same primary_datacenter on all servers"+afterPromotion,
-			s.cfg.Datacenter, s.primary())
-	}
-	if s.deps.Remote == nil {
-		return fault.Newf(fault.NoRoute, "No path to datacenter")
-	}
-	return nil
-}
-
 // apply writes or deletes a config entry in the primary datacenter.
 func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
 	if s.primary() != s.cfg.Datacenter {
-		if err := s.checkForward(in.Forwarded); err != nil {
-			return nil, err
-		}
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		out, err := rpc.Call(ctx, s.deps.Remote, rpc.ConfigApply, &there)
+		out, err := forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ConfigApply, &there)
 		if err == nil && out.Done && isPolicy(in.Put) {
 			s.outdatedAgents(&out.Warnings, "traffic policies") // the primary knows only its own
 		}

@@ -48,12 +48,9 @@ func (s intentionOps) apply(ctx context.Context, in *rpc.IntentionApplyRequest) 
 		return nil, err
 	}
 	if s.primary() != s.cfg.Datacenter {
-		if err := s.checkForward(in.Forwarded); err != nil {
-			return nil, err
-		}
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		return rpc.Call(ctx, s.deps.Remote, rpc.IntentionApply, &there)
+		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.IntentionApply, &there)
 	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err

@@ -13,9 +13,6 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// afterPromotion ends the error for a write that was forwarded to a secondary.
-const afterPromotion = ", or repeat the write if a datacenter has just been promoted"
-
 // configuredPrimary returns the primary datacenter that this server's files name.
 func (s *Server) configuredPrimary() string { return cmp.Or(s.cfg.PrimaryDatacenter, s.cfg.Datacenter) }
 

@@ -34,7 +34,7 @@ func (s tsigOps) atPrimary(m rpc.Method[rpc.TSIGRequest, rpc.TSIGReply], write t
 		if !s.isPrimary() {
 			there := *in
 			there.Datacenter, there.Forwarded = s.primary(), true
-			return forwardZoneWrite(ctx, s.Server, in.Forwarded, m, &there)
+			return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, m, &there)
 		}
 		if err := s.checkDatacenter(in.Target); err != nil {
 			return nil, err

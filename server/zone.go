@@ -82,7 +82,7 @@ func (s zoneOps) apply(ctx context.Context, in *rpc.ZoneApplyRequest) (*rpc.Zone
 	if s.primary() != s.cfg.Datacenter {
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardZoneWrite(ctx, s.Server, in.Forwarded, rpc.ZoneApply, &there)
+		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneApply, &there)
 	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func (s zoneOps) delete(ctx context.Context, in *rpc.ZoneDeleteRequest) (*rpc.Zo
 	if s.primary() != s.cfg.Datacenter {
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardZoneWrite(ctx, s.Server, in.Forwarded, rpc.ZoneDelete, &there)
+		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneDelete, &there)
 	}
 	if err := s.checkDatacenter(in.Target); err != nil {
 		return nil, err
@@ -218,12 +218,4 @@ func (s zoneOps) delete(ctx context.Context, in *rpc.ZoneDeleteRequest) (*rpc.Zo
 	}
 	s.deps.Log.Info("a DNS zone was deleted", zap.String("zone", dnszone.Display(z.Name)), zap.Int("records", z.Records()))
 	return &rpc.ZoneApplyReply{Zone: z.Info(), Changed: true}, nil
-}
-
-// forwardZoneWrite sends a write to the primary datacenter.
-func forwardZoneWrite[In, Out any](ctx context.Context, s *Server, forwarded bool, m rpc.Method[In, Out], in *In) (*Out, error) {
-	if err := s.checkForward(forwarded); err != nil {
-		return nil, err
-	}
-	return rpc.Call(ctx, s.deps.Remote, m, in)
 }

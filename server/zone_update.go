@@ -25,7 +25,7 @@ func (s tsigOps) update(ctx context.Context, in *rpc.ZoneUpdateRequest) (*rpc.Zo
 	if !s.isPrimary() {
 		there := *in
 		there.Datacenter, there.Forwarded = s.primary(), true
-		return forwardZoneWrite(ctx, s.Server, in.Forwarded, rpc.ZoneUpdate, &there)
+		return forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ZoneUpdate, &there)
 	}
 	if len(in.Message) > dns.MaxMsgSize {
 		return nil, fault.Newf(fault.Invalid, "a DNS message cannot have %d bytes", len(in.Message))

@@ -333,7 +333,7 @@ func savePolicy(c *call) (any, error) {
 		return c.redirect(withNotice(here, "unchanged"))
 	}
 	out, err := rpc.Call(ctx, c.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{
-		Target: primary.target(), Put: e, Kind: kind, Name: e.Name, CAS: &index,
+		Target: c.target(), Put: e, Kind: kind, Name: e.Name, CAS: &index,
 	})
 	switch {
 	case err != nil:

@@ -1,6 +1,8 @@
 package authz
 
 import (
+	"context"
+
 	"consul.internal/acl"
 	"consul.internal/store/state"
 )
@@ -22,6 +24,18 @@ func (r *Authorizer) Blocked(secret string) error {
 		return r.blockedIn(now, said.Accessor)
 	}
 	return nil
+}
+
+// RefuseBlocked is like Blocked, but asks the primary for a secret that it does not recognize, if any token is blocked.
+func (r *Authorizer) RefuseBlocked(ctx context.Context, secret string) error {
+	if _, blocks := r.store.State().ACLs(nil).Blocks(); !r.cfg.Enabled || len(blocks) == 0 || secret == "" {
+		return nil
+	}
+	if err := r.Blocked(secret); err != nil {
+		return err
+	}
+	_, err := r.Authenticate(ctx, secret)
+	return err
 }
 
 func (r *Authorizer) blockedIn(now state.ACLs, accessor string) error {
