@@ -246,10 +246,18 @@ func (m *migration) compare(ctx context.Context) (plans []*clustercopy.Plan, fai
 		case p.Partial:
 			failures = append(failures, k.Name+": the source's token may not read all of them: use a management token")
 		}
-		for _, text := range p.Failures {
-			failures = append(failures, k.Name+": "+text)
-		}
 		plans = append(plans, p)
 	}
-	return plans, failures, nil
+	var only []clustercopy.Kind
+	if m.only != "" {
+		only = m.kinds
+	}
+	leftOut, err := m.copier.LeftOut(ctx, only)
+	plans = append(plans, leftOut...)
+	for _, p := range plans {
+		for _, text := range p.Failures {
+			failures = append(failures, p.Kind.Name+": "+text)
+		}
+	}
+	return plans, failures, err
 }

@@ -1,0 +1,111 @@
+package clustercopy
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"consul.internal/internal/client/consulhttp"
+	"consul.internal/model/configentry"
+)
+
+// ownKind is a kind of entry that Consul does not have. A migration names these entries, and does not copy them.
+type ownKind struct {
+	name, path string
+	beside     string // the Kind whose copy is incomplete without these entries, or ""
+	remedy     string
+}
+
+func ownKinds() []ownKind {
+	const restore = "save a snapshot of the source, and run here: consul snapshot restore -other-cluster -only="
+	return []ownKind{
+		{zonesKind, "/v1/dns/zones", "", restore + zonesKind},
+		{"tsig-keys", "/v1/dns/keys", "", "create it with \"consul dns key create\", and give its clients the new secret"},
+		{"traffic-policies", "/v1/config/" + configentry.KindTrafficPolicy, configEntries().Name, "write it with \"consul config write\""},
+		{"blocked-tokens", "/v1/acl/blocks", tokens().Name, "the token's copy is valid here until you run \"consul acl token block\""},
+		{"drains", "/v1/drains", "", "start it with \"consul drain\""},
+	}
+}
+
+// LeftOut returns a plan for each kind that only this product has, if the source has such entries. An entry that the
+// destination lacks is Blocked. If only is not nil, it returns just the kinds that belong to one of those.
+func (m *Migration) LeftOut(ctx context.Context, only []Kind) (plans []*Plan, err error) {
+	for _, k := range ownKinds() {
+		if only != nil && !slices.ContainsFunc(only, func(o Kind) bool { return o.Name == k.beside }) {
+			continue
+		}
+		p, err := m.compareNames(ctx, k)
+		if Fatal(err) {
+			return nil, err
+		}
+		if err != nil {
+			p.Failures = append(p.Failures, "could not check whether the source has any: "+err.Error())
+		}
+		if len(p.Changes)+len(p.Failures) > 0 {
+			plans = append(plans, p)
+		}
+	}
+	return plans, nil
+}
+
+func (m *Migration) compareNames(ctx context.Context, k ownKind) (*Plan, error) {
+	p := &Plan{Kind: Kind{Name: k.name}}
+	source, err := k.names(ctx, m.From)
+	if err != nil || len(source) == 0 {
+		return p, err
+	}
+	here, err := k.names(ctx, m.To)
+	if err != nil {
+		return p, err
+	}
+	p.Total = len(source)
+	for _, name := range source {
+		c := &Change{Name: name, Action: Blocked, Detail: "this kind is not copied; " + k.remedy}
+		if _, exists := slices.BinarySearch(here, name); exists {
+			c.Action, c.Detail = Skip, "it exists here, and is not compared"
+		}
+		p.Changes = append(p.Changes, c)
+	}
+	return p, nil
+}
+
+// names returns the sorted names of a cluster's entries. A cluster that does not know the kind has none.
+func (k ownKind) names(ctx context.Context, c *Cluster) (names []string, err error) {
+	var entries []struct {
+		Name, AccessorID string
+		drainScope
+	}
+	if _, err := c.Do(ctx, http.MethodGet, k.path, nil, &entries); Fatal(err) || consulhttp.Status(err).Code == http.StatusForbidden {
+		return nil, err
+	} else if err != nil {
+		return nil, nil
+	}
+	for _, e := range entries {
+		names = append(names, cmp.Or(e.Name, e.AccessorID, e.drainScope.String()))
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// drainScope identifies a drain in both clusters, which its ID does not.
+type drainScope struct {
+	Zone, Service string
+	NodeMeta      map[string]string
+}
+
+func (d drainScope) String() string {
+	var parts []string
+	if d.Service != "" {
+		parts = append(parts, "service "+d.Service)
+	}
+	if d.Zone != "" {
+		parts = append(parts, "zone "+d.Zone)
+	}
+	for _, key := range slices.Sorted(maps.Keys(d.NodeMeta)) {
+		parts = append(parts, key+"="+d.NodeMeta[key])
+	}
+	return cmp.Or(strings.Join(parts, ", "), "the datacenter")
+}
