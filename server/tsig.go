@@ -39,14 +39,14 @@ func (s tsigOps) atPrimary(m rpc.Method[rpc.TSIGRequest, rpc.TSIGReply], write t
 		if err := s.checkDatacenter(in.Target); err != nil {
 			return nil, err
 		}
+		if err := s.AuthorizeWrite(ctx, in.Target, acl.ACL, ""); err != nil { // a token without the right must not delay the others
+			return nil, err
+		}
 		unlock, err := s.lockZones(ctx)
 		if err != nil {
 			return nil, err
 		}
 		defer unlock()
-		if err := s.Authorize(ctx, in.Target, acl.ACL, "", acl.Write); err != nil {
-			return nil, err
-		}
 		return write(ctx, in)
 	}
 }

@@ -219,3 +219,27 @@ func TestKeysAreCopied(t *testing.T) {
 		want("with the right again", k, other)
 	})
 }
+
+// TestRightsComeBeforeTheZoneLock checks that a request without the right does not queue for the turn to write zones.
+func TestRightsComeBeforeTheZoneLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := openWithACLs(t, func(*server.Config) {})
+		zoneWithKey(t, s)
+		unlock, err := s.LockZones(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unlock()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, errCreate := rpc.Call(ctx, s, rpc.TSIGCreate, keyRequest("", "new"))
+		_, errDelete := rpc.Call(ctx, s, rpc.TSIGDelete, keyRequest("", "Key"))
+		_, errApply := rpc.Call(ctx, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: "new.example.", Create: true})
+		_, errZone := rpc.Call(ctx, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "keys.example."})
+		for i, err := range []error{errCreate, errDelete, errApply, errZone} {
+			if !refused(err) {
+				t.Errorf("request %d: %v", i, err)
+			}
+		}
+	})
+}
