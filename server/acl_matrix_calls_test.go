@@ -449,6 +449,18 @@ func configCalls() map[string]call {
 			return &rpc.ConfigApplyRequest{Target: by(s), Kind: "service-defaults", Name: "web"}
 		}),
 	}
+	for name, fields := range map[string]string{
+		"redirect":        `"service-resolver","Redirect":{"Service":"db"}`,
+		"failover":        `"service-resolver","Failover":{"*":{"Service":"db"}}`,
+		"failover target": `"service-resolver","Failover":{"*":{"Targets":[{"Service":"db"}]}}`,
+		"splitter":        `"service-splitter","Splits":[{"Weight":100,"Service":"db"}]`,
+		"route":           `"service-router","Routes":[{"Destination":{"Service":"db"}}]`,
+		"split":           `"traffic-policy","Split":[{"Weight":1,"Service":"db"}]`,
+	} {
+		out["Config.Apply "+name] = plain(rpc.ConfigApply, func(m *matrix, s string) *rpc.ConfigApplyRequest {
+			return &rpc.ConfigApplyRequest{Target: by(s), Put: entry(m.t, `{"Name":"web","Kind":`+fields+`}`), CAS: new(uint64(1))}
+		})
+	}
 	for kind, name := range map[string]string{
 		"service-defaults": "web", "service-resolver": "web", "service-intentions": "web", "proxy-defaults": "global", "terminating-gateway": "gate",
 		"traffic-policy": "web",

@@ -70,6 +70,9 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	if err := s.AuthorizeWrite(ctx, in.Target, take.Resource, take.Name); err != nil {
 		return nil, err
 	}
+	if err := s.authorizeTargets(ctx, in); err != nil {
+		return nil, err
+	}
 	if err := configentry.Admit(s.store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
 		return nil, cmp.Or(s.verifyLeader(ctx), err) // a follower's entries may be outdated
 	}
@@ -95,6 +98,17 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 		}
 		return 0, err
 	})
+}
+
+func (s configOps) authorizeTargets(ctx context.Context, in *rpc.ConfigApplyRequest) error {
+	if in.Put == nil {
+		return nil
+	}
+	v, err := s.Filter(ctx, in.Target)
+	if err != nil {
+		return err
+	}
+	return v.NeedTargets(in.Put)
 }
 
 func isPolicy(e *configentry.Entry) bool { return e != nil && e.Kind == configentry.KindTrafficPolicy }

@@ -1,6 +1,9 @@
 package authz
 
 import (
+	"maps"
+	"slices"
+
 	"consul.internal/acl"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -60,4 +63,49 @@ func (v *Filter) Has(r Right) bool {
 		return v.Any(r.Resource, "", acl.Read) || v.MayRead(acl.Operator, "")
 	}
 	return r.None || v.MayRead(r.Resource, r.Name)
+}
+
+// NeedTargets returns an error unless the token may read every service to which an entry sends traffic. DNS would otherwise
+// show the instances of that service under the entry's name.
+func (v *Filter) NeedTargets(e *configentry.Entry) error {
+	for _, service := range targetsOf(&e.Body) {
+		if service == "" { // the entry's own service
+			continue
+		}
+		if err := v.Need(acl.Service, service, acl.Read); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func targetsOf(b *configentry.Body) (services []string) {
+	switch {
+	case b.ServiceResolver != nil:
+		if to := b.ServiceResolver.Redirect; to != nil {
+			services = append(services, to.Service)
+		}
+		for _, subset := range slices.Sorted(maps.Keys(b.ServiceResolver.Failover)) {
+			failover := b.ServiceResolver.Failover[subset]
+			services = append(services, failover.Service)
+			for _, to := range failover.Targets {
+				services = append(services, to.Service)
+			}
+		}
+	case b.ServiceSplitter != nil:
+		for _, to := range b.ServiceSplitter.Splits {
+			services = append(services, to.Service)
+		}
+	case b.ServiceRouter != nil:
+		for _, route := range b.ServiceRouter.Routes {
+			if route.Destination != nil {
+				services = append(services, route.Destination.Service)
+			}
+		}
+	case b.TrafficPolicy != nil && b.TrafficPolicy.Split != nil:
+		for _, to := range *b.TrafficPolicy.Split {
+			services = append(services, to.Service)
+		}
+	}
+	return services
 }
