@@ -622,14 +622,10 @@ func aclCalls() map[string]call {
 func callStream(m *matrix, name string, hear any, say ...any) error {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute) // far more than any of them takes
 	defer cancel()
-	near, far := rpc.Pipe(ctx)
-	ended := make(chan error, 1)
-	go func() {
-		err := m.ServeStream(ctx, name, far)
-		far.End(err)
-		ended <- err
-	}()
-	var err error
+	near, ended, err := m.stream(ctx, name)
+	if err != nil {
+		return err
+	}
 	for _, v := range say {
 		err = errors.Join(err, near.Send(v))
 	}
@@ -640,7 +636,7 @@ func callStream(m *matrix, name string, hear any, say ...any) error {
 		}
 	}
 	_ = near.Close()
-	if end := <-ended; end != nil && !errors.Is(end, io.EOF) {
+	if end := ended(); end != nil && !errors.Is(end, io.EOF) {
 		return end
 	}
 	return err
