@@ -86,7 +86,7 @@ func (s *Store) applyAtLeast(ctx context.Context, shared uint16, t fsm.Type, bod
 		return nil, 0, err
 	}
 	f := n.Apply(cmd, wait)
-	if err := s.await(ctx, f); err != nil {
+	if err := s.await(ctx, n, f); err != nil {
 		return nil, 0, s.classify(err)
 	}
 	r, ok := f.Response().(fsm.Result)
@@ -150,6 +150,7 @@ func sharedLevel(own uint16, self string, members []raft.Server, pool []Candidat
 
 // classify maps a raft error to an error with the appropriate fault kind.
 func (s *Store) classify(err error) error {
+	s.transfers.noteRefusal(err)
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return s.notLeader()

@@ -58,7 +58,7 @@ func snapshot(ctx context.Context, s *Store) (meta *raft.SnapshotMeta, content i
 	}
 	for range snapshotTries {
 		f := n.Snapshot()
-		if err = s.await(ctx, f); err != nil {
+		if err = s.await(ctx, n, f); err != nil {
 			break
 		}
 		if meta, content, err = f.Open(); err == nil {

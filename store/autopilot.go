@@ -50,7 +50,7 @@ func newAutopilot(s *Store) *Autopilot { return &Autopilot{s: s} }
 func (a *Autopilot) Run(ctx context.Context) {
 	n := a.s.node.Load()
 	p := &delegate{s: a.s}
-	ap := autopilot.New(autopilotRaft{n.Raft, a.s}, p,
+	ap := autopilot.New(autopilotRaft{n, a.s}, p,
 		autopilot.WithLogger(logx.HCLog(a.s.logger)), autopilot.WithPromoter(&promoter{p: p}),
 		autopilot.WithUpdateInterval(autopilotUpdate), autopilot.WithReconcileInterval(autopilotReconcile))
 	a.mu.Lock()
@@ -166,36 +166,38 @@ func autopilotServer(s *autopilot.ServerState) rpc.AutopilotServer {
 // never completes futures that are still queued at shutdown (see await), which would block
 // autopilot, and therefore Close, forever.
 type autopilotRaft struct {
-	*raft.Raft
+	*node
 	s *Store
 }
 
 type autopilotFuture struct {
 	raft.IndexFuture
-	s *Store
+	r autopilotRaft
 }
 
 // Error implements raft.Future.
-func (f autopilotFuture) Error() error { return f.s.await(context.Background(), f.IndexFuture) }
+func (f autopilotFuture) Error() error {
+	return f.r.s.await(context.Background(), f.r.node, f.IndexFuture)
+}
 
 // AddNonvoter implements autopilot.Raft.
 func (r autopilotRaft) AddNonvoter(id raft.ServerID, addr raft.ServerAddress, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.AddNonvoter(id, addr, prev, wait), r.s}
+	return autopilotFuture{r.Raft.AddNonvoter(id, addr, prev, wait), r}
 }
 
 // AddVoter implements autopilot.Raft.
 func (r autopilotRaft) AddVoter(id raft.ServerID, addr raft.ServerAddress, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.AddVoter(id, addr, prev, wait), r.s}
+	return autopilotFuture{r.Raft.AddVoter(id, addr, prev, wait), r}
 }
 
 // DemoteVoter implements autopilot.Raft.
 func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.DemoteVoter(id, prev, wait), r.s}
+	return autopilotFuture{r.Raft.DemoteVoter(id, prev, wait), r}
 }
 
 // RemoveServer implements autopilot.Raft.
 func (r autopilotRaft) RemoveServer(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.RemoveServer(id, prev, wait), r.s}
+	return autopilotFuture{r.Raft.RemoveServer(id, prev, wait), r}
 }
 
 // delegate connects autopilot to this package.

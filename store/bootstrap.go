@@ -380,7 +380,7 @@ func (f *Bootstrapper) initRaft(ctx context.Context, n *node, clusterID string, 
 	if err := n.stable.SetUint64([]byte("CurrentTerm"), 0); err != nil {
 		return err
 	}
-	return f.s.await(ctx, n.BootstrapCluster(c))
+	return f.s.await(ctx, n, n.BootstrapCluster(c))
 }
 
 // bootstrap starts the cluster once all servers have pledged themselves.

@@ -51,10 +51,9 @@ func newComparer(s *Store) *checkpoint.Comparer {
 func (s *Store) refetchState(index uint64) error {
 	err := s.resignVote(s.ClusterID(), "the state of this server differs from that of the others")
 	if err == nil {
-		n := s.node.Load()
-		on := n.deps
+		on := s.node.Load().deps
 		on.hideUntil = index
-		err = s.bootstrapper.reset(s.ctx, n, on)
+		err = s.bootstrapper.reset(s.ctx, on)
 	}
 	if err != nil {
 		err = fmt.Errorf("this server's state differs from that of the others, and could not be replaced: %w", err)

@@ -32,7 +32,8 @@
 // If a server's bootstrap was interrupted and the other servers formed a different cluster, it joins
 // that cluster (see orphan.go). Followers detect a dead leader as early as raft's rules allow (see
 // election.go). After a long downtime, which <data_dir>/server_metadata.json tells, a server stays out
-// of elections while other servers may have replaced it (see downtime.go).
+// of elections while other servers may have replaced it (see downtime.go). A leader whose transfer of
+// leadership does not end restarts its raft (see restart.go).
 //
 // The package does not authorize writes or implement the server's leader tasks; it runs those tasks
 // with a context that is cancelled when leadership is lost. It opens no ports, and uses the

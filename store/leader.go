@@ -88,6 +88,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 	defer func() {
 		cancel(errors.New("this server is shutting down and ends its duties as the leader"))
 		<-ended
+		l.set(0)
 	}()
 	elected, leads := false, false
 	update := func() {
@@ -167,7 +168,8 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	n := l.s.node.Load()
 	for ctx.Err() == nil {
 		term := n.CurrentTerm()
-		err := l.s.await(ctx, n.Barrier(0))
+		err := l.s.await(ctx, n, n.Barrier(0))
+		l.s.transfers.noteRefusal(err)
 		if err == nil && n.CurrentTerm() != term {
 			err = errLeadershipLost // lost and regained, so the barrier may belong to the earlier term
 		}
@@ -402,7 +404,7 @@ func (s *Store) confirmLeadership() error {
 	if term == 0 || term != n.CurrentTerm() {
 		return s.notLeader()
 	}
-	if err := s.await(s.ctx, n.VerifyLeader()); err != nil {
+	if err := s.await(s.ctx, n, n.VerifyLeader()); err != nil {
 		if err = s.classify(err); errors.Is(err, fault.Unknown) {
 			return s.notLeader() // a read has no side effects, so the caller can safely retry it
 		}

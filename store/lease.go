@@ -188,6 +188,13 @@ func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) b
 	return accepted > voters/2
 }
 
+// answeredWithin reports whether a follower has acknowledged a heartbeat that was sent in the given term, at most d ago.
+func (l *lease) answeredWithin(id raft.ServerID, term uint64, d time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term == term && time.Since(l.sent[id]) <= d
+}
+
 // quorumSent returns the latest heartbeat send time acknowledged by a majority, counting the leader,
 // or the zero time. Only the followers listed in known, which support leases, are counted.
 func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.ServerID) time.Time {

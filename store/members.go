@@ -25,7 +25,7 @@ func (m Members) Servers(ctx context.Context) (index uint64, servers []raft.Serv
 		return 0, nil, err
 	}
 	f := n.GetConfiguration()
-	if err := m.s.await(ctx, f); err != nil {
+	if err := m.s.await(ctx, n, f); err != nil {
 		return 0, nil, m.s.classify(err)
 	}
 	return f.Index(), f.Configuration().Servers, nil
@@ -94,7 +94,7 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 				// The machine was reinstalled, and raft refuses a second server with the same address.
 				m.s.logger.Info("removing a server from raft because another one has its address now",
 					zap.String("id", string(sv.ID)), zap.String("address", addr), zap.String("new", id))
-				if err := m.awaitChange(ctx, n.RemoveServer(sv.ID, 0, 0)); err != nil {
+				if err := m.awaitChange(ctx, n, n.RemoveServer(sv.ID, 0, 0)); err != nil {
 					return err
 				}
 			}
@@ -106,9 +106,9 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 		}
 	}
 	if voter {
-		return m.awaitChange(ctx, n.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
+		return m.awaitChange(ctx, n, n.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
 	}
-	return m.awaitChange(ctx, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
+	return m.awaitChange(ctx, n, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
 }
 
 // checkForeign returns an error if a new server belongs to another cluster. It asks the server
@@ -150,7 +150,7 @@ func (m Members) RemoveServer(ctx context.Context, id string) error {
 	}
 	for _, sv := range servers {
 		if string(sv.ID) == id {
-			return m.awaitChange(ctx, n.RemoveServer(sv.ID, 0, 0))
+			return m.awaitChange(ctx, n, n.RemoveServer(sv.ID, 0, 0))
 		}
 	}
 	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
@@ -165,7 +165,7 @@ func (m Members) RemoveForeign(ctx context.Context, id string) error {
 	}
 	for _, sv := range servers {
 		if string(sv.ID) == id && sv.Suffrage != raft.Voter {
-			return m.awaitChange(ctx, n.RemoveServer(sv.ID, 0, 0))
+			return m.awaitChange(ctx, n, n.RemoveServer(sv.ID, 0, 0))
 		}
 	}
 	return nil
@@ -194,7 +194,7 @@ func (m Members) DemoteServer(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return m.awaitChange(ctx, n.DemoteVoter(raft.ServerID(id), 0, 0))
+	return m.awaitChange(ctx, n, n.DemoteVoter(raft.ServerID(id), 0, 0))
 }
 
 // PromoteServer promotes the server with the given ID to a voter.
@@ -205,59 +205,10 @@ func (m Members) PromoteServer(ctx context.Context, id string) error {
 	}
 	for _, sv := range servers {
 		if string(sv.ID) == id {
-			return m.awaitChange(ctx, n.AddVoter(sv.ID, sv.Address, 0, 0))
+			return m.awaitChange(ctx, n, n.AddVoter(sv.ID, sv.Address, 0, 0))
 		}
 	}
 	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
-}
-
-// TransferLeadership hands leadership to the server with the given ID or, if id is empty, to the one
-// with the most complete log. It returns once another server has become leader.
-func (m Members) TransferLeadership(ctx context.Context, id string) error {
-	n, servers, err := m.requireLeader(ctx)
-	if err != nil {
-		return err
-	}
-	m.s.lastTransfer.Store(new(time.Now()))
-	if id == "" {
-		return m.awaitTransfer(ctx, n, n.LeadershipTransfer())
-	}
-	for _, sv := range servers {
-		if string(sv.ID) == id {
-			return m.awaitTransfer(ctx, n, n.LeadershipTransferToServer(sv.ID, sv.Address))
-		}
-	}
-	return fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
-}
-
-// transferInterval is how often awaitTransfer checks for the new leader.
-const transferInterval = 5 * time.Millisecond
-
-// awaitTransfer waits for a leadership transfer to complete. raft's future resolves as soon as the
-// target has been notified, so awaitTransfer also waits until this server sees a new leader.
-func (m Members) awaitTransfer(ctx context.Context, n *node, f raft.Future) error {
-	if err := m.s.await(ctx, f); err != nil {
-		if fault.Of(err) != "" {
-			return err
-		}
-		return fault.With(fault.Unavailable, err) // keep raft's message, such as "cannot find peer"
-	}
-	tick := time.NewTicker(transferInterval)
-	defer tick.Stop()
-	for {
-		if _, id := n.LeaderWithID(); id != "" && string(id) != m.s.cfg.NodeID {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fault.Newf(fault.Unknown, "leadership was handed over, but there is no new leader yet: %w", context.Cause(ctx))
-		case <-m.s.ctx.Done():
-			return fault.Newf(fault.Unavailable,
-				"this server is shutting down during the transfer of leadership; "+
-					"\"consul operator raft list-peers\" on another server shows the leader")
-		}
-	}
 }
 
 // Leave removes this server from the cluster by calling removal, which must send the request to the
@@ -307,8 +258,8 @@ func (m Members) requireLeader(ctx context.Context) (*node, []raft.Server, error
 	return n, servers, err
 }
 
-func (m Members) awaitChange(ctx context.Context, f raft.Future) error {
-	err := m.s.await(ctx, f)
+func (m Members) awaitChange(ctx context.Context, n *node, f raft.Future) error {
+	err := m.s.await(ctx, n, f)
 	if err == nil || errors.Is(err, fault.Unknown) {
 		return err
 	}
@@ -319,7 +270,7 @@ func (m Members) awaitChange(ctx context.Context, f raft.Future) error {
 // follower. It returns false for a minute after a leadership transfer starts, because raft rejects
 // writes until replication to the transfer's target has succeeded or failed.
 func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
-	if began := s.lastTransfer.Load(); began != nil && time.Since(*began) < time.Minute {
+	if s.transfers.beganWithin(time.Minute) {
 		return false
 	}
 	n := s.node.Load()

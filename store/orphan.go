@@ -36,7 +36,7 @@ func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 		if other := f.rivalCluster(ctx, n); other != "" {
 			f.s.logger.Warn("the other servers have bootstrapped another cluster while this server was cut off; "+
 				"it discards its own empty one and joins them", zap.String("cluster", other))
-			if err := f.reset(ctx, n, on); err != nil && ctx.Err() == nil {
+			if err := f.reset(ctx, on); err != nil && ctx.Err() == nil {
 				f.s.fail(fmt.Errorf("could not discard the cluster that this server has bootstrapped alone: %w", err))
 			}
 			return
@@ -93,15 +93,13 @@ func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string 
 }
 
 // reset stops raft, deletes its data and starts it again over the same transport.
-func (f *Bootstrapper) reset(ctx context.Context, n *node, on raftDeps) error {
+func (f *Bootstrapper) reset(ctx context.Context, on raftDeps) error {
 	if err := f.acquire(ctx); err != nil {
 		return err
 	}
 	defer f.release()
 	s := f.s
-	n.transport.KeepTransport()
-	close(n.gone)
-	if err := n.stop(); err != nil {
+	if err := s.node.Load().retire(); err != nil {
 		return err
 	}
 	s.node.Store(nil)

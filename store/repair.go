@@ -95,7 +95,7 @@ func (s *Store) resignVote(cluster, what string) error {
 	for {
 		ctx, cancel := context.WithTimeout(s.ctx, demoteTimeout)
 		if s.IsLeader() { // a leader cannot demote itself
-			_ = s.Members().TransferLeadership(ctx, "") // retried if this server is still the leader
+			_ = s.Members().TransferLeadership(ctx, "") // a later attempt reaches raft only if a voter has caught up
 		}
 		out, err := s.deps.Demote(ctx, in)
 		cancel()
@@ -221,7 +221,7 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 	if healthy < (voters-1)/2+1 {
 		return refuse("only %d of the other %d servers are healthy", healthy, voters-1)
 	}
-	if err := m.awaitChange(ctx, n.DemoteVoter(raft.ServerID(in.ID), 0, 0)); err != nil {
+	if err := m.awaitChange(ctx, n, n.DemoteVoter(raft.ServerID(in.ID), 0, 0)); err != nil {
 		return nil, err
 	}
 	return &rpc.RaftDemoteReply{Granted: true}, nil

@@ -82,3 +82,27 @@ func (s *resumedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.first = nil
 	return []*raft.SnapshotMeta{first}, nil
 }
+
+// resumePointAt returns the point from which raft continues with a state that is in memory, and has the entries up to applied.
+func (f raftDeps) resumePointAt(applied uint64) (resumePoint, error) {
+	snaps, err := f.snaps.List()
+	if err != nil {
+		return resumePoint{}, err
+	}
+	var at resumePoint
+	if len(snaps) > 0 {
+		at = resumePoint{snap: *snaps[0], config: snaps[0].Configuration, configIndex: snaps[0].ConfigurationIndex}
+	}
+	at.applied = max(applied, at.snap.Index)
+	for index := at.applied; index > at.snap.Index; index-- {
+		var entry raft.Log
+		if err := f.logs.GetLog(index, &entry); err != nil {
+			return resumePoint{}, err
+		}
+		if entry.Type == raft.LogConfiguration {
+			at.config, at.configIndex = raft.DecodeConfiguration(entry.Data), index
+			break
+		}
+	}
+	return at, nil
+}

@@ -63,12 +63,11 @@ type Store struct {
 	state  *state.State
 	fsm    *fsm.FSM
 
-	node         atomic.Pointer[node] // nil while raft is not running
-	disk         *disk                // nil for an in-memory store
-	nonCommands  *disklog.NonCommands
-	gate         *disklog.Gate
-	lastTransfer atomic.Pointer[time.Time] // start of the last transfer of leadership; nil if none
-	saving       chan struct{}             // held from taking a snapshot until it is open
+	node        atomic.Pointer[node] // nil while raft is not running
+	disk        *disk                // nil for an in-memory store
+	nonCommands *disklog.NonCommands
+	gate        *disklog.Gate
+	saving      chan struct{} // held from taking a snapshot until it is open
 
 	failed       chan error
 	ctx          context.Context // cancelled when the store closes
@@ -82,6 +81,7 @@ type Store struct {
 	progress     progress
 	level        atomic.Pointer[cachedLevel]
 	rounds       rounds
+	transfers    transfers
 	bootstrapper *Bootstrapper
 	autopilot    *Autopilot
 	comparer     *checkpoint.Comparer
@@ -94,7 +94,18 @@ type node struct {
 	snapshots raft.SnapshotStore
 	transport *transport.Guard
 	deps      raftDeps
-	gone      chan struct{} // closed when the store replaces this raft instance (see orphan.go)
+	notify    chan bool     // tells whether this server leads
+	gone      chan struct{} // closed when the store replaces this raft instance (see orphan.go and restart.go)
+	watched   chan struct{} // closed when the leader's duties have ended for good
+}
+
+// retire stops raft and the leader's duties, and leaves the transport open for the next raft.
+func (n *node) retire() error {
+	n.transport.KeepTransport()
+	close(n.gone)
+	err := n.stop()
+	<-n.watched
+	return err
 }
 
 // stop shuts raft and the transport down, and waits for them.
@@ -133,6 +144,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	s.leadership.init(s)
 	s.lease = newLease(s)
 	s.rejoin.s = s
+	s.transfers.suspected = make(chan struct{}, 1)
 	s.bootstrapper, s.autopilot, s.comparer = newBootstrapper(s), newAutopilot(s), newComparer(s)
 	return s, nil
 }
@@ -173,6 +185,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	rc := s.cfg.raft()
 	rc.Logger = logx.HCLog(s.logger.Named("raft"))
 	d := newGuard(s)
+	s.tasks.run(s.watchTransfers)
 	if s.cfg.DataDir == "" {
 		mem := disklog.Memory{InmemStore: raft.NewInmemStore(), NonCommands: s.nonCommands}
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
@@ -248,10 +261,6 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 		id = s.bootstrapper.ClusterID() // bootstrapped, but stopped before the ID was in the log
 	}
 	s.leadership.setClusterID(id)
-	cached, err := raft.NewLogCache(cachedEntries, d.Watch(f.logs))
-	if err != nil {
-		return err
-	}
 	if s.disk != nil {
 		if err := s.disk.log.Start(s.ctx.Done(), s.fail, s.fsm.Applied); err != nil {
 			return err
@@ -260,45 +269,72 @@ func (s *Store) start(f raftDeps, known replayed) (err error) {
 	if known.last > 0 {
 		s.lease.extendPromise() // this server may have acknowledged a heartbeat just before it stopped
 	}
-	notify := make(chan bool, 16) // large enough that leadership changes never block raft
-	f.rc.NotifyCh = notify
-	logs, snaps := known.resumeAt.resume(f.rc, cached, f.snaps)
-	r, err := raft.NewRaft(f.rc, s.fsm, logs, f.stable, snaps, d)
+	n, err := s.newNode(f, known.resumeAt)
 	if err != nil {
-		return fmt.Errorf("could not start raft: %w", err)
+		return err
 	}
-	n := &node{r, f.stable, f.snaps, d, f, make(chan struct{})}
-	s.node.Store(n)
 	if archive != nil && s.cfg.Bootstrap {
 		if err := s.installSeed(n, archive, id, f.alone()); err != nil {
 			return err
 		}
 	}
-	d.Open()
+	s.runNode(n, known.resumeAt)
+	if s.cfg.Expect > 1 {
+		s.tasks.run(func() { s.bootstrapper.run(f) })
+	}
+	return nil
+}
+
+// newNode creates the store's raft, which gets no messages before runNode.
+func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
+	d := f.transport.(*transport.Guard)
+	cached, err := raft.NewLogCache(cachedEntries, d.Watch(f.logs))
+	if err != nil {
+		return nil, err
+	}
+	notify := make(chan bool, 16) // large enough that leadership changes never block raft
+	f.rc = new(*f.rc)
+	f.rc.NotifyCh = notify
+	logs, snaps := at.resume(f.rc, cached, f.snaps)
+	r, err := raft.NewRaft(f.rc, s.fsm, logs, f.stable, snaps, d)
+	if err != nil {
+		return nil, fmt.Errorf("could not start raft: %w", err)
+	}
+	n := &node{
+		Raft: r, stable: f.stable, snapshots: f.snaps, transport: d, deps: f,
+		notify: notify, gone: make(chan struct{}), watched: make(chan struct{}),
+	}
+	s.node.Store(n)
+	return n, nil
+}
+
+// runNode lets n receive messages, and starts the tasks that end with it.
+func (s *Store) runNode(n *node, at resumePoint) {
+	n.transport.Open()
 	observations := make(chan raft.Observation, 16) // leader changes; a lost one would only cost a log line
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	})
-	r.RegisterObserver(observer)
-	s.tasks.run(func() {
-		defer r.DeregisterObserver(observer)
-		s.leadership.watch(notify, observations, n.gone)
+	n.RegisterObserver(observer)
+	watching := s.tasks.run(func() {
+		defer close(n.watched)
+		defer n.DeregisterObserver(observer)
+		s.leadership.watch(n.notify, observations, n.gone)
 	})
+	if !watching {
+		close(n.watched)
+	}
 	if !s.cfg.slowElection {
-		s.tasks.run(func() { electSingle(n, f.rc.LocalID, s.logger) })
+		s.tasks.run(func() { electSingle(n, n.deps.rc.LocalID, s.logger) })
 	}
-	s.tasks.run(func() { s.expediteElection(n, f.rc.HeartbeatTimeout) })
-	if s.cfg.Expect > 1 {
-		s.tasks.run(func() { s.bootstrapper.run(f) })
-	}
+	s.tasks.run(func() { s.expediteElection(n, n.deps.rc.HeartbeatTimeout) })
 	if s.disk != nil {
-		s.tasks.run(func() { s.takeSnapshots(n, known.resumeAt.snap.Index) })
+		s.tasks.run(func() { s.takeSnapshots(n, at.snap.Index) })
 	}
 	if s.disk != nil && s.deps.Pool != nil {
 		s.tasks.run(func() { s.saveMembers(n) })
 	}
-	return nil
 }
 
 // Close stops raft and closes all files. It may be called more than once.
@@ -335,15 +371,15 @@ func (s *Store) Snapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = s.await(ctx, n.Snapshot()); errors.Is(err, raft.ErrNothingNewToSnapshot) {
+	if err = s.await(ctx, n, n.Snapshot()); errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
 	return err
 }
 
-// await waits for f to complete. If ctx is done, the store stops or the gate shuts first, it
+// await waits for a future of n to complete. If ctx is done, n stops or the gate shuts first, it
 // returns a fault.Unknown error.
-func (s *Store) await(ctx context.Context, f raft.Future) error {
+func (s *Store) await(ctx context.Context, n *node, f raft.Future) error {
 	done := make(chan error, 1)
 	// Nothing waits for this goroutine, because it may never return: raft does not complete futures
 	// that are still queued at shutdown.
@@ -354,6 +390,9 @@ func (s *Store) await(ctx context.Context, f raft.Future) error {
 	case <-s.stopped:
 		return fault.Newf(fault.Unknown,
 			"this server is shutting down before raft has confirmed the operation; check its result on another server")
+	case <-n.gone:
+		return fault.Newf(fault.Unknown,
+			"this server restarted its raft before the operation was confirmed; check its result before repeating it")
 	case <-s.gate.Shutting():
 		return fault.With(fault.Unknown, disklog.ErrGateShut)
 	case <-ctx.Done():

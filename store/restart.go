@@ -1,0 +1,98 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+
+	"consul.internal/internal/sleep"
+)
+
+const (
+	// stuckGrace is how long a transfer may outlast raft's own limit of two election timeouts.
+	stuckGrace = 3 * time.Second
+	// stuckInterval is how often a leader checks a transfer that refuses writes.
+	stuckInterval = 250 * time.Millisecond
+	// restartPause is the least time between two restarts of raft.
+	restartPause = time.Minute
+)
+
+// suspect makes watchTransfers check whether a transfer ends.
+func (t *transfers) suspect() {
+	select {
+	case t.suspected <- struct{}{}:
+	default:
+	}
+}
+
+// noteRefusal calls suspect if err is raft's refusal of a write during a transfer.
+func (t *transfers) noteRefusal(err error) {
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		t.suspect()
+	}
+}
+
+// watchTransfers restarts raft when a transfer of leadership does not end. raft clears its flag for a transfer only when a
+// goroutine returns, which can wait forever for a follower's replication (hashicorp/raft issue 696). The flag outlives
+// the term, so this server would refuse all writes whenever it leads.
+func (s *Store) watchTransfers() {
+	var restarted time.Time
+	for {
+		select {
+		case <-s.transfers.suspected:
+		case <-s.ctx.Done():
+			return
+		}
+		for n, began := s.node.Load(), time.Now(); n != nil && s.isTransferring(n); sleep.For(s.ctx, stuckInterval) {
+			limit := 2*n.deps.rc.ElectionTimeout + stuckGrace
+			if time.Since(began) < limit || s.transfers.beganWithin(limit) || time.Since(restarted) < restartPause {
+				continue
+			}
+			s.logger.Error("this leader refuses writes, because a transfer of leadership does not end; "+
+				"it restarts its raft, and the servers elect a leader", zap.Duration("for", time.Since(began)))
+			if err := s.restartRaft(n); err != nil && s.ctx.Err() == nil {
+				s.fail(fmt.Errorf("could not restart raft after a transfer of leadership; restart this server: %w", err))
+			}
+			restarted = time.Now()
+			break
+		}
+	}
+}
+
+// isTransferring reports whether n leads and refuses writes because of a transfer. Only a write shows that.
+func (s *Store) isTransferring(n *node) bool {
+	return s.ctx.Err() == nil && errors.Is(s.await(s.ctx, n, n.Barrier(0)), raft.ErrLeadershipTransferInProgress)
+}
+
+// restartRaft replaces n with a raft that continues from the same log and state. Readers keep their state meanwhile.
+func (s *Store) restartRaft(n *node) error {
+	if err := s.bootstrapper.acquire(s.ctx); err != nil { // excludes a repair
+		return err
+	}
+	defer s.bootstrapper.release()
+	if s.node.Load() != n {
+		return nil
+	}
+	if err := n.retire(); err != nil {
+		return err
+	}
+	on := n.deps
+	at, err := on.resumePointAt(s.fsm.Applied())
+	if err != nil {
+		return err
+	}
+	on.transport = newGuard(s)
+	s.lease.extendPromise() // as at a start
+	next, err := s.newNode(on, at)
+	if err != nil {
+		return err
+	}
+	s.runNode(next, at)
+	if s.ctx.Err() != nil {
+		return next.stop() // Close ran before raft was started
+	}
+	return nil
+}

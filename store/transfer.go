@@ -1,0 +1,169 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+)
+
+const (
+	// transferInterval is how often awaitTransfer checks for the new leader.
+	transferInterval = 5 * time.Millisecond
+	// catchUpInterval is how often a possible successor is asked for the end of its log.
+	catchUpInterval = 20 * time.Millisecond
+)
+
+// transfers is the state of this server's transfers of leadership.
+type transfers struct {
+	running   sync.Mutex                // held by TransferLeadership
+	last      atomic.Pointer[time.Time] // when raft was last asked for a transfer; nil if never
+	suspected chan struct{}             // signals that raft may be stuck in a transfer; capacity 1
+}
+
+// beganWithin reports whether raft was asked for a transfer within the last d.
+func (t *transfers) beganWithin(d time.Duration) bool {
+	began := t.last.Load()
+	return began != nil && time.Since(*began) < d
+}
+
+// TransferLeadership hands leadership to the voter with the given ID or, if id is empty, to the first one that has
+// the whole log. It returns once another server has become leader.
+//
+// Once raft has begun the transfer, a failure is of kind fault.Unknown, so that no router repeats the call. A second
+// transfer to a follower that does not replicate can block raft for good (hashicorp/raft issue 696); see watchTransfers.
+func (m Members) TransferLeadership(ctx context.Context, id string) error {
+	t := &m.s.transfers
+	n, servers, err := m.requireLeader(ctx)
+	if err != nil {
+		return err
+	}
+	if !t.running.TryLock() {
+		return fault.Newf(fault.Conflict, "another transfer of leadership is in progress; try again in a few seconds")
+	}
+	defer t.running.Unlock()
+	term := n.CurrentTerm()
+	candidates, err := m.successors(servers, id)
+	if err != nil {
+		return err
+	}
+	to, err := m.firstCaughtUp(ctx, n, candidates)
+	if err != nil {
+		return err
+	}
+	t.last.Store(new(time.Now()))
+	err = m.s.await(ctx, n, n.LeadershipTransferToServer(to.ID, to.Address))
+	switch {
+	case errors.Is(err, raft.ErrNotLeader):
+		return m.s.notLeader()
+	case err != nil:
+		t.suspect()
+		return fault.Newf(fault.Unknown,
+			"the transfer of leadership to server %s failed; \"consul operator raft list-peers\" shows the leader: %w", to.ID, err)
+	}
+	return m.awaitTransfer(ctx, n, term)
+}
+
+// successors returns the other voters, or only the one with the given ID.
+func (m Members) successors(servers []raft.Server, id string) ([]raft.Server, error) {
+	self := m.s.cfg.NodeID
+	i := slices.IndexFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == id })
+	switch {
+	case id == "":
+	case i < 0:
+		return nil, fault.Newf(fault.NotFound, "id %q was not found in the Raft configuration", id)
+	case id == self:
+		return nil, fault.Newf(fault.Conflict, "cannot transfer leadership to itself: server %s is the leader already", id)
+	case servers[i].Suffrage != raft.Voter:
+		return nil, fault.Newf(fault.Conflict, "server %s cannot become the leader, because it is not a voter; choose another one", id)
+	default:
+		servers = servers[i : i+1]
+	}
+	voters := slices.DeleteFunc(slices.Clone(servers), func(sv raft.Server) bool {
+		return sv.Suffrage != raft.Voter || string(sv.ID) == self
+	})
+	if len(voters) == 0 {
+		return nil, fault.Newf(fault.Conflict, "cannot find peer") // Consul's text
+	}
+	return voters, nil
+}
+
+// firstCaughtUp returns the first of the candidates that is ready to take over. raft refuses writes while it waits
+// for its successor, so that wait takes place here, for at most the heartbeat timeout.
+func (m Members) firstCaughtUp(ctx context.Context, n *node, candidates []raft.Server) (raft.Server, error) {
+	limit := n.deps.rc.HeartbeatTimeout
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	ready := make(chan raft.Server, len(candidates))
+	term, index := n.CurrentTerm(), n.LastIndex()
+	for _, sv := range candidates {
+		wg.Go(func() {
+			for !m.isCaughtUp(ctx, sv.ID, term, index, limit) {
+				if !sleep.For(ctx, catchUpInterval) {
+					return
+				}
+			}
+			ready <- sv
+		})
+	}
+	select {
+	case sv := <-ready:
+		return sv, nil
+	case <-ctx.Done():
+	}
+	who := "no other voter has"
+	if len(candidates) == 1 {
+		who = "server " + string(candidates[0].ID) + " has not"
+	}
+	return raft.Server{}, fault.Newf(fault.Conflict,
+		"leadership was not transferred, because %s answered the leader and stored its log within %s; "+
+			"check the servers with \"consul operator autopilot state\"", who, limit)
+}
+
+// isCaughtUp reports whether a follower has acknowledged a recent heartbeat, and says now that it has the entry at index.
+func (m Members) isCaughtUp(ctx context.Context, id raft.ServerID, term, index uint64, recent time.Duration) bool {
+	if !m.s.lease.answeredWithin(id, term, recent) {
+		return false
+	}
+	if m.s.deps.Peers == nil {
+		return true
+	}
+	r, err := m.s.deps.Peers.Stats(ctx, string(id))
+	return err == nil && r.LastIndex >= index
+}
+
+// awaitTransfer waits until this server sees the outcome of its transfer in term. raft's future resolves as soon as
+// this server has stepped down.
+func (m Members) awaitTransfer(ctx context.Context, n *node, term uint64) error {
+	tick := time.NewTicker(transferInterval)
+	defer tick.Stop()
+	for {
+		_, id := n.LeaderWithID()
+		switch {
+		case id == "":
+		case string(id) != m.s.cfg.NodeID:
+			return nil
+		case n.CurrentTerm() > term:
+			return fault.Newf(fault.Unknown, "leadership was handed over, but the same server was elected again; "+
+				"check the servers with \"consul operator autopilot state\"")
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fault.Newf(fault.Unknown, "leadership was handed over, but there is no new leader yet: %w", context.Cause(ctx))
+		case <-m.s.ctx.Done():
+			return fault.Newf(fault.Unknown,
+				"this server is shutting down during the transfer of leadership; "+
+					"\"consul operator raft list-peers\" on another server shows the leader")
+		}
+	}
+}
