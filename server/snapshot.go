@@ -40,7 +40,7 @@ func (s snapshotOps) write(ctx context.Context, ask *rpc.SnapshotRequest, out *p
 	}
 	return s.store.Save(ctx, func(index uint64) (io.Writer, error) {
 		out.meta = rpc.ReadMeta{
-			Index: index, KnownLeader: s.store.LeaderAddr() != "", LastContact: s.store.LastContact(), Consistency: opts.Consistency,
+			Index: index, KnownLeader: s.store.LeaderAddr() != "", LastContact: s.store.Age(), Consistency: opts.Consistency,
 		}
 		return out, nil
 	})

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/store/transport"
 )
 
@@ -13,6 +14,8 @@ import (
 //
 // After a partition, TCP delivers what was sent before it, on each connection at its own time. After a pause,
 // messages therefore count only when more have come than can have been in flight.
+//
+// A leader is current as of the last heartbeat that a majority has acknowledged. All times are those of Deps.Clock.
 type progress struct {
 	mu      sync.Mutex
 	current time.Time // the state had all that was committed at this time
@@ -23,14 +26,21 @@ type progress struct {
 	series int       // number of messages since the last pause
 }
 
-// UnknownAge is the age of a state that no leader has confirmed since the start. It is below the ten years that
-// dns_config.max_stale allows by default.
-const UnknownAge = 365 * 24 * time.Hour
+// UnknownAge is the age of a state that no leader has confirmed since the start.
+const UnknownAge = boottime.UnknownAge
 
 // advance moves current forward if the awaited index has been applied. The caller holds p.mu.
 func (p *progress) advance(applied uint64) {
 	if p.index != 0 && applied >= p.index {
-		p.current, p.index = p.heard, 0
+		p.raise(p.heard)
+		p.index = 0
+	}
+}
+
+// raise moves current forward to t. The caller holds p.mu.
+func (p *progress) raise(t time.Time) {
+	if t.After(p.current) {
+		p.current = t
 	}
 }
 
@@ -43,7 +53,7 @@ func (s *Store) noteCommitted(term, index uint64) {
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
+	now := s.deps.Clock.Now()
 	if now.Sub(p.last) > transport.SeriesGap {
 		p.series = 0
 	}
@@ -54,26 +64,35 @@ func (s *Store) noteCommitted(term, index uint64) {
 	}
 }
 
-// noteLeading records that this server is the leader, or was until now.
-func (s *Store) noteLeading() {
+// noteLeading records that this server was the established leader at t, and that no other one had been elected.
+func (s *Store) noteLeading(t time.Time) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	s.progress.current, s.progress.index = time.Now(), 0
+	s.progress.raise(t)
 }
 
-// Age returns the time since this server's state was last known to have all committed writes, or 0 on the leader.
+// Age returns the time since this server's state was last known to have all committed writes. It is 0 on a leader that a
+// majority has confirmed within the time of a lease. The role alone shows nothing, because it outlasts a freeze.
 func (s *Store) Age() time.Duration {
-	n := s.node.Load()
-	if n == nil {
-		return 0
-	}
-	if s.IsLeader() {
-		s.noteLeading()
-		return 0
-	}
-	p := &s.progress
+	n, p := s.node.Load(), &s.progress
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.advance(n.AppliedIndex())
-	return min(max(time.Since(p.current), time.Since(n.LastContact()), 0), UnknownAge)
+	if n != nil {
+		p.advance(n.AppliedIndex())
+	}
+	age := s.deps.Clock.Since(p.current)
+	p.mu.Unlock()
+	switch {
+	case s.IsLeader() && (age < s.lease.length || s.lease.holds()): // a single voter gets no acknowledgements
+		return 0
+	case n != nil && !s.IsLeader():
+		age = max(age, time.Since(n.LastContact()))
+	}
+	return min(max(age, 0), UnknownAge)
+}
+
+// isOutdated reports whether this server may have been replaced as the leader long ago, as after a suspend.
+func (s *Store) isOutdated() bool {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	return s.deps.Clock.Since(s.progress.current) > s.lease.length+transport.SeriesGap
 }

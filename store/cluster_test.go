@@ -47,6 +47,7 @@ type labNode struct {
 	cfg      Config
 	store    *Store // nil while down
 	wire     *raft.InmemTransport
+	machine  harness.Suspender
 	left     bool
 	cut      bool // the network of the server is disconnected
 	deaf     bool // only raft's messages are blocked, as between different clusters
@@ -146,6 +147,7 @@ func (l *lab) tryStart(id string) (*Store, error) {
 			}
 		},
 		Logger: l.log.Named(id), Transport: wire, Pool: func() []Candidate { return l.seen(id) }, Peers: labPeers{l, id},
+		Clock: n.machine.Clock,
 		Address: func(id raft.ServerID) (string, bool) {
 			l.mu.Lock()
 			defer l.mu.Unlock()

@@ -100,7 +100,6 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 		cancel(errLeadershipLost)
 		l.set(0)
 		if !leads {
-			l.s.noteLeading()
 			l.s.logger.Info("cluster leadership lost")
 			return
 		}
@@ -167,7 +166,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 	defer warn.Stop()
 	n := l.s.node.Load()
 	for ctx.Err() == nil {
-		term := n.CurrentTerm()
+		term, began := n.CurrentTerm(), l.s.deps.Clock.Now()
 		err := l.s.await(ctx, n, n.Barrier(0))
 		l.s.transfers.noteRefusal(err)
 		if err == nil && n.CurrentTerm() != term {
@@ -177,6 +176,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 			err = l.writeClusterInfo(ctx)
 		}
 		if err == nil {
+			l.s.noteLeading(began)
 			return term, true
 		}
 		l.s.logger.Debug("leadership is not established yet", zap.Error(err))
@@ -400,7 +400,7 @@ func (r *rounds) run(s *Store) {
 func (s *Store) confirmLeadership() error {
 	n := s.node.Load()
 	term, _ := s.leadership.established()
-	committed, began := n.CommitIndex(), time.Now()
+	committed, began := n.CommitIndex(), s.deps.Clock.Now()
 	if term == 0 || term != n.CurrentTerm() {
 		return s.notLeader()
 	}

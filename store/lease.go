@@ -59,8 +59,8 @@ type leaseEnd struct {
 	until time.Time
 }
 
-// valid reports whether the lease is unexpired by both the monotonic clock, which stops while the
-// machine is suspended, and the wall clock, which may be set back.
+// valid reports whether the lease is unexpired by both Deps.Clock and the wall clock. Only the latter
+// notices some pauses of a virtual machine, but it may be set back.
 func (e *leaseEnd) valid(now time.Time) bool {
 	return now.Before(e.until) && now.Round(0).Before(e.until.Round(0))
 }
@@ -146,7 +146,8 @@ func (l *lease) handleVote(call raft.RPC, hand func(raft.RPC)) {
 
 // Answered implements transport.Elections.
 func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
-	voters, known := l.voters()
+	voters, others, known := l.voters()
+	established, _ := l.s.leadership.established()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.enter(term)
@@ -157,6 +158,11 @@ func (l *lease) Answered(id raft.ServerID, term uint64, sent time.Time) {
 	select {
 	case l.answered <- struct{}{}:
 	default:
+	}
+	if voters == 1 && term == established {
+		l.s.noteLeading(sent)
+	} else if term == established {
+		l.s.noteLeading(quorumSent(l.sent, voters, others))
 	}
 	if until := quorumSent(l.sent, voters, known); !until.IsZero() && !l.revoked {
 		l.current.Store(&leaseEnd{term: term, until: until.Add(l.length)})
@@ -192,11 +198,11 @@ func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) b
 func (l *lease) answeredWithin(id raft.ServerID, term uint64, d time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.term == term && time.Since(l.sent[id]) <= d
+	return l.term == term && l.s.deps.Clock.Since(l.sent[id]) <= d
 }
 
 // quorumSent returns the latest heartbeat send time acknowledged by a majority, counting the leader,
-// or the zero time. Only the followers listed in known, which support leases, are counted.
+// or the zero time. Only the followers listed in known are counted.
 func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.ServerID) time.Time {
 	var times []time.Time
 	for _, id := range known {
@@ -212,16 +218,16 @@ func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.Serve
 	return times[others-1]
 }
 
-// voters returns the total number of voters, and the IDs of the other voters whose release supports
-// leases.
-func (l *lease) voters() (all int, known []raft.ServerID) {
+// voters returns the total number of voters, the IDs of the other voters, and those among them whose release
+// supports leases.
+func (l *lease) voters() (all int, others, known []raft.ServerID) {
 	n := l.s.node.Load()
 	if n == nil {
-		return 0, nil
+		return 0, nil, nil
 	}
 	f := n.GetConfiguration() // answered from memory
 	if f.Error() != nil {
-		return 0, nil
+		return 0, nil, nil
 	}
 	var pool []Candidate
 	if l.s.deps.Pool != nil {
@@ -232,12 +238,16 @@ func (l *lease) voters() (all int, known []raft.ServerID) {
 			continue
 		}
 		all++
+		if string(sv.ID) == l.s.cfg.NodeID {
+			continue
+		}
+		others = append(others, sv.ID)
 		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= fsm.LeaseLevel }
-		if string(sv.ID) != l.s.cfg.NodeID && (l.s.deps.Pool == nil || slices.ContainsFunc(pool, keeps)) {
+		if l.s.deps.Pool == nil || slices.ContainsFunc(pool, keeps) {
 			known = append(known, sv.ID)
 		}
 	}
-	return all, known
+	return all, others, known
 }
 
 // Revoke implements transport.Elections. The target of a leadership transfer may become a
@@ -261,7 +271,7 @@ func (l *lease) holds() bool {
 	if term == 0 || n == nil {
 		return false
 	}
-	if end := l.current.Load(); end == nil || end.term != term || !end.valid(time.Now()) {
+	if end := l.current.Load(); end == nil || end.term != term || !end.valid(l.s.deps.Clock.Now()) {
 		if !l.renewAlone(term) {
 			return false
 		}
@@ -271,10 +281,11 @@ func (l *lease) holds() bool {
 
 // renewAlone reports whether this server is the only voter, and then takes a lease without heartbeats.
 func (l *lease) renewAlone(term uint64) bool {
-	now := time.Now()
-	if all, _ := l.voters(); all != 1 {
+	now := l.s.deps.Clock.Now()
+	if all, _, _ := l.voters(); all != 1 {
 		return false
 	}
+	l.s.noteLeading(now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.enter(term)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
@@ -36,6 +37,9 @@ type Deps struct {
 	Transport raft.Transport
 	// Feed receives every catalog change in order and must return quickly. It may be nil.
 	Feed func(changefeed.Batch)
+
+	// Clock measures the age of the state and the read lease. It may be nil.
+	Clock boottime.Clock
 
 	// The following fields are optional on a single server.
 
@@ -222,6 +226,7 @@ func newGuard(s *Store) *transport.Guard {
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
 		Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
 		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted,
+		Clock: s.deps.Clock, Outdated: s.isOutdated,
 	})
 }
 

@@ -84,7 +84,7 @@ type pace struct {
 
 // hold waits before a message that tells the follower nothing new.
 func (p *pace) hold(in *raft.AppendEntriesRequest, end *logEnd, closed <-chan struct{}) {
-	if time.Since(p.sent) > SeriesGap/4 { // the follower may have seen a pause
+	if time.Since(p.sent) > SeriesGap/4 || in.LeaderCommitIndex == 0 { // the follower may have seen a pause
 		p.series = 0
 	}
 	repeated := len(in.Entries) == 0 && in.LeaderCommitIndex == in.PrevLogEntry && in.LeaderCommitIndex == p.committed

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/logx"
 	"consul.internal/store/disklog"
 )
@@ -121,6 +122,11 @@ type Config struct {
 	CheckVote func(lastTerm uint64) error
 	// Committed is called with the term and the commit index of each leader's message that has one. It may be nil.
 	Committed func(term, index uint64)
+	// Outdated reports whether no majority has confirmed this leader lately. Its messages then carry no commit index, which
+	// a follower would take as proof that it is current. It may be nil.
+	Outdated func() bool
+	// Clock gives the send times for Elections.Answered. It may be nil.
+	Clock boottime.Clock
 }
 
 // Elections observes the messages that a leader's lease depends on.
@@ -334,12 +340,22 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}
-	sent := time.Now()
-	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), in, out)
+	sent := d.cfg.Clock.Now()
+	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.vouched(in), out)
 	if err == nil && out.Success && d.cfg.Elections != nil {
 		d.cfg.Elections.Answered(id, in.Term, sent)
 	}
 	return err
+}
+
+// vouched returns in, without its commit index if Config.Outdated says so.
+func (d *Guard) vouched(in *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if in.LeaderCommitIndex == 0 || d.cfg.Outdated == nil || !d.cfg.Outdated() {
+		return in
+	}
+	out := *in
+	out.LeaderCommitIndex = 0
+	return &out
 }
 
 // RequestVote implements raft.Transport.
@@ -421,6 +437,7 @@ type pipeline struct {
 }
 
 func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	in = p.guard.vouched(in)
 	p.pace.hold(in, &p.guard.logEnd, p.guard.closed)
 	if p.guard.cfg.Gate.IsShut() {
 		return nil, disklog.ErrGateShut
