@@ -24,6 +24,7 @@ import (
 	"consul.internal/federation/pools"
 	"consul.internal/httpapi"
 	"consul.internal/internal/audit"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
@@ -49,6 +50,8 @@ type Options struct {
 	Monitor httpapi.Monitor
 	// Network carries gossip, raft and RPC traffic; nil means the host's network.
 	Network Network
+	// Clock measures the ages of data; nil means the machine's.
+	Clock boottime.Clock
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
@@ -115,6 +118,9 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	}
 	if opts.Metrics == nil {
 		opts.Metrics = metrics.New(MetricsConfig(settings))
+	}
+	if opts.Clock == nil {
+		opts.Clock = boottime.System()
 	}
 	d := &Daemon{
 		opts: opts, log: opts.Logger, settings: settings,

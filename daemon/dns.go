@@ -24,7 +24,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	deps := dnsserver.Deps{
 		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
-		Near:     near.ByNode,
+		Near: near.ByNode, Clock: d.opts.Clock,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller,
 	}

@@ -107,7 +107,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	role := d.mirrorRole()
 	deps := view.MirrorDeps{
 		Source: d.router, Budget: role.NewBudget(), Logger: d.log.Named("views"), Members: d.pools.Size,
-		Full: v.fullBudget(d), Refused: d.dnsRefused(), Replaced: func() { d.local.SyncNow() },
+		Full: v.fullBudget(d), Refused: d.dnsRefused(), Replaced: func() { d.local.SyncNow() }, Clock: d.opts.Clock,
 	}
 	if v.saved != nil {
 		deps.Saved = v.saved
@@ -188,7 +188,7 @@ func (v *views) newRemote(ctx context.Context, d *Daemon, own datacenters.Own, b
 	s := d.settings
 	deps := datacenters.Deps{
 		Own: own, Source: d.router, Budget: budget, Known: d.pools.Known, Logger: d.log.Named("views"), Refused: d.dnsRefused(),
-		Services: d.router.ServiceNames,
+		Services: d.router.ServiceNames, Clock: d.opts.Clock,
 	}
 	if s.Server.Enabled {
 		deps.Full = v.fullBudget(d)
@@ -224,7 +224,7 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	s := d.settings
 	servers := &prepared.Servers{
 		Datacenter: s.Node.Datacenter, Node: s.Node.Name, Caller: d.caller, Token: d.tokens.DNS, Views: v.all, Mirror: v.names,
-		AsksPrimary: func() bool { return s.ACL.Enabled && d.primary() != s.Node.Datacenter },
+		AsksPrimary: func() bool { return s.ACL.Enabled && d.primary() != s.Node.Datacenter }, Clock: d.opts.Clock,
 	}
 	v.queries = servers.NewCache()
 	d.onClose("prepared queries", v.queries.Close)

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/boottime"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
 )
@@ -44,6 +45,7 @@ type fast struct {
 	// noWait is the context of lookups for packing, which must not wait.
 	noWait context.Context
 	// start is the zero of the monotonic clock by which entries expire.
+	clock boottime.Clock
 	start time.Time
 	// listing is the list of datacenters that the slow path has seen last, or nil.
 	listing atomic.Pointer[listing]
@@ -85,12 +87,12 @@ func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, local
 // datacenters take the slow path.
 const maxDatacenters = 4096
 
-func newFast(src zone.Source) *fast {
+func newFast(src zone.Source, clock boottime.Clock) *fast {
 	cacheable, ok := src.(view.Cacheable)
 	if !ok {
 		return nil
 	}
-	f := &fast{source: cacheable, versions: fastpath.NewVersions(), noWait: view.NoWait(), start: time.Now()}
+	f := &fast{source: cacheable, versions: fastpath.NewVersions(), noWait: view.NoWait(), clock: clock, start: clock.Now()}
 	f.guesses = rate.NewLimiter(guessesPerSecond, 10*guessesPerSecond)
 	f.replies.New = func() any { return &fastpath.Reply{} }
 	f.datacenters.Store(&[]string{""})

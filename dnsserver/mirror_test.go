@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"consul.internal/dnsserver/fastpath"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
@@ -134,11 +135,16 @@ func (all places) known(_ context.Context, dc string) (bool, error) { return all
 // clientView returns the view of a client agent in dc1 that knows dc2.
 func clientView(t *testing.T, all places) *datacenters.Views {
 	t.Helper()
+	return clientViewBy(t, all, nil)
+}
+
+func clientViewBy(t *testing.T, all places, clock boottime.Clock) *datacenters.Views {
+	t.Helper()
 	budget := view.NewBudget(view.DefaultBudgetConfig())
 	log := zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel))
 	cfg := view.DefaultMirrorConfig("dc1")
 	cfg.Zones = true
-	own, err := view.NewMirror(cfg, view.MirrorDeps{Source: all, Budget: budget, Logger: log})
+	own, err := view.NewMirror(cfg, view.MirrorDeps{Source: all, Budget: budget, Logger: log, Clock: clock})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +153,7 @@ func clientView(t *testing.T, all places) *datacenters.Views {
 	}
 	w, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: own, Source: all, Budget: budget, Logger: log,
-		Known: all.known,
+		Known: all.known, Clock: clock,
 	})
 	if err != nil {
 		t.Fatal(err)

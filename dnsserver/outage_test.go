@@ -18,6 +18,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/steer"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -32,11 +33,12 @@ type federation struct {
 	joining bool
 	draw    uint64 // the number from which both paths draw
 	metrics *metrics.Registry
+	machine harness.Suspender
 }
 
 func newFederation(t *testing.T, change func(*Config)) *federation {
 	f := &federation{t: t, all: places{"dc1": steady(), "dc2": steady(), "dc3": steady()}, list: []string{"dc1", "dc2", "dc3"}}
-	f.views, f.metrics = clientView(t, f.all), metrics.New(metrics.DefaultConfig())
+	f.views, f.metrics = clientViewBy(t, f.all, f.machine.Clock), metrics.New(metrics.DefaultConfig())
 	cfg := DefaultConfig()
 	if change != nil {
 		change(&cfg)
@@ -45,7 +47,7 @@ func newFederation(t *testing.T, change func(*Config)) *federation {
 	f.s, err = New(cfg, Deps{
 		Source: f.views, Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: keepOrder,
 		Random: func() uint64 { return f.draw }, Agent: zone.Agent{Node: "here", ID: "1", Locality: catalog.Locality{Zone: "a"}}, Metrics: f.metrics,
-		Datacenters: func() []string { return f.list }, Joining: func() bool { return f.joining },
+		Datacenters: func() []string { return f.list }, Joining: func() bool { return f.joining }, Clock: f.machine.Clock,
 	})
 	if err != nil {
 		t.Fatal(err)

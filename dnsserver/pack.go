@@ -118,7 +118,7 @@ type packer struct {
 func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool) {
 	none := fastpath.Validity{}
 	now := time.Now()
-	began := now.Sub(p.s.fast.start)
+	began := p.s.fast.elapsed(now)
 	rec := p.s.newRecorder(p.live, began)
 	z := p.live.packed.zone.With(rec, keepOrder).WithDatacenters(rec.datacenters, rec.joining)
 	name := z.Parse(p.name)

@@ -24,6 +24,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/dnsserver/udp"
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
@@ -36,6 +37,7 @@ import (
 type Deps struct {
 	Source  zone.Source
 	Logger  *zap.Logger
+	Clock   boottime.Clock                                   // lets prepared answers expire during a suspend; optional
 	Shuffle zone.Shuffle                                     // optional; the default is math/rand
 	Random  func() uint64                                    // see zone.Options
 	Execute zone.Execute                                     // optional; nil disables prepared queries
@@ -140,7 +142,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		recursor: recursor,
 		guards:   newGuards(),
 		updates:  newUpdates(),
-		fast:     newFast(deps.Source),
+		fast:     newFast(deps.Source, deps.Clock),
 		timers:   newTimers(deps.Metrics),
 		queue:    limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight),
 		conns:    map[net.Conn]struct{}{},

@@ -29,7 +29,10 @@ type stamps struct {
 const listSource = maxDatacenters
 
 // reset moves m to the given time.
-func (m *moment) reset(f *fast, now time.Time) { m.f, m.clock, m.loaded = f, now.Sub(f.start), 0 }
+func (m *moment) reset(f *fast, now time.Time) { m.f, m.clock, m.loaded = f, f.elapsed(now), 0 }
+
+// elapsed returns the time since f.start, given the result of time.Now. It includes suspends.
+func (f *fast) elapsed(now time.Time) time.Duration { return f.clock.At(now).Sub(f.start) }
 
 // load reads the state of the datacenter with the given index.
 func (m *moment) load(id uint16) view.Validity {
@@ -95,7 +98,7 @@ func (f *fast) listed(clock time.Duration) *listing {
 func (s *Server) listDatacenters() []string {
 	old := s.fast.listing.Load()
 	next := &listing{joining: s.deps.Joining != nil && s.deps.Joining(), stamp: 1}
-	next.names, next.at = s.deps.Datacenters(), time.Since(s.fast.start)
+	next.names, next.at = s.deps.Datacenters(), s.fast.elapsed(time.Now())
 	if old != nil {
 		next.stamp = old.stamp
 		if old.joining != next.joining || !slices.Equal(old.names, next.names) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -137,7 +138,7 @@ func (p *Policy) maxStale(t *Target) time.Duration {
 
 // unlessTooOld returns t, or an unknown target if t is older than MaxStale.
 func (p *Policy) unlessTooOld(t Target) Target {
-	if limit := p.maxStale(&t); limit > 0 && t.Age > limit {
+	if limit := p.maxStale(&t); limit > 0 && (t.Age > limit || t.Age >= boottime.UnknownAge) {
 		t.State, t.Instances, t.Others = Unknown, nil, nil
 		t.Err = fault.Newf(fault.Unavailable, "what this agent knows of %s in %s is older than the MaxStale of its traffic-policy (%s)",
 			t.Service, t.Datacenter, limit)

@@ -111,7 +111,7 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	if m.own(datacenter) != nil {
 		return Validity{}
 	}
-	session, now := m.conn.session.Load(), time.Now()
+	session, now := m.conn.session.Load(), m.deps.Clock.Now()
 	st := m.freshnessAt(now)
 	v := Validity{
 		Index: st.Index, Touch: m.cfg.Idle / touchesPerIdle, Stale: st.Stale,
@@ -160,7 +160,7 @@ func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 		return false
 	}
 	// A name's own entry takes precedence over the name index.
-	return !a.proof.state(now, m.cfg.StaleAfter).Stale && !a.proof.resume().before(a.dropped) &&
+	return !m.stateAt(a.proof, now).Stale && !a.proof.resume().before(a.dropped) &&
 		!a.hashes.has(hash) && !m.cache.mentioned.has(hash) && !(k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name)))
 }
 

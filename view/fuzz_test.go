@@ -53,7 +53,7 @@ func FuzzEvent(f *testing.F) {
 			if cbor.Unmarshal(b, &e) != nil {
 				continue
 			}
-			excess, _ := m.handle(session, e) // any error is fine
+			excess, _ := m.handle(session, e, time.Now()) // any error is fine
 			forget(excess)
 		}
 		for _, name := range []string{"web", "n"} {

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
@@ -81,6 +82,7 @@ type MirrorDeps struct {
 	Saved  Storage     // optional; nil disables persistence
 	Full   *FullBudget // shared like Budget; nil if the agent keeps only the names that it is asked for
 	Logger *zap.Logger
+	Clock  boottime.Clock // measures all ages and verdicts; the same for all mirrors of an agent; optional
 	// Members returns the number of agents in the datacenter, which scales the backoff. In a small
 	// datacenter, new names are announced immediately, so MirrorConfig.Confirm is ignored. Optional.
 	Members func() int
@@ -93,10 +95,10 @@ type MirrorDeps struct {
 	Replaced func()
 	// Own is a client agent's mirror of its own datacenter, whose servers relay this one. Optional.
 	Own *Mirror
-	// Verdict is the verdict on the datacenter from the agent's last run. Optional.
+	// Verdict is the verdict on the datacenter from the agent's last run, by the wall clock. Optional.
 	Verdict steer.Verdict
-	// Judged is called when the datacenter is lost, and when it counts again. It must not block or call into
-	// the mirror. Optional.
+	// Judged is called when the datacenter is lost, and when it counts again. It gets the next run's Verdict, and must
+	// not block or call into the mirror. Optional.
 	Judged func(datacenter string, v steer.Verdict)
 	// Removed is called when a server says that the datacenter has been removed. It must not wait for the
 	// mirror to close. Optional.
@@ -185,7 +187,8 @@ type value struct {
 	content
 	position Position
 	changed  uint64         // index of the last change known to this mirror
-	asOf     time.Time      // when the value was last known to be current
+	asOf     time.Time      // when the value was last known to be current, by MirrorDeps.Clock
+	learned  time.Time      // Record.Learned, if the value is from disk
 	session  *serverSession // session that keeps the value current, or nil
 	earlier  time.Time      // asOf of the session's last heartbeat before the value
 }
@@ -317,20 +320,15 @@ func (m *Mirror) Close() error {
 
 // load adds the saved names as stale entries and returns any entries that exceed the budget.
 func (m *Mirror) load() (excess []*entry) {
-	// Backdate recent records so that they count as stale: no server has confirmed them since the
-	// agent started.
-	latest := time.Now().Add(-2 * m.cfg.StaleAfter)
 	for _, r := range m.deps.Saved.Load(m.cfg.Datacenter) {
 		v := r.value()
 		if v == nil || m.entries[r.Subject] != nil {
 			continue
 		}
-		if v.asOf.After(latest) {
-			v.asOf = latest
-		}
+		m.dateLoaded(v)
 		e := m.add(r.Subject)
 		delete(m.pending, e)
-		e.used.Store(v.asOf.Unix())
+		e.used.Store(m.deps.Clock.Wall(v.asOf).Unix())
 		e.value.Store(v)
 		m.cache.mentioned.add(r.Subject.hash())
 		e.charged = true
@@ -339,9 +337,18 @@ func (m *Mirror) load() (excess []*entry) {
 		excess = append(excess, m.deps.Budget.charge(e, v.weight())...)
 	}
 	if m.deps.Full != nil {
-		m.loadFull(latest)
+		m.loadFull()
 	}
 	return excess
+}
+
+// dateLoaded converts the time of a saved value. It backdates a recent one, so that it counts as stale: no server has
+// confirmed it since the agent started.
+func (m *Mirror) dateLoaded(v *value) {
+	v.learned, v.asOf = v.asOf, m.deps.Clock.FromWall(v.asOf)
+	if latest := m.deps.Clock.Now().Add(-2 * m.cfg.StaleAfter); v.asOf.After(latest) {
+		v.asOf = latest
+	}
 }
 
 // noteLoaded records the position and the age of a saved value.
@@ -373,7 +380,7 @@ func (m *Mirror) Service(ctx context.Context, datacenter, name string) (*Service
 		}
 		now = time.Now()
 	}
-	return v.service, m.judged(v.state(now, m.cfg.StaleAfter), v), nil
+	return v.service, m.judged(m.stateAt(v, now), v), nil
 }
 
 // Node looks up a node, subscribing to it if necessary. An empty datacenter means the mirrored
@@ -392,7 +399,7 @@ func (m *Mirror) Node(ctx context.Context, datacenter, name string) (*Node, Stat
 		}
 		now = time.Now()
 	}
-	return v.node, v.state(now, m.cfg.StaleAfter), nil
+	return v.node, m.stateAt(v, now), nil
 }
 
 // Address returns the nodes and instances that use the given IP address.
@@ -410,7 +417,7 @@ func (m *Mirror) Address(ctx context.Context, datacenter string, a netip.Addr) (
 		}
 		now = time.Now()
 	}
-	return v.address, v.state(now, m.cfg.StaleAfter), nil
+	return v.address, m.stateAt(v, now), nil
 }
 
 // find looks up endpoints or a document, subscribing if necessary.
@@ -425,7 +432,7 @@ func (m *Mirror) find(ctx context.Context, datacenter string, s Subject) (conten
 			return content{}, m.judged(m.freshness(), nil), err
 		}
 	}
-	return v.content, m.judged(v.state(time.Now(), m.cfg.StaleAfter), v), nil
+	return v.content, m.judged(m.stateAt(v, time.Now()), v), nil
 }
 
 // State returns how up to date the datacenter's answers are. The error is ErrNotReady
@@ -443,8 +450,9 @@ func (m *Mirror) State(_ context.Context, datacenter string) (State, error) {
 
 // freshness returns the State as of the latest confirmation from a server. If there has been
 // none, only Stale is set.
-func (m *Mirror) freshness() State { return m.freshnessAt(time.Now()) }
+func (m *Mirror) freshness() State { return m.freshnessAt(m.deps.Clock.Now()) }
 
+// freshnessAt is freshness at a time of MirrorDeps.Clock.
 func (m *Mirror) freshnessAt(now time.Time) State {
 	if session := m.conn.session.Load(); session != nil && session.beat.Load() != nil {
 		h := value{session: session}
@@ -486,10 +494,18 @@ func (e *entry) touch(now time.Time) {
 	}
 }
 
-// state reports how fresh v is. The last heartbeat of v's session counts as a confirmation, even
-// after that session has ended.
+// stateAt reports how fresh v is, given the result of time.Now.
+func (m *Mirror) stateAt(v *value, now time.Time) State {
+	return v.state(m.deps.Clock.At(now), m.cfg.StaleAfter)
+}
+
+// state reports how fresh v is at a time of MirrorDeps.Clock. The last heartbeat of v's session counts as a
+// confirmation, even after that session has ended.
 func (v *value) state(now time.Time, limit time.Duration) State {
 	age := max(0, now.Sub(v.confirmed()))
+	if !v.learned.IsZero() { // the wall clock may have been behind at the start
+		age = max(age, time.Since(v.learned))
+	}
 	st := State{Index: v.position.Index, Age: age, Stale: age > limit}
 	if v.session != nil {
 		st.Session, st.From = v.session.id, v.session.peer
@@ -506,6 +522,13 @@ func (v *value) confirmed() time.Time {
 		return later(v.asOf, b.asOf)
 	}
 	return v.asOf
+}
+
+// lastKnown returns a value without content or session that has the position and the age of v.
+func (v *value) lastKnown() *value {
+	known := newValue(v.resume(), nil, v.confirmed())
+	known.learned = v.learned
+	return known
 }
 
 func later(a, b time.Time) time.Time {

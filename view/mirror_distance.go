@@ -46,9 +46,10 @@ func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 // holds m.mu.
 func (m *Mirror) waitUntil(e *entry, began time.Time) time.Time {
 	now := time.Now()
-	v := m.verdict(now)
+	at := m.deps.Clock.At(now)
+	v := m.verdict(at)
 	switch {
-	case !v.Lost || v.Current(now):
+	case !v.Lost || v.Current(at):
 		return began.Add(max(m.cfg.Wait, m.distance.allowance()))
 	case m.conn.session.Load() == nil, !m.cfg.Relayed && !m.conn.session.Load().serves:
 		return began

@@ -42,7 +42,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			return absent, nil
 		}
 	}
-	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e, m.cfg.StaleAfter) && !m.mustKeep(e) && m.dropAbsent(e) {
+	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.mustKeep(e) && m.dropAbsent(e) {
 		m.full.outdate(s, m.index.absent)
 		now := time.Now()
 		if m.conn.session.Load() == nil || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
@@ -130,7 +130,7 @@ func (m *Mirror) WaitService(ctx context.Context, name string, min uint64) (*Ser
 		return nil, State{}, err
 	}
 	e.touch(time.Now())
-	return v.service, v.state(time.Now(), m.cfg.StaleAfter), nil
+	return v.service, m.stateAt(v, time.Now()), nil
 }
 
 // Pin keeps a subscription to a service until unpin is called.
@@ -389,7 +389,7 @@ func (m *Mirror) subscribe(e *entry) {
 		m.warnLimit()
 	}
 	now, session := time.Now(), m.conn.session.Load()
-	e.hurried = m.cfg.Relayed && session != nil && session.full && m.verdict(now).Lost
+	e.hurried = m.cfg.Relayed && session != nil && session.full && m.verdict(m.deps.Clock.At(now)).Lost
 	e.renewed.Store(now.UnixNano())
 	e.subscribed.Store(true)
 	m.conn.enqueue(e)

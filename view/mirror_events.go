@@ -28,8 +28,8 @@ const maxNames = 1 << 20
 
 // lacks reports whether a name is known not to exist. This requires an index that is fresh and
 // no older than the name's entry e, if any.
-func (x *nameIndex) lacks(hash uint64, e *entry, limit time.Duration) bool {
-	if x.absent == nil || x.absent.state(time.Now(), limit).Stale {
+func (x *nameIndex) lacks(hash uint64, e *entry) bool {
+	if x.absent == nil || x.entry.mirror.stateAt(x.absent, time.Now()).Stale {
 		return false
 	}
 	if x.hashes.has(hash) {
@@ -44,7 +44,7 @@ func (x *nameIndex) lacks(hash uint64, e *entry, limit time.Duration) bool {
 
 // handle applies an event from the server and returns any entries that exceed the budget. An
 // error ends the session.
-func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
+func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stats.Events++
@@ -52,7 +52,7 @@ func (m *Mirror) handle(session *serverSession, e Event) ([]*entry, error) {
 	if e.Position != (Position{}) && !e.Position.before(m.awaited) {
 		m.awaited = Position{}
 	}
-	asOf := time.Now().Add(-max(0, e.LeaderAge))
+	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
 		m.judgeHeartbeat(session, e.Position, asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
@@ -360,7 +360,7 @@ func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
 		if !same || !e.charged {
 			e.charged = true
 			excess = m.deps.Budget.charge(e, now.weight())
-			m.deps.Saved.Put(now.record(m.cfg.Datacenter, e.subject))
+			m.deps.Saved.Put(m.record(now, e.subject))
 		}
 	}
 	e.wake()

@@ -136,21 +136,20 @@ func (f *fullCopy) set(s Subject, v *value) {
 }
 
 // loadFull reads the saved copy. It is complete only if the versions of its names add up to the saved sum. The caller holds m.mu.
-func (m *Mirror) loadFull(latest time.Time) {
+func (m *Mirror) loadFull() {
 	f := &m.full
 	var proof *Record
 	for _, r := range m.deps.Full.saved.Load(m.cfg.Datacenter) {
-		if r.Learned.After(latest) {
-			r.Learned = latest
-		}
 		if r.Subject.Kind == KindFull {
 			proof = &r
 		} else if v := r.value(); v != nil && r.Subject.Kind.inFull() {
+			m.dateLoaded(v)
 			f.set(r.Subject, v)
 		}
 	}
 	if proof != nil && proof.Changed == f.versions {
 		f.proof, f.whole = newValue(proof.Position, nil, proof.Learned), proof.Changed
+		m.dateLoaded(f.proof)
 		m.noteLoaded(f.proof)
 	}
 	if !m.deps.Full.resize(&f.reserved, f.bytes) {
@@ -162,7 +161,8 @@ func (m *Mirror) loadFull(latest time.Time) {
 func (m *Mirror) saveProof() {
 	if f := &m.full; f.proof != nil {
 		m.deps.Full.saved.Put(Record{
-			Datacenter: m.cfg.Datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.whole, Learned: f.proof.confirmed(),
+			Datacenter: m.cfg.Datacenter, Subject: fullSubject(), Position: f.proof.resume(), Changed: f.whole,
+			Learned: m.deps.Clock.Wall(f.proof.confirmed()),
 		})
 	}
 }
@@ -276,7 +276,7 @@ func (f *fullCopy) nextAsk() (a Ask, ok bool) {
 func (m *Mirror) setFullState(state FullState) {
 	f := &m.full
 	if state != FullCurrent && f.proof != nil && f.proof.session != nil {
-		f.proof = newValue(f.proof.resume(), nil, f.proof.confirmed())
+		f.proof = f.proof.lastKnown()
 		m.saveProof()
 	}
 	if state != f.state {
@@ -383,7 +383,7 @@ func (m *Mirror) changeFull(s Subject, now *value, scrub bool) {
 	if now.absent() {
 		m.deps.Full.saved.Drop(m.cfg.Datacenter, s, scrub)
 	} else {
-		m.deps.Full.saved.Put(now.record(m.cfg.Datacenter, s))
+		m.deps.Full.saved.Put(m.record(now, s))
 	}
 }
 

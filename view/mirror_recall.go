@@ -78,12 +78,13 @@ func (m *Mirror) copied(s Subject) *value {
 // value returns the content of a subject with the latest position at which it is known, or nil.
 func (f *fullCopy) value(s Subject) (v *value) {
 	if f.proof != nil {
-		v = newValue(f.proof.resume(), nil, f.proof.confirmed())
+		v = f.proof.lastKnown()
 	}
 	switch n := f.names[s]; {
 	case n != nil:
 		if v == nil || !v.position.sameLife(n.position) || v.position.before(n.position) {
 			v = newValue(n.position, nil, n.asOf)
+			v.learned = n.learned
 		}
 		v.content, v.changed = n.content, n.changed
 	case v != nil && s.Kind == KindAddress && f.versions == f.whole: // half a transfer could give a state that never existed
@@ -131,7 +132,7 @@ func (m *Mirror) recall(e *entry) {
 		m.cache.mentioned.add(e.subject.hash())
 	}
 	if e.charged {
-		m.deps.Saved.Put(v.record(m.cfg.Datacenter, e.subject))
+		m.deps.Saved.Put(m.record(v, e.subject))
 	}
 	e.wake()
 	m.relayEntry(e)

@@ -50,7 +50,7 @@ func (c *connector) search(ctx context.Context, session *serverSession, others f
 // doubts reports whether the session's names are stale. A new session gets a heartbeat's time to show its position.
 func (c *connector) doubts(session *serverSession) bool {
 	if b := session.beat.Load(); b != nil {
-		return time.Since(b.asOf) > c.m.cfg.StaleAfter
+		return c.m.deps.Clock.Since(b.asOf) > c.m.cfg.StaleAfter
 	}
 	return time.Since(session.opened) > c.askAfter()
 }

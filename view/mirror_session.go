@@ -49,9 +49,9 @@ type connector struct {
 	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
 	send    chan struct{}                 // signals that outbox is not empty; capacity 1
 	seq     uint64
-	heard   bool   // whether the last session received any event; used only by run
-	better  Opener // the server for the next session, if a search has found one; used only by run
-	silent  int    // short sessions that timed out since the last healthy one; used only by run
+	heard   bool         // whether the last session received any event; used only by run
+	better  Opener       // the server for the next session, if a search has found one; used only by run
+	silent  atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
 }
 
 // current reports whether v is kept up to date by the active session.
@@ -168,7 +168,7 @@ func (c *connector) herdTime() time.Duration {
 // contrast, a partition or a hung server delivers nothing at all.
 func (c *connector) recordEnd(err error, lived time.Duration) {
 	if c.heard && lived < shortSession && errors.Is(err, errSilent) {
-		c.silent++
+		c.silent.Add(1)
 	}
 }
 
@@ -182,7 +182,7 @@ func (c *connector) askAfter() time.Duration {
 // fourfold on a lossy network (see recordEnd).
 func (c *connector) silenceLimit() time.Duration {
 	limit := c.m.cfg.Heartbeat + min(2*c.m.cfg.Heartbeat, lateEnd)
-	return min(limit<<min(c.silent, 2), maxSilence)
+	return min(limit<<min(c.silent.Load(), 2), maxSilence)
 }
 
 const (
@@ -200,8 +200,10 @@ func (c *connector) runSession() error {
 	ctx, cancel := context.WithCancelCause(c.m.life)
 	defer cancel(nil)
 	limit := time.AfterFunc(c.m.cfg.Connect, func() { cancel(errConnect) })
+	began := c.m.deps.Clock.Now()
 	s, err := c.open(ctx)
-	if !limit.Stop() && err == nil {
+	opened := c.m.deps.Clock.Now()
+	if late := !limit.Stop() || opened.Sub(began) > c.m.cfg.Connect; late && err == nil { // no timer notices a suspend
 		err = errors.Join(errConnect, s.Close())
 	}
 	if err != nil {
@@ -210,7 +212,7 @@ func (c *connector) runSession() error {
 	session := c.attach(s.Peer())
 	var heard atomic.Int64 // time of the last event, in Unix nanoseconds
 	var wg sync.WaitGroup
-	wg.Go(func() { cancel(c.read(session, s, &heard)) })
+	wg.Go(func() { cancel(c.read(session, s, &heard, arrivals{last: opened})) })
 	wg.Go(func() { cancel(c.write(ctx, session, s)) })
 	if others := s.Peer().Others; others != nil {
 		wg.Go(func() {
@@ -254,7 +256,7 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 			}
 			last, asked, c.heard = at, false, true
 			if last.Sub(began) > longSession || last.Sub(late) > punctualBeats*c.m.cfg.Heartbeat {
-				c.silent = 0
+				c.silent.Store(0)
 			}
 		}
 		switch silence := time.Since(last); {
@@ -278,14 +280,18 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 	}
 }
 
-func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64) error {
+func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64, arrivals arrivals) error {
 	for {
 		e, err := s.Recv()
 		if err != nil {
 			return err
 		}
 		heard.Store(time.Now().UnixNano())
-		excess, err := c.m.handle(session, e)
+		arrived, err := arrivals.date(c.m.deps.Clock.Now(), c.silenceLimit(), c.m.cfg.StaleAfter)
+		if err != nil {
+			return err
+		}
+		excess, err := c.m.handle(session, e, arrived)
 		forget(excess)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ func (m *Mirror) Status() MirrorStatus {
 	m.mu.Lock()
 	refused, behind := m.unserved, m.awaited.Index
 	if last := m.last.Load(); last != nil && m.behind() { // the session's heartbeats confirm none of the names
-		fresh = last.state(time.Now(), m.cfg.StaleAfter)
+		fresh = m.stateAt(last, time.Now())
 	}
 	m.mu.Unlock()
 	st := MirrorStatus{State: m.judged(fresh, nil), Heard: fresh != State{Stale: true}, Refused: refused, Behind: behind}

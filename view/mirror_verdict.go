@@ -20,8 +20,9 @@ type judge struct {
 // openVerdict starts from the verdict of the agent's last run.
 func (m *Mirror) openVerdict() {
 	m.judge.Verdict, m.judge.reported = m.deps.Verdict, m.deps.Verdict.Lost
+	m.judge.LastCurrent = m.deps.Clock.FromWall(m.judge.LastCurrent)
 	if !m.judge.Lost {
-		m.judge.Excuse(time.Now().Add(-steer.StaleAfter))
+		m.judge.Excuse(m.deps.Clock.Now().Add(-steer.StaleAfter))
 	}
 	m.publishJudge()
 }
@@ -50,7 +51,7 @@ func (m *Mirror) lostAt(now time.Time) bool {
 	return j.Lost
 }
 
-// verdict returns the verdict as of now. It needs no timer, because nobody sees it without advancing it. The caller
+// verdict returns the verdict at a time of MirrorDeps.Clock. It needs no timer, because nobody sees it without advancing it. The caller
 // holds m.mu.
 func (m *Mirror) verdict(now time.Time) *steer.Verdict {
 	j := &m.judge
@@ -73,7 +74,7 @@ func (m *Mirror) verdict(now time.Time) *steer.Verdict {
 		m.deps.Logger.Info("a lost datacenter is current again and counts for failover", zap.String("datacenter", m.cfg.Datacenter))
 	}
 	if m.deps.Judged != nil {
-		m.deps.Judged(m.cfg.Datacenter, j.Verdict)
+		m.deps.Judged(m.cfg.Datacenter, steer.Verdict{Lost: j.Lost, LastCurrent: m.deps.Clock.Wall(j.Since())})
 	}
 	return &j.Verdict
 }
@@ -81,7 +82,7 @@ func (m *Mirror) verdict(now time.Time) *steer.Verdict {
 // judgeHeartbeat updates the verdict. A heartbeat confirms the datacenter only in a session that serves names. One
 // without a position comes from a relay that has lost its source, and tells for how long. The caller holds m.mu.
 func (m *Mirror) judgeHeartbeat(session *serverSession, t Position, asOf time.Time) {
-	now := time.Now()
+	now := m.deps.Clock.Now()
 	v := m.verdict(now)
 	switch {
 	case t != Position{} && session.serves && !m.behind():
@@ -104,7 +105,7 @@ func (m *Mirror) judgeEnd(err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Now()
+	now := m.deps.Clock.Now()
 	if m.cfg.Relayed && errors.Is(err, fault.NotFound) {
 		if now.Sub(m.judge.heard) > maxSilence && !m.judge.Lost {
 			m.judge.Excuse(now.Add(-steer.StaleAfter)) // the server may just have started
@@ -122,13 +123,13 @@ func (m *Mirror) judged(st State, v *value) State {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	verdict := m.verdict(time.Now())
+	verdict := m.verdict(m.deps.Clock.Now())
 	st.Lost, st.LastCurrent = verdict.Lost, verdict.LastCurrent
 	if st.LastCurrent.IsZero() { // this agent has only its server's word
 		st.LastCurrent = verdict.Since()
 	}
 	if v != nil && v.position.Cluster != m.history.position.Cluster && m.history.position.Cluster != "" {
-		st.Lost, st.LastCurrent = st.Lost || st.Age >= steer.StaleAfter+m.cfg.LostAfter, time.Now().Add(-st.Age)
+		st.Lost, st.LastCurrent = st.Lost || st.Age >= steer.StaleAfter+m.cfg.LostAfter, m.deps.Clock.Now().Add(-st.Age)
 	}
 	return st
 }

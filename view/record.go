@@ -24,7 +24,7 @@ type Record struct {
 	Subject    Subject
 	Position   Position
 	Changed    uint64              // index of the last change
-	Learned    time.Time           // when the answer was last known to be current
+	Learned    time.Time           // when the answer was last known to be current, by the wall clock
 	Changes    []changefeed.Change // changes that rebuild the content from scratch
 	Zone       *dnszone.Zone       // takes the place of Changes for KindZone
 }
@@ -69,8 +69,11 @@ func (r *Record) value() *value {
 }
 
 // record converts v to its persistent form.
-func (v *value) record(datacenter string, s Subject) Record {
-	r := Record{Datacenter: datacenter, Subject: s, Position: v.position, Changed: v.changed, Learned: v.asOf, Zone: zoneOf(v.document)}
+func (m *Mirror) record(v *value, s Subject) Record {
+	r := Record{
+		Datacenter: m.cfg.Datacenter, Subject: s, Position: v.position, Changed: v.changed,
+		Learned: m.deps.Clock.Wall(v.asOf), Zone: zoneOf(v.document),
+	}
 	if r.Zone == nil {
 		r.Changes = v.changes()
 	}

@@ -92,7 +92,7 @@ func (s *relaySession) Send(a Ask) error {
 	}
 	s.subscriptions[a.Subject] = sub
 	s.mark(sub)
-	if a.Hurry && sub.entry != nil && s.current(sub, time.Now()) == nil && len(s.ends) < maxEnds/2 {
+	if a.Hurry && sub.entry != nil && s.current(sub, m.deps.Clock.Now()) == nil && len(s.ends) < maxEnds/2 {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, Unknown: true})
 	}
 	return nil
@@ -122,7 +122,7 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 	if _, open := m.relaySessions[s]; !open || s.failed != nil {
 		return Event{}, false, time.Time{}, s.cause()
 	}
-	now := time.Now()
+	now := m.deps.Clock.Now()
 	for {
 		if e, ok := s.due(now, beat, s.heartbeat); ok {
 			s.noteSent(e)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/steer"
 )
@@ -23,7 +24,7 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
-	// Confirmed is when the instances were last known to be current.
+	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
 	// NeedsFailover is true if the result is empty or drained only because of zone.PreparedQuery.NoFailover.
 	NeedsFailover bool `cbor:"-"`
@@ -167,9 +168,9 @@ func (a *Answer) behind(cached *Answer) bool {
 }
 
 // witnessed returns the Source.Version that a is known to reflect: the given one, or none if a's server is lagging.
-func (a *Answer) witnessed(version uint64) uint64 {
+func (a *Answer) witnessed(clock boottime.Clock, version uint64) uint64 {
 	const lagging = 100 * time.Millisecond // a follower hears from its leader at least this often
-	if !a.Confirmed.IsZero() && time.Since(a.Confirmed) > lagging {
+	if !a.Confirmed.IsZero() && clock.Since(a.Confirmed) > lagging {
 		return 0
 	}
 	return version

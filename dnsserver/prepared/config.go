@@ -1,19 +1,24 @@
 package prepared
 
-import "time"
+import (
+	"time"
+
+	"consul.internal/internal/boottime"
+)
 
 // Config sets the size limits and timeouts of a Cache.
 type Config struct {
-	Names        int           // maximum number of results
-	Instances    int           // maximum number of instances in all results
-	Watched      int           // maximum number of watched results
-	Idle         time.Duration // how long an unused result stays watched
-	FetchTimeout time.Duration // how long a DNS query waits for servers that are near
-	FarTimeout   time.Duration // the same if the answer comes from far away
-	RunTimeout   time.Duration // how long an execution may go on in the background
-	Running      int           // maximum number of executions in the background
-	RetryAfter   time.Duration // how long to serve the cached result after a failure before retrying
-	MinInterval  time.Duration // minimum interval between updates of a watched result
+	Names        int            // maximum number of results
+	Instances    int            // maximum number of instances in all results
+	Watched      int            // maximum number of watched results
+	Idle         time.Duration  // how long an unused result stays watched
+	FetchTimeout time.Duration  // how long a DNS query waits for servers that are near
+	FarTimeout   time.Duration  // the same if the answer comes from far away
+	RunTimeout   time.Duration  // how long an execution may go on in the background
+	Running      int            // maximum number of executions in the background
+	RetryAfter   time.Duration  // how long to serve the cached result after a failure before retrying
+	MinInterval  time.Duration  // minimum interval between updates of a watched result
+	Clock        boottime.Clock // measures the ages of results; optional
 	// AwaitsRestore, if non-nil, reports whether the current servers may have replaced the given
 	// cluster without restoring its data yet. If so, that cluster's results are served as stale.
 	AwaitsRestore func(cluster string) bool
@@ -27,6 +32,7 @@ type Source struct {
 	Current bool   // the datacenter is reachable and has a leader
 	Far     bool   // a call there takes longer than FetchTimeout allows for
 	Local   bool   // the query is executed in this process, without waiting for another machine
+	Session uint64 // see view.State
 	Version uint64 // changes with the service and with the view's server; a watch that has not followed is in doubt
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/steer"
 )
@@ -15,21 +16,21 @@ import (
 // Otherwise Execute runs the query. If that fails or is slow, it falls back to the cached result,
 // and a slow run finishes in the background. It can be used as a zone.Execute.
 func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Result, error) {
-	k := key{ask.Datacenter, ask.Name}
+	k, clock := key{ask.Datacenter, ask.Name}, c.cfg.Clock
 	old, generation := c.get(k)
-	r := &run{ask: ask, key: k, generation: generation, began: time.Now(), done: make(chan struct{}), failsOver: make(chan struct{})}
+	r := &run{ask: ask, key: k, generation: generation, began: clock.Now(), done: make(chan struct{}), failsOver: make(chan struct{})}
 	var source Source
 	if old == nil {
 		source = c.cfg.source(k.datacenter, "")
 	} else {
 		source = c.cfg.source(k.datacenter, old.answer.Service)
 		switch {
-		case old.watch != nil && (source.Version == old.version || old.recent()):
+		case old.watch != nil && (source.Version == old.version || old.recent(clock)):
 			return old.result(!source.Current), nil
 		case time.Since(old.failed) < c.cfg.RetryAfter:
 			return old.result(true), nil
 		case old.overdue > 0 && (source.Version == old.version || !source.Current):
-			return old.result(!old.keepsUp()), nil
+			return old.result(!old.keepsUp(clock)), nil
 		}
 		r.version = source.Version
 	}
@@ -43,7 +44,7 @@ func (c *Cache) Execute(ctx context.Context, ask zone.PreparedQuery) (zone.Resul
 	}
 	switch {
 	case abandoned && old != nil && !outdated:
-		return old.result(!old.keepsUp()), nil
+		return old.result(!old.keepsUp(clock)), nil
 	case abandoned:
 		return zone.Result{},
 			fault.Newf(fault.Unavailable, "prepared query %q has no cached result, and no server has answered in time", ask.Name)
@@ -64,7 +65,7 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 		case <-failsOver:
 			continue
 		case <-r.done:
-		case <-time.After(limit - time.Since(r.began)):
+		case <-time.After(limit - c.cfg.Clock.Since(r.began)):
 		case <-ctx.Done():
 		}
 		return
@@ -72,12 +73,12 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 }
 
 // recent reports whether the answer was confirmed so lately that it is not stale.
-func (e *entry) recent() bool {
-	return time.Since(e.asOf) <= steer.StaleAfter && (e.answer.Confirmed.IsZero() || time.Since(e.answer.Confirmed) <= steer.StaleAfter)
+func (e *entry) recent(clock boottime.Clock) bool {
+	return clock.Since(e.asOf) <= steer.StaleAfter && (e.answer.Confirmed.IsZero() || clock.Since(e.answer.Confirmed) <= steer.StaleAfter)
 }
 
 // keepsUp reports whether the servers are merely slow: the answer is recent, and it came late too.
-func (e *entry) keepsUp() bool { return e.late && e.recent() }
+func (e *entry) keepsUp(clock boottime.Clock) bool { return e.late && e.recent(clock) }
 
 // result returns the cached result, shuffled unless its order is significant.
 func (e *entry) result(stale bool) zone.Result {
@@ -204,7 +205,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		r.result = zone.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
 	case err == nil && !gone(a, err) && r.generation == c.generation: // empty results would let templates fill the cache
 		e = c.set(r.key, a)
-		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(r.version), r.abandoned
+		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned
 		c.rewatch(e, r.ask)
 	}
 }

@@ -67,7 +67,7 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 			continue
 		}
 		if at := list[i].Confirmed; at > 0 {
-			list[i].Answer.Confirmed = time.UnixMilli(at)
+			list[i].Answer.Confirmed = c.cfg.Clock.FromWall(time.UnixMilli(at))
 		}
 		c.set(key{list[i].Datacenter, list[i].Name}, list[i].Answer)
 	}
@@ -134,7 +134,7 @@ func (c *Cache) write(path string) error {
 	all := make([]saved, 0, len(c.entries))
 	for el := c.lru.Front(); el != nil; el = el.Next() {
 		e := el.Value.(*entry)
-		all = append(all, saved{e.datacenter, e.name, c.owner, e.answer, max(0, e.answer.Confirmed.UnixMilli())})
+		all = append(all, saved{e.datacenter, e.name, c.owner, e.answer, max(0, c.cfg.Clock.Wall(e.answer.Confirmed).UnixMilli())})
 	}
 	c.mu.Unlock()
 	raw, err := cbor.Marshal(all)

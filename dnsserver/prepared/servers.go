@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/zone"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -24,14 +25,15 @@ type Servers struct {
 	Caller           rpc.Caller
 	Token            func() string // returns the DNS token
 	Views            zone.Source
-	Mirror           *view.Mirror // the own datacenter's names on a client agent; nil on a server
-	AsksPrimary      func() bool  // this datacenter may have to ask the primary for a token; optional
+	Mirror           *view.Mirror   // the own datacenter's names on a client agent; nil on a server
+	Clock            boottime.Clock // optional
+	AsksPrimary      func() bool    // this datacenter may have to ask the primary for a token; optional
 }
 
 // NewCache returns a Cache with the default limits that gets its results from q.
 func (q *Servers) NewCache() *Cache {
 	cfg := DefaultConfig()
-	cfg.Source = q.source
+	cfg.Source, cfg.Clock = q.source, q.Clock
 	if q.Mirror != nil {
 		cfg.AwaitsRestore = q.Mirror.AwaitsRestore
 	}
@@ -46,7 +48,8 @@ func (q *Servers) source(datacenter, service string) Source {
 	remote := datacenter != "" && !catalog.EqualFold(datacenter, q.Datacenter)
 	s := Source{
 		Current: err == nil && !st.Stale, Far: remote || q.Mirror != nil && q.Mirror.Far(),
-		Local: !remote && q.Mirror == nil && (q.AsksPrimary == nil || !q.AsksPrimary()), Version: st.Session,
+		Local:   !remote && q.Mirror == nil && (q.AsksPrimary == nil || !q.AsksPrimary()),
+		Session: st.Session, Version: st.Session,
 	}
 	if service == "" {
 		return s
@@ -99,7 +102,7 @@ func (q *Servers) fetch(ctx context.Context, ask zone.PreparedQuery, after uint6
 	a := Answer{
 		Result: zone.Result{Service: out.Service, Datacenter: out.Datacenter, Instances: out.Instances, Stale: stale, Reasons: out.Reasons},
 		Index:  out.Index, Sorted: out.Sorted, Lasts: elsewhere && !out.Varies && out.Failovers == 0 && !stale,
-		NeedsFailover: out.NeedsFailover, Confirmed: time.Now().Add(-cmp.Or(out.DataAge, out.LastContact)), Unknown: out.Unknown,
+		NeedsFailover: out.NeedsFailover, Confirmed: q.Clock.Now().Add(-cmp.Or(out.DataAge, out.LastContact)), Unknown: out.Unknown,
 	}
 	if q.Mirror != nil {
 		a.Cluster = q.Mirror.Cluster()

@@ -24,8 +24,16 @@ func (c *Cache) rewatch(e *entry, ask zone.PreparedQuery) {
 	c.wg.Go(func() {
 		defer cancel()
 		for {
+			began, before := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, "")
 			a, err := c.fetch(ctx, ask, index)
-			if !c.update(e, w, a, err, c.cfg.source(ask.Datacenter, service).Version) {
+			asOf, after := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, service)
+			// The reply may have waited while this agent was frozen. The view is stale after that, and then has another session.
+			if after.Session != before.Session {
+				asOf, after.Version = began, 0
+			} else if !after.Current {
+				asOf = began
+			}
+			if !c.update(e, w, a, err, asOf, after.Version) {
 				return
 			}
 			index, service = a.Index, a.Service
@@ -45,7 +53,7 @@ func (c *Cache) unwatch(e *entry) {
 
 // update stores the result of a blocking query and reports whether to continue. A watch stops if
 // the query is no longer used, fails, or has a result that depends on the client.
-func (c *Cache) update(e *entry, w *watch, a Answer, err error, version uint64) bool {
+func (c *Cache) update(e *entry, w *watch, a Answer, err error, asOf time.Time, version uint64) bool {
 	lost := gone(a, err)
 	kept := lost && c.keeps(e.key)
 	c.mu.Lock()
@@ -58,7 +66,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, version uint64) 
 		c.empty(e.key, a)
 	case err == nil:
 		c.set(e.key, a)
-		e.asOf, e.version = time.Now(), a.witnessed(version)
+		e.asOf, e.version = asOf, a.witnessed(c.cfg.Clock, version)
 		if a.Lasts && time.Since(e.used) < c.cfg.Idle && c.ctx.Err() == nil {
 			return true
 		}

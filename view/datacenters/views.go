@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
@@ -58,6 +59,7 @@ type Deps struct {
 	// past the given index. It is required for prefix patterns in Config.Prefetch.
 	Services func(ctx context.Context, datacenter, token string, after uint64) (names []string, index uint64, err error)
 	Logger   *zap.Logger
+	Clock    boottime.Clock // see view.MirrorDeps
 	// Refused is passed to the mirrors; see view.MirrorDeps.
 	Refused func(datacenter string, err error) error
 	// Members returns the number of agents that subscribe at the same servers; see view.MirrorDeps. Optional.
@@ -285,7 +287,7 @@ func (w *Views) add(dc string) error {
 	}
 	deps := view.MirrorDeps{
 		Source: w.deps.Source, Budget: w.deps.Budget, Saved: w.deps.Saved, Logger: w.deps.Logger, Refused: w.deps.Refused,
-		Full: w.deps.Full, Members: w.deps.Members, Removed: w.dropRemoved,
+		Full: w.deps.Full, Members: w.deps.Members, Removed: w.dropRemoved, Clock: w.deps.Clock,
 	}
 	deps.Own, _ = w.deps.Own.(*view.Mirror) // nil on a server
 	if v := w.deps.Verdicts; v != nil {

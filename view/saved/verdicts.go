@@ -47,9 +47,6 @@ func (s *Verdicts) Get(datacenter string) steer.Verdict {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, lost := s.lost[datacenter]
-	if now := time.Now(); last.After(now) { // the clock was set back
-		last = now
-	}
 	return steer.Verdict{Lost: lost, LastCurrent: last}
 }
 
