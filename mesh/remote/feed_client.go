@@ -209,6 +209,9 @@ func (a *answer) complete(previous []*catalog.Instance) bool {
 }
 
 func (f *Feed) answerCall(ctx context.Context, name string, decode func(any) error) (any, error) {
+	if name == methodPing {
+		return true, nil
+	}
 	if name != methodQuery {
 		return nil, unknownMethod(name)
 	}

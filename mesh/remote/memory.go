@@ -15,6 +15,7 @@ import (
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/steer"
 	"consul.internal/view"
 )
 
@@ -26,10 +27,12 @@ var errAway = fault.Newf(fault.Unavailable, "the agent is away, and the proxy ha
 // memory holds the agent's last answers, and asks for those that it lacks.
 type memory struct {
 	changed func(key) // called after an answer has changed; it must not block
+	contact contact
 
-	mu      sync.RWMutex
-	entries map[key]*entry
-	agent   *session // nil while the agent is away
+	mu        sync.RWMutex
+	entries   map[key]*entry
+	agent     *session  // nil while the agent is away
+	connected time.Time // when agent was set
 }
 
 type entry struct {
@@ -46,6 +49,8 @@ type value struct {
 	err      error
 	service  *view.Service
 	identity proxy.Identity
+	asked    time.Time // when the session that brought the answer began
+	kept     time.Time // the last confirmation of an answer that a loading agent has not replaced; otherwise zero
 }
 
 func valueOf(a *answer) *value {
@@ -123,7 +128,7 @@ func (m *memory) add(k key) (_ *entry, agent *session, added bool) {
 // put takes an answer of the agent. It reports false if the answer is malformed. Calls must not overlap.
 func (m *memory) put(a *answer) bool {
 	m.mu.RLock()
-	e := m.entries[a.Key]
+	e, connected := m.entries[a.Key], m.connected
 	m.mu.RUnlock()
 	if e == nil {
 		return true
@@ -134,9 +139,18 @@ func (m *memory) put(a *answer) bool {
 	e.previous, a.Kept = a.Instances, nil
 	old := e.value.Load()
 	if old != nil && (reflect.DeepEqual(old.answer, a) || a.Loading && old.err == nil) {
+		same := *old
+		if !a.Loading {
+			same.asked, same.kept = connected, time.Time{}
+		} else if same.kept.IsZero() {
+			same.kept = m.confirmed(old)
+		}
+		e.value.Store(&same)
 		return true
 	}
-	if e.value.Store(valueOf(a)); old == nil {
+	v := valueOf(a)
+	v.asked = connected
+	if e.value.Store(v); old == nil {
 		close(e.arrived)
 	}
 	m.changed(a.Key)
@@ -147,7 +161,7 @@ func (m *memory) put(a *answer) bool {
 func (m *memory) connect(s *session) (all []key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.agent = s
+	m.agent, m.connected = s, m.contact.clock.Now()
 	for k := range m.entries {
 		all = append(all, k)
 	}
@@ -178,7 +192,9 @@ func (m *memory) answers() (all []*answer) {
 	defer m.mu.RUnlock()
 	for _, e := range m.entries {
 		if v := e.value.Load(); v != nil {
-			all = append(all, v.answer)
+			aged := *v.answer
+			aged.State = m.state(v)
+			all = append(all, &aged)
 		}
 	}
 	return all
@@ -191,13 +207,34 @@ func (m *memory) restore(all []*answer) {
 	}
 }
 
+// confirmed returns the latest time at which v is known to have been the agent's answer.
+func (m *memory) confirmed(v *value) time.Time {
+	last := m.contact.last()
+	switch {
+	case !v.kept.IsZero():
+		return v.kept
+	case v.asked.After(last):
+		return v.asked
+	}
+	return last
+}
+
+// state returns the State of v, which ages while the agent does not keep v up to date.
+func (m *memory) state(v *value) view.State {
+	st := v.State
+	if silence := m.contact.clock.Since(m.confirmed(v)); silence > steer.StaleAfter {
+		st.Stale, st.Age = true, st.Age+silence
+	}
+	return st
+}
+
 // Endpoints implements proxy.AgentSource.Names.
 func (m *memory) Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
 	v, err := m.get(ctx, key{Datacenter: datacenter, Subject: view.EndpointsSubject(service)})
 	if err != nil {
 		return nil, view.State{}, err
 	}
-	return v.service, v.State, v.err
+	return v.service, m.state(v), v.err
 }
 
 // Document implements proxy.AgentSource.Names.
@@ -206,7 +243,7 @@ func (m *memory) Document(ctx context.Context, datacenter string, s view.Subject
 	if err != nil {
 		return nil, view.State{}, err
 	}
-	return v.Document, v.State, v.err
+	return v.Document, m.state(v), v.err
 }
 
 // source is the proxy.Source of a Process. In place of an ACL token it gets the ID of a sidecar.

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
 	"consul.internal/internal/version"
@@ -37,6 +38,7 @@ type Config struct {
 type Deps struct {
 	Log      *zap.Logger
 	SetLevel func(zapcore.Level) // called with the agent's log level
+	Clock    boottime.Clock      // measures how long the agent is silent; optional
 	// Replace asks for a successor. It is called when the agent's proxy.Config has changed, which a proxy cannot follow.
 	Replace func()
 }
@@ -73,6 +75,7 @@ func New(cfg Config, deps Deps) *Process {
 	p.metrics = metrics.New(metrics.Config{Filter: metrics.Filter{Default: true}})
 	p.life, p.end = context.WithCancel(context.Background())
 	p.memory.entries, p.memory.changed = map[key]*entry{}, p.answered
+	p.memory.contact.begin(deps.Clock)
 	return p
 }
 
@@ -214,6 +217,9 @@ func (p *Process) talk(s *session) error {
 				p.memory.forget(s)
 			}
 		}
+	})
+	s.wg.Go(func() {
+		p.memory.contact.follow(s.life, func(ctx context.Context) { _ = s.call(ctx, methodPing, true, new(bool)) })
 	})
 	return s.run(p.answerCall, func(m *message) {
 		if m.Answer != nil && !p.memory.put(m.Answer) {

@@ -117,6 +117,7 @@ type call struct {
 const (
 	methodStatus  = "status"  // to a Process
 	methodExplain = "explain" // to a Process
+	methodPing    = "ping"    // to the agent; the error of a release without it is a reply too
 	methodQuery   = "query"   // to the agent
 )
 

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/logx"
 	"consul.internal/mesh/remote"
 )
@@ -71,7 +72,7 @@ func work(cfg remote.Config, log *logx.Logger) error {
 	defer stop()
 	supervisor := os.NewFile(supervisorFile, "supervisor")
 	p := remote.New(cfg, remote.Deps{
-		Log: log.With(zap.Int("pid", os.Getpid())), SetLevel: log.Level.SetLevel,
+		Log: log.With(zap.Int("pid", os.Getpid())), SetLevel: log.Level.SetLevel, Clock: boottime.System(),
 		Replace: func() { _, _ = supervisor.Write([]byte{sayReplace}) },
 	})
 	defer p.Close()
