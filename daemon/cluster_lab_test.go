@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -55,6 +56,7 @@ type labNode struct {
 	d      *daemon.Daemon         // nil while the agent is down
 	logs   *observer.ObservedLogs // entries since the last start
 	end    sync.WaitGroup         // killed agents that are still closing
+	power  harness.Suspender
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -168,7 +170,7 @@ func (c *cluster) start(n *labNode) error {
 		core = zapcore.NewTee(core, c.core)
 	}
 	n.logs = logs
-	d, err := daemon.New(settings, daemon.Options{Logger: zap.New(core).Named(n.key), Network: host, Lookup: c.lookup})
+	d, err := daemon.New(settings, daemon.Options{Logger: zap.New(core).Named(n.key), Network: host, Lookup: c.lookup, Clock: n.power.Clock})
 	if err != nil {
 		return err
 	}
