@@ -245,6 +245,7 @@ const minRejoinAge = 6 * time.Hour
 func (r *resolver) raft(s *Settings) store.Config {
 	f := r.f
 	c := store.DefaultConfig()
+	c.Datacenter, c.PrimaryDatacenter = s.Node.Datacenter, s.Node.PrimaryDatacenter
 	c.Autopilot = r.autopilot()
 	if !r.dev {
 		c.DataDir = s.Paths.DataDir

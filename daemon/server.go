@@ -111,6 +111,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.store.RunLeader(d.srv.EnableVirtual)
 	d.store.RunLeader(d.srv.AdoptNodes)
 	d.store.RunLeader(d.srv.EndDrains)
+	d.store.RunLeader(d.srv.JumpSerials)
 	d.store.RunLeader(d.srv.RunCheckers)
 	d.store.RunLeader(d.srv.ReapTokens)
 	d.store.RunLeader(d.srv.ReapBlocks)

@@ -27,6 +27,7 @@ import (
 type fast struct {
 	source     view.Cacheable
 	versions   *fastpath.Versions
+	defaults   []byte    // catalog.AllServices, for lookups without an allocation
 	responders sync.Pool // pool of *responder for unbatched queries
 
 	// datacenters maps Dependency.Source to a datacenter name. Index 0 is the local datacenter,
@@ -93,6 +94,7 @@ func newFast(src zone.Source, clock boottime.Clock) *fast {
 		return nil
 	}
 	f := &fast{source: cacheable, versions: fastpath.NewVersions(), noWait: view.NoWait(), clock: clock, start: clock.Now()}
+	f.defaults = []byte(catalog.AllServices)
 	f.guesses = rate.NewLimiter(guessesPerSecond, 10*guessesPerSecond)
 	f.replies.New = func() any { return &fastpath.Reply{} }
 	f.datacenters.Store(&[]string{""})

@@ -62,13 +62,13 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s != unnamed {
+	if s != unnamed && s != view.ServiceSubject(catalog.AllServices) { // the policy "*" is there for any made-up name
 		r.lookups++
+		r.found = r.found || v != nil
 	}
 	if s.Kind == view.KindNode {
 		r.nodes++
 	}
-	r.found = r.found || v != nil
 	if errors.Is(err, view.ErrWouldWait) {
 		// The answer is packed only if it does not depend on this lookup.
 		r.waited, r.unusable = true, r.unusable || s.Kind != view.KindService

@@ -172,7 +172,8 @@ func (c *responder) lacks(q *fastpath.Query) bool {
 	if node {
 		kind = view.KindNode
 	}
-	return ok && c.s.fast.source.Lacks("", kind, label)
+	// With Everywhere, the policy "*" leads a missing service to other datacenters.
+	return ok && c.s.fast.source.Lacks("", kind, label) && (node || c.s.fast.source.Lacks("", kind, c.s.fast.defaults))
 }
 
 // refresh repacks an outdated answer from in-memory data, and returns what packedEntry does. The entry is nil if the query must

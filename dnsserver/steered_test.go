@@ -254,6 +254,21 @@ func TestFastDrainEnds(t *testing.T) {
 	}
 }
 
+func TestFastEverywhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFederation(t, nil)
+		f.set("dc1", instanceAt("other", "10.1.0.1", catalog.Passing))
+		f.set("dc2", instanceAt("shop", "10.2.0.1", catalog.Passing))
+		f.wantCourse(shop, 3*time.Second, "NXDOMAIN")
+		policy := &catalog.Policy{Failover: []string{"dc2"}, DefaultFailover: true, Everywhere: true}
+		f.rules("dc1", &catalog.Resolver{Service: catalog.AllServices, Policy: policy})
+		f.wantCourse(shop, 3*time.Second, "10.2.0.1")
+		f.wantNarrowed(map[string]string{"none.service A": "NXDOMAIN"})
+		f.apply("dc1", changefeed.Change{Op: changefeed.ResolverGone, Resolver: &catalog.Resolver{Service: catalog.AllServices}})
+		f.wantCourse(shop, 3*time.Second, "NXDOMAIN")
+	})
+}
+
 func TestFastPolicyMaxStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFederation(t, nil)

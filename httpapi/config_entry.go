@@ -43,7 +43,7 @@ func (a configHandlers) write(w http.ResponseWriter, r *http.Request) (any, erro
 	if in.CAS, err = cas(r); err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in)
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in.Guarded())
 	if err != nil {
 		return nil, edge.Remote(configentry.ExplainOldServer(err))
 	}

@@ -25,6 +25,29 @@ type ConfigApplyRequest struct {
 	Forwarded bool
 	// Restore keeps the IDs of intentions. It needs acl:write.
 	Restore bool `cbor:",omitempty"`
+	// Newer takes the place of Put in a request from Guarded.
+	Newer *configentry.Entry `cbor:",omitempty"`
+}
+
+// Guarded returns the request in a form that a server of release 0.3.0 refuses, if that server would drop a field of the entry and
+// write the rest. It sees the deletion of an unknown kind.
+func (r *ConfigApplyRequest) Guarded() *ConfigApplyRequest {
+	if !r.Put.Everywhere() {
+		return r
+	}
+	out := *r
+	out.Put, out.Newer, out.Kind, out.Name = nil, r.Put, configentry.NewerPolicy, ""
+	return &out
+}
+
+// Unguarded is the inverse of Guarded.
+func (r *ConfigApplyRequest) Unguarded() *ConfigApplyRequest {
+	if r.Newer == nil {
+		return r
+	}
+	out := *r
+	out.Put, out.Newer, out.Kind = r.Newer, nil, ""
+	return &out
 }
 
 // ConfigApplyReply reports whether the write was applied. Done is false if the CAS check failed.

@@ -27,6 +27,10 @@ type ZoneApplyRequest struct {
 	CAS      *uint64           // the ModifyIndex that the zone must have; 0 means that it must not exist
 	Changes  []dnszone.Change
 
+	// Restore says that the records come from a backup; see dnszone.Editor.Restore. The zone then gets at least the Serial.
+	Restore bool   `cbor:",omitempty"`
+	Serial  uint32 `cbor:",omitempty"`
+
 	// A write that is too large for one request comes in parts with the same Upload, an ID that the caller has made up. Parts
 	// count from 0. Those with More only add their Changes, which the leader keeps in memory.
 	Upload string

@@ -42,7 +42,7 @@ haproxy) debian haproxy ;;
 external) debian postgresql ;;
 steering) debian dnsmasq-base unbound nodejs ;;
 federation) debian bind9-dnsutils tinyproxy-bin nftables e2fsprogs strace ;;
-records) debian bind9 bind9-dnsutils ;;
+records) debian bind9 bind9-dnsutils knot ;;
 updates) debian bind9 bind9-dnsutils knot-dnsutils certbot python3-certbot-dns-rfc2136 pebble kea-dhcp-ddns-server ;;
 kubernetes)
 	debian openssl

@@ -28,12 +28,16 @@ func handleConfigEntries(s *Server, c configOps) {
 
 // apply writes or deletes a config entry in the primary datacenter.
 func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
+	in = in.Unguarded()
 	if s.primary() != s.cfg.Datacenter {
-		there := *in
+		there := *in.Guarded()
 		there.Datacenter, there.Forwarded = s.primary(), true
 		out, err := forwardWrite(ctx, s.Server, in.Target, in.Forwarded, rpc.ConfigApply, &there)
 		if err == nil && out.Done && isPolicy(in.Put) {
 			s.outdatedAgents(&out.Warnings, "traffic policies") // the primary knows only its own
+			if in.Put.Everywhere() {
+				s.agentsBelow(&out.Warnings, fsm.ContinuityLevel, "Everywhere")
+			}
 		}
 		return out, err
 	}
@@ -78,6 +82,9 @@ func (s configOps) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.
 	}
 	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
 		return nil, err
+	}
+	if err := s.admitEverywhere(in.Put); err != nil {
+		return nil, cmp.Or(s.verifyLeader(ctx), err)
 	}
 	_, replaced := s.store.State().ConfigEntries().Get(nil, kind, name)
 	if in.Put != nil && replaced == nil && !in.Restore {
@@ -127,6 +134,8 @@ func (s configOps) warnings(e *configentry.Entry) warning.List {
 		s.outdatedWarning(&list, "traffic policies")
 	}
 	switch {
+	case e.Everywhere():
+		s.agentsBelow(&list, fsm.ContinuityLevel, "Everywhere")
 	case e.Active:
 		s.outdatedWarning(&list, "splitters, PrioritizeByLocality and LoadBalancer")
 	case e.Waits():

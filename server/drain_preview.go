@@ -11,10 +11,13 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/compact"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
 	"consul.internal/steer"
+	"consul.internal/store/fsm"
 	"consul.internal/view"
 	"consul.internal/view/resolve"
 )
@@ -57,7 +60,27 @@ func (s drainOps) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.Drain
 			p.Services = append(p.Services, e)
 		}
 	}
-	return &rpc.DrainPreviewReply{Preview: p, Warnings: s.warnings(d)}, nil
+	warnings := s.warnings(d)
+	s.warnOfVanishing(&warnings, effects)
+	return &rpc.DrainPreviewReply{Preview: p, Warnings: warnings}, nil
+}
+
+// warnOfVanishing warns if a name that the drain empties has only the Failover of "*", which needs an instance or the drain.
+func (s drainOps) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
+	entries := s.store.State().ConfigEntries().Set()
+	vanishes := func(e catalog.DrainEffect) bool {
+		p, resolver := configentry.PolicyOf(entries.Get, e.Service), entries.Get(configentry.KindServiceResolver, e.Service)
+		return e.Keeps == 0 && p != nil && p.DefaultFailover && !p.Own && !p.Everywhere && (resolver == nil || !resolver.AffectsDNS())
+	}
+	switch {
+	case !slices.ContainsFunc(effects, vanishes):
+	case s.store.RequireLevel(fsm.ContinuityLevel) != nil:
+		to.Addf("drain: the names of services whose agents are stopped will vanish at once, because a server of %s runs an earlier "+
+			"release; upgrade it first, or give these services a traffic-policy of their own", s.cfg.Datacenter)
+	default:
+		to.Addf("drain: the names of services whose agents are stopped will vanish when the drain ends; " +
+			`to keep them, set Everywhere = true in the traffic-policy "*"`)
+	}
 }
 
 // effects counts the healthy instances of each service that loses one to d. Those that keep the fewest come first.

@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
+	"consul.internal/model/configentry"
 	"consul.internal/store/fsm"
 )
 
@@ -25,10 +26,15 @@ func (s *Server) outdatedWarning(to *warning.List, what string) {
 
 // outdatedAgents is the part of outdatedWarning that concerns this datacenter.
 func (s *Server) outdatedAgents(to *warning.List, what string) {
+	s.agentsBelow(to, fsm.SteeringLevel, what)
+}
+
+// agentsBelow adds a warning about the client agents that ignore something, because they lack a command level.
+func (s *Server) agentsBelow(to *warning.List, level uint16, what string) {
 	if s.deps.Outdated == nil {
 		return
 	}
-	if agents, _ := s.deps.Outdated(fsm.SteeringLevel); len(agents) > 0 {
+	if agents, _ := s.deps.Outdated(int(level)); len(agents) > 0 {
 		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
 			s.cfg.Datacenter, what, someOf(agents))
 	}
@@ -46,13 +52,26 @@ func someOf(names []string) string {
 // requireZoneLevel returns an error until the servers of all datacenters know DNS zones. The argument names what is refused.
 // A server that is down counts with the level that it had last.
 func (s *Server) requireZoneLevel(what string) error {
-	if err := s.store.RequireLevel(fsm.ZoneLevel); err != nil {
-		return fmt.Errorf("%s need release 0.3.0 on all servers: %w", what, err)
+	return s.requireLevelOfAll(fsm.ZoneLevel, "0.3.0", what)
+}
+
+// admitEverywhere returns an error if an entry, which may be nil, has Everywhere and a server of any datacenter would drop that field.
+func (s *Server) admitEverywhere(e *configentry.Entry) error {
+	if !e.Everywhere() {
+		return nil
+	}
+	return s.requireLevelOfAll(fsm.ContinuityLevel, "0.4.0", "traffic policies with Everywhere")
+}
+
+// requireLevelOfAll returns an error until the servers of all datacenters have the command level of a release.
+func (s *Server) requireLevelOfAll(level uint16, release, what string) error {
+	if err := s.store.RequireLevel(level); err != nil {
+		return fmt.Errorf("%s need release %s on all servers: %w", what, release, err)
 	}
 	var outdated []string
 	for _, servers := range s.remoteDatacenters() {
 		for _, sv := range servers {
-			if max(sv.Level, sv.LastLevel) < fsm.ZoneLevel {
+			if max(sv.Level, sv.LastLevel) < int(level) {
 				outdated = append(outdated, sv.Name)
 			}
 		}
@@ -61,6 +80,6 @@ func (s *Server) requireZoneLevel(what string) error {
 		return nil
 	}
 	slices.Sort(outdated)
-	return fault.Newf(fault.Conflict, "%s need release 0.3.0 on the servers of all datacenters: upgrade %s first, "+
-		"or remove those that are gone for good with \"consul force-leave -wan\"", what, someOf(outdated))
+	return fault.Newf(fault.Conflict, "%s need release %s on the servers of all datacenters: upgrade %s first, "+
+		"or remove those that are gone for good with \"consul force-leave -wan\"", what, release, someOf(outdated))
 }

@@ -19,12 +19,19 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
+	"consul.internal/store/fsm"
 )
 
 const webPolicy = `{"Kind":"traffic-policy","Name":"web","Weighted":false,"Failover":[],"Warmup":"30s"}`
 
 // besideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
 func besideOldServer(t *testing.T, as server.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
+	t.Helper()
+	return besideServerOf(t, fsm.MeshLevel, as, deps)
+}
+
+// besideServerOf is besideOldServer for any command level.
+func besideServerOf(t *testing.T, level uint16, as server.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
 	t.Helper()
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
@@ -35,7 +42,7 @@ func besideOldServer(t *testing.T, as server.Config, deps server.Deps) (s *serve
 		if !old.Load() {
 			return nil
 		}
-		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: 3}}
+		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: level}}
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -159,4 +166,91 @@ func TestWarningsOfLegs(t *testing.T) {
 	if len(got) != 1 || !strings.Contains(fmt.Sprint(got), `has no subset "v1"`) {
 		t.Errorf("after the deletion: %q", got)
 	}
+}
+
+func TestEverywhereWaitsForUpgrade(t *testing.T) {
+	const policy = `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`
+	wantRefusal := func(t *testing.T, s rpc.Caller, text string, kind fault.Kind, want string) {
+		t.Helper()
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, text)})
+		if !errors.Is(err, kind) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var remote atomic.Int64
+		remote.Store(fsm.ZoneLevel)
+		primary, original, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc1"}, server.Deps{
+			Remote: new(zoneLink), Datacenters: threeDatacenters{},
+			RemoteServers: func() []server.RemoteServer {
+				return []server.RemoteServer{{Name: "s.dc2", Datacenter: "dc2", Level: int(remote.Load())}}
+			},
+		})
+		wantRefusal(t, primary, policy, fault.Conflict, "server old runs an earlier release")
+		upgrade()
+		wantRefusal(t, primary, policy, fault.Conflict, "upgrade s.dc2 first")
+		remote.Store(fsm.Level)
+		wantRefusal(t, primary, strings.Replace(policy, "*", "web", 1), fault.Invalid, `only in the policy "*"`)
+		do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, policy)})
+
+		s, st, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc3", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		background(t, s.ReplicateConfig)
+		copied := func(st *store.Store) *configentry.Entry {
+			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
+		}
+		if time.Sleep(time.Minute); !copied(st).Leads() || copied(st).Everywhere() || !s.Replications()[0].Current {
+			t.Errorf("a datacenter that has joined with an old server has %+v", copied(st))
+		}
+		upgrade()
+		if time.Sleep(time.Minute); !copied(original).Same(copied(st)) {
+			t.Errorf("after its upgrade it has %+v", copied(st))
+		}
+	})
+}
+
+func TestDrainBesideOldServerWarns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, upgrade := besideServerOf(t, fsm.ZoneLevel, server.Config{Datacenter: "dc1"}, server.Deps{})
+		placeInZones(t, s, "web", "b")
+		wantWarning := func(fields, want string) {
+			t.Helper()
+			do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*",`+fields+"}")})
+			if got := fmt.Sprint(do(t, s, rpc.DrainPreview, drainOfZone(nil, "")).Warnings); !strings.Contains(got, want) {
+				t.Errorf("with %s: %s, want %s", fields, got, want)
+			}
+		}
+		wantWarning(`"Failover":["dc2"]`, "will vanish at once")
+		upgrade()
+		wantWarning(`"Failover":["dc2"]`, "will vanish when the drain ends")
+		wantWarning(`"Failover":["dc2"],"Everywhere":true`, "[]")
+	})
+}
+
+// release3 is a server that decodes a write of a config entry without the fields of later releases.
+type release3 struct{ rpc.Caller }
+
+func (r release3) Call(ctx context.Context, method string, in, out any) error {
+	if write, ok := in.(*rpc.ConfigApplyRequest); ok {
+		old := *write
+		if old.Newer = nil; old.Put.Everywhere() {
+			old.Put = old.Put.WithoutEverywhere()
+		}
+		in = &old
+	}
+	return r.Caller.Call(ctx, method, in, out)
+}
+
+func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, st := open(t, true, time.Second)
+		s, _, _ := besideServerOf(t, fsm.Level, server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: release3{primary}})
+		in := &rpc.ConfigApplyRequest{Put: entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
+		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
+		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {
+			t.Errorf("got %v, and the primary has %v", err, stored(st))
+		}
+		if do(t, primary, rpc.ConfigApply, in.Guarded()); !st.State().Snapshot().HasEverywhere() {
+			t.Error("this release does not take the guarded request")
+		}
+	})
 }

@@ -133,7 +133,7 @@ func (s *Server) editPromotionRecord(ctx context.Context, edit func(r *promotion
 		next = *r
 	}
 	source := edit(&next)
-	return s.write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.store.RecordPromotion(ctx, &next, source) })
+	return s.write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.recordPromotion(ctx, &next, source) })
 }
 
 // dropUnusedOverrides removes from the record those values of primary_datacenter that no server's files have.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -181,6 +182,11 @@ func (s *configCopier) pull(ctx context.Context, index uint64) (uint64, error) {
 				e, tooOld = &waiting, err
 			}
 		}
+		if e.Everywhere() && !known[key].Everywhere() {
+			if err := s.store.RequireLevel(fsm.ContinuityLevel); err != nil {
+				e, tooOld = e.WithoutEverywhere(), err
+			}
+		}
 		if old := known[key]; old != nil && old.Same(e) {
 			continue
 		}
@@ -254,7 +260,7 @@ func (s *Server) BootstrapConfig(ctx context.Context) {
 				if stored.Get(e.Kind, e.Name) != nil {
 					return 0, nil
 				}
-				if err := configentry.Admit(stored, e.Kind, e.Name, e); err != nil {
+				if err := cmp.Or(configentry.Admit(stored, e.Kind, e.Name, e), s.admitEverywhere(e)); err != nil {
 					return 0, err
 				}
 			}

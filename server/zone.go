@@ -33,7 +33,10 @@ func (s *Server) lockZones(ctx context.Context) (unlock func(), err error) {
 	case <-ctx.Done():
 		return nil, fault.Newf(fault.Unavailable, "other writes to DNS zones take too long; try again: %w", context.Cause(ctx))
 	}
-	if err := s.verifyLeader(ctx); err != nil {
+	if err = s.verifyLeader(ctx); err == nil {
+		err = s.jumpIfDue(ctx) // no write may get a serial that was lost
+	}
+	if err != nil {
 		<-s.zoneTurn
 		return nil, err
 	}
@@ -168,6 +171,9 @@ func (s zoneOps) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.
 	case !operator || len(in.Changes) > 0 || in.Upload != "":
 		err = v.Need(acl.DNSZone, dnszone.Display(name), acl.Write)
 	}
+	if err == nil && in.Restore {
+		err = v.Need(acl.ACL, "", acl.Write) // as for every restore
+	}
 	if err == nil && z == nil {
 		err = s.admitZone(e.Name())
 	}
@@ -177,14 +183,21 @@ func (s zoneOps) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.
 	if in.Settings != nil {
 		e.Configure(*in.Settings)
 	}
+	if in.Restore {
+		e.Restore()
+		e.RaiseSerial(in.Serial)
+	}
 	return e, checkZoneIndex(name, z, in.CAS)
 }
 
 // finishEdit checks a write against the limits and the catalog's names. The patch is nil if nothing changes. The caller has
 // called lockZones.
 func (s *Server) finishEdit(e *dnszone.Editor) (*dnszone.Patch, *dnszone.Zone, error) {
-	st := s.store.State()
-	p, next, err := e.Finish(dnszone.Stamp{Index: s.store.Index() + 1, Now: time.Now(), Domain: s.domain()})
+	st, now := s.store.State(), time.Now()
+	if _, old := st.Zone(nil, e.Name()); old == nil {
+		e.RaiseSerial(st.Cluster().DeletedZones.Of(e.Name()).Jumped(now))
+	}
+	p, next, err := e.Finish(dnszone.Stamp{Index: s.store.Index() + 1, Now: now, Domain: s.domain()})
 	if p == nil {
 		return nil, next, err
 	}

@@ -299,9 +299,13 @@ func TestUncopiedRecordsAreSaved(t *testing.T) {
 		}
 
 		editZone(t, two, "a.example", "set last.a.example A 10.0.0.5") // a handover copies it
-		if out := do(t, one, rpc.Promote, &rpc.PromoteRequest{}); !out.Handover || !slices.Equal(zoneSums(first), zoneSums(second)) {
-			t.Errorf("after %+v the zones are %v and %v", out, zoneSums(first), zoneSums(second))
+		out = do(t, one, rpc.Promote, &rpc.PromoteRequest{})
+		if _, z := first.State().Zone(nil, "a.example."); !out.Handover || z.At("last.a.example.") == nil {
+			t.Errorf("after %+v the last record is missing", out)
 		}
-		time.Sleep(time.Minute) // raft may never answer a write that is under way when it shuts down
+		time.Sleep(time.Minute) // the raised serials are copied back
+		if !slices.Equal(zoneSums(first), zoneSums(second)) {
+			t.Errorf("the zones are %v and %v", zoneSums(first), zoneSums(second))
+		}
 	})
 }

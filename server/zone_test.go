@@ -53,6 +53,7 @@ func zoneCalls() map[string]call {
 		"Zone.Apply import":        write(rpc.ZoneApplyRequest{Zone: corpZone, Create: true}, "set db.corp.example A 10.0.0.1"),
 		"Zone.Apply settings":      write(rpc.ZoneApplyRequest{Zone: corpZone, Settings: &dnszone.Settings{FallThrough: true}}),
 		"Zone.Apply record":        write(closest, "set db.corp.example A 10.0.0.1"),
+		"Zone.Apply restore":       write(rpc.ZoneApplyRequest{Zone: corpZone, Restore: true}, "set db.corp.example A 10.0.0.1"),
 		"Zone.Apply part":          write(rpc.ZoneApplyRequest{Zone: corpZone, Upload: "u", More: true}),
 		"Zone.Apply in the domain": write(closest, "set git.consul A 10.0.0.1"),
 		"Zone.Apply service alias": write(closest, "set db.corp.example ALIAS v1.web.service.consul"),

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/dnszone"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -99,6 +100,11 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
+	if fresh.Snapshot().HasEverywhere() {
+		if err := s.RequireLevel(fsm.ContinuityLevel); err != nil {
+			return err
+		}
+	}
 	if fresh.Snapshot().HasZones() {
 		if err := s.RequireLevel(fsm.ZoneLevel); err != nil {
 			return err
@@ -119,8 +125,11 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 			return err
 		}
 	}
+	if fresh.Cluster().ID != s.state.Cluster().ID {
+		index = jumpedIndex(index, saved.Meta)
+	}
 	index = max(index, n.LastIndex()) // raft uses a higher index for the restore
-	out, size, err := s.writeImage(fresh, restoredInto(s.state.Cluster(), fresh.Cluster(), s.readSharedLevel()), index)
+	out, size, err := s.writeImage(fresh, s.state.Cluster(), s.readSharedLevel(), index)
 	if err != nil {
 		return err
 	}
@@ -136,11 +145,30 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	return nil
 }
 
-// writeImage sets the cluster record of st to c and encodes st as a snapshot with the given index.
-// It returns a temporary file, rewound to the start.
-func (s *Store) writeImage(st *state.State, c state.Cluster, index uint64) (out *os.File, size int64, err error) {
+// jumpedIndex returns the index at which another cluster continues an archive. The index is the serial of the catalog's DNS zone,
+// and the former cluster has given the next numbers to other records.
+func jumpedIndex(index uint64, archive snapfile.Meta) uint64 {
+	return index + uint64(dnszone.Jump(archive.Taken(), time.Now()))
+}
+
+// isPrimary reports whether this datacenter is the primary while it has the record c.
+func (s *Store) isPrimary(c state.Cluster) bool {
+	configured := cmp.Or(s.cfg.PrimaryDatacenter, s.cfg.Datacenter)
+	return cmp.Or(c.Promotion.InForce(configured).Last().Datacenter, configured) == s.cfg.Datacenter
+}
+
+// writeImage makes st the state of the cluster with the record into, whose servers share the given level. It encodes st as a
+// snapshot with the given index, and returns a temporary file, rewound to the start.
+func (s *Store) writeImage(st *state.State, into state.Cluster, shared uint16, index uint64) (out *os.File, size int64, err error) {
+	c := restoredInto(into, st.Cluster(), shared)
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
+	if s.isPrimary(c) { // a secondary datacenter gets the primary's serials again
+		if err := tx.JumpSerials(time.Now(), s.state.ZoneMarks(), shared >= fsm.ContinuityLevel); err != nil {
+			tx.Abort()
+			return nil, 0, err
+		}
+	}
 	tx.Commit()
 	if out, err = tempFile(s.tempDir()); err != nil {
 		return nil, 0, err

@@ -71,13 +71,25 @@ func (s *Store) RequireLevel(level uint16) error {
 	return requireLevel(level, s.cfg.NodeID, members, pool)
 }
 
+// continuityOr returns fsm.ContinuityLevel if all servers are known to have it, and else the given level.
+func (s *Store) continuityOr(level uint16) uint16 {
+	if s.RequireLevel(fsm.ContinuityLevel) == nil {
+		return fsm.ContinuityLevel
+	}
+	return level
+}
+
 // registeredLevel returns a command level that a server had at least when it was last alive, or 0. A restarted server's
 // gossip pool lacks the dead servers, but the catalog still has their versions.
 func (s *Store) registeredLevel(id string) uint16 {
 	_, servers := s.state.CatalogService(nil, catalog.ServiceConsul, false)
 	for _, i := range servers {
-		if i.Node.ID == id && i.Service.ID == catalog.ServiceConsul && version.NamesRelease(i.Service.Meta["version"]) {
-			return fsm.ZoneLevel // the level of release 0.3.0
+		switch reported := i.Service.Meta["version"]; {
+		case i.Node.ID != id || i.Service.ID != catalog.ServiceConsul || !version.NamesRelease(reported):
+		case version.IsRelease3(reported):
+			return fsm.ZoneLevel
+		default: // release 0.4.0 or a later one
+			return fsm.ContinuityLevel
 		}
 	}
 	return 0

@@ -14,6 +14,9 @@ import (
 type Config struct {
 	// NodeID identifies this server permanently, whatever its address.
 	NodeID string
+	// Datacenter and PrimaryDatacenter are those of the configuration files. A restore raises the serials of DNS zones only in the
+	// primary. An empty PrimaryDatacenter means Datacenter.
+	Datacenter, PrimaryDatacenter string
 	// DataDir is the agent's data directory; "" keeps everything in memory.
 	DataDir string
 	// Bootstrap lets this server start a new cluster by itself.

@@ -14,6 +14,12 @@ func ChangeConfig(ctx context.Context, s *Store, c *fsm.ChangeConfig) (done bool
 			return false, err
 		}
 	}
+	if s.IsLeader() && c.Put.Everywhere() {
+		s.level.Store(nil) // as in CanWritePolicies
+		if err := s.RequireLevel(fsm.ContinuityLevel); err != nil {
+			return false, err
+		}
+	}
 	r, _, err := s.apply(ctx, fsm.TypeConfig, c)
 	if err != nil {
 		return false, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -19,6 +20,8 @@ import (
 
 // disk opens, verifies and replays the files of a store.
 type disk struct {
+	recovered atomic.Bool // the server has started from peers.json; see Store.JumpDue
+
 	dir         string
 	nodeID      raft.ServerID
 	segmentSize int

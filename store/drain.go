@@ -10,7 +10,8 @@ import (
 
 // StartDrain stores a drain. It returns the index of the log entry.
 func (s *Store) StartDrain(ctx context.Context, d *catalog.Drain) (uint64, error) {
-	_, index, err := s.apply(ctx, fsm.TypeDrain, &fsm.ChangeDrain{Start: d})
+	level := s.continuityOr(fsm.FirstLevel)
+	_, index, err := s.applyAtLeast(ctx, level, fsm.TypeDrain, &fsm.ChangeDrain{Start: d, KeepNames: level == fsm.ContinuityLevel})
 	return index, err
 }
 

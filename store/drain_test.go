@@ -53,6 +53,7 @@ func TestLevelOfServerOutsideThePool(t *testing.T) {
 		}{
 			{"c", "cccccccc-1111-1111-1111-111111111111", version.Version, false},
 			{"b", otherID, "1.21.0-dev", false},
+			{"b", otherID, "1.21.0+0.3.0", true},
 			{"b", otherID, version.Version, true},
 		} {
 			if _, err := s.Register(t.Context(), &catalog.Registration{
@@ -64,6 +65,12 @@ func TestLevelOfServerOutsideThePool(t *testing.T) {
 			if err := s.RequireLevel(fsm.SteeringLevel); (err == nil) != tt.want {
 				t.Errorf("%+v: %v", tt, err)
 			}
+			if tt.version != version.Version && s.RequireLevel(fsm.ContinuityLevel) == nil {
+				t.Errorf("%+v has the level of release 0.4.0", tt)
+			}
+		}
+		if err := s.RequireLevel(fsm.Level); err != nil {
+			t.Errorf("this release does not have its own level: %v", err)
 		}
 		setLevel(fsm.MeshLevel)
 		if s.RequireLevel(fsm.SteeringLevel) == nil {

@@ -93,6 +93,7 @@ func (d *disk) recoverPeers(f raftDeps, known replayed) (replayed, error) {
 	if err := durable.Remove(path); err != nil {
 		return known, err
 	}
+	d.recovered.Store(true)
 	d.logger.Info("recovered the raft configuration and deleted peers.json")
 	known.config, known.resumeAt = config, resumePoint{} // raft reads its new snapshot
 	return known, nil

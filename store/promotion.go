@@ -13,3 +13,15 @@ func (s *Store) RecordPromotion(ctx context.Context, r *promotion.Record, source
 	_, _, err := s.apply(ctx, fsm.TypePromotion, &fsm.SetPromotion{Record: *r, Source: source})
 	return err
 }
+
+// RecordOwnPromotion is RecordPromotion for the promoted datacenter, whose DNS zones may lack the former primary's last changes. It
+// makes JumpDue true on all servers, or only on this one while a server runs release 0.3.0.
+func (s *Store) RecordOwnPromotion(ctx context.Context, r *promotion.Record, source string) error {
+	level := s.continuityOr(fsm.FirstLevel)
+	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == fsm.ContinuityLevel}
+	if !c.JumpDue {
+		s.jumpDue.Store(true)
+	}
+	_, _, err := s.applyAtLeast(ctx, level, fsm.TypePromotion, c)
+	return err
+}

@@ -29,6 +29,7 @@ import (
 type seed struct {
 	state *state.State
 	index uint64
+	meta  snapfile.Meta
 	sum   string // SHA-256 of the file
 }
 
@@ -55,7 +56,7 @@ func readSeed(path string) (_ *seed, err error) {
 		s.index, err = machine.ReadImage(r, s.state)
 		return err
 	})
-	s.index, s.sum = max(s.index, meta.Index), hex.EncodeToString(sum.Sum(nil))
+	s.index, s.meta, s.sum = max(s.index, meta.Index), meta, hex.EncodeToString(sum.Sum(nil))
 	return s, err
 }
 
@@ -102,9 +103,8 @@ func (s *Store) ignoreSeed(reason string) {
 // InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
 	shared := sharedLevel(CommandLevel, s.cfg.NodeID, servers.Servers, s.deps.pool())
-	c := restoredInto(state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, from.state.Cluster(), shared)
-	index := from.index + 1
-	image, size, err := s.writeImage(from.state, c, index)
+	index := jumpedIndex(from.index, from.meta)
+	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.minVoters()}, shared, index)
 	if err != nil {
 		return fmt.Errorf("could not restore %s: %w", s.cfg.Restore, err)
 	}

@@ -148,3 +148,18 @@ func TestSeedDamaged(t *testing.T) {
 		}
 	}
 }
+
+// TestSeedContinuesFarAhead checks the index, which is the serial of the catalog's DNS zone.
+func TestSeedContinuesFarAhead(t *testing.T) {
+	file, _ := archiveWith(t, 1)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Hour)
+		l := newLab(t, t.TempDir())
+		l.add("a", 0, true)
+		l.nodes["a"].cfg.Restore = file
+		l.start("a")
+		if index := l.settled(1, time.Minute).Index(); index < 1_003_500 || index > 1_003_700 {
+			t.Errorf("the index is %d", index)
+		}
+	})
+}

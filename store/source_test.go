@@ -1,6 +1,7 @@
 package store
 
 import (
+	"reflect"
 	"testing"
 
 	"consul.internal/store/fsm"
@@ -24,7 +25,7 @@ func TestRestoredInto(t *testing.T) {
 		"during an upgrade":              {cluster{ID: "c"}, cluster{ID: "b", Origin: "a", Source: "x"}, cluster{ID: "c"}, fsm.MeshLevel},
 	} {
 		tt.want.Epoch = 1
-		if got := restoredInto(tt.now, tt.saved, tt.shared); got != tt.want {
+		if got := restoredInto(tt.now, tt.saved, tt.shared); !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
 	}

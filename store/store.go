@@ -84,6 +84,7 @@ type Store struct {
 	rejoin       rejoin
 	progress     progress
 	level        atomic.Pointer[cachedLevel]
+	jumpDue      atomic.Bool // see JumpDue
 	rounds       rounds
 	transfers    transfers
 	bootstrapper *Bootstrapper

@@ -2,7 +2,10 @@ package store
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/dnszone"
 	"consul.internal/store/fsm"
@@ -22,7 +25,7 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 	if err := s.RequireLevel(fsm.ZoneLevel); err != nil {
 		return 0, err
 	}
-	parts := []*dnszone.Patch{nil}
+	level, parts := s.continuityOr(fsm.ZoneLevel), []*dnszone.Patch{nil}
 	if p != nil {
 		parts = p.Parts()
 	}
@@ -31,7 +34,7 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 		if !c.More {
 			c.Receipt = r
 		}
-		index, err = s.changeZone(ctx, c)
+		index, err = s.changeZone(ctx, level, c)
 	}
 	return index, err
 }
@@ -39,13 +42,54 @@ func (s *Store) UpdateZone(ctx context.Context, p *dnszone.Patch, r *dnszone.Rec
 // DeleteZone deletes a DNS zone. A server of an earlier release does not prevent it, because that server cannot read the zone
 // either. The caller must therefore delete only zones that exist.
 func (s *Store) DeleteZone(ctx context.Context, name string) (uint64, error) {
-	return s.changeZone(ctx, &fsm.ChangeZone{Delete: name})
+	level := s.continuityOr(fsm.ZoneLevel)
+	return s.changeZone(ctx, level, &fsm.ChangeZone{Delete: name, Remember: level == fsm.ContinuityLevel})
 }
 
-func (s *Store) changeZone(ctx context.Context, c *fsm.ChangeZone) (uint64, error) {
+// JumpDue reports whether the DNS zones may have lost changes to a promotion or a recovery, and EndJump has not been called since.
+// It watches for a promotion through ws, which may be nil.
+func (s *Store) JumpDue(ws memdb.WatchSet) bool {
+	return s.state.JumpDue(ws) || s.jumpDue.Load() || s.disk != nil && s.disk.recovered.Load()
+}
+
+// EndJump makes JumpDue false.
+func (s *Store) EndJump(ctx context.Context) error {
+	if s.state.JumpDue(nil) {
+		ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
+		defer cancel()
+		if _, _, err := s.applyAtLeast(ctx, fsm.ContinuityLevel, fsm.TypeCluster, fsm.InitCluster{Jumped: true}); err != nil {
+			return err
+		}
+	}
+	s.jumpDue.Store(false)
+	if s.disk != nil {
+		s.disk.recovered.Store(false)
+	}
+	return nil
+}
+
+// JumpSerials raises the serial of each DNS zone above those that lost changes may have used, with one write for each. The caller
+// must not write any zone meanwhile.
+func (s *Store) JumpSerials(ctx context.Context, now time.Time) error {
+	_, all := s.state.Zones(nil)
+	level := s.continuityOr(fsm.ZoneLevel)
+	for _, z := range all {
+		p := z.JumpPatch(s.Index()+1, now, dnszone.Mark{})
+		if _, err := s.changeZone(ctx, level, &fsm.ChangeZone{Patch: p}); err != nil {
+			return fmt.Errorf("could not raise the serial number of DNS zone %s: %w", dnszone.Display(z.Name), err)
+		}
+	}
+	return nil
+}
+
+// changeZone writes a command at the given level. It may modify the command's patch.
+func (s *Store) changeZone(ctx context.Context, level uint16, c *fsm.ChangeZone) (uint64, error) {
+	if c.Patch != nil && level < fsm.ContinuityLevel {
+		c.Patch.Head.Changed = 0 // no user has written it, so this is not worth the warning of Trim
+	}
 	ctx, cancel := context.WithTimeout(ctx, zonePartTimeout)
 	defer cancel()
-	_, index, err := s.applyAtLeast(ctx, fsm.ZoneLevel, fsm.TypeZone, c)
+	_, index, err := s.applyAtLeast(ctx, level, fsm.TypeZone, c)
 	return index, err
 }
 

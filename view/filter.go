@@ -13,6 +13,8 @@ type Filter struct {
 	// Service and Node report whether a name, as spelled in the catalog, may be read. Set both or
 	// neither.
 	Service, Node func(name string) bool
+	// Defaults allows the rules of catalog.AllServices although Service refuses that name.
+	Defaults bool
 	// Intentions reports whether the changefeed.Policy of a service may be read; nil allows all.
 	Intentions func(service string) bool
 	// Zone reports whether the DNS zone with a canonical name may be read; nil allows all.
@@ -40,6 +42,9 @@ func (f *Filter) Readable(s *Service) *Service { return f.service(s) }
 // service returns the part of a service that may be read, or nil.
 func (f *Filter) service(s *Service) *Service {
 	if f.allowsAll() || s == nil {
+		return s
+	}
+	if s.Name == catalog.AllServices && f.Defaults && len(s.Instances) == 0 {
 		return s
 	}
 	if s.endpoints {

@@ -115,10 +115,8 @@ func (o *offer) send(out *stream) (incremental bool, err error) {
 		return true, errors.Join(out.add(o.soa), out.flush())
 	}
 	if asked && dnszone.Later(serial, o.reused) {
-		for old := range o.zone.Versions() {
-			if old.Serial == serial && soaOf(old) != nil {
-				return true, o.sendChanges(out, old)
-			}
+		if old := o.zone.Since(serial); old != nil && soaOf(old) != nil {
+			return true, o.sendChanges(out, old)
 		}
 	}
 	return false, o.sendAll(out)

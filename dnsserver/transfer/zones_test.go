@@ -247,6 +247,34 @@ func TestZoneOtherHistory(t *testing.T) {
 	})
 }
 
+func TestZoneIsWholeAfterAJump(t *testing.T) {
+	st, z := newState(t, Config{}, nil), zones.New(t, corp, open())
+	st.put(z)
+	c, serial := st.copyZone(t, corp)
+	step := func(p *dnszone.Patch, want string) {
+		t.Helper()
+		var err error
+		if z, err = z.Apply(p); err != nil {
+			t.Fatal(err)
+		}
+		z = zones.Edit(t, z, "add h.corp.example TXT "+want)
+		st.put(z)
+		var kind string
+		if c, serial, kind = st.follow(t, corp, c, serial); kind != want {
+			t.Errorf("got %s, want %s", kind, want)
+		}
+	}
+	later := time.Unix(5_000_000, 0)
+	e := z.Edit()
+	e.Put(new(zones.Change(t, "set h.corp.example A 10.0.0.1").Set))
+	afterIdle, _, err := e.Finish(dnszone.Stamp{Now: later})
+	if err != nil {
+		t.Fatal(err)
+	}
+	step(afterIdle, "changes")
+	step(z.JumpPatch(0, later, dnszone.Mark{}), "whole")
+}
+
 // reset replaces the state by one zone.
 func (st *state) reset(z *dnszone.Zone) {
 	st.index++

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/miekg/dns"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
+	"consul.internal/view/resolve"
 )
 
 // Labels used in service mesh names.
@@ -54,6 +57,9 @@ func (q *query) mesh() Reply {
 	if err == nil {
 		q.note(st)
 	}
+	if q.name.Mesh == labelVirtual && svc == nil && q.name.Datacenter == "" {
+		return q.virtualElsewhere()
+	}
 	if q.name.Mesh == labelVirtual {
 		return q.virtual(svc)
 	}
@@ -65,9 +71,40 @@ func (q *query) mesh() Reply {
 	return q.endpoints(instances, ttlOf(instances, q.z.ttls.of(q.name.Label)))
 }
 
+// virtualElsewhere answers for a service that the local mesh lacks. If the policy "*" leads it to another datacenter, the answer is
+// its virtual address there.
+func (q *query) virtualElsewhere() Reply {
+	n := &resolve.Name{
+		Source: q.z.src.Endpoints, Service: q.name.Label, Client: q.z.ClientAt(q.client), Now: time.Now(),
+		Datacenters: q.z.opt.Datacenters, Joining: q.z.opt.Joining,
+	}
+	r := n.Route(q.ctx, q.remoteCtx)
+	if r.Policy.Traffic == nil {
+		return q.nodata()
+	}
+	c := r.Choose(q.remoteCtx)
+	if c.Err != nil {
+		return q.failed(c.Err)
+	}
+	q.stale = q.stale || c.Stale
+	for _, t := range slices.Concat(c.Used, c.Targets) { // a virtual address needs no healthy instance
+		if len(t.Instances)+len(t.Others) == 0 {
+			continue
+		}
+		svc, _, err := q.z.src.Endpoints(q.remoteCtx, t.Datacenter, t.Service)
+		if err != nil {
+			return q.failed(err)
+		}
+		there := q.in(t.Datacenter)
+		there.name.Label = t.Service
+		return there.virtual(svc)
+	}
+	return q.nodata()
+}
+
 // virtual answers with a service's virtual IP address, regardless of health. svc may be nil.
 func (q *query) virtual(svc *view.Service) Reply {
-	if svc.Mesh() == nil || q.qtype != dns.TypeA && q.qtype != dns.TypeANY {
+	if svc.Mesh() == nil || svc.Mesh().Virtual == "" || q.qtype != dns.TypeA && q.qtype != dns.TypeANY {
 		return q.nodata()
 	}
 	a, err := netip.ParseAddr(svc.Mesh().Virtual)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
@@ -56,7 +57,9 @@ func (w *Tracer) note(kind, dc, name string, st view.State, err error) {
 // Service implements Source.
 func (w *Tracer) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	v, st, err := w.Source.Service(ctx, dc, name)
-	w.noteService(dc, name, v, st, err)
+	if name != catalog.AllServices || v != nil || err != nil { // a missing policy explains nothing
+		w.noteService(dc, name, v, st, err)
+	}
 	return v, st, err
 }
 

@@ -4,14 +4,15 @@ import (
 	"slices"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/version"
 	"consul.internal/lan"
 )
 
-// Outdated returns the live client agents of this datacenter that predate release 0.3.0, and the remote datacenters in
-// which a live server is below the given command level. Both lists are sorted.
+// Outdated returns the live client agents of this datacenter whose release lacks a command level, and the remote datacenters in
+// which a live server is below it. Both lists are sorted.
 func (p *Pools) Outdated(level int) (agents, datacenters []string) {
 	if pool := p.LAN(); pool != nil {
-		agents = outdatedClients(pool.Members())
+		agents = outdatedClients(pool.Members(), level)
 	}
 	for _, sv := range p.remoteServers() {
 		if sv.Level < level && !sv.Failed {
@@ -22,10 +23,12 @@ func (p *Pools) Outdated(level int) (agents, datacenters []string) {
 	return agents, slices.Compact(datacenters)
 }
 
-// outdatedClients goes by lan.TagPings, which release 0.3.0 introduced. Client agents advertise no command level.
-func outdatedClients(members []gossip.AgentMember) (names []string) {
+// outdatedClients goes by lan.TagPings, which release 0.3.0 introduced, and by the build. Client agents advertise no command level.
+func outdatedClients(members []gossip.AgentMember, level int) (names []string) {
+	const levelOfRelease3 = 7
 	for _, m := range members {
-		if m.Server == nil && m.Status == gossip.StatusAlive && m.Tags[lan.TagPings] == "" {
+		old := m.Tags[lan.TagPings] == "" || level > levelOfRelease3 && version.IsRelease3(m.Tags["build"])
+		if m.Server == nil && m.Status == gossip.StatusAlive && old {
 			names = append(names, m.Name)
 		}
 	}

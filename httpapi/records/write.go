@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
@@ -101,13 +102,20 @@ func (h handlers) write(w http.ResponseWriter, r *http.Request, zone string) (an
 }
 
 func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
-	var errs [4]error
-	var part *uint64
+	var errs [5]error
+	var part, serial *uint64
 	in.CAS, errs[0] = number(r, "cas")
 	in.Create, errs[1] = edge.Bool(r, "create")
 	in.More, errs[2] = edge.Bool(r, "more")
 	if part, errs[3] = number(r, "part"); part != nil {
 		in.Part = int(*part)
+	}
+	in.Restore = edge.Restores(r)
+	if serial, errs[4] = number(r, "serial"); serial != nil {
+		if !in.Restore || *serial > math.MaxUint32 {
+			return edge.BadRequest("?serial needs ?restore, and a number of 32 bits")
+		}
+		in.Serial = uint32(*serial)
 	}
 	in.Upload = edge.Parameter(r, "upload")
 	if len(in.Upload) > maxUploadID || in.Upload == "" && (in.More || part != nil) {

@@ -49,7 +49,7 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 	}
 	var err error
 	l.who, err = h.deps.Rights(acl.Hurry(ctx), l.datacenter, q.Token)
-	if err == nil && acl.Assumed(l.who.Rules) && !readsAll(l.who, q, service) {
+	if err == nil && acl.Assumed(l.who.Rules) && service != catalog.AllServices && !readsAll(l.who, q, service) {
 		err = fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
 	}
 	if err != nil {
@@ -65,8 +65,9 @@ func (l *lookup) readable() *view.Service {
 		return l.found
 	}
 	f := view.Filter{
-		Service: func(name string) bool { return l.who.Allowed(acl.Service, name, acl.Read) },
-		Node:    func(name string) bool { return l.who.Allowed(acl.Node, name, acl.Read) },
+		Service:  func(name string) bool { return l.who.Allowed(acl.Service, name, acl.Read) },
+		Node:     func(name string) bool { return l.who.Allowed(acl.Node, name, acl.Read) },
+		Defaults: l.who.Authorizer.Any(acl.Service, "", acl.Read),
 	}
 	return f.Readable(l.found)
 }
@@ -107,7 +108,7 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 			}
 			continue
 		}
-		if !l.who.Authorizer.Allowed(acl.Service, l.service, acl.Read) {
+		if l.service == catalog.AllServices || !l.who.Authorizer.Allowed(acl.Service, l.service, acl.Read) {
 			continue
 		}
 		dns, err := h.deps.Rights(acl.Hurry(ctx), l.datacenter, h.deps.DNSToken())

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 
 	"consul.internal/internal/fault"
@@ -20,10 +21,16 @@ import (
 // Meta describes a snapshot.
 type Meta struct {
 	Version int    // archive format version
-	ID      string // opaque identifier
+	ID      string // identifier; see Taken
 	Index   uint64 // index of the last log entry included in the state
 	Term    uint64 // term of that log entry
 	Size    int64  // size of the state in bytes
+}
+
+// Taken returns the Unix time at which the snapshot was taken, or 0 if unknown. Every release ends the ID with it, in milliseconds.
+func (m Meta) Taken() int64 {
+	millis, _ := strconv.ParseInt(m.ID[strings.LastIndexByte(m.ID, '-')+1:], 10, 64) // 0 without digits
+	return millis / 1000
 }
 
 // Version is the archive format version that Write produces.

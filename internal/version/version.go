@@ -30,6 +30,9 @@ func Build() string { return Version + ":" + shortRevision() }
 // NamesRelease reports whether a Version includes a Release, as it does since 0.3.0. Earlier releases report "1.21.0-dev".
 func NamesRelease(version string) bool { return strings.Contains(version, "+") }
 
+// IsRelease3 reports whether a Version or a Build is of release 0.3.0, or of a correction of it.
+func IsRelease3(version string) bool { return strings.Contains(version, "+0.3.") }
+
 func shortRevision() string {
 	r := strings.TrimSpace(Revision)
 	return r[:min(len(r), 8)] // 8 digits identify a commit

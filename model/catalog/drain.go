@@ -32,3 +32,8 @@ func (d *Drain) Covers(i *Instance) bool {
 	}
 	return d.Zone == "" || EqualFold(d.Zone, i.Locality().Zone)
 }
+
+// Includes reports whether d covers every instance that o covers, of a service that both affect.
+func (d *Drain) Includes(o *Drain) bool {
+	return d.Covers(&Instance{Node: &Node{Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})
+}

@@ -16,6 +16,7 @@ type Policy struct {
 	Warmup     time.Duration `cbor:",omitempty"`
 	LastResort LastResort    `cbor:",omitempty"`
 	MaxStale   time.Duration `cbor:",omitempty"`
+	Everywhere bool          `cbor:",omitempty"` // the Failover of "*" also answers the services that the datacenter lacks
 
 	Own             bool `cbor:",omitempty"` // the service has an entry of its own
 	DefaultFailover bool `cbor:",omitempty"` // Failover is that of "*", which skips names with a tag

@@ -1,5 +1,7 @@
 package catalog
 
+import "time"
+
 // Resolver has all that determines which instances a service name resolves to: that part of its service-resolver config
 // entry, its traffic policy and its drains. It travels with the name, so an agent never has the instances without it.
 type Resolver struct {
@@ -11,7 +13,12 @@ type Resolver struct {
 
 	Policy *Policy  `json:",omitempty" cbor:",omitempty"`
 	Drains []*Drain `json:",omitempty" cbor:",omitempty"` // those that affect the service; they may have ended
+	// Kept says that the service has lost its instances under Drains, and has a name only until they have ended.
+	Kept bool `json:",omitempty" cbor:",omitempty"`
 }
+
+// Ended reports whether only drains have kept the service's name, and all have ended at now.
+func (r *Resolver) Ended(now time.Time) bool { return r.Kept && len(ActiveDrains(r.Drains, now)) == 0 }
 
 // Subset selects some of a service's instances.
 type Subset struct {

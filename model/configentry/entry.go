@@ -156,9 +156,15 @@ func CheckKind(name string) error {
 	return nil
 }
 
-// ExplainOldServer adds the cause to the error with which a server of release 0.2.0 refuses a traffic policy. It returns
+// NewerPolicy is the kind that a server of release 0.3.0 sees in the write of a traffic policy with Everywhere.
+const NewerPolicy = KindTrafficPolicy + " with Everywhere"
+
+// ExplainOldServer adds the cause to the error with which a server of an earlier release refuses a traffic policy. It returns
 // other errors unchanged. Only the text identifies that refusal.
 func ExplainOldServer(err error) error {
+	if err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+NewerPolicy) {
+		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.4.0: upgrade all servers first (%w)", err)
+	}
 	if err == nil || !strings.HasSuffix(err.Error(), "invalid config entry kind: "+KindTrafficPolicy) {
 		return err
 	}

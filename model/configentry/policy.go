@@ -22,6 +22,7 @@ type TrafficPolicy struct {
 	Warmup     *Duration           `json:",omitempty" level:"5"`
 	LastResort *catalog.LastResort `json:",omitempty" level:"5"`
 	MaxStale   *Duration           `json:",omitempty" level:"5"`
+	Everywhere bool                `json:",omitempty" level:"8"` // only in "*"
 }
 
 // Leg is one part of a traffic policy's split.
@@ -57,6 +58,17 @@ func (e *Entry) Leads() bool {
 	return len(valueOf(p.Failover))+len(valueOf(p.Split)) > 0
 }
 
+// Everywhere reports whether e is a traffic policy with that field, which release 0.3.0 does not know. e may be nil.
+func (e *Entry) Everywhere() bool { return e.policy().Everywhere }
+
+// WithoutEverywhere returns a copy of a traffic policy that release 0.3.0 can read.
+func (e *Entry) WithoutEverywhere() *Entry {
+	out, p := *e, e.policy()
+	p.Everywhere = false
+	out.Body.TrafficPolicy = &p
+	return &out
+}
+
 // EffectivePolicy merges a service's own traffic-policy entry over defaults, which is the entry "*". Either may be nil.
 // It returns nil if no field is in effect.
 func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
@@ -86,6 +98,7 @@ func EffectivePolicy(service string, own, defaults *Entry) *catalog.Policy {
 		return nil
 	}
 	p.Own, p.DefaultFailover = own != nil, o.Failover == nil && len(p.Failover) > 0
+	p.Everywhere = d.Everywhere && p.DefaultFailover
 	return p
 }
 

@@ -39,6 +39,9 @@ func (p *TrafficPolicy) validate(e *Entry) error {
 	if err := checkIntentionName(e.Name); err != nil {
 		return fault.Newf(fault.Invalid, "Name: %w", err)
 	}
+	if p.Everywhere && e.Name != catalog.AllServices {
+		return fault.Newf(fault.Invalid, `Everywhere can be set only in the policy "*": a service's own Failover needs no instance`)
+	}
 	for _, err := range []error{p.checkValues(), p.checkFailover(), p.checkSplit(e.Name)} {
 		if err != nil {
 			return fault.With(fault.Invalid, err)

@@ -51,6 +51,9 @@ func (w *inspector) policy(p *TrafficPolicy) {
 	if *p == (TrafficPolicy{}) {
 		w.addf("the entry sets no field, so it has no effect; docs/steering.md lists the fields")
 	}
+	if p.Everywhere && len(valueOf(p.Failover)) == 0 {
+		w.addf("Everywhere has no effect without datacenters in Failover; list them")
+	}
 	for i, dc := range valueOf(p.Failover) {
 		if dc != catalog.Nearest {
 			w.datacenter(fmt.Sprintf("Failover[%d]", i), dc)

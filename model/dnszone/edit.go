@@ -1,7 +1,6 @@
 package dnszone
 
 import (
-	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -19,10 +18,14 @@ type Editor struct {
 	name     string
 	settings Settings
 	changed  map[string][]*Set // all sets of the names that were touched
+	restores bool
+	least    uint32 // the serial that the zone gets at least, or 0
 }
 
 // Edit begins a write to a zone.
-func (z *Zone) Edit() *Editor { return &Editor{z, z.Name, z.Settings, map[string][]*Set{}} }
+func (z *Zone) Edit() *Editor {
+	return &Editor{base: z, name: z.Name, settings: z.Settings, changed: map[string][]*Set{}}
+}
 
 // Create begins the write that creates a zone.
 func Create(name string) (*Editor, error) {
@@ -43,6 +46,12 @@ func (e *Editor) Name() string { return e.name }
 
 // Configure replaces the settings.
 func (e *Editor) Configure(s Settings) { e.settings = s }
+
+// Restore marks the records of the write as stored ones, which Finish takes without Zone.CheckNew.
+func (e *Editor) Restore() { e.restores = true }
+
+// RaiseSerial gives the zone at least this serial if the write changes it. 0 has no effect.
+func (e *Editor) RaiseSerial(serial uint32) { e.least = latest(e.least, serial) }
 
 // At is Zone.At with the changes so far.
 func (e *Editor) At(name string) []*Set {
@@ -127,10 +136,15 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 	if e.base != nil && len(p.Sets) == 0 && settings.Same(e.base.Settings) && !Later(given, head.Serial) {
 		return nil, e.base, nil
 	}
-	head.Serial = nextSerial(head.Serial, given, at.Now)
+	head.Serial, head.Changed = nextSerial(head.Serial, at.Now, given, e.least), at.Now.Unix()
 	next := e.base.with(head, p.Sets)
 	if err := next.checkLoops(p.Sets); err != nil {
 		return nil, nil, err
+	}
+	for _, s := range p.Sets {
+		if err := next.CheckNew(s, e.base.Get(s.Key())); err != nil && !e.restores {
+			return nil, nil, err
+		}
 	}
 	p.Head, p.Sum = head, next.sum
 	return p, next, nil
@@ -177,20 +191,4 @@ func (e *Editor) completeApex(domain string) (serial uint32, err error) {
 		e.Put(&soa)
 	}
 	return serial, nil
-}
-
-// Later reports whether serial a comes after b (RFC 1982). 0 is no serial, and comes before all others.
-func Later(a, b uint32) bool { return a != 0 && (b == 0 || int32(a-b) > 0) }
-
-// nextSerial returns the serial after a change. It is not behind the clock, so that a zone which is created again or restored
-// overtakes the copies of its secondaries.
-func nextSerial(old, given uint32, now time.Time) uint32 {
-	next := cmp.Or(old+1, 1)
-	if clock := uint32(now.Unix()); old == 0 || Later(clock, next) {
-		next = cmp.Or(clock, 1)
-	}
-	if Later(given, next) {
-		return given
-	}
-	return next
 }

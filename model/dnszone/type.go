@@ -44,6 +44,9 @@ func (t Type) String() string {
 	if t == ALIAS {
 		return "ALIAS"
 	}
+	if uint16(t) == dns.TypeReserved { // the library cannot parse its own name for it
+		return "TYPE65535"
+	}
 	return dns.Type(t).String()
 }
 
@@ -67,6 +70,8 @@ func (t Type) IsSignature() bool {
 
 // IsMeta reports whether the type occurs only in messages, and never in a zone (RFC 6895, section 3.1).
 func (t Type) IsMeta() bool { return t == 0 || uint16(t) == dns.TypeOPT || t >= 128 && t <= 255 }
+
+func (t Type) obsolete() bool { return uint16(t) == dns.TypeMD || uint16(t) == dns.TypeMF }
 
 // IsAddress reports whether the type is A or AAAA.
 func (t Type) IsAddress() bool { return uint16(t) == dns.TypeA || uint16(t) == dns.TypeAAAA }

@@ -113,6 +113,11 @@ func (z *Zone) prescan(k *TSIGKey, r *record) error {
 	case !k.Covers(r.Name):
 		return r.fail(dns.RcodeRefused, `the key may not update this name: "consul dns key list" shows its names`)
 	}
+	if r.class == dns.ClassINET && !r.Type.obsolete() && !z.Get(r.Key()).Has(r.Data[0]) {
+		if err := r.Type.CheckData(r.Data[0]); err != nil {
+			return r.fail(dns.RcodeFormatError, "%v", err)
+		}
+	}
 	touched := []*Set{&r.Set}
 	if r.Type == AnyType {
 		touched = general(z.At(r.Name))
@@ -190,7 +195,7 @@ func (u *updater) add(r *record) {
 	apex, old := r.Name == u.name, u.Get(r.Key())
 	conflict := slices.ContainsFunc(general(u.At(r.Name)), func(s *Set) bool { return s.Type != ALIAS && s.Type.Excludes(r.Type) })
 	switch t := uint16(r.Type); {
-	case conflict, t == dns.TypeMD, t == dns.TypeMF, t == dns.TypeDS && apex:
+	case conflict, r.Type.obsolete(), t == dns.TypeDS && apex:
 	case IsWildcard(r.Name) && (r.Type == NS || r.Type == DNAME):
 	case r.Type == SOA:
 		const numbers = 20 // the serial is the first of five

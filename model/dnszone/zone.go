@@ -19,6 +19,8 @@ type Head struct {
 	Serial   uint32 // replaces the one in the SOA record
 	// CreateIndex and ModifyIndex are chosen by the primary datacenter, and are the same in all others.
 	CreateIndex, ModifyIndex uint64
+	// Changed is the Unix time of the last change, or 0 if release 0.3.0 has dropped it. It is therefore not in the fingerprint.
+	Changed int64 `cbor:",omitempty" json:"-" level:"8"`
 }
 
 func (h *Head) sum() uint64 {

@@ -17,6 +17,7 @@ func nameFilter(a *acl.Authorizer, rules string) view.Filter {
 	if !readsAll(a) {
 		f.Service = func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
 		f.Node = func(name string) bool { return a.Allowed(acl.Node, name, acl.Read) }
+		f.Defaults = a.Any(acl.Service, "", acl.Read)
 	}
 	if !readsAll(a) || !a.Under(acl.Intention, "", acl.Read) {
 		f.Rules = rules

@@ -109,6 +109,8 @@ type InitCluster struct {
 	Source string `cbor:",omitempty" level:"4"`
 	// NoRestore says that the cluster will not get the data of a former one.
 	NoRestore bool `cbor:",omitempty" level:"4"`
+	// Jumped clears state.Cluster.JumpDue.
+	Jumped bool `cbor:",omitempty" level:"8"`
 	// Replica replaces state.Cluster.Replica. Release 0.3.0 skips it.
 	Replica *promotion.Replica `cbor:",omitempty" level:"8"`
 }
@@ -170,6 +172,9 @@ func newCommands(c codec) map[Type]command {
 			}
 			if in.NoRestore {
 				tx.RuleOutRestore()
+			}
+			if in.Jumped {
+				tx.SetJumpDue(false)
 			}
 			return tx.InitCluster(in.ID, in.Expect), nil
 		}),

@@ -10,11 +10,13 @@ import (
 type ChangeDrain struct {
 	Start *catalog.Drain `cbor:",omitempty"`
 	End   string         `cbor:",omitempty"` // an ID
+	// KeepNames makes a new drain keep the names of the services that lose their instances under it.
+	KeepNames bool `cbor:",omitempty" level:"8"`
 }
 
 func applyDrain(tx *state.Txn, c *ChangeDrain) (any, error) {
 	if c.Start != nil {
-		return nil, tx.StartDrain(c.Start)
+		return nil, tx.StartDrain(c.Start, c.KeepNames)
 	}
 	return tx.EndDrain(c.End), nil
 }

@@ -23,6 +23,9 @@ type image struct{ codec codec }
 // contains data that older releases cannot read, so that older followers can accept snapshots from
 // a newer leader during an upgrade.
 func imageLevel(snap *state.Snapshot) uint16 {
+	if snap.HasEverywhere() {
+		return ContinuityLevel
+	}
 	if snap.HasZones() {
 		return ZoneLevel
 	}

@@ -5,7 +5,12 @@ import "consul.internal/model/configentry"
 // LevelFor returns the level that a server needs to apply a command. A traffic policy or an active entry raises the level
 // of its whole command, so that Encode refuses one that Trim has emptied.
 func (f *FSM) LevelFor(t Type, body any) uint16 {
-	if c, ok := body.(*ChangeConfig); ok && c.Put != nil && (c.Put.Kind == configentry.KindTrafficPolicy || c.Put.Active) {
+	c, ok := body.(*ChangeConfig)
+	switch {
+	case !ok || c.Put == nil:
+	case c.Put.Everywhere():
+		return ContinuityLevel
+	case c.Put.Kind == configentry.KindTrafficPolicy || c.Put.Active:
 		return SteeringLevel
 	}
 	return f.commands[t].level

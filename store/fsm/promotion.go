@@ -9,6 +9,8 @@ import (
 type SetPromotion struct {
 	Record promotion.Record
 	Source string `cbor:",omitempty"` // replaces state.Cluster.Source
+	// JumpDue sets state.Cluster.JumpDue. The jump itself consists of ordinary patches, which release 0.3.0 can replay.
+	JumpDue bool `cbor:",omitempty" level:"8"`
 }
 
 func applyPromotion(tx *state.Txn, in *SetPromotion) (any, error) {
@@ -17,6 +19,9 @@ func applyPromotion(tx *state.Txn, in *SetPromotion) (any, error) {
 	}
 	if in.Source != "" {
 		tx.SetSource(in.Source)
+	}
+	if in.JumpDue {
+		tx.SetJumpDue(true)
 	}
 	return nil, nil
 }

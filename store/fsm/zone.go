@@ -12,6 +12,8 @@ type ChangeZone struct {
 	Part   int            `cbor:",omitempty"`
 	More   bool           `cbor:",omitempty"`
 	Delete string         `cbor:",omitempty"` // the name of a zone
+	// Remember makes a deletion keep the zone's serial.
+	Remember bool `cbor:",omitempty" level:"8"`
 	// Receipt is that of the UPDATE message which has caused the patch. It comes alone if the message changes nothing.
 	Receipt *dnszone.Receipt `cbor:",omitempty"`
 }
@@ -23,6 +25,9 @@ func applyZone(tx *state.Txn, c *ChangeZone) (_ any, err error) {
 	case c.Patch != nil:
 		err = tx.PatchZone(c.Patch, max(c.Part, 0), c.More)
 	case c.Receipt == nil:
+		if c.Remember {
+			tx.RememberZone(c.Delete)
+		}
 		tx.DeleteZone(c.Delete)
 	}
 	if c.Receipt != nil && err == nil {

@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"github.com/hashicorp/go-memdb"
 )
@@ -27,6 +28,10 @@ type Cluster struct {
 	Replica promotion.Replica `cbor:",omitzero"`
 	// Promotion is nil until this datacenter has followed a promotion.
 	Promotion *promotion.Record `cbor:",omitempty"`
+	// DeletedZones has the last serials of deleted DNS zones. It is no table, so that release 0.3.0 can skip it.
+	DeletedZones *dnszone.Marks `cbor:",omitempty"`
+	// JumpDue is set from this datacenter's promotion until the serials of all DNS zones have jumped.
+	JumpDue bool `cbor:",omitempty"`
 }
 
 // FirstID returns the ID of the cluster that created the data.

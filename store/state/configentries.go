@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 )
 
@@ -74,6 +75,12 @@ func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
 
 // HasSteering reports whether the snapshot contains a drain, or what HasPolicies looks for. Release 0.2.0 cannot read them.
 func (s *Snapshot) HasSteering() bool { return hasPolicies(s.tx) || s.HasDrains() }
+
+// HasEverywhere reports whether the policy "*" in the snapshot has Everywhere, which release 0.3.0 would ignore.
+func (s *Snapshot) HasEverywhere() bool {
+	e, _ := first[*configentry.Entry](s.tx, tableConfig, primary, configKey(configentry.KindTrafficPolicy, catalog.AllServices))
+	return e.Everywhere()
+}
 
 func hasPolicies(tx *memdb.Txn) bool {
 	for _, kind := range configentry.RoutingKinds() {

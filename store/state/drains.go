@@ -16,9 +16,9 @@ const (
 
 func drainTable() table {
 	return table{
-		record: func() any { return new(catalog.Drain) },
+		record: func() any { return &drainRow{Drain: new(catalog.Drain)} },
 		schema: &memdb.TableSchema{Name: tableDrains, Indexes: indexSchemas(
-			newIndex(primary, true, func(d *catalog.Drain) (string, bool) { return joinKey(d.ID), true }),
+			newIndex(primary, true, func(d *drainRow) (string, bool) { return joinKey(d.ID), true }),
 		)},
 	}
 }
@@ -29,38 +29,52 @@ func (s *State) Drains(ws memdb.WatchSet) (uint64, []*catalog.Drain) {
 	return indexAt(tx, ws, keyDrains, nil), allDrains(tx)
 }
 
-func allDrains(tx *memdb.Txn) []*catalog.Drain {
-	return slices.Collect(withPrefix[*catalog.Drain](tx, tableDrains, primary, ""))
+func allDrains(tx *memdb.Txn) (all []*catalog.Drain) {
+	for _, row := range drainRows(tx) {
+		all = append(all, row.Drain)
+	}
+	return all
+}
+
+func drainRows(tx *memdb.Txn) []*drainRow {
+	return slices.Collect(withPrefix[*drainRow](tx, tableDrains, primary, ""))
 }
 
 // HasDrains reports whether the snapshot contains a drain, which release 0.2.0 cannot read.
 func (s *Snapshot) HasDrains() bool { return len(allDrains(s.tx)) > 0 }
 
-// StartDrain stores a validated drain with a new ID.
-func (t *Txn) StartDrain(d *catalog.Drain) error {
-	if len(allDrains(t.reader(tableDrains))) >= catalog.MaxDrains {
+// StartDrain stores a validated drain with a new ID. See drainRow for keepNames.
+func (t *Txn) StartDrain(d *catalog.Drain, keepNames bool) error {
+	others := drainRows(t.reader(tableDrains))
+	if len(others) >= catalog.MaxDrains {
 		return catalog.TooManyDrains()
 	}
-	if _, taken := get[*catalog.Drain](t, tableDrains, joinKey(d.ID)); taken {
+	if _, taken := get[*drainRow](t, tableDrains, joinKey(d.ID)); taken {
 		return fault.Newf(fault.Conflict, "a drain with the ID %s exists already; try again", d.ID)
 	}
-	t.put(tableDrains, joinKey(d.ID), d)
-	t.drainChanged(d)
+	row := &drainRow{Drain: d, KeepsNames: keepNames}
+	if keepNames {
+		row.Names = inheritedNames(d, others)
+	}
+	t.put(tableDrains, joinKey(d.ID), row)
+	t.drainChanged(row)
 	return nil
 }
 
 // EndDrain deletes a drain and returns it, or nil if no drain has the ID.
 func (t *Txn) EndDrain(id string) *catalog.Drain {
-	d, ok := get[*catalog.Drain](t, tableDrains, joinKey(id))
-	if ok {
-		t.remove(tableDrains, joinKey(id), d)
-		t.drainChanged(d)
+	row, ok := get[*drainRow](t, tableDrains, joinKey(id))
+	if !ok {
+		return nil
 	}
-	return d
+	t.remove(tableDrains, joinKey(id), row)
+	t.drainChanged(row)
+	return row.Drain
 }
 
-func (t *Txn) drainChanged(d *catalog.Drain) {
+func (t *Txn) drainChanged(d *drainRow) {
 	t.raise(keyDrains)
+	t.keptNamesChanged(d)
 	if d.Service == "" {
 		t.allRulesChanged()
 	} else {

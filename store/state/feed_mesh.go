@@ -15,6 +15,7 @@ func (t ConfigWriter) entryChanged(kind, name string) {
 	case configentry.KindServiceResolver, configentry.KindTrafficPolicy:
 		if kind == configentry.KindTrafficPolicy && name == catalog.AllServices {
 			t.allRulesChanged()
+			t.rules.defaults = true
 			return
 		}
 		if t.routed(name) {
@@ -51,8 +52,12 @@ func (r *virtualRow) changes(rules ruleReader) []changefeed.Change {
 		return changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Policy: p}}
 	}
 	if r.Number == 0 {
-		return []changefeed.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
+		changes := []changefeed.Change{policy(entry(configentry.KindProxyDefaults, configentry.ProxyDefaultsName),
 			onlyTLS(entry(configentry.KindMesh, configentry.MeshName)))}
+		if c := rules.defaultsInMesh(); c.Op == changefeed.MeshSet {
+			changes = append(changes, c)
+		}
+		return changes
 	}
 	return []changefeed.Change{
 		policy(entry(configentry.KindServiceDefaults, r.Service)),
@@ -75,6 +80,15 @@ func (r *virtualRow) meshChange(rules ruleReader) changefeed.Change {
 		mesh.ConnectTimeout = time.Duration(e.Body.ServiceResolver.ConnectTimeout)
 	}
 	return changefeed.Change{Op: changefeed.MeshSet, Mesh: mesh}
+}
+
+// defaultsInMesh returns the change that gives the mesh the policy "*" if that has Everywhere, or else takes it away.
+func (r ruleReader) defaultsInMesh() changefeed.Change {
+	c := changefeed.Change{Op: changefeed.MeshGone, Mesh: &changefeed.Mesh{Service: catalog.AllServices}}
+	if p := configentry.PolicyOf(r.entry, catalog.AllServices); p != nil && p.Everywhere {
+		c.Op, c.Mesh.Resolver = changefeed.MeshSet, &catalog.Resolver{Service: catalog.AllServices, Policy: p}
+	}
+	return c
 }
 
 // removals returns the changes that take r's service out of the mesh.

@@ -23,12 +23,13 @@ func (r ruleReader) entry(kind, name string) *configentry.Entry {
 
 // shared reports whether there are rules that attach to a name only while it exists.
 func (r ruleReader) shared() bool {
-	_, drained := first[*catalog.Drain](r.read(tableDrains), tableDrains, primary+"_prefix", "")
+	_, drained := first[*drainRow](r.read(tableDrains), tableDrains, primary+"_prefix", "")
 	return drained || r.entry(configentry.KindTrafficPolicy, catalog.AllServices) != nil
 }
 
 // rules returns the rules of a service for DNS, or for the mesh if the service is in it. It returns nil if there are none.
-// The policy "*" and drains create no name: in DNS they need an instance, a resolver or a policy of the service's own.
+// The policy "*" and drains create no name: they need an instance, a resolver, a policy of the service's own, or a drain that keeps
+// the name. With Everywhere, agents find the policy "*" as the rules of a service with that name.
 func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	var out *catalog.Resolver
 	if e := r.entry(configentry.KindServiceResolver, service); e != nil && (mesh || e.AffectsDNS()) {
@@ -40,13 +41,13 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 	case resolved:
 	case policy != nil && policy.Own:
 		out = &catalog.Resolver{Service: r.entry(configentry.KindTrafficPolicy, service).Name}
-	case mesh || r.hasInstance(service):
+	case r.hasInstance(service), mesh && r.inMesh(service):
 		out = &catalog.Resolver{Service: catalog.Fold(service)}
 	default:
-		return nil
+		return r.withoutInstances(service, policy)
 	}
 	out.Policy = policy
-	for d := range withPrefix[*catalog.Drain](r.read(tableDrains), tableDrains, primary, "") {
+	for _, d := range allDrains(r.read(tableDrains)) {
 		if d.Affects(service) {
 			out.Drains = append(out.Drains, d)
 		}
@@ -55,6 +56,27 @@ func (r ruleReader) rules(service string, mesh bool) *catalog.Resolver {
 		return nil
 	}
 	return out
+}
+
+// withoutInstances returns the rules of a service that has neither instances nor entries, or nil. The policy may be nil.
+func (r ruleReader) withoutInstances(service string, policy *catalog.Policy) *catalog.Resolver {
+	if policy == nil || len(policy.Failover) == 0 {
+		return nil
+	}
+	if service == catalog.AllServices && policy.Everywhere {
+		return &catalog.Resolver{Service: service, Policy: policy}
+	}
+	if d := r.keptBy(service); d != nil {
+		return &catalog.Resolver{Service: catalog.Fold(service), Policy: policy, Drains: []*catalog.Drain{d}, Kept: true}
+	}
+	return nil
+}
+
+// inMesh reports whether the mesh has a reason of its own for the rules of a service: a proxy, or an entry that routes it.
+func (r ruleReader) inMesh(service string) bool {
+	_, proxied := first[*serviceRow](r.read(tableServices), tableServices, byConnect, nameKey(service))
+	return proxied || r.entry(configentry.KindServiceResolver, service) != nil ||
+		r.entry(configentry.KindServiceSplitter, service).IsActive()
 }
 
 // Rules returns a new copy of the rules that the feed has for a service in DNS, or nil.
@@ -89,8 +111,9 @@ func (r ruleReader) addConfigured(to *ordered) {
 	}
 }
 
-// addRegistered adds the folded names of the services that have an instance.
+// addRegistered adds the folded names of the services that have an instance, or that a drain keeps.
 func (r ruleReader) addRegistered(to *ordered) {
+	r.addKept(to)
 	for row := range withPrefix[*nameRow](r.read(tableNames), tableNames, primary, "") {
 		to.add(catalog.Fold(row.Name))
 	}
@@ -114,6 +137,7 @@ func (r ruleReader) appendAll(changes []changefeed.Change) []changefeed.Change {
 // ruleChanges records whose rules a transaction may have changed.
 type ruleChanges struct {
 	all      bool
+	defaults bool     // the policy "*" has changed; all is set too
 	services ordered  // folded names
 	listed   []string // services that got their first instance or lost their last
 }
@@ -143,11 +167,18 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 			services.add(catalog.Fold(service))
 		}
 	}
+	if t.rules.defaults {
+		services.add(catalog.AllServices)
+	}
 	for _, service := range services.list {
 		changes = append(changes, r.change(service))
 	}
 	for _, row := range inMesh {
-		if row != nil && row.Number != 0 && !t.mesh.seen[row.Service] {
+		switch {
+		case row == nil:
+		case row.Number == 0 && t.rules.defaults:
+			changes = append(changes, r.defaultsInMesh())
+		case row.Number != 0 && !t.mesh.seen[row.Service]:
 			changes = append(changes, row.meshChange(r))
 		}
 	}

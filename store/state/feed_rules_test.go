@@ -112,8 +112,8 @@ func TestDrainsTravelWithNames(t *testing.T) {
 	web := reg("n1", "web")
 	web.Service.Connect.Native = true
 	f.register(web)
-	change(func(tx *Txn) error { tx.EnableVirtual(); return tx.StartDrain(ofDB) }, fedRules{"mesh/web": nil})
-	change(func(tx *Txn) error { return tx.StartDrain(zone) }, fedRules{"dns/web": with("web", zone), "mesh/web": with("web", zone)})
+	change(func(tx *Txn) error { tx.EnableVirtual(); return tx.StartDrain(ofDB, true) }, fedRules{"mesh/web": nil})
+	change(func(tx *Txn) error { return tx.StartDrain(zone, true) }, fedRules{"dns/web": with("web", zone), "mesh/web": with("web", zone)})
 	change(func(tx *Txn) error { return tx.EnsureRegistration(reg("n1", "db")) },
 		fedRules{"dns/web": with("web", zone), "mesh/web": with("web", zone), "dns/db": with("db", zone, ofDB)})
 	change(func(tx *Txn) error { tx.EndDrain(zone.ID); return nil }, fedRules{"mesh/web": nil, "dns/db": with("db", ofDB)})
@@ -153,7 +153,7 @@ func randomRuleStep(t *testing.T, r *rand.Rand, tx *Txn) (err error) {
 	switch r.IntN(15) {
 	case 12, 13, 14:
 		if tx.EndDrain(id) == nil {
-			err = tx.StartDrain(&catalog.Drain{ID: id, Zone: "b", Service: pick("", "WEB", "other")})
+			err = tx.StartDrain(&catalog.Drain{ID: id, Zone: pick("b", "", ""), Service: pick("", "WEB", "other")}, true)
 		}
 	case 0, 1, 2:
 		in := reg(node, service)
@@ -164,7 +164,11 @@ func randomRuleStep(t *testing.T, r *rand.Rand, tx *Txn) (err error) {
 	case 5:
 		tx.DeleteNode(node)
 	case 6, 7:
-		err = put(configentry.KindTrafficPolicy, pick(`"Weighted":true`, `"Weighted":false`, `"Failover":["dc2"]`, `"Failover":[]`))
+		fields := pick(`"Weighted":true`, `"Weighted":false`, `"Failover":["dc2"]`, `"Failover":[]`)
+		if named == catalog.AllServices {
+			fields += pick("", `,"Everywhere":true`)
+		}
+		err = put(configentry.KindTrafficPolicy, fields)
 	case 8:
 		err = put(configentry.KindServiceResolver, pick(`"ConnectTimeout":"1s"`, `"Redirect":{"Datacenter":"dc2"}`,
 			`"Redirect":{"Datacenter":"dc2"},"Meta":{"affects-dns":"false"}`))

@@ -122,8 +122,9 @@ func describe(before, after any) (history.Change, bool) {
 	case *prepared.Query:
 		c.Kind, c.ID, c.Name = history.Query, r.ID, r.Name
 		return c, r.Name != "" // an unnamed query's ID is a secret
-	case *catalog.Drain:
+	case *drainRow:
 		c.Kind, c.ID, c.Name, c.Service, c.Detail = history.Drain, r.ID, r.Selection(), r.Service, r.Reason
+		return c, before == nil || after == nil // only the names that it keeps can change
 	case *acl.Token:
 		c.Kind, c.ID, c.Name = history.Token, r.AccessorID, cmp.Or(r.Name, r.Description)
 	case *acl.Policy:

@@ -363,7 +363,7 @@ func TestEveryTableIsSaved(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.do(func(tx *Txn) error { return tx.StartDrain(&catalog.Drain{ID: "d", Zone: "b"}) }); err != nil {
+	if _, err := f.do(func(tx *Txn) error { return tx.StartDrain(&catalog.Drain{ID: "d", Zone: "b"}, true) }); err != nil {
 		t.Fatal(err)
 	}
 	zone := zones.New(t, "corp.example", dnszone.Settings{}).PatchFrom(nil)

@@ -170,6 +170,12 @@ func (t *Txn) ensureService(node *catalog.Node, in *catalog.Service) {
 			t.instanceChanged(old, true)
 		}
 	}
+	if !exists {
+		t.namesReturn(row)
+	} else if namesOf(old) != namesOf(row) {
+		t.keepNames(old)
+		t.namesReturn(row)
+	}
 	t.beforeRowChange(old, row)
 	t.updateNames(old, row)
 	t.put(tableServices, row.key(), row)
@@ -219,6 +225,7 @@ func (t *Txn) deleteService(row *serviceRow) {
 	}
 	t.instanceChanged(row, true)
 	t.removed = append(t.removed, changefeed.Change{Op: changefeed.InstanceGone, Instance: t.bareInstance(row)})
+	t.keepNames(row)
 	t.remove(tableServices, row.key(), row)
 	t.updateNames(row, nil)
 	t.raise(keyServices)

@@ -119,7 +119,7 @@ func (t *Txn) tagVirtual(s *catalog.Service) {
 	}
 }
 
-// releaseVirtual frees the address of a service that has no instance or proxy left, and is not routed.
+// releaseVirtual frees the address of a service that has no instance or proxy left, unless it is routed or a drain keeps it.
 func (t *Txn) releaseVirtual(service string) {
 	r := t.virtual(service)
 	if r == nil || r.Number == 0 {
@@ -129,6 +129,10 @@ func (t *Txn) releaseVirtual(service string) {
 		return
 	}
 	if _, used := first[*serviceRow](t.reader(tableServices), tableServices, byConnect, nameKey(service)); used {
+		return
+	}
+	if (ruleReader{t.reader}).keptBy(service) != nil {
+		t.rulesChanged(service)
 		return
 	}
 	t.remove(tableVirtual, nameKey(service), r)

@@ -3,9 +3,11 @@ package resolve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -58,7 +60,7 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	var first *splitter
 	remote, stale := false, false
 	for hop := range maxRedirects {
-		svc, st, err := n.Source(ctx, at.Datacenter, at.Service)
+		svc, st, err := n.service(ctx, at.Datacenter, at.Service)
 		stale = stale || st.Stale
 		st.Stale = stale
 		var rules *view.Rules
@@ -109,15 +111,43 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 	return f
 }
 
+// service is Source without the names that only a drain has kept, once that has ended by this agent's clock.
+func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
+	svc, st, err := n.Source(ctx, datacenter, name)
+	if svc != nil && len(svc.Instances) == 0 && svc.Rules != nil && svc.Rules.Ended(n.Now) {
+		svc = nil
+	}
+	return svc, st, err
+}
+
 // start is lookUp for the first target of a name or a leg. If that is a remote service which is not known, it gets the policy
 // that the service has here, because config entries are the same everywhere.
 func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rules) found {
 	f := n.lookUp(ctx, far, at, home)
-	if f.missing && f.Policy == nil && n.datacenter(f.Datacenter) != n.datacenter("") && n.Datacenter == "" {
-		svc, _, _ := n.Source(far, "", f.Service) // after an error the policy is unknown too
+	switch {
+	case !f.missing || f.Policy != nil || n.Datacenter != "":
+	case n.datacenter(f.Datacenter) != n.datacenter(""):
+		svc, _, _ := n.service(far, "", f.Service) // after an error the policy is unknown too
 		f.Policy = n.policyOf(f.Service, svc)
+	case f.Err == nil && !n.Tagged && !catalog.EqualFold(f.Service, catalog.ServiceConsul):
+		n.addDefaults(ctx, &f)
 	}
 	return f
+}
+
+// addDefaults gives a service that the local datacenter lacks the policy "*", if that has Everywhere.
+func (n *Name) addDefaults(ctx context.Context, f *found) {
+	all, st, err := n.Source(ctx, "", catalog.AllServices)
+	switch {
+	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
+	case err != nil: // the name may lead elsewhere
+		f.State, f.Err = steer.Unknown, err
+	case all != nil && st.Stale:
+		f.State = steer.Stale
+	}
+	if p := n.policyOf(f.Service, all); p != nil && p.Everywhere {
+		f.Policy = p
+	}
 }
 
 func (n *Name) policyOf(service string, svc *view.Service) (p *catalog.Policy) {
@@ -127,8 +157,8 @@ func (n *Name) policyOf(service string, svc *view.Service) (p *catalog.Policy) {
 	if n.Policy != nil {
 		p = n.Policy(service, p)
 	}
-	if svc == nil && p != nil && !p.Own {
-		return nil // the entry "*" creates no names
+	if svc == nil && p != nil && !p.Own && !p.Everywhere {
+		return nil // without Everywhere, the entry "*" creates no names
 	}
 	return p
 }

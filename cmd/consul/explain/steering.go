@@ -65,6 +65,7 @@ func describePolicy(p *catalog.Policy) string {
 	add(p.Prefer != "", "Prefer=%s", p.Prefer)
 	add(len(p.Failover) > 0, "Failover=%s", strings.Join(p.Failover, ","))
 	add(p.Own && p.DefaultFailover, `(from "*")`)
+	add(p.Everywhere, "Everywhere")
 	add(p.SpillBelow > 0, "SpillBelow=%d", p.SpillBelow)
 	add(p.MinHealthy > 0, "MinHealthy=%d", p.MinHealthy)
 	add(len(p.Split) > 0, "Split")

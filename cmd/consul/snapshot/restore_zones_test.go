@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"consul.internal/model/dnszone"
 )
 
 func TestUndoZones(t *testing.T) {
@@ -60,5 +63,19 @@ func TestUndoZones(t *testing.T) {
 	s.run(2, fmt.Sprintf(restore, ""), "a CNAME cannot stand beside other data")
 	if undo("-prune", "newer record sets to delete: 2", "Changed: 2."); state() != before {
 		t.Errorf("after -prune:\n%.1000s", state())
+	}
+}
+
+// TestRestoreZoneIntoAnotherCluster restores a record that only release 0.3.0 has accepted, and a serial that is ahead of the clock.
+func TestRestoreZoneIntoAnotherCluster(t *testing.T) {
+	old, s := startSite(t, ""), startSite(t, "")
+	saved := uint32(time.Now().Unix() + 200_000_000)
+	old.do("PUT", fmt.Sprint("/v1/dns/zones/corp.example/records?create&restore&serial=", saved),
+		`{"Changes":[{"Verb":"set","Name":"h.corp.example","Type":"SSHFP","Data":["4 2 0011"]}]}`)
+	old.run(0, "snapshot save z.snap")
+	s.run(0, "snapshot restore -no-backup -other-cluster -only=dns-zones "+filepath.Join(old.Dir, "z.snap"), "Changed: 1.")
+	var z dnszone.Description
+	if err := s.try(root, "GET", "/v1/dns/zones/corp.example", "", &z); err != nil || z.Records != 1 || z.Serial-saved-1_000_000 > 1_000_000 {
+		t.Errorf("the zone of serial %d came back as %+v: %v", saved, z, err)
 	}
 }

@@ -48,7 +48,13 @@ func (f *File) Compare(have []*dnszone.Set, merge bool) (*Plan, error) {
 			plan.Differences = append(plan.Differences, Difference{was, now})
 		}
 	}
+	e.Restore() // the editor takes all sets as new, so only the differences are checked
 	_, z, err := e.Finish(dnszone.Stamp{Index: 1, Domain: "consul."})
+	for _, d := range plan.Differences {
+		if err == nil && d.New != nil {
+			err = z.CheckNew(d.New, d.Old)
+		}
+	}
 	if bad, ok := errors.AsType[*dnszone.SetError](err); ok && f.byKey[bad.Key] != nil {
 		return nil, fmt.Errorf("%s: %w", f.byKey[bad.Key].Place, err)
 	}

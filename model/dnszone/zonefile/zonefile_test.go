@@ -108,6 +108,17 @@ func TestErrorsNameTheLine(t *testing.T) {
 	}
 }
 
+func TestImportChecksOnlyNewRecords(t *testing.T) {
+	const text = "a 60 A 10.0.0.1\nh 60 SSHFP 4 2 0011\n"
+	if got := imported("corp.example.", text, nil, false); !strings.HasPrefix(got, "dir/z, line 2: h.corp.example SSHFP: a fingerprint") {
+		t.Errorf("a new record: %s", got)
+	}
+	stored := &dnszone.Set{Name: "h.corp.example.", Type: 44, TTL: 60, Data: []dnszone.Data{{4, 2, 0, 0x11}}}
+	if got := imported("corp.example.", text, []*dnszone.Set{stored}, false); got != "a A 60 10.0.0.1" {
+		t.Errorf("a stored record: %s", got)
+	}
+}
+
 func TestHostsFiles(t *testing.T) {
 	const hosts = "# ours\r\n127.0.0.1 localhost\r\nff02::1 ip6-allnodes\r\n127.0.1.1 me\r\n10.0.0.1\tdb DB.corp.example ns # a\r\n" +
 		"10.0.0.1 second\r\nfd00::1 db\r\n10.1.0.1 a.example\r\n"

@@ -3,9 +3,11 @@ package dns
 import (
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 // command runs a command that must succeed against the agent, and returns what it prints.
@@ -68,41 +70,27 @@ func TestZoneSecondary(t *testing.T) {
 	}
 }
 
-// TestZoneCreatedAgain checks the ways in which a secondary leaves the copy of a former zone with a higher serial number.
+// TestZoneCreatedAgain checks that a secondary leaves the copy of a deleted or replaced zone whose serial is ahead of the clock.
 func TestZoneCreatedAgain(t *testing.T) {
 	for _, program := range secondaryPrograms() {
 		t.Run(program, func(t *testing.T) {
 			s := newSecondary(t, program, "corp.example")
 			a := newAgent(t, s.Primary, "")
-			create := func(addr string) {
-				a.command("dns", "zone", "delete", "-yes", s.Zone)
-				a.createFor(s)
-				a.set("web.corp.example", "A", addr)
-			}
-			raise := func(timers string) {
-				var serial uint32
-				if _, err := fmt.Sscan(strings.Fields(a.dig(s.Zone, "SOA"))[2], &serial); err != nil {
-					t.Fatal(err)
-				}
-				a.set(s.Zone, "SOA", fmt.Sprint("ns.consul. hostmaster.consul. ", serial+1_000_000, " ", timers))
-				poll(t, "a raised serial number", s.ask(t, s.Zone, "SOA"), a.dig(s.Zone, "SOA"))
-			}
 			a.createFor(s)
+			a.set(s.Zone, "SOA", fmt.Sprint("ns.consul. hostmaster.consul. ", uint32(time.Now().Unix()+200_000_000), " 3600 600 1209600 10"))
 			a.set("web.corp.example", "A", "10.1.1.1")
 			s.start(t)
 			poll(t, "the first zone", s.ask(t, "web.corp.example", "A"), "10.1.1.1")
-			raise("3600 600 1209600 10")
+			archive := filepath.Join(t.TempDir(), "snap")
+			a.command("snapshot", "save", archive)
 
-			create("10.1.1.2")
-			if n := a.logged("keeps its old copy"); n != 1 {
-				t.Errorf("%d warnings", n)
-			}
-			raise("3600 600 1209600 10")
-			raise("2 2 6 10")
-			poll(t, "after the serial number was raised", s.ask(t, "web.corp.example", "A"), "10.1.1.2")
+			a.command("dns", "zone", "delete", "-yes", s.Zone)
+			a.createFor(s)
+			a.set("web.corp.example", "A", "10.1.1.2")
+			poll(t, "the second zone", s.ask(t, "web.corp.example", "A"), "10.1.1.2")
 
-			create("10.1.1.3")
-			poll(t, "after the copy has expired", s.ask(t, "web.corp.example", "A"), "10.1.1.3")
+			a.command("snapshot", "restore", "-no-backup", archive)
+			poll(t, "the restored zone", s.ask(t, "web.corp.example", "A"), "10.1.1.1")
 		})
 	}
 }

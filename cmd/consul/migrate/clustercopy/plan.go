@@ -50,6 +50,7 @@ type entry struct {
 	body    object
 	value   []byte        // KV entries only, instead of body
 	batch   dnszone.Batch // DNS zones only: the write that restores one
+	mark    dnszone.Mark  // DNS zones only
 	flags   uint64
 	index   uint64 // the entry's ModifyIndex
 	written uint64 // the ModifyIndex of a KV entry's copy, once it is written; 0 if that is unknown

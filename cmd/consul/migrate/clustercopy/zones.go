@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
+	"time"
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/dnszone"
@@ -47,7 +49,7 @@ func zoneEntry(z *dnszone.Zone) *entry {
 	if z == nil {
 		return nil
 	}
-	return &entry{key: z.Name, name: dnszone.Display(z.Name), index: z.ModifyIndex}
+	return &entry{key: z.Name, name: dnszone.Display(z.Name), index: z.ModifyIndex, mark: z.Mark()}
 }
 
 func (r *Restore) compareZones(k Kind) (*Plan, error) {
@@ -90,7 +92,7 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 			back, b.Changes = back+1, append(b.Changes, dnszone.StepBetween(now, nil))
 		default:
 			step := dnszone.StepBetween(now, then)
-			step.Data = saved.Texts(then) // with the serial, which must not fall behind that of the secondaries
+			step.Data = saved.Texts(then) // with the serial, for servers of release 0.3.0, which ignore ?serial
 			back, b.Changes = back+1, append(b.Changes, step)
 		}
 	})
@@ -120,7 +122,10 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 func zonePath(e *entry) string { return "/v1/dns/zones/" + url.PathEscape(e.name) }
 
 func restoreZone(ctx context.Context, to *Cluster, e, old *entry) error {
+	serial := strconv.FormatUint(uint64(e.mark.Jumped(time.Now())), 10) // secondaries may have later versions than the servers know
 	for _, part := range e.batch.Divide(casIndex(old)) {
+		part.Query.Set("restore", "true")
+		part.Query.Set("serial", serial)
 		if err := to.write(ctx, http.MethodPut, zonePath(e)+"/records?"+part.Query.Encode(), part.Batch); err != nil {
 			return err
 		}

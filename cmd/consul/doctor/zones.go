@@ -1,0 +1,58 @@
+package doctor
+
+import (
+	"context"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/model/dnszone"
+)
+
+// maxRejected limits the records that are named for one DNS zone.
+const maxRejected = 20
+
+// zones names the stored records at which a secondary stops. Release 0.3.0 has accepted them.
+func (p *checker) zones(ctx context.Context) {
+	if !p.hasLeader {
+		return
+	}
+	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx)
+	var all []dnszone.Description
+	if _, err := p.client.Raw().Query("/v1/dns/zones", &all, q); err != nil {
+		return // the release has no DNS zones
+	}
+	for _, z := range all {
+		var listing dnszone.Listing
+		_, err := p.client.Raw().Query("/v1/dns/zones/"+z.Name+"/records", &listing, q)
+		if err == nil {
+			err = p.rejectedRecords(z.Name, listing.Records)
+		}
+		if err != nil {
+			p.advise("zones", "run this command again", "could not check the records of DNS zone %s: %v", z.Name, err)
+		}
+	}
+}
+
+func (p *checker) rejectedRecords(zone string, records []dnszone.Record) error {
+	apex, err := dnszone.ParseName(zone)
+	if err != nil {
+		return err
+	}
+	sets := make([]*dnszone.Set, len(records))
+	for i := range records {
+		if sets[i], err = records[i].Set(); err != nil {
+			return err
+		}
+	}
+	n := 0
+	for err := range dnszone.Rejected(apex, sets) {
+		if n++; n <= maxRejected {
+			p.fault("zones", `correct it with "consul dns record set", or use "consul dns record delete"`,
+				"DNS zone %s has a record for which BIND or Knot rejects every transfer: %v", zone, err)
+		}
+	}
+	if n > maxRejected {
+		p.fault("zones", "correct those above, and run this command again", "DNS zone %s has %d more such records", zone, n-maxRejected)
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package daemon_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
+	"consul.internal/store"
+	"consul.internal/test/zones"
+)
+
+func TestSerialsAfterRestoreAndRecovery(t *testing.T) {
+	t.Parallel()
+	withSites(t, "1s1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *sites) {
+		const apex, dated = "corp.example.", 2026122701
+		serial := func(key string) uint32 {
+			_, z := s.nodes[key].d.Store().State().Zone(nil, apex)
+			return z.Serial
+		}
+		restoreOwn := func(key string) {
+			f, err := os.Open(s.archive(key))
+			mustSucceed(s.t, err)
+			mustSucceed(s.t, s.nodes[key].d.Store().Restore(s.t.Context(), f), f.Close())
+		}
+		recoverAlone := func(key string) {
+			s.down(key)
+			s.nodes[key].end.Wait()
+			r, err := store.OpenRecovery(s.nodes[key].dir)
+			mustSucceed(s.t, err)
+			mustSucceed(s.t, r.Write(r.Servers), r.Close())
+			s.up(key)
+		}
+		soa := zones.Change(s.t, "set corp.example SOA a. b. 2026122701 1 2 3 4")
+		insist(s, "1s1", rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: apex, Create: true, Changes: []dnszone.Change{soa}})
+		time.Sleep(time.Minute)
+
+		s.sever("1s1", "2s1")
+		restoreOwn("2s1")
+		recoverAlone("2s1")
+		time.Sleep(time.Minute)
+		if got := serial("2s1"); got != dated {
+			s.t.Errorf("a secondary datacenter has made up the serial %d", got)
+		}
+		s.mend("1s1", "2s1")
+		for name, lose := range map[string]func(string){"restore": restoreOwn, "recovery": recoverAlone} {
+			before := serial("1s1")
+			lose("1s1")
+			time.Sleep(2 * time.Minute)
+			if growth := serial("1s1") - before; growth < 1_000_000 || growth > 1_001_000 || serial("2s1") != serial("1s1") {
+				s.t.Errorf("after the %s the serial has grown by %d to %d, and dc2 has %d", name, growth, serial("1s1"), serial("2s1"))
+			}
+		}
+	})
+}

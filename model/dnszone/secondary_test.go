@@ -1,0 +1,118 @@
+package dnszone_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/model/dnszone"
+	"consul.internal/test/zones"
+)
+
+func TestValidDataIsAccepted(t *testing.T) {
+	for _, s := range zones.Samples(t) {
+		if err := s.Type.CheckData(s.Data[0]); err != nil {
+			t.Errorf("%s %s: %v", s.Type, s.Type.Text(s.Data[0]), err)
+		}
+	}
+}
+
+// TestDataThatStopsASecondary writes each record as a command does, and as a DNS update.
+func TestDataThatStopsASecondary(t *testing.T) {
+	const h, naptr = "00112233445566778899aabbccddeeff", `NAPTR 1 1 "u" "E2U+sip" `
+	key := keyOf(t, dnszone.TSIGKey{Types: []dnszone.Type{dnszone.AnyType}})
+	for record, want := range map[string]string{
+		"DS 1 13 2 " + h:       "needs 64 hexadecimal digits, and this one has 32",
+		`DS \# 5 00010d0200`:   "needs 64 hexadecimal digits",
+		"CDS 1 13 4 " + h:      "needs 96",
+		"SSHFP 4 1 " + h:       "needs 40",
+		"ZONEMD 1 1 1 " + h:    "needs 96",
+		`TLSA \# 3 030101`:     "is missing",
+		`DNSKEY \# 4 0101030d`: "key is missing",
+		`CAA 0 issue-wild "a"`: "only letters and digits",
+		`SIG \# 20 0000000000000000000000000000000000000001`: "belongs into a message",
+		"X25 12a4": "4 digits",
+		`LOC \# 16 00121613ffffffff8000000000000000`: "latitude",
+		`L32 \# 2 0001`:                        "incomplete",
+		`AMTRELAY \# 2 0a01`:                   "incomplete",
+		`RP \# 1 00`:                           "incomplete",
+		`TYPE11 \# 2 0a00`:                     "incomplete",
+		`TYPE66 \# 7 003b010035c000`:           "name in the data",
+		naptr + `"!^.*$!sip:a" .`:              "three delimiters",
+		naptr + `"!^+1(.*)$!sip:a!" .`:         "+ follows nothing",
+		naptr + `"!^(.*$!sip:a!" .`:            "not closed",
+		naptr + `"!^[9-0]$!sip:a!" .`:          "range",
+		naptr + `"!^.*$!sip:\\1!" .`:           "group 1",
+		"HTTPS 1 . mandatory=port alpn=h2":     "mandatory lists port",
+		"HTTPS 1 . mandatory=port,port port=1": "twice",
+		"HTTPS 1 . no-default-alpn":            "needs alpn",
+		"SVCB 1 . alpn=h2 dohpath=/dns-query":  "variable dns",
+	} {
+		z := updatable(t)
+		if _, err := zones.Try(t, z, z.Edit(), "add sub.z "+record); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", record, err, want)
+		}
+		if rcode, _ := update(z, key, packed(t, "add sub.z. 5 "+record)); rcode != dns.RcodeFormatError {
+			t.Errorf("%s: an update gets %s", record, dns.RcodeToString[rcode])
+		}
+	}
+}
+
+func TestNothingIsBelowADNAME(t *testing.T) {
+	const below, above, beside = "is below the DNAME", "names below it", "both NS and DNAME"
+	for _, c := range []struct{ first, then, want string }{
+		{"set d.z DNAME y", "set a.b.d.z A 10.0.0.1", below},
+		{"set d.z DNAME y", "set@dc2 *.d.z TXT a", below},
+		{"set a.b.d.z A 10.0.0.1", "set d.z DNAME y", above},
+		{"set z DNAME y", "set a.z A 10.0.0.1", below},
+		{"set a.z A 10.0.0.1", "set z DNAME y", above},
+		{"set d.z DNAME y", "set d.z NS ns.y", beside},
+		{"set d.z NS ns.y", "set d.z DNAME y", beside},
+		{"set z NS ns.y", "set z DNAME y", ""},
+		{"set d.z DNAME y", "set d.z A 10.0.0.1", ""},
+		{"set a.d.z A 10.0.0.1", "set@dc2 d.z DNAME y", ""},
+		{"set a.d.z A 10.0.0.1", "set d.z DNAME y; delete a.d.z", ""},
+	} {
+		z := zones.New(t, "z", dnszone.Settings{}, c.first)
+		_, err := zones.Try(t, z, z.Edit(), strings.Split(c.then, "; ")...)
+		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestStoredRecordsStay(t *testing.T) {
+	z := zones.New(t, "z", dnszone.Settings{})
+	e := z.Edit()
+	e.Restore()
+	z, err := zones.Try(t, z, e, `add c.z CAA 0 a-b "x"`, `add c.z CAA 0 c-d "x"`, "set d.z DNAME y", "add a.d.z A 10.0.0.1", "add a.d.z A 10.0.0.2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (*dnszone.Zone)(nil).Apply(z.PatchFrom(nil)); err != nil {
+		t.Errorf("a copy fails: %v", err)
+	}
+	var named []string
+	for err := range dnszone.Rejected(z.Name, z.Sorted()) {
+		key, _, _ := strings.Cut(err.Error(), ":")
+		named = append(named, key)
+	}
+	if !slices.Equal(named, []string{"c.z CAA", "d.z DNAME", "a.d.z A"}) {
+		t.Errorf("the rejected sets are %q", named)
+	}
+	zones.Edit(t, z, `add c.z CAA 0 issue "x"`, `delete c.z CAA 0 a-b "x"`, "delete a.d.z A 10.0.0.1", "set d.z TXT a")
+	key := keyOf(t, dnszone.TSIGKey{Types: []dnszone.Type{dnszone.AnyType}})
+	if _, next := update(z, key, packed(t, `remove c.z. CAA 0 a-b "x"`)); next.Records() != z.Records()-1 {
+		t.Error("an update cannot remove a stored record")
+	}
+}
+
+func FuzzCheckData(f *testing.F) {
+	for _, s := range zones.Samples(f) {
+		f.Add(uint16(s.Type), []byte(s.Data[0]))
+	}
+	f.Fuzz(func(_ *testing.T, of uint16, d []byte) { _ = dnszone.Type(of).CheckData(d) }) // it must not panic
+}

@@ -1,0 +1,121 @@
+package dnszone
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// This file chooses serial numbers. A number must never mean two contents, because a secondary would apply an IXFR to the wrong one.
+
+// Later reports whether serial a comes after b (RFC 1982). 0 is no serial, and comes before all others.
+func Later(a, b uint32) bool { return a != 0 && (b == 0 || int32(a-b) > 0) }
+
+func latest(a, b uint32) uint32 {
+	if Later(b, a) {
+		return b
+	}
+	return a
+}
+
+// nextSerial returns the serial after a change. It is not behind the clock or the given numbers, so that a zone which is created in
+// a new cluster overtakes the copies of its secondaries.
+func nextSerial(old uint32, now time.Time, given ...uint32) uint32 {
+	next := cmp.Or(old+1, 1)
+	if clock := uint32(now.Unix()); old == 0 || Later(clock, next) {
+		next = cmp.Or(clock, 1)
+	}
+	for _, serial := range given {
+		next = latest(next, serial)
+	}
+	return next
+}
+
+const (
+	minJump = 1_000_000
+	maxJump = 1 << 30 // half of what RFC 1982 allows, so that a secondary which is behind still sees an increase
+	// firstZones is a Unix time before the first release with DNS zones. It stands in for a time that release 0.3.0 has not stored.
+	firstZones = 1796083200
+)
+
+// Jump returns by how much a serial grows when the changes after a Unix time, which is 0 if unknown, may have been lost. It grows
+// with the clock, so that a second restore of one backup overtakes the first.
+func Jump(changed int64, now time.Time) uint32 {
+	return uint32(minJump + min(max(now.Unix()-cmp.Or(changed, firstZones), 0), maxJump-minJump))
+}
+
+// Mark is the last known serial of a zone.
+type Mark struct {
+	Name    string
+	Serial  uint32
+	Changed int64 `cbor:",omitempty"` // as in Head
+}
+
+// Mark returns the zone's serial with its time.
+func (h *Head) Mark() Mark { return Mark{h.Name, h.Serial, h.Changed} }
+
+// Jumped returns a serial above all that the zone can have had since the mark. It returns 0 for the zero Mark.
+func (m Mark) Jumped(now time.Time) uint32 {
+	if m.Serial == 0 {
+		return 0
+	}
+	return cmp.Or(m.Serial+Jump(m.Changed, now), 1)
+}
+
+// JumpPatch returns the patch that raises only the serial, after a promotion or a restore. The serial also overtakes that of the
+// version which the zone replaces, if the mark is not zero. The index is that of a Stamp.
+func (z *Zone) JumpPatch(index uint64, now time.Time, replaced Mark) *Patch {
+	head := z.Head
+	head.Serial, head.Changed = z.Mark().Jumped(now), now.Unix()
+	head.ModifyIndex = max(index, head.ModifyIndex+1)
+	if other := replaced.Jumped(now); other != 0 && !(Later(head.Serial, other) && Later(head.Serial, replaced.Serial)) {
+		head.Serial = other
+	}
+	return &Patch{Head: head, Base: z.sum, Sum: z.with(head, nil).sum}
+}
+
+// Since returns the former version with a serial, for an IXFR. It returns nil if that is not in memory, or lies before a jump.
+func (z *Zone) Since(serial uint32) *Zone {
+	for v := range z.Versions() {
+		if v.Serial == serial {
+			return v
+		}
+		byClock := v.Serial == uint32(v.Changed)
+		if v.earlier != nil && v.Serial-v.earlier.Serial >= minJump && !byClock {
+			break
+		}
+	}
+	return nil
+}
+
+// Marks has the marks of some zones, the oldest first. It is immutable, and may be nil.
+type Marks struct{ List []Mark }
+
+// Of returns the mark of a zone, or the zero Mark.
+func (m *Marks) Of(name string) Mark {
+	all := m.All()
+	if i := slices.IndexFunc(all, func(o Mark) bool { return o.Name == name }); i >= 0 {
+		return all[i]
+	}
+	return Mark{}
+}
+
+// All returns the marks. The caller must not modify the list.
+func (m *Marks) All() []Mark {
+	if m == nil {
+		return nil
+	}
+	return m.List
+}
+
+// With returns m with more marks, which replace those of their zones. It keeps the last MaxZones.
+func (m *Marks) With(more ...Mark) *Marks {
+	if len(more) == 0 {
+		return m
+	}
+	all := slices.Clone(m.All())
+	for _, mark := range more {
+		all = append(slices.DeleteFunc(all, func(o Mark) bool { return o.Name == mark.Name }), mark)
+	}
+	return &Marks{all[max(len(all)-MaxZones, 0):]}
+}

@@ -1,0 +1,111 @@
+package server_test
+
+import (
+	"bytes"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/model/dnszone"
+	"consul.internal/model/promotion"
+	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/store"
+	"consul.internal/store/fsm"
+)
+
+// datedSerial is far ahead of the fake clock, so that the clock cannot help.
+const datedSerial, datedSOA = 2026122701, "set a.example SOA a. b. 2026122701 1 2 3 4"
+
+func wantSerial(t *testing.T, st *store.Store, when string, want uint32) {
+	t.Helper()
+	if _, z := st.State().Zone(nil, "a.example."); z.Serial != want {
+		t.Errorf("%s: the serial is %d, want %d", when, z.Serial, want)
+	}
+}
+
+func TestSerialJumpsAfterLostChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, st := open(t, true, time.Second)
+		save := func() []byte {
+			var b bytes.Buffer
+			if err := st.Save(t.Context(), func(uint64) (io.Writer, error) { return &b, nil }); err != nil {
+				t.Fatal(err)
+			}
+			return b.Bytes()
+		}
+		restore := func(into *store.Store, archive []byte) {
+			if err := into.Restore(t.Context(), bytes.NewReader(archive)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		without := save()
+		editZone(t, s, "a.example", datedSOA)
+		with := save()
+		time.Sleep(100 * time.Second)
+		editZone(t, s, "a.example", "set a.example SOA a. b. 2036122701 1 2 3 4")
+		index := st.Index()
+
+		_, rebuilt := open(t, true, time.Second)
+		restore(rebuilt, with)
+		wantSerial(t, rebuilt, "rebuilt", datedSerial+1_000_100)
+		if rebuilt.Index() < index+1_000_000 {
+			t.Errorf("the catalog's serial is %d after the rebuild, and was %d", rebuilt.Index(), index)
+		}
+
+		restore(st, with)
+		wantSerial(t, st, "restored", 2037122701)
+		do(t, s, rpc.ZoneDelete, &rpc.ZoneDeleteRequest{Zone: "a.example."})
+		editZone(t, s, "a.example")
+		wantSerial(t, st, "created again", 2038122701)
+		restore(st, without)
+		editZone(t, s, "a.example", datedSOA)
+		wantSerial(t, st, "created after a restore without it", 2039122701)
+	})
+}
+
+func TestSerialJumpsAtPromotion(t *testing.T) {
+	for _, level := range []uint16{fsm.ZoneLevel, fsm.Level} {
+		synctest.Test(t, func(t *testing.T) {
+			primary, _ := open(t, true, time.Second)
+			link := &zoneLink{to: primary}
+			cfg := server.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
+			s, st, _ := besideServerOf(t, level, cfg, server.Deps{Remote: link, Datacenters: threeDatacenters{}})
+			background(t, s.RunWithPrimary)
+			editZone(t, primary, "a.example", datedSOA)
+			time.Sleep(time.Minute)
+			link.lead(nil)
+			_, copied := st.State().Zone(nil, "a.example.")
+			do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
+			if level == fsm.Level {
+				wantSerial(t, st, "promoted", datedSerial+1_000_060)
+				return
+			}
+			wantSerial(t, st, "promoted beside release 0.3.0", datedSerial+dnszone.Jump(0, time.Now()))
+			if _, z := st.State().Zone(nil, "a.example."); copied.Changed != 0 || z.Changed != 0 {
+				t.Error("the state has a time that the other server lacks")
+			}
+		})
+	}
+}
+
+// TestJumpOutlivesTheLeader stores a promotion as a leader would that fails right after it.
+func TestJumpOutlivesTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, st := open(t, true, time.Second)
+		editZone(t, s, "a.example", datedSOA)
+		promote := func() {
+			if err := st.RecordOwnPromotion(t.Context(), new(promotion.Record), ""); err != nil || !st.State().JumpDue(nil) {
+				t.Fatal(err)
+			}
+		}
+		promote()
+		editZone(t, s, "a.example", "set a.example TXT text")
+		wantSerial(t, st, "after a write", datedSerial+1_000_001)
+		promote()
+		background(t, s.JumpSerials)
+		time.Sleep(time.Minute)
+		wantSerial(t, st, "without a write", datedSerial+2_000_001)
+	})
+}

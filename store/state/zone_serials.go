@@ -1,0 +1,68 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"consul.internal/model/dnszone"
+)
+
+// JumpDue returns Cluster.JumpDue. The read is watched through ws, which may be nil.
+func (s *State) JumpDue(ws memdb.WatchSet) bool {
+	c, ok := firstWatched[*Cluster](s.read(ws), ws, tableCluster, primary, "the")
+	return ok && c.JumpDue
+}
+
+// SetJumpDue sets Cluster.JumpDue.
+func (t *Txn) SetJumpDue(due bool) {
+	c := t.cluster()
+	c.JumpDue = due
+	t.putCluster(c)
+}
+
+// RememberZone stores the serial of a DNS zone that is about to be deleted, so that a new zone of its name can overtake it.
+func (t *Txn) RememberZone(name string) {
+	if z, ok := get[*dnszone.Zone](t, tableZones, joinKey(name)); ok {
+		c := t.cluster()
+		c.DeletedZones = c.DeletedZones.With(z.Mark())
+		t.putCluster(c)
+	}
+}
+
+// ZoneMarks returns the last serials of the deleted DNS zones, followed by those of the present ones.
+func (s *State) ZoneMarks() []dnszone.Mark {
+	tx := s.read(nil)
+	marks := slices.Clone(cluster(tx).DeletedZones.All())
+	for _, z := range allZones(tx) {
+		marks = append(marks, z.Mark())
+	}
+	return marks
+}
+
+// JumpSerials raises the serials of all DNS zones in a state that is about to be restored. The list replaced has the
+// ZoneMarks of the present state. If allKnow is false, nothing is stored that release 0.3.0 would drop.
+func (t *Txn) JumpSerials(now time.Time, replaced []dnszone.Mark, allKnow bool) error {
+	marks := map[string]dnszone.Mark{}
+	for _, m := range replaced {
+		marks[m.Name] = m
+	}
+	for _, z := range allZones(t.reader(tableZones)) {
+		p := z.JumpPatch(t.index, now, marks[z.Name])
+		if !allKnow {
+			p.Head.Changed = 0
+		}
+		if err := t.PatchZone(p, 0, false); err != nil {
+			return err
+		}
+		delete(marks, z.Name)
+	}
+	if allKnow && len(marks) > 0 {
+		c := t.cluster()
+		gone := slices.DeleteFunc(slices.Clone(replaced), func(m dnszone.Mark) bool { return marks[m.Name] != m })
+		c.DeletedZones = c.DeletedZones.With(gone...)
+		t.putCluster(c)
+	}
+	return nil
+}
