@@ -156,7 +156,7 @@ interop-records: build ## ask BIND and the product 100,000 random questions abou
 
 .PHONY: interop-containers
 interop: interop-containers
-interop-containers: build ## register the containers of a real Podman, and run the image and compose.yaml with it (root; COMPOSE=binary, RUN=regexp)
+interop-containers: build ## register the containers of a real Podman and Docker, and run the image and compose.yaml (root; COMPOSE=binary, RUN=regexp)
 	@$(PROGRAMS) containers '$(RUN)'
 
 .PHONY: interop-updates

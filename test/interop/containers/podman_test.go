@@ -14,7 +14,14 @@ import (
 
 const socket = "/run/podman/podman.sock"
 
-// engine is the Podman that run.sh has set up.
+// needLab ends a test that does not run in the namespaces of run.sh.
+func needLab(t *testing.T) {
+	if os.Getenv("CONTAINERS_CONF") != "/run/lab/containers.conf" {
+		harness.Unavailable(t, "it needs an engine of its own: run make interop-containers")
+	}
+}
+
+// engine is the Podman that run.sh has set up, or a Docker beside it.
 type engine struct {
 	lab.Program
 	t       *testing.T
@@ -23,9 +30,7 @@ type engine struct {
 
 // newEngine starts Podman's API. The test's containers are removed at its end.
 func newEngine(t *testing.T) *engine {
-	if os.Getenv("CONTAINERS_CONF") != "/run/lab/containers.conf" {
-		harness.Unavailable(t, "it needs a Podman of its own: run make interop-containers")
-	}
+	needLab(t)
 	e := &engine{Program: lab.Program{Path: "podman"}, t: t}
 	t.Cleanup(func() {
 		if _, err := e.Try(context.Background(), "rm", "--all", "--force", "--time=0"); err != nil {

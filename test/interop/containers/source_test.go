@@ -20,7 +20,7 @@ import (
 	"consul.internal/test/interop/lab"
 )
 
-// host is a client agent that follows Podman. Its token may write the services that begin with "web".
+// host is a client agent that follows an engine. Its token may write the services that begin with "web".
 type host struct {
 	harness.Agent
 	t     *testing.T
@@ -28,7 +28,9 @@ type host struct {
 	flags []string
 }
 
-func newHost(t *testing.T, dc *lab.Datacenter) *host {
+func newHost(t *testing.T, dc *lab.Datacenter) *host { return newHostAt(t, dc, socket) }
+
+func newHostAt(t *testing.T, dc *lab.Datacenter, socket string) *host {
 	h := &host{t: t, dc: dc, flags: []string{"-node=host", "-data-dir=data", "-retry-join=" + dc.Server.Addr}}
 	if dc.Root != "" { // the other tokens may do everything, so their use would show
 		h.flags = append(h.flags, fmt.Sprintf(
