@@ -34,7 +34,7 @@ func (l *Local) Duties() (out []acl.Duty) {
 	for _, id := range slices.Sorted(maps.Keys(checks)) {
 		e, what := checks[id], fmt.Sprintf("check %q", id)
 		switch svc, ok := services[e.check.ServiceID]; {
-		case definition.IsMaintenance(id):
+		case definition.IsMaintenance(id), e.from == fromAddress:
 		case e.check.ServiceID == "":
 			add(what, e.token, e.from, acl.Node, l.cfg.NodeName)
 		case ok && (svc.token != e.token || svc.from != e.from):

@@ -18,6 +18,7 @@ const (
 	fromFile origin = iota + 1
 	fromAPI
 	fromContainer
+	fromAddress // a check that stands for a lost address; it is not saved, and only state.markLost changes it
 )
 
 // servicePlan is a validated service with its defaults, ready to be applied.

@@ -26,7 +26,7 @@ func (r *registrar) snapshot(serviceID string, checkIDs ...string) previous {
 	}
 	for _, id := range checkIDs {
 		f.checks[id] = nil
-		if e, ok := r.state.check(id); ok {
+		if e, ok := r.state.check(id); ok && e.from != fromAddress {
 			f.checks[id] = &e
 		}
 	}

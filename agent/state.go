@@ -2,6 +2,7 @@ package agent
 
 import (
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"sync"
@@ -26,7 +27,9 @@ type state struct {
 	mu             sync.RWMutex
 	closed         bool
 	discardOutput  bool
-	containerToken string // see Set.ContainerToken
+	containerToken string        // see Set.ContainerToken
+	configured     *catalog.Node // node with all its tagged addresses
+	lost           []netip.Addr  // see Local.SetLostAddresses
 	node           *catalog.Node
 	nodeSynced     bool
 	services       map[string]*serviceEntry
@@ -88,7 +91,7 @@ type goneCheck struct{ serviceID, token string }
 
 func newState(node *catalog.Node, updateInterval time.Duration, rand func(int64) int64, changed func()) *state {
 	return &state{
-		updateInterval: updateInterval, rand: rand, changed: changed, node: node, tokens: new(tokens.Store),
+		updateInterval: updateInterval, rand: rand, changed: changed, configured: node, node: node, tokens: new(tokens.Store),
 		services: make(map[string]*serviceEntry), checks: make(map[string]*checkEntry), byService: make(map[string]map[string]*checkEntry),
 		goneServices: make(map[string]string), goneChecks: make(map[string]goneCheck),
 		version: 1, defaultsVersion: 1, updated: make(chan struct{}),
@@ -114,10 +117,8 @@ func (s *state) close() {
 func (s *state) setNode(node *catalog.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.node.SameContent(node) {
-		s.node, s.nodeSynced = node, false
-		s.changed()
-	}
+	s.configured = node
+	s.showNode()
 }
 
 func (s *state) setOptions(set *Set) {
@@ -230,10 +231,13 @@ func (s *state) apply(c change) {
 		}
 	}
 	for _, id := range c.dropChecks {
-		s.dropCheck(id)
+		if e := s.checks[id]; e != nil && e.from != fromAddress {
+			s.dropCheck(id)
+		}
 	}
 	if c.service != nil {
 		s.putService(c.service, c.from)
+		s.markLost(c.service.service.ID)
 	}
 	for _, p := range c.checks {
 		saved, ok := c.restored[p.id]

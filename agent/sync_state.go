@@ -58,10 +58,10 @@ func (s *state) jobs() ([]*job, uint64) {
 			continue // the old result stays in the catalog until there is a new one
 		}
 		own, from := e.token, e.from
-		if svc != nil && definition.IsMaintenance(id) {
+		if svc != nil && (definition.IsMaintenance(id) || from == fromAddress) {
 			own, from = svc.token, svc.from // a token that can register the service can also write this check
 		}
-		g := group{e.check.ServiceID, s.tokenFor(own, from, id == catalog.NodeMaintenance)}
+		g := group{e.check.ServiceID, s.tokenFor(own, from, id == catalog.NodeMaintenance || from == fromAddress)}
 		pending[g] = append(pending[g], e.check)
 	}
 	for _, id := range unsynced(s.services, func(e *serviceEntry) bool { return e.synced }) {

@@ -16,6 +16,7 @@ type locator struct {
 	f         *file
 	host      Host
 	hostAddrs []named // read on first use
+	only      string  // the interface that pick is limited to; optional
 }
 
 // named pairs a local IP address with the name of its interface.
@@ -186,7 +187,7 @@ func (r *locator) pick(bind netip.Addr) netip.Addr {
 		keep = func(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }
 	}
 	for _, n := range r.local() {
-		if keep(n.addr) {
+		if keep(n.addr) && (r.only == "" || n.iface == r.only) {
 			found = append(found, n)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"consul.internal/checks"
@@ -15,6 +16,7 @@ import (
 type Host struct {
 	Hostname   func() (string, error)
 	Interfaces func() ([]Interface, error)
+	Addrs      func() ([]netip.Addr, error)      // of all interfaces, in one request; nil means that addresses are not watched
 	Expand     func(text string) (string, error) // evaluates go-sockaddr templates
 	Lookup     func(host string) ([]netip.Addr, error)
 	Systemd    checks.Systemd // for os_service checks
@@ -28,7 +30,26 @@ type Interface struct {
 
 // SystemHost returns a Host backed by the operating system.
 func SystemHost() Host {
-	return Host{Hostname: os.Hostname, Interfaces: interfaces, Expand: template.Parse, Lookup: lookup}
+	return Host{Hostname: os.Hostname, Interfaces: interfaces, Addrs: allAddrs, Expand: template.Parse, Lookup: lookup}
+}
+
+// Addresses returns the addresses of all interfaces, including those that are down.
+func (h Host) Addresses() ([]netip.Addr, error) {
+	if h.Addrs == nil {
+		return nil, nil
+	}
+	return h.Addrs()
+}
+
+// InterfaceOf returns the name of the interface that is up and has the address, or "".
+func (h Host) InterfaceOf(a netip.Addr) string {
+	all, _ := h.Interfaces() // after an error none is known
+	for _, i := range all {
+		if slices.Contains(i.Addrs, a.WithZone("")) {
+			return i.Name
+		}
+	}
+	return ""
 }
 
 // lookupTimeout bounds the lookup of a recursor's host name. The system resolver may point to
@@ -55,13 +76,21 @@ func interfaces() ([]Interface, error) {
 		if err != nil {
 			continue // the interface may be gone
 		}
-		one := Interface{Name: i.Name}
-		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				one.Addrs = append(one.Addrs, p.Addr().Unmap())
-			}
-		}
-		out = append(out, one)
+		out = append(out, Interface{Name: i.Name, Addrs: ipsOf(addrs)})
 	}
 	return out, nil
+}
+
+func allAddrs() ([]netip.Addr, error) {
+	addrs, err := net.InterfaceAddrs()
+	return ipsOf(addrs), err
+}
+
+func ipsOf(addrs []net.Addr) (out []netip.Addr) {
+	for _, a := range addrs {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			out = append(out, p.Addr().Unmap())
+		}
+	}
+	return out
 }

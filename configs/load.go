@@ -41,12 +41,7 @@ func Validate(paths []string, format string, host Host) (*Settings, []string, er
 // Resolve reads, merges and checks all sources of the input. A reload calls it again
 // with the same input. An error is a fault.Mistake unless all its causes may pass, as a missing address does.
 func Resolve(in *Input, host Host) (*Settings, []string, error) {
-	l := &loader{in: in, where: hclconf.Found{}, merged: defaultFile()}
-	l.opts = hclconf.Options{Loose: true, Warn: l.warn, Seen: l.idle}.Many()
-	if in.Dev {
-		dev, set := builtin("dev.hcl", devText)
-		(&merger{set: set}).merge("", reflect.ValueOf(&l.merged).Elem(), reflect.ValueOf(dev))
-	}
+	l := newLoader(in)
 	switch in.Format {
 	case "", "hcl", "json":
 	default:
@@ -58,6 +53,22 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	for i, text := range in.Fragments {
 		l.text(fmt.Sprintf("flags-%d.hcl", i), []byte(text), "hcl")
 	}
+	return l.resolve(host, nil)
+}
+
+func newLoader(in *Input) *loader {
+	l := &loader{in: in, where: hclconf.Found{}, merged: defaultFile()}
+	l.opts = hclconf.Options{Loose: true, Warn: l.warn, Seen: l.idle}.Many()
+	if in.Dev {
+		dev, set := builtin("dev.hcl", devText)
+		(&merger{set: set}).merge("", reflect.ValueOf(&l.merged).Elem(), reflect.ValueOf(dev))
+	}
+	return l
+}
+
+// resolve adds the flags to the texts that l has loaded, and returns their settings. to is nil unless the agent moves.
+func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error) {
+	in := l.in
 	l.take(in.flagTree(), true)
 	if len(l.errs) > 0 {
 		return nil, nil, invalid(errors.Join(l.errs...), len(l.errs) > l.passing)
@@ -65,9 +76,11 @@ func Resolve(in *Input, host Host) (*Settings, []string, error) {
 	l.implied()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
 	r := &resolver{
-		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.Files, loc: &locator{findings: found, f: &l.merged, host: host},
+		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.Files, moveTo: to,
+		loc: &locator{findings: found, f: &l.merged, host: host},
 	}
 	s := r.settings()
+	s.input, s.texts = in, l.texts
 	if err := r.err(); err != nil {
 		return nil, nil, invalid(err, len(r.errs) > r.passing)
 	}
@@ -87,6 +100,7 @@ type loader struct {
 	in       *Input
 	opts     hclconf.Options
 	merged   file
+	texts    []sourceText  // all that was loaded, in order
 	where    hclconf.Found // the source that set each key
 	warnings []string
 	errs     []error
@@ -209,6 +223,7 @@ func (l *loader) file(path, format string) {
 }
 
 func (l *loader) text(name string, text []byte, format string) {
+	l.texts = append(l.texts, sourceText{name, format, text})
 	parse := l.opts.Parse
 	if format == "json" {
 		parse = l.opts.ParseJSON

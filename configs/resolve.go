@@ -26,6 +26,7 @@ type resolver struct {
 	dev  bool
 
 	sources []string
+	moveTo  *destination // replaces what the machine would give; optional
 }
 
 // value returns *p, or the zero value if p is nil.
@@ -53,7 +54,11 @@ func (r *resolver) settings() *Settings {
 	s.Raft = r.raft(s)
 	s.Snapshots = r.snapshots(s)
 	s.Ports = r.ports(s.Server.Enabled)
-	s.Addresses = r.loc.addresses(s.Ports)
+	if r.moveTo != nil {
+		s.Addresses = r.moveTo.addresses
+	} else {
+		s.Addresses = r.loc.addresses(s.Ports)
+	}
 	r.loc.distinct(&s.Addresses, s.Server.Enabled, s.Ports)
 	s.DNS = r.dns(&s.Addresses)
 	r.maxStale(s.DNS.MaxStale)
@@ -174,6 +179,9 @@ func (r *resolver) node() Node {
 }
 
 func (r *resolver) nodeName() string {
+	if r.moveTo != nil {
+		return r.moveTo.nodeName
+	}
 	name := strings.TrimSpace(r.expandName(value(r.f.NodeName)))
 	if name == "" {
 		var err error

@@ -58,6 +58,8 @@ type Settings struct {
 
 	effective file          // merged sources, compared by Diff
 	where     hclconf.Found // source position of each key, used by Place
+	input     *Input        // with texts, what the settings were made of; used by MovedTo
+	texts     []sourceText
 }
 
 // Place prefixes each error in err that is about a configuration key (see fault.KeyError) with the

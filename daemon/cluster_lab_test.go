@@ -53,6 +53,7 @@ type labNode struct {
 	server bool
 	memory bool
 	args   []string
+	nic    *nic                   // optional; the agent then binds to all addresses, and watches those of nic
 	d      *daemon.Daemon         // nil while the agent is down
 	logs   *observer.ObservedLogs // entries since the last start
 	end    sync.WaitGroup         // killed agents that are still closing
@@ -158,19 +159,28 @@ func (c *cluster) start(n *labNode) error {
 	args := append([]string{
 		"-node=" + n.name, "-node-id=" + n.id, "-bind=" + n.ip, "-http-port=-1", "-dns-port=-1", "-data-dir=" + n.dir,
 	}, n.args...)
-	settings, _, err := configs.Load(args, machine(n))
+	opts := daemon.Options{Network: host, Lookup: c.lookup, Host: machine(n)}
+	if n.nic != nil {
+		args, opts.Host = append(args, "-bind=0.0.0.0"), n.nic.host(opts.Host)
+	}
+	settings, _, err := configs.Load(args, opts.Host)
 	if err != nil {
 		return err
 	}
 	if n.memory {
 		settings.Node.ID, settings.Paths.DataDir = n.id, ""
 	}
+	return c.open(n, settings, opts)
+}
+
+func (c *cluster) open(n *labNode, settings *configs.Settings, opts daemon.Options) error {
 	core, logs := observer.New(zap.InfoLevel)
 	if c.core != nil {
 		core = zapcore.NewTee(core, c.core)
 	}
 	n.logs = logs
-	d, err := daemon.New(settings, daemon.Options{Logger: zap.New(core).Named(n.key), Network: host, Lookup: c.lookup, Clock: n.power.Clock})
+	opts.Logger, opts.Clock = zap.New(core).Named(n.key), n.power.Clock
+	d, err := daemon.New(settings, opts)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent"
+	"consul.internal/agent/advertised"
 	"consul.internal/agent/guard"
 	"consul.internal/agent/healthcache"
 	"consul.internal/agent/nodeid"
@@ -54,6 +55,10 @@ type Options struct {
 	Clock boottime.Clock
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Host is the machine whose addresses the agent watches. With the zero value it watches none.
+	Host configs.Host
+	// Move is the error with which the earlier agent of this process has ended; optional.
+	Move *Move
 }
 
 // Info holds the facts about an agent that are available before Open.
@@ -68,6 +73,9 @@ type Daemon struct {
 	settings *configs.Settings                // as of startup; they define the agent's identity
 	mu       sync.Mutex                       // serializes reloads
 	latest   atomic.Pointer[configs.Settings] // from the last reload
+	moving   bool                             // a Move has the last reload; guarded by mu
+
+	addresses *advertised.Watch
 
 	access
 	identity
@@ -145,6 +153,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		settings.ACL.Enabled && settings.ACL.TokenPersistence, opts.Logger); err != nil {
 		return nil, err
 	}
+	d.newAddressWatch()
 	d.watcher = tokens.NewWatcher(d.tokens, func(ctx context.Context, secret string) (*acl.Resolved, error) {
 		return tokens.Check(ctx, d.caller, secret)
 	}, d.log)
@@ -162,7 +171,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 func (d *Daemon) Info() Info { return Info{NodeID: d.nodeID} }
 
 // Done returns a channel that is closed when the process should exit, either after a leave or
-// after a fatal error, which Err reports.
+// after a fatal error, which Err reports. If that error is a Move, the process goes on with a new Daemon.
 func (d *Daemon) Done() <-chan struct{} { return d.done }
 
 // Err returns the error that stopped the daemon, or nil after a leave. It is valid once Done is closed.
@@ -205,6 +214,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if err := d.openProxy(life); err != nil {
 		return err
 	}
+	d.local.SetLostAddresses(d.addresses.Lost())
 	if err := d.local.Open(life); err != nil {
 		return err
 	}
@@ -240,7 +250,11 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if err := d.openTelemetry(ctx, life); err != nil {
 		return err
 	}
-	return d.openWatches(life)
+	if err := d.openWatches(life); err != nil {
+		return err
+	}
+	d.openAddressWatch(life)
+	return nil
 }
 
 // openClient opens the connections to the servers and loads the saved names.

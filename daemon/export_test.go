@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/agent"
+	"consul.internal/agent/tokens"
 	"consul.internal/dnsserver/zone"
 	"consul.internal/httpapi/edge"
 	"consul.internal/lan"
@@ -24,6 +25,7 @@ func (d *Daemon) Mirror() *view.Mirror         { return d.views.names }
 func (d *Daemon) AllViews() *datacenters.Views { return d.views.all }
 func (d *Daemon) Store() *store.Store          { return d.store }
 func (d *Daemon) Local() *agent.Local          { return d.local }
+func (d *Daemon) Tokens() *tokens.Store        { return d.tokens }
 func (d *Daemon) Leaves() *leaf.Manager        { return d.leaves }
 func (d *Daemon) Routes() []edge.Route         { return d.http.Routes() }
 func (d *Daemon) Pool() *lan.Pool              { return d.pools.LAN() }

@@ -132,9 +132,9 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 	return nil
 }
 
-// pong answers a server's ping.
+// pong answers a server's ping. An agent without its address gives no answer that counts, because that would keep the address in DNS.
 func (d *Daemon) pong() push.Pong {
-	if !d.present.Load() {
+	if !d.present.Load() || d.addressLost() {
 		return push.Pong{}
 	}
 	return push.Pong{NodeID: d.nodeID, Token: d.tokens.Agent(), Synced: d.local.Synced()}

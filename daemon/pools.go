@@ -25,12 +25,13 @@ func (d *Daemon) newPools() *pools.Pools {
 			c := d.store.State().Cluster()
 			return c.ID, c.Origin
 		},
-		Followed:   d.views.followed.AddNames,
-		Unsynced:   func() bool { return d.present.Load() && d.local.ReportUnsynced() },
-		ServersSet: func() { d.leaves.RetryAgent() },
-		NewServer:  func() { d.local.SyncNow() },
-		GaveUp:     d.finish,
-		DialWAN:    func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
+		Followed:    d.views.followed.AddNames,
+		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
+		AddressLost: d.addressLost,
+		ServersSet:  func() { d.leaves.RetryAgent() },
+		NewServer:   func() { d.local.SyncNow() },
+		GaveUp:      d.finish,
+		DialWAN:     func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
 	})
 }
 

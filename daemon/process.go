@@ -69,6 +69,9 @@ func (p process) stats() map[string]map[string]string {
 		},
 	}
 	maps.Copy(stats, d.pools.Stats())
+	if lost := d.lostAddressStats(); len(lost) > 0 {
+		stats["lost_addresses"] = lost
+	}
 	if d.store != nil {
 		stats["consul"]["bootstrap"] = strconv.FormatBool(s.Server.Bootstrap)
 		stats["consul"]["known_datacenters"] = strconv.Itoa(len(d.pools.Datacenters()))

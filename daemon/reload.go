@@ -32,6 +32,9 @@ func (p process) Reload(ctx context.Context) (httpapi.Reloaded, error) {
 func (d *Daemon) Reload(next *configs.Settings) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.moving {
+		return fault.Newf(fault.Unavailable, "the agent is moving to another address; reload again in a moment")
+	}
 	httpCfg := next.HTTP
 	dnsOn, httpOn := len(next.DNS.Addrs) > 0 && d.dns != nil, httpCfg.On() && d.http != nil
 	if dnsOn {

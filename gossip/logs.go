@@ -19,6 +19,8 @@ const maxWarnings = 20
 type logWriter struct {
 	out *log.Logger
 	now func() time.Time
+	// closed ends the output. The libraries' timers outlive their shutdown, and would report the members of a closed pool as failed.
+	closed <-chan struct{}
 
 	mu         sync.Mutex
 	since      time.Time
@@ -26,12 +28,17 @@ type logWriter struct {
 	suppressed int
 }
 
-func libraryLogger(l *zap.Logger) *log.Logger {
-	return log.New(&logWriter{out: logx.Std(l.WithOptions(zap.WithCaller(false))), now: time.Now}, "", 0)
+func libraryLogger(l *zap.Logger, closed <-chan struct{}) *log.Logger {
+	return log.New(&logWriter{out: logx.Std(l.WithOptions(zap.WithCaller(false))), now: time.Now, closed: closed}, "", 0)
 }
 
 // Write logs one line.
 func (w *logWriter) Write(p []byte) (int, error) {
+	select {
+	case <-w.closed:
+		return len(p), nil
+	default:
+	}
 	if bytes.Contains(p, []byte("memberlist: Conflicting address for")) || bytes.Contains(p, []byte(errEnded.Error())) ||
 		bytes.Contains(p, []byte(errPostponed.Error())) || bytes.Contains(p, []byte(errKeptOut.Error())) {
 		return len(p), nil // memberFilter logs more about conflicts; the other lines are harmless

@@ -174,7 +174,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 }
 
 func (p *Pool) serfConfig() *serf.Config {
-	logger := libraryLogger(p.log)
+	logger := libraryLogger(p.log, p.ctx.Done())
 	t := p.cfg.Timers
 	ml := memberlist.DefaultLANConfig()
 	ml.Name, ml.Label, ml.Transport, ml.Logger = p.cfg.Name, p.cfg.Label, p.transport, logger

@@ -20,6 +20,8 @@ type ServerListDeps struct {
 	// Answers reports whether the very same server answers at its server port; see contact. inUse is true
 	// if Refresh lists the server as alive.
 	Answers func(ctx context.Context, sv Server, inUse bool) bool
+	// AddressLost reports whether this machine has lost the agent's address. Gossip then fails without any firewall. Optional.
+	AddressLost func() bool
 }
 
 // ServerList decides which servers of the datacenter an agent uses. It adds those that gossip has lost but

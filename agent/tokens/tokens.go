@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -84,6 +85,15 @@ func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (
 		}
 	}
 	return t, nil
+}
+
+// Inherit takes over the tokens that were set through the HTTP API of an earlier agent in this process.
+func (t *Store) Inherit(earlier *Store) {
+	earlier.mu.RLock()
+	defer earlier.mu.RUnlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.Copy(t.set, earlier.set)
 }
 
 // Changed registers a callback to run after each token change. It must be called before the Store

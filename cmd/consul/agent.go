@@ -91,57 +91,82 @@ func agent(a *command.App, args []string) (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, closeLog()) }()
 	tuneMemory()
+	r := &agentRun{out: a.Out, args: args, log: log, warnings: warnings, signals: make(chan os.Signal, signalQueue)}
+	signal.Notify(r.signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
+	defer signal.Stop(r.signals)
+	pidFile := settings.Paths.PIDFile
+	defer func() {
+		if r.wrotePID { // otherwise the PID file may belong to another agent
+			removePID(pidFile, log.Logger)
+		}
+	}()
+	if paths := settings.Paths; paths.AutoReload {
+		looking, stop := context.WithCancel(context.Background())
+		r.changed = make(chan struct{})
+		var wg sync.WaitGroup
+		wg.Go(func() { configs.WatchFiles(looking, paths.Config, r.changed) })
+		defer wg.Wait()
+		defer stop()
+	}
+	var move *daemon.Move
+	for {
+		if code, err = r.run(settings, move); !errors.As(err, &move) {
+			return code, err
+		}
+		settings = move.Settings
+	}
+}
+
+// agentRun is what lasts as long as the process. A client agent that moves to another address is built again.
+type agentRun struct {
+	out      io.Writer
+	args     []string
+	log      *logx.Logger
+	warnings []string // about the configuration
+	signals  chan os.Signal
+	changed  chan struct{} // see process.changed
+	wrotePID bool
+}
+
+// run builds an agent, and supervises it until it ends. move is nil for the first one.
+func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int, err error) {
+	log := r.log
 	registry, err := openMetrics(settings, log)
 	if err != nil {
 		return 1, err
 	}
-
-	r := &reloader{args: args, log: log}
-	d, err := daemon.New(settings, daemon.Options{Logger: log.Logger, Reload: r.reload, Metrics: registry, Monitor: log.Listen})
+	files := &reloader{args: r.args, log: log}
+	d, err := daemon.New(settings, daemon.Options{
+		Logger: log.Logger, Reload: files.reload, Metrics: registry, Monitor: log.Listen, Host: configs.SystemHost(), Move: move,
+	})
 	if err != nil {
 		return 1, err
 	}
-	r.apply = d.Reload
-	if !settings.Log.JSON { // programs that read JSON logs expect nothing but log lines
-		_, _ = io.WriteString(a.Out, banner(settings, d.Info().NodeID)) // ignored as in command.App.Say
+	files.apply = d.Reload
+	if move == nil {
+		if !settings.Log.JSON { // programs that read JSON logs expect nothing but log lines
+			_, _ = io.WriteString(r.out, banner(settings, d.Info().NodeID)) // ignored as in command.App.Say
+		}
+		for _, w := range r.warnings {
+			log.Warn(w)
+		}
 	}
-	for _, w := range warnings {
-		log.Warn(w)
-	}
-	signals := make(chan os.Signal, signalQueue)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
-	defer signal.Stop(signals)
-	wrotePID := false
 	p := &process{
 		open: func(ctx context.Context) error {
-			if err := d.Open(ctx); err != nil {
+			if err := d.Open(ctx); err != nil || r.wrotePID {
 				return err
 			}
 			if err := writePID(settings.Paths.PIDFile); err != nil {
 				return err
 			}
-			wrotePID = true
+			r.wrotePID = true
 			return nil
 		},
-		reload: r.reload, leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
-		notify: systemdNotify, log: log.Logger,
+		reload: files.reload, leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
+		notify: systemdNotify, changed: r.changed, log: log.Logger,
 		leaveOnInterrupt: !settings.Leaving.SkipOnInterrupt, leaveOnTerminate: settings.Leaving.OnTerminate,
 	}
-	defer func() {
-		if wrotePID { // otherwise the PID file may belong to another agent
-			removePID(settings.Paths.PIDFile, log.Logger)
-		}
-	}()
-	if settings.Paths.AutoReload {
-		looking, stop := context.WithCancel(context.Background())
-		changed := make(chan struct{})
-		var wg sync.WaitGroup
-		wg.Go(func() { configs.WatchFiles(looking, settings.Paths.Config, changed) })
-		defer wg.Wait()
-		defer stop()
-		p.changed = changed
-	}
-	return p.supervise(signals)
+	return p.supervise(r.signals)
 }
 
 // gcPercent makes the garbage collector run more often than Go's default of 100. A server

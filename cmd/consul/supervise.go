@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"go.uber.org/zap"
+
+	"consul.internal/daemon"
 )
 
 // process is the part of a running agent that the agent command controls.
@@ -35,7 +37,8 @@ const restartSignal = syscall.SIGUSR2
 var errForced = errors.New("the agent was ended by a second signal before it had shut down")
 
 // supervise starts the agent, handles signals until it stops, and returns the exit code. The error
-// is non-nil if the agent failed to start or a second signal forced it to exit.
+// is non-nil if the agent failed to start or a second signal forced it to exit. It is a daemon.Move if
+// the process must go on with another agent.
 func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -72,6 +75,12 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 				startReload()
 			}
 		case <-done:
+			if move, ok := errors.AsType[*daemon.Move](p.err()); ok { // signals wait for the next agent
+				if err := p.close(); err != nil {
+					p.log.Warn("The agent did not close cleanly before its move, and moves all the same", zap.Error(err))
+				}
+				return 0, move
+			}
 			p.notify(stateStopping)
 			return exitCode(errors.Join(p.err(), p.shut(signals)), p.log), nil
 		case err := <-reloaded:

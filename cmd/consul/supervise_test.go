@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"consul.internal/daemon"
 )
 
 // fakeAgent records the calls of the supervisor.
@@ -174,6 +176,24 @@ func TestChangeWhileStarting(t *testing.T) {
 		}
 		if got := strings.Join(agent.calls, " "); got != "open READY=1 reload STOPPING=1 close" {
 			t.Errorf("did %q", got)
+		}
+	})
+}
+
+// TestMoveIsNoStop checks that the service manager is not told of a move, and that a signal is left for the next agent.
+func TestMoveIsNoStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		move, signals := new(daemon.Move), make(chan os.Signal, 1)
+		f := &fakeAgent{doneErr: move}
+		p := f.process()
+		p.close = func() error {
+			signals <- syscall.SIGTERM
+			time.Sleep(time.Second)
+			return nil
+		}
+		close(f.done)
+		if _, err := p.supervise(signals); err != error(move) || len(signals) != 1 || strings.Join(f.calls, " ") != "open "+stateReady {
+			t.Errorf("%T, %d signals, calls %q", err, len(signals), f.calls)
 		}
 	})
 }

@@ -54,6 +54,8 @@ type Deps struct {
 	Followed func([]string) []string
 	// Unsynced is lan.Deps.Unsynced.
 	Unsynced func() bool
+	// AddressLost is lan.ServerListDeps.AddressLost.
+	AddressLost func() bool
 
 	ServersSet func()      // the router has got the current list of servers
 	NewServer  func()      // a server was found
@@ -145,7 +147,9 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	if err := pool.Open(ctx); err != nil {
 		return err
 	}
-	list := lan.NewServerList(pool, p.cfg.DataDir, lan.ServerListDeps{Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers})
+	list := lan.NewServerList(pool, p.cfg.DataDir, lan.ServerListDeps{
+		Logger: p.log, ClusterID: p.deps.ClusterID, Answers: p.answers, AddressLost: p.deps.AddressLost,
+	})
 	p.list.Store(list)
 	p.opened = time.Now()
 	p.lan.Store(pool)

@@ -31,6 +31,9 @@ const (
 	// ServiceMaintenancePrefix, followed by a service ID, is the check that puts a service into
 	// maintenance mode.
 	ServiceMaintenancePrefix = "_service_maintenance:"
+	// LostAddress is the critical check of a node whose machine has lost its address. Followed by ":" and a service ID, it is
+	// that of an instance which names such an address.
+	LostAddress = "_lost_address"
 )
 
 // Check is the result of a health check, on a node or on one of its services.

@@ -78,7 +78,7 @@ func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
 	for r.Servers != nil {
 		w := r.pings.of(m)
 		if w.answers() {
-			r.keep(m)
+			r.keep(ctx, m)
 			return true
 		}
 		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers()) || !sleep.For(ctx, pingTick/4) {
@@ -103,12 +103,14 @@ func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
 }
 
 // keep records that a member is passing only because it answers pings.
-func (r *Reconciler) keep(m Member) {
+func (r *Reconciler) keep(ctx context.Context, m Member) {
 	r.pings.watch(m, true)
 	r.pings.update(m, func(w *watched) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
+	node, _, _ := r.lookup(ctx, m.Name)
+	moving := node != nil && node.Address != m.Address // the pool has yet to learn the new address, and no firewall is to blame
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.keptLog.Allow(keptWarning) {
+	if !moving && r.keptLog.Allow(keptWarning) {
 		r.Log.Warn("gossip does not reach a member that is connected to a server; its health stays passing. "+
 			"Allow TCP and UDP between all agents on the gossip port; \"consul doctor\" lists the members",
 			zap.String("member", m.Name), zap.String("address", m.Address), zap.Int("gossip_port", r.gossipPort(m)))
@@ -191,7 +193,7 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	}
 	r.pings.update(m, func(w *watched) { w.returning = time.Time{} })
 	if !reachable {
-		r.keep(m)
+		r.keep(ctx, m)
 	}
 	return true, nil
 }

@@ -113,6 +113,11 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	if known && !passing && !certain && r.Reachable != nil {
 		return errProbeFirst
 	}
+	if known {
+		if err := r.followAddress(ctx, m, node); err != nil {
+			return err
+		}
+	}
 	if !passing {
 		if err := r.removeNamesake(ctx, m); err != nil {
 			return err

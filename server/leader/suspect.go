@@ -68,6 +68,7 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 		r.pings.watch(Member{ID: node.ID, Name: name}, false) // at the same time, so that a dead node leaves DNS no later
 	}
 	began := time.Now()
+	probed, _ := r.aliveMember(name)
 	if !r.Unresponsive(ctx, name) || ctx.Err() != nil {
 		if r.Servers != nil && time.Since(began) >= pingTick && ctx.Err() == nil {
 			r.keepIfHalfReached(ctx, name)
@@ -77,6 +78,9 @@ func (r *Reconciler) checkSuspect(ctx context.Context, name string) {
 	m, ok := r.aliveMember(name)
 	if !ok || m.ID == r.Self || r.restarting(m) {
 		return
+	}
+	if m.Address != probed.Address {
+		return // it has moved, and the probes went to its old address
 	}
 	node, check, err := r.lookup(ctx, m.Name)
 	if err == nil && (node == nil || node.ID != m.ID || check == nil) {

@@ -106,3 +106,32 @@ func TestSuspects(t *testing.T) {
 		}
 	})
 }
+
+// TestSuspectThatHasMoved checks that probes of a member's old address say nothing about its new one.
+func TestSuspectThatHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, m, suspects := newWorld(), client("c", leader.Alive), make(chan string)
+		r := &leader.Reconciler{
+			Caller: w, PoolStarted: time.Now(), Log: zap.NewNop(), Suspects: suspects,
+			Members: func() []leader.Member {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				return []leader.Member{m}
+			},
+			Unresponsive: func(context.Context, string) bool {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				m.Address = "10.0.0.77"
+				return true
+			},
+		}
+		go r.Run(t.Context())
+		synctest.Wait()
+		w.takeTrace()
+		suspects <- "c"
+		synctest.Wait()
+		if got := w.takeTrace(); got != "" {
+			t.Errorf("did %q", got)
+		}
+	})
+}

@@ -46,7 +46,7 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	if more := len(blocked) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	if len(blocked) > 0 {
+	if len(blocked) > 0 && len(p.lostAddresses()) == 0 { // otherwise the answers go to an address that this machine has lost
 		cure := fmt.Sprintf(
 			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/cluster.md`,
 			p.Ports.SerfLAN)

@@ -68,6 +68,9 @@ func (p *checker) leader(ctx context.Context) {
 			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/recovery.md`
 		}
 	}
+	if len(p.lostAddresses()) > 0 {
+		cure = "this machine has lost an advertised address, so mend that first; see the lines on addresses below"
+	}
 	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
 }
 
@@ -113,7 +116,7 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
 			a.Addr() == p.Addresses.Bind || p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
 	})
-	if len(targets) == 0 || !p.alone() {
+	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 {
 		return false
 	}
 	open := p.reachableOf(ctx, targets)

@@ -89,7 +89,7 @@ func (p *checker) ports(context.Context) {
 // addresses checks whether the machine has the configured addresses, and whether other
 // machines can reach the advertised one.
 func (p *checker) addresses(context.Context) {
-	bad := false
+	bad := p.reportLostAddresses()
 	missing := func(key string, a netip.Addr) {
 		if a.IsValid() && errors.Is(p.listen("udp", net.JoinHostPort(a.String(), "0")), syscall.EADDRNOTAVAIL) {
 			bad = true

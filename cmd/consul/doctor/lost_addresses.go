@@ -1,0 +1,25 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+)
+
+// lostAddresses returns the interface of each advertised address that the running agent has lost.
+func (p *checker) lostAddresses() map[string]any {
+	lost, _ := p.self["Stats"]["lost_addresses"].(map[string]any)
+	return lost
+}
+
+// reportLostAddresses reports the lost addresses, and whether there are any.
+func (p *checker) reportLostAddresses() bool {
+	lost := p.lostAddresses()
+	cure := "bring the address back, or restart the agent with a new one; its log says why it has not moved by itself"
+	if p.Server.Enabled {
+		cure = "bring the address back, or restart this server with a new one"
+	}
+	for _, address := range slices.Sorted(maps.Keys(lost)) {
+		p.fault("addresses", cure, "the agent advertises %s, which has left the interface %v and is withdrawn from DNS", address, lost[address])
+	}
+	return len(lost) > 0
+}

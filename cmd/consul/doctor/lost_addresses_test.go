@@ -1,0 +1,28 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestLostAddressIsNoFirewall(t *testing.T) {
+	for _, leader := range []string{`"10.0.0.6:8300"`, `""`} {
+		w := newWard(t)
+		w.running()
+		w.agent["/v1/status/leader"], w.agent["/v1/status/peers"] = leader, `["10.0.0.6:8300"]`
+		w.agent["/v1/agent/self"] = `{"Config":{"NodeName":"n1","Datacenter":"dc1"},"Stats":{"lost_addresses":{"10.0.0.4":"eth0"}}}`
+		w.agent["/v1/agent/members"] = `[{"Name":"n2","Addr":"10.0.0.6","Port":8301,"Status":4}]`
+		w.agent["/v1/health/state/passing"] = `[{"Node":"n2","CheckID":"serfHealth"}]`
+		code, found := w.run()
+		all := fmt.Sprint(found)
+		if code != 1 || !strings.Contains(all, "addresses fault the agent advertises 10.0.0.4, which has left the interface eth0") {
+			t.Errorf("exit %d, and no word of the address:\n%s", code, all)
+		}
+		for _, wrong := range []string{"addresses ok", "firewall", "allow TCP and UDP to the gossip port"} {
+			if strings.Contains(all, wrong) {
+				t.Errorf("%q is in\n%s", wrong, all)
+			}
+		}
+	}
+}

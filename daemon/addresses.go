@@ -1,0 +1,208 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/agent/advertised"
+	"consul.internal/agent/tokens"
+	"consul.internal/configs"
+	"consul.internal/internal/logx"
+	"consul.internal/internal/sleep"
+	"consul.internal/internal/tlsx"
+)
+
+const (
+	// lookEvery is the time between two looks at the machine's addresses.
+	lookEvery = 2 * time.Second
+	// settleTime is how long a new address must last before the agent moves to it. An IPv6 address cannot be bound in its first
+	// two seconds, and a DHCP client may bring the old address back.
+	settleTime = 3 * time.Second
+	// handOverEvery is the least time between two attempts of a leader without its address to hand over.
+	handOverEvery = 10 * time.Second
+	// lookWarning is the least time between warnings that the addresses cannot be read.
+	lookWarning = time.Hour
+)
+
+// Move is the error of a client agent that has ended in order to go on at another address. The process closes it, and opens
+// a Daemon with Settings and with this Move in its Options.
+type Move struct {
+	Settings *configs.Settings
+	tokens   *tokens.Store
+	watch    *advertised.Watch
+}
+
+func (m *Move) Error() string {
+	return fmt.Sprintf("the agent moves to the address %s", m.Settings.Addresses.AdvertiseLAN)
+}
+
+// addressWatcher reacts to the loss and the return of the agent's advertised addresses. Only its goroutine uses it.
+type addressWatcher struct {
+	*Daemon
+	reported   []netip.Addr // the lost addresses that the log has named
+	reason     string       // why the agent does not move, as last logged
+	target     []netip.Addr // the advertised addresses that a move would give
+	since      time.Time    // when target was first seen
+	handOver   logx.Throttle
+	unreadable logx.Throttle
+}
+
+// newAddressWatch starts to track the advertised addresses, and takes over what the agent from before a move had in memory.
+func (d *Daemon) newAddressWatch() {
+	var before *advertised.Watch
+	if m := d.opts.Move; m != nil {
+		before = m.watch
+		d.tokens.Inherit(m.tokens)
+		d.opts.Move = nil // it would keep all earlier settings in memory
+	}
+	d.addresses = advertised.New(d.opts.Host, d.settings.Addresses.Advertised(), before)
+	_, _ = d.addresses.Look() // watchAddresses reports an error
+}
+
+// addressLost reports whether the machine has lost the address at which other agents look for this one.
+func (d *Daemon) addressLost() bool { return d.addresses.IsLost(d.settings.Addresses.AdvertiseLAN) }
+
+// lostAdvertised returns those of lost that the agent advertises. The others are from before a move.
+func (d *Daemon) lostAdvertised(lost []netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(lost), func(a netip.Addr) bool {
+		return !slices.ContainsFunc(d.settings.Addresses.Advertised(), func(own netip.Addr) bool { return own.WithZone("") == a })
+	})
+}
+
+// openAddressWatch starts watchAddresses, which ends before the parts that it uses are closed.
+func (d *Daemon) openAddressWatch(life context.Context) {
+	if d.opts.Host.Addrs == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(life)
+	var wg sync.WaitGroup
+	wg.Go(func() { d.watchAddresses(ctx) })
+	d.onClose("watch of addresses", func() error {
+		cancel()
+		wg.Wait()
+		return nil
+	})
+}
+
+// watchAddresses looks at the machine's addresses until ctx is done or the agent moves.
+func (d *Daemon) watchAddresses(ctx context.Context) {
+	w := &addressWatcher{Daemon: d}
+	for moved := false; !moved && sleep.For(ctx, lookEvery); {
+		lost, err := d.addresses.Look()
+		if err != nil && w.unreadable.Allow(lookWarning) {
+			d.log.Warn("cannot read this machine's addresses, so the loss of one is not noticed; retrying", zap.Error(err))
+		}
+		d.local.SetLostAddresses(lost)
+		w.report(d.lostAdvertised(lost))
+		switch {
+		case len(w.reported) == 0:
+			w.reason, w.target = "", nil
+		case d.store != nil:
+			w.stepDown(ctx)
+		default:
+			moved = w.tryMove(ctx, lost)
+		}
+	}
+}
+
+// report logs each loss and each return once.
+func (w *addressWatcher) report(lost []netip.Addr) {
+	remedy := "the agent moves if its configuration gives another address of that interface"
+	if w.store != nil {
+		remedy = "bring the address back, or restart this server with its new one"
+	}
+	for _, a := range lost {
+		if !slices.Contains(w.reported, a) {
+			w.log.Error("this machine has lost an advertised address, which is withdrawn from DNS; "+remedy,
+				zap.Stringer("address", a), zap.String("interface", w.addresses.Interface(a)))
+		}
+	}
+	for _, a := range w.reported {
+		if !slices.Contains(lost, a) {
+			w.log.Info("this machine has its advertised address again", zap.Stringer("address", a))
+		}
+	}
+	w.reported = lost
+}
+
+// stepDown hands over the leadership of a server without its address. Such a server still reaches the others from its new
+// address, and can win an election, but no write reaches it.
+func (w *addressWatcher) stepDown(ctx context.Context) {
+	if !w.store.IsLeader() || len(w.pools.Servers()) < 2 || !w.addressLost() || !w.handOver.Allow(handOverEvery) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	err := w.store.Members().TransferLeadership(ctx, "")
+	if err != nil && w.store.IsLeader() { // a handover that succeeds also ends with an error, because the successor cannot answer
+		w.log.Warn("could not hand over leadership after the loss of this server's address; retrying", zap.Error(err))
+	}
+}
+
+// tryMove ends the agent with a Move if its configuration has given the same new addresses for settleTime.
+func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved bool) {
+	to, err := w.settings.Relocate(w.opts.Host, lost, w.addresses.Interface)
+	switch {
+	case err != nil:
+		w.target = nil
+	case !slices.Equal(w.target, to.Advertised()):
+		w.target, w.since = to.Advertised(), time.Now()
+	case time.Since(w.since) >= settleTime:
+		if err = w.move(ctx, to); err == nil {
+			return true
+		}
+	}
+	if err != nil && err.Error() != w.reason {
+		w.reason = err.Error()
+		w.log.Warn("the agent cannot move to another address yet; it goes on trying, and a restart may take an address of any interface",
+			zap.Error(err))
+	}
+	return false
+}
+
+// move ends the agent with a Move, unless its successor would not start or would differ in more than its addresses.
+func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	latest := d.latest.Load()
+	if keys := d.changes(latest, latest).NeedRestart; len(keys) > 0 {
+		return fmt.Errorf("a move would also apply %s, which a reload has left for the next restart", strings.Join(keys, ", "))
+	}
+	if !d.present.Load() {
+		return errors.New("the agent is leaving")
+	}
+	next, err := latest.MovedTo(d.opts.Host, d.settings.Node.Name, to)
+	if err != nil {
+		return err
+	}
+	_, err = tlsx.New(tlsConfig(next))
+	if err = errors.Join(err, Check(next)); err != nil {
+		return err
+	}
+	d.log.Info("moving to another address; the agent starts again within this process",
+		zap.Stringers("lost", d.lostAdvertised(d.addresses.Lost())), zap.Stringer("address", to.AdvertiseLAN))
+	d.draining.Do(func() {}) // as for a restart
+	if !d.addressLost() {
+		d.AnnounceRestart(ctx) // only a tagged address changes
+	}
+	d.moving = true
+	d.finish(&Move{Settings: next, tokens: d.tokens, watch: d.addresses})
+	return nil
+}
+
+// lostAddressStats returns the interface of each advertised address that is lost.
+func (d *Daemon) lostAddressStats() map[string]string {
+	stats := map[string]string{}
+	for _, a := range d.lostAdvertised(d.addresses.Lost()) {
+		stats[a.String()] = d.addresses.Interface(a)
+	}
+	return stats
+}
