@@ -198,7 +198,7 @@ func (m *upgradeMesh) traffic() (stop func()) {
 	return stop
 }
 
-// checkPushes checks that changed intentions and new endpoints reach all agents, whichever server they use.
+// checkPushes checks that changed intentions, new endpoints and records reach all agents, whichever server they use.
 func (m *upgradeMesh) checkPushes(when string) {
 	if m == nil {
 		return
@@ -215,6 +215,7 @@ func (m *upgradeMesh) checkPushes(when string) {
 	}
 	m.checkTrials(when)
 	m.steps++
+	m.checkZones(when)
 	for _, home := range []*meshAgent{m.old, m.far} {
 		service := fmt.Sprint("native-", m.steps)
 		m.put(&home.Agent, "/v1/agent/service/register", fmt.Sprintf(`{"Name":%q,"Port":1,"Connect":{"Native":true}}`, service))
@@ -246,6 +247,7 @@ func (m *upgradeMesh) finish() {
 	m.start(m.far, true)
 	m.awaitRoutes("after the upgrade of dc2")
 	m.checkPushes("after the upgrade of dc2")
+	m.checkNothingSaved()
 	for _, s := range m.u.servers {
 		s.Kill(t)
 	}

@@ -2,7 +2,6 @@ package daemon_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -29,6 +28,8 @@ type upgradeCluster struct {
 	dirs    []string
 	addrs   []string
 	servers []*proc
+
+	hadZones bool // the former release has DNS zones
 }
 
 func (u *upgradeCluster) start(i int, newer bool) {
@@ -101,6 +102,8 @@ func TestRollingUpgrade(t *testing.T) {
 		u.start(i, false)
 	}
 	u.leader()
+	status, _ := u.servers[0].request(t, http.MethodGet, "/v1/dns/zones", nil)
+	u.hadZones = status != http.StatusNotFound
 	mesh := u.startMesh()
 	stopTraffic := mesh.traffic()
 	mesh.checkPushes("with servers of the former release")
@@ -134,7 +137,7 @@ func TestRollingUpgrade(t *testing.T) {
 			t.Errorf("roots beside servers of the former release: %s", text)
 		}
 	}
-	u.refusesZones(first, "release 0.3.0 on all servers")
+	u.refusesNewData(first, "on all servers")
 	behind := (first + 1) % 3
 	u.servers[behind].Kill(t)
 	for range 5 {
@@ -184,24 +187,9 @@ func TestRollingUpgrade(t *testing.T) {
 		return false
 	})
 	if mesh != nil {
-		u.refusesZones(0, "on the servers of all datacenters")
+		u.refusesNewData(0, "on the servers of all datacenters")
 	}
 	mesh.finish()
-}
-
-// refusesZones checks that a server creates no DNS zone, because another server runs the former release.
-func (u *upgradeCluster) refusesZones(i int, want string) {
-	u.t.Helper()
-	harness.Eventually(u.t, "the refusal of a DNS zone", func(context.Context) error {
-		status, text := u.servers[i].request(u.t, http.MethodPut, "/v1/dns/zones/corp.example", []byte("{}"))
-		if status == http.StatusOK {
-			u.t.Fatal("a DNS zone was created beside a server of the former release")
-		}
-		if !strings.Contains(text, want) {
-			return fmt.Errorf("%d %s", status, text)
-		}
-		return nil
-	})
 }
 
 // replace stops a server cleanly and starts it with the other binary.
