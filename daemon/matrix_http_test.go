@@ -274,7 +274,7 @@ func TestHTTPWithoutTokenWritesNothing(t *testing.T) {
 	rows, m, c := readHTTPMatrix(t), newMatrix(t), newHTTPClient(t)
 	m.checkRoutes(rows)
 	ask(m, rpc.CARoots, &rpc.CARootsRequest{Create: true}) // the first request for the public roots creates the authority
-	const tries = 5 // the agent's own writes can fall into a request, but not into each
+	const tries = 5                                        // the agent's own writes can fall into a request, but not into each
 	for _, r := range rows {
 		wrote := 0
 		for range tries {
