@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -38,23 +39,41 @@ func TestCloseUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		ready(t, s)
-		var wg sync.WaitGroup
-		for w := range 32 {
-			wg.Go(func() {
-				for i := 0; ; i++ {
-					if _, err := s.Register(t.Context(), registration(w*1000+i)); err != nil {
-						return
-					}
-					if err := s.VerifyLeader(t.Context()); err != nil {
-						return
-					}
+		closeUnderLoad(t, s)
+	}
+}
+
+func closeUnderLoad(t *testing.T, s *Store) {
+	var wg sync.WaitGroup
+	for w := range 32 {
+		wg.Go(func() {
+			for i := 0; ; i++ {
+				if _, err := s.Register(t.Context(), registration(w*1000+i)); err != nil {
+					return
 				}
-			})
-		}
-		for s.Index() < 100 {
-			runtime.Gosched()
-		}
-		shut(t, s)
-		wg.Wait()
+				if err := s.VerifyLeader(t.Context()); err != nil {
+					return
+				}
+			}
+		})
+	}
+	for s.Index() < 100 {
+		runtime.Gosched()
+	}
+	shut(t, s)
+	wg.Wait()
+}
+
+// TestCloseAnswersFutures closes a store under load. A future that raft never answers would leave its goroutine in the bubble.
+func TestCloseAnswersFutures(t *testing.T) {
+	for range 30 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStore(t, testConfig(""), testDeps())
+			if err := s.Open(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			ready(t, s)
+			closeUnderLoad(t, s)
+		})
 	}
 }

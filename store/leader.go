@@ -401,7 +401,7 @@ func (s *Store) confirmLeadership() error {
 	n := s.node.Load()
 	term, _ := s.leadership.established()
 	committed, began := n.CommitIndex(), s.deps.Clock.Now()
-	if term == 0 || term != n.CurrentTerm() {
+	if term == 0 || term != n.CurrentTerm() || n.stopping.Load() {
 		return s.notLeader()
 	}
 	if err := s.await(s.ctx, n, n.VerifyLeader()); err != nil {

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
+	"consul.internal/internal/sleep"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -99,6 +100,8 @@ type node struct {
 	snapshots raft.SnapshotStore
 	transport *transport.Guard
 	deps      raftDeps
+	futures   atomic.Int64  // those that raft has not answered
+	stopping  atomic.Bool   // it gets no more writes and confirmations
 	notify    chan bool     // tells whether this server leads
 	gone      chan struct{} // closed when the store replaces this raft instance (see orphan.go and restart.go)
 	watched   chan struct{} // closed when the leader's duties have ended for good
@@ -113,8 +116,17 @@ func (n *node) retire() error {
 	return err
 }
 
-// stop shuts raft and the transport down, and waits for them.
+// stop shuts raft and the transport down, and waits for them. It first gives raft a moment to answer its futures, because raft
+// drops those that are queued at its shutdown.
 func (n *node) stop() error {
+	const pause, pauses = time.Millisecond, 100
+	n.stopping.Store(true)
+	for range pauses {
+		sleep.For(context.Background(), pause) // also for a request that has just passed the check of stopping
+		if n.futures.Load() == 0 {
+			break
+		}
+	}
 	f := n.Shutdown()
 	n.transport.ClosePipelines()
 	return f.Error()
@@ -388,8 +400,12 @@ func (s *Store) Snapshot(ctx context.Context) error {
 func (s *Store) await(ctx context.Context, n *node, f raft.Future) error {
 	done := make(chan error, 1)
 	// Nothing waits for this goroutine, because it may never return: raft does not complete futures
-	// that are still queued at shutdown.
-	go func() { done <- f.Error() }()
+	// that are still queued at shutdown. See node.stop.
+	n.futures.Add(1)
+	go func() {
+		defer n.futures.Add(-1)
+		done <- f.Error()
+	}()
 	select {
 	case err := <-done:
 		return err
