@@ -355,8 +355,13 @@ func TestAuditEndToEnd(t *testing.T) {
 			t.Errorf("the audit log contains the secret %s", bad)
 		}
 	}
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v, %v", info, err)
+	var info os.FileInfo
+	harness.Eventually(t, "the file after its rotation", func(context.Context) (err error) {
+		info, err = os.Stat(path)
+		return err
+	})
+	if info.Mode().Perm() != 0o600 {
+		t.Errorf("the audit log has the mode %v", info.Mode())
 	}
 }
 
