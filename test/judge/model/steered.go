@@ -107,7 +107,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 	if home.unknown {
 		return outcome{failed: true}, nil, true
 	}
-	if home.own != nil || len(home.members) > 0 { // the defaults create no names
+	if home.own != nil || len(home.members) > 0 || home.mayBeKept(d.now) && s.choose(2) == 1 { // the defaults create no names
 		d.settings = merge(home.own, home.defaults)
 	}
 	d.nearest = []Datacenter{t.own}
@@ -204,7 +204,7 @@ type circumstance struct {
 // further returns the options of a target other than the first. If the answer has no instance of it, the options that
 // leave the most to other targets are enough. Without that limit, a long outage has billions of scenarios.
 func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
-	key := circumstance{home.own, home.defaults, len(home.members) > 0, d.now}
+	key := circumstance{home.own, home.defaults, len(home.members) > 0 || d.inEffect(), d.now}
 	if x.further[key] != nil {
 		return x.further[key]
 	}

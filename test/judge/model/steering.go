@@ -122,6 +122,13 @@ func (s service) equal(o service) bool {
 	return s.own == o.own && s.defaults == o.defaults && slices.Equal(s.members, o.members) && slices.Equal(s.drains, o.drains)
 }
 
+// mayBeKept reports whether a drain may keep the name of a service without members for the failover of the defaults. Whether it does
+// depends on the members that the service had, also under the drains that this one has extended.
+func (s service) mayBeKept(now time.Duration) bool {
+	active := func(d Drain) bool { return now < d.Until }
+	return len(merge(nil, s.defaults).failover) > 0 && slices.ContainsFunc(s.drains, active)
+}
+
 // serviceIn identifies a service in a datacenter.
 type serviceIn struct {
 	name string
