@@ -41,4 +41,6 @@ func TestMigrateNamesWhatItLeavesOut(t *testing.T) {
 	want("", 0, nil, "-only=keys")
 	fill(to)
 	want("skip", 0, entries)
+	from.put("/v1/dns/records", `{"Changes":[{"Verb":"set","Name":"a.corp.example","Type":"A","Data":["10.0.0.1"]}]}`)
+	want("blocked", 2, entries[:1])
 }

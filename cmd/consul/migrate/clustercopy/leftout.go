@@ -3,6 +3,7 @@ package clustercopy
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -62,9 +63,12 @@ func (m *Migration) compareNames(ctx context.Context, k ownKind) (*Plan, error) 
 		return p, err
 	}
 	p.Total = len(source)
-	for _, name := range source {
+	for _, name := range slices.Sorted(maps.Keys(source)) {
 		c := &Change{Name: name, Action: Blocked, Detail: "this kind is not copied; " + k.remedy}
-		if _, exists := slices.BinarySearch(here, name); exists {
+		switch records, exists := here[name]; {
+		case exists && records < source[name]:
+			c.Detail = fmt.Sprintf("it has %d of %d records here, and %s", records, source[name], c.Detail)
+		case exists:
 			c.Action, c.Detail = Skip, "it exists here, and is not compared"
 		}
 		p.Changes = append(p.Changes, c)
@@ -72,10 +76,12 @@ func (m *Migration) compareNames(ctx context.Context, k ownKind) (*Plan, error) 
 	return p, nil
 }
 
-// names returns the sorted names of a cluster's entries. A cluster that does not know the kind has none.
-func (k ownKind) names(ctx context.Context, c *Cluster) (names []string, err error) {
+// names returns the names of a cluster's entries, with the number of records of each DNS zone. A cluster that does not know the
+// kind has none.
+func (k ownKind) names(ctx context.Context, c *Cluster) (map[string]int, error) {
 	var entries []struct {
 		Name, AccessorID string
+		Records          int
 		drainScope
 	}
 	if _, err := c.Do(ctx, http.MethodGet, k.path, nil, &entries); Fatal(err) || consulhttp.Status(err).Code == http.StatusForbidden {
@@ -83,10 +89,10 @@ func (k ownKind) names(ctx context.Context, c *Cluster) (names []string, err err
 	} else if err != nil {
 		return nil, nil
 	}
+	names := map[string]int{}
 	for _, e := range entries {
-		names = append(names, cmp.Or(e.Name, e.AccessorID, e.drainScope.String()))
+		names[cmp.Or(e.Name, e.AccessorID, e.drainScope.String())] = e.Records
 	}
-	slices.Sort(names)
 	return names, nil
 }
 
