@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/kv"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/test/zones"
@@ -248,9 +250,64 @@ func TestEmptyPromotedWithSomeCopiesIsReplaced(t *testing.T) {
 	})
 }
 
-func TestEmptyPromotedCopiesItsDataBack(t *testing.T) {
-	withEmptyPromoted(t, promoterRules+serviceRules+`dns_zone "" { policy = "read" }`, func(s *sites, _ string) {
-		s.wantPrimary("1s1 2s1 3s1", "dc2")
+// TestEmptyPromotedUndoesNoRevocation has a promoted datacenter that returns empty together with its outdated former primary.
+func TestEmptyPromotedUndoesNoRevocation(t *testing.T) {
+	withPromotable(t, "1s1 2s1 3s1", promotable, func(s *sites) {
+		revoked := s.manager("1s1", "revoked", false)
+		s.wantToken("2s1 3s1", revoked, true)
+		s.down("1s1")
+		s.promoteWith("2s1", rootToken)
+		s.revoke("2s1", revoked)
+		s.createEachKind("2s1", "later")
+		s.wantEachKind("3s1", "later", true)
+		s.down("2s1")
+		s.sever("3", "")
+		s.up("1s1")
+		s.rebuild("2s1")
+		s.wantToken("2s1", revoked, true)
+		s.mend("3", "")
+		time.Sleep(3 * time.Minute)
+		s.wantProblem("3s1", "dc2 was promoted and has lost its data")
+		used := &rpc.ACLPermittedRequest{Target: rpc.Target{Token: revoked.SecretID}, Resource: acl.ACL, Access: acl.Write}
+		if _, err := rpc.Call(s.t.Context(), s.nodes["3s1"].d.Caller(), rpc.ACLPermitted, used); !errors.Is(err, fault.Denied) {
+			s.t.Errorf("the revoked token in dc3: %v", err)
+		}
+		if out := s.promoteWith("3s1", rootToken); out.Handover {
+			s.t.Errorf("dc2 has handed over its outdated copies: %+v", out)
+		}
+		s.wantToken("1s1 2s1 3s1", revoked, false)
+		s.wantEachKind("1s1 2s1 3s1", "later", true)
+	})
+}
+
+func TestPrimaryWithEarlierDisk(t *testing.T) {
+	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
+		primary := s.nodes["1s1"]
+		s.createZone("1s1", "first")
+		earlier := filepath.Join(s.t.TempDir(), "disk")
+		mustSucceed(s.t, s.stop(primary), os.CopyFS(earlier, os.DirFS(primary.dir)), s.start(primary))
+		for range 20 { // the primary must not reach its former index by restarting
+			insist(s, "1s1", rpc.KeyApply, &rpc.KeyApplyRequest{Target: s.asRoot().Target, KeyOp: kv.KeyOp{Verb: kv.Set, Key: "k"}})
+		}
+		secrets := s.createEachKind("1s1", "later")
+		s.wantEachKind("2s1", "later", true)
+		mustSucceed(s.t, s.stop(primary), os.RemoveAll(primary.dir), os.Rename(earlier, primary.dir), s.start(primary))
+		s.wantEachKind("2s1", "later", false)
+		s.wantSaved("2s1", secrets)
+	})
+}
+
+func TestPlannedSwitchesRaiseNoAlarm(t *testing.T) {
+	withPromotable(t, "1s1 2s1 3s1", promotable, func(s *sites) {
+		revoked := s.manager("1s1", "revoked", false)
+		s.wantToken("2s1 3s1", revoked, true)
+		s.sever("3", "")
+		s.promoteWith("2s1", rootToken)
+		s.revoke("2s1", revoked)
+		s.promoteWith("1s1", rootToken)
+		s.mend("3", "")
+		s.wantToken("3s1", revoked, false)
+		s.wantUncopied("3s1")
 	})
 }
 
@@ -261,7 +318,8 @@ func TestInterruptedHandoverCompletes(t *testing.T) {
 		s.wantEachKind("2s1 3s1", "kept", true)
 		root := s.nodes["1s1"].d.Store().State().ACLs(nil).TokenBySecret(rootToken)
 		data := s.nodes["1s1"].d.Store().State().Cluster().DataID()
-		p := promotion.Promotion{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data, Accessor: root.AccessorID}
+		p := promotion.Promotion{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data, Accessor: root.AccessorID,
+			Cluster: s.nodes["2s1"].d.Store().ClusterID()}
 		p.Proof = p.Sign(rootToken)
 		s.down("2s1")
 		insist(s, "1s1", rpc.PromotionExchange, &rpc.ExchangeRequest{History: promotion.History{p}})

@@ -199,12 +199,12 @@ func ExpectData(in any, id string) {
 	}
 }
 
-func (m *ReadMeta) dataChecked() (string, bool) { return m.DataCluster, m.DataChecked }
+func (m *ReadMeta) readMeta() *ReadMeta { return m }
 
-// DataChecked reports whether a reply is that of a read, and has DataChecked set. It also returns DataCluster.
-func DataChecked(out any) (cluster string, checked bool) {
-	if m, ok := out.(interface{ dataChecked() (string, bool) }); ok {
-		return m.dataChecked()
+// DataChecked returns the ReadMeta of a reply that has DataChecked set, and otherwise nil.
+func DataChecked(out any) *ReadMeta {
+	if m, ok := out.(interface{ readMeta() *ReadMeta }); ok && m.readMeta().DataChecked {
+		return m.readMeta()
 	}
-	return "", false
+	return nil
 }

@@ -50,12 +50,13 @@ type ExchangeReply struct {
 	// Held answers a trial with the kinds of which the datacenter has objects. Source identifies the data that they belong to.
 	Held   promotion.Kinds `cbor:",omitempty"`
 	Source string          `cbor:",omitempty"`
+	// HandedOver answers a trial too; see promotion.Replica.
+	HandedOver []promotion.Term `cbor:",omitempty"`
 }
 
 // PromotionBaseReply has the objects that a datacenter held when it was promoted.
 type PromotionBaseReply struct {
 	ReadMeta
-	Base promotion.Digest
-	// HandedOver is the cluster of the former primary, if the datacenter has got everything from it.
-	HandedOver string `cbor:",omitempty"`
+	Base       promotion.Digest
+	HandedOver []promotion.Term `cbor:",omitempty"` // see promotion.Replica
 }

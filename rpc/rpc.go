@@ -112,8 +112,9 @@ type ReadMeta struct {
 	Age time.Duration
 	// DataChecked reports that the result comes from the data that Target.DataID names.
 	DataChecked bool `cbor:",omitempty" json:"-"`
-	// DataCluster is the raft cluster that holds these data. Release 0.3.0 leaves it out.
+	// DataCluster is the raft cluster that holds these data, and DataIndex its leader's applied index. Release 0.3.0 leaves them out.
 	DataCluster string `cbor:",omitempty" json:"-"`
+	DataIndex   uint64 `cbor:",omitempty" json:"-"`
 }
 
 // Empty is a request or reply without content.

@@ -48,7 +48,7 @@ func (s *Server) acceptDatacenter(ctx context.Context, in *rpc.AcceptDatacenterR
 	if follows, err := s.acceptPromotion(ctx, name, in.Token); follows || err != nil {
 		return &rpc.AcceptDatacenterReply{Follows: follows}, err
 	}
-	if name == s.primary() {
+	if name == s.primary() && !s.source.isStopped() { // accepting other data says nothing about earlier files
 		if err := s.dismissSaved(ctx); err != nil {
 			return nil, err
 		}

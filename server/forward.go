@@ -14,7 +14,7 @@ func forwardWrite[In, Out any](ctx context.Context, s *Server, t rpc.Target, aga
 	switch {
 	case again:
 		return nil, fault.Newf(fault.Invalid, "ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same "+
-			"primary_datacenter on all servers, or repeat the write if a datacenter has just been promoted", s.cfg.Datacenter, s.primary())
+			"primary_datacenter on all servers; after a promotion, repeat the write or see \"consul federation status\"", s.cfg.Datacenter, s.primary())
 	case s.deps.Remote == nil:
 		return nil, fault.Newf(fault.NoRoute, "No path to datacenter")
 	}

@@ -74,7 +74,7 @@ func (s *Server) promote(ctx context.Context, in *rpc.PromoteRequest) (*promotio
 	// A caller that hangs up must not leave a former primary without its successor.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpc.Promote.Takes)
 	defer cancel()
-	if err := s.paused(ctx, func() error { return s.takeOver(ctx, before, p, out, in.Force) }); err != nil {
+	if err := s.paused(ctx, func() error { return s.takeOver(ctx, before, p, replies[out.Former], out, in.Force) }); err != nil {
 		return nil, err
 	}
 	out.Promoted = true
@@ -202,7 +202,7 @@ func (s *Server) planPromotion(out *promotion.Outcome, token *acl.Token,
 		obstacle = "the other datacenters know another cluster under its name, and do not use this one"
 	case s.source.expected() == "":
 		obstacle = "it has never copied from the primary " + out.Former
-	case former == nil || former.DataID != s.source.expected(): // lost, or rebuilt without its data
+	case former == nil || former.DataID != s.source.expected() || former.Primary != out.Former: // lost, or rebuilt without its data
 		if in.Handover {
 			obstacle = fmt.Sprintf("the primary %s does not answer with its data, so it cannot hand over", out.Former)
 		}
@@ -228,8 +228,9 @@ func obstruct(out *promotion.Outcome, obstacle string, force bool) error {
 }
 
 // takeOver stores the promotion p, which succeeds before. In a handover the former primary follows first. It takes no writes
-// from then on, so the last copy is complete. The caller has paused the duties.
-func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, out *promotion.Outcome, force bool) error {
+// from then on, so the last copy is complete. former is its reply to the trial. The caller has paused the duties.
+func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, former *rpc.ExchangeReply,
+	out *promotion.Outcome, force bool) error {
 	if now := s.promotionRecord().Last(); now.Compare(before) != 0 {
 		return fault.Newf(fault.Conflict, "datacenter %s was promoted meanwhile; see \"consul federation status\"", now.Datacenter)
 	}
@@ -243,7 +244,7 @@ func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, ou
 		}
 	}
 	if !out.Handover {
-		return s.storePromotion(ctx, h, false)
+		return s.storePromotion(ctx, h, nil)
 	}
 	reply, err := s.sendPromotions(ctx, out.Former, &rpc.ExchangeRequest{History: h})
 	if err == nil && reply.Primary != p.Datacenter {
@@ -257,15 +258,22 @@ func (s *Server) takeOver(ctx context.Context, before, p promotion.Promotion, ou
 		out.Handover = false
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s stopped answering during the handover, and saves what was not copied: %v",
 			out.Former, err))
+		return s.storePromotion(ctx, h, nil)
 	}
-	return s.storePromotion(ctx, h, out.Handover)
+	terms := former.HandedOver[max(0, len(former.HandedOver)-promotion.MaxHistory+1):]
+	if cluster := s.replica().Cluster; cluster != "" {
+		terms = append(terms, promotion.Term{Cluster: cluster, Promoted: s.promotionsInForce().Last().Time})
+	}
+	return s.storePromotion(ctx, h, terms)
 }
 
-// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the duties, and
-// has checked that the primary holds the expected data.
+// copyOnce copies everything from the primary, even if that has just handed over. The caller has paused the duties.
 func (s *Server) copyOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Promote.Takes/4)
 	defer cancel()
+	if err := s.source.verify(ctx); err != nil {
+		return err
+	}
 	pulls := []replication{
 		{promotion.ConfigEntry, (&configCopier{Server: s}).pull}, {promotion.Zone, s.pullZones}, {promotion.TSIGKey, s.pullKeys},
 	}

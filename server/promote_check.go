@@ -15,7 +15,11 @@ import (
 // checkCopies returns an error if a promotion would delete a kind of object everywhere, because this datacenter has never copied
 // it. A primary that hands over is asked for that kind first.
 func (s *Server) checkCopies(ctx context.Context, out *promotion.Outcome, replies map[string]*rpc.ExchangeReply, force bool) error {
-	if out.Former == out.Datacenter || len(s.lackedKinds(replies)) == 0 {
+	if out.Former == out.Datacenter {
+		return nil
+	}
+	warnOfSilence(out, replies)
+	if len(s.lackedKinds(replies)) == 0 {
 		return nil
 	}
 	var cause string
@@ -33,6 +37,20 @@ func (s *Server) checkCopies(ctx context.Context, out *promotion.Outcome, replie
 	obstacle := fmt.Sprintf("it has never copied the %s%s, and the datacenters that follow it would delete theirs",
 		strings.Join(lacked, ", the "), cause)
 	return obstruct(out, obstacle, force)
+}
+
+// warnOfSilence names the secondaries that have not said which kinds they hold.
+func warnOfSilence(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
+	var silent []string
+	for _, name := range slices.Sorted(maps.Keys(replies)) {
+		if r := replies[name]; r.Source == "" && r.Primary == out.Former && name != out.Former {
+			silent = append(silent, name)
+		}
+	}
+	if len(silent) > 0 && !out.Handover {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("release 0.3.0 leads or relays for %s, so objects that %s lacks may be "+
+			"deleted there without a file; save a snapshot there first", someOf(silent), out.Datacenter))
+	}
 }
 
 // lackedKinds describes the kinds that this datacenter has never copied, with the datacenters that have them.

@@ -84,8 +84,11 @@ func TestStartedPrimaryAsksBeforeItWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPromotionPair(t)
 		runDuties(t, p.two.RunWithPrimary)
-		data := do(t, p.one, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}}).DataID
-		promoted := promotion.History{{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data}}
+		time.Sleep(time.Second)
+		consistent := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}}
+		data := do(t, p.one, rpc.StatusPrimary, consistent).DataID
+		cluster := do(t, p.two, rpc.StatusPrimary, consistent).DataCluster
+		promoted := promotion.History{{Generation: 1, Datacenter: "dc2", Replaces: []string{"dc1"}, DataID: data, Cluster: cluster}}
 		do(t, p.two, rpc.PromotionExchange, &rpc.ExchangeRequest{History: promoted})
 		p.toTwo.delay = time.Second
 		runDuties(t, p.one.RunWithPrimary, p.one.SpreadPromotions)

@@ -105,7 +105,7 @@ func (s *Server) follow(ctx context.Context, h promotion.History) (promotion.Ref
 		if !s.isNews(h.Last()) {
 			return nil
 		}
-		return s.storePromotion(ctx, h, false)
+		return s.storePromotion(ctx, h, nil)
 	})
 }
 
@@ -144,18 +144,18 @@ func (s *Server) awaitPromoted(ctx context.Context) error {
 
 // prepareReplica changes the description of the copies for the promotion p. That comes before p is stored, because a crash in
 // between must not leave a secondary that replaces its copies without saving them.
-func (s *Server) prepareReplica(ctx context.Context, p promotion.Promotion, handedOver bool) error {
+func (s *Server) prepareReplica(ctx context.Context, p promotion.Promotion, handedOver []promotion.Term) error {
 	promoted, wasPrimary, sameData := p.Datacenter == s.cfg.Datacenter, s.isPrimary(), p.DataID == s.dataID()
 	return s.editReplica(ctx, func(r *promotion.Replica) {
 		switch {
 		case promoted && wasPrimary:
 		case promoted:
-			r.Unsaved, r.Earlier, r.HandedOver = nil, "", handedOver
+			r.Unsaved, r.Earlier, r.HandedOver = nil, promotion.Term{}, handedOver
 			if p.DataID == s.source.expected() {
 				r.Missing = nil
 			}
 		case wasPrimary:
-			r.Change("", allKinds())
+			r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = "", allKinds(), promotion.Term{}, nil
 			s.uncopied.begin()
 			if r.Missing = nil; !sameData {
 				r.Missing = allKinds()
@@ -166,9 +166,9 @@ func (s *Server) prepareReplica(ctx context.Context, p promotion.Promotion, hand
 	})
 }
 
-// storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver says that it has
-// got everything from the former primary. The caller has paused the duties.
-func (s *Server) storePromotion(ctx context.Context, h promotion.History, handedOver bool) error {
+// storePromotion makes the last promotion of h the one in force. If that promotes this datacenter, handedOver has the terms of
+// which it has got every change. The caller has paused the duties.
+func (s *Server) storePromotion(ctx context.Context, h promotion.History, handedOver []promotion.Term) error {
 	p, own, former := h.Last(), s.cfg.Datacenter, s.primary()
 	held := cmp.Or(s.source.expected(), s.dataID())
 	if former == own {
@@ -195,7 +195,7 @@ func (s *Server) storePromotion(ctx context.Context, h promotion.History, handed
 	if err != nil {
 		return err
 	}
-	s.promotions.lostData.Store(nil)
+	s.promotions.lostData.Store(false)
 	s.promotions.wake()
 	s.deps.Log.Warn("a promotion has changed the primary datacenter", zap.String("primary", p.Datacenter), zap.String("former", former),
 		zap.Uint64("generation", p.Generation), zap.String("accessor", p.Accessor))
@@ -233,6 +233,7 @@ func (s *Server) exchangePromotions(ctx context.Context, in *rpc.ExchangeRequest
 	}
 	if in.Trial != nil {
 		out.Held, out.Source = s.heldKinds(), cmp.Or(s.source.expected(), s.dataID())
+		out.HandedOver = s.replica().HandedOver
 		if out.Refusal = s.verifyPromotion(ctx, *in.Trial); out.Refusal == "" {
 			out.Copies = s.oldestCopies()
 		}

@@ -50,7 +50,7 @@ type promotions struct {
 	asked    chan struct{} // closed after this process's first round of exchanges
 	hasAsked func()        // closes asked
 
-	lostData atomic.Pointer[time.Time] // when this leader last failed to resume its datacenter's promotion
+	lostData atomic.Bool // this leader has refused its datacenter's own promotion
 
 	mu        sync.Mutex
 	peers     map[string]*peer    // by datacenter; empty unless this server is the leader
@@ -145,7 +145,7 @@ func (s *Server) SpreadPromotions(ctx context.Context) {
 	p := &s.promotions
 	defer func() { // the next leader may change all this
 		p.reset()
-		p.lostData.Store(nil)
+		p.lostData.Store(false)
 		s.replicaMemory.set(nil)
 		s.uncopied.begin()
 	}()
@@ -321,6 +321,9 @@ func (s *Server) peerProblem(datacenter string, o *peer) (problem rpc.Federation
 func (s *Server) PromotionProblems() (all []rpc.FederationProblem) {
 	for _, saved := range s.savedFiles() {
 		all = append(all, rpc.FederationProblem{Datacenter: s.primary(), Text: s.describeSaved(saved)})
+	}
+	if problem := s.uncopiedFileProblem(); problem != "" {
+		all = append(all, rpc.FederationProblem{Datacenter: s.primary(), Text: problem})
 	}
 	p := &s.promotions
 	p.mu.Lock()

@@ -115,30 +115,6 @@ func (s *Server) heldKinds() (held promotion.Kinds) {
 	return held
 }
 
-// noteCluster records which cluster has answered as the primary. If that is another one than before, the primary was rebuilt or
-// changed by the files, and may lack objects that only its secondaries have.
-func (s *Server) noteCluster(ctx context.Context, cluster string) error {
-	if cluster == "" || cluster == s.replica().Cluster || !s.store.IsLeader() {
-		return nil
-	}
-	return s.editReplica(ctx, func(r *promotion.Replica) {
-		if r.Cluster != "" && r.Cluster != cluster {
-			s.changePrimary(r, cluster)
-		}
-		r.Cluster = cluster
-	})
-}
-
-// changePrimary makes each replication save its differences from the given cluster before it replaces anything.
-func (s *Server) changePrimary(r *promotion.Replica, cluster string) {
-	held := s.heldKinds()
-	if record := s.promotionRecord(); record != nil && record.Unsaved { // its deletions count too
-		held = held.With(s.unsavedKinds()...)
-	}
-	r.Change(cluster, held)
-	s.uncopied.begin()
-}
-
 // noteCopied records that the given kinds are as in the primary.
 func (s *Server) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
 	if missing := s.replica().Missing; len(missing.Without(kinds...)) == len(missing) && s.replicaMemory.get() == nil {

@@ -370,7 +370,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		}
 		confirmed = anyServer
 		meta.Index = max(index, restored, 1)
-		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy {
+		// A secondary that knows a later index has copied from another cluster, or from before a disk was put back.
+		setBack := opts.DataID != "" && !anyServer && opts.MinIndex > max(s.store.Index(), meta.Index)
+		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
 			break
 		}
 		if wait.wait(ctx, ws) {
@@ -385,6 +387,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 	meta.Consistency, meta.DataChecked = opts.Consistency, opts.DataID != ""
 	if meta.DataChecked {
 		meta.DataCluster = s.store.State().Cluster().ID
+	}
+	if meta.DataChecked && !anyServer {
+		meta.DataIndex = s.store.Index()
 	}
 	meta.KnownLeader = s.store.LeaderAddr() != ""
 	meta.LastContact = s.store.Age()

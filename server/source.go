@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -25,7 +26,8 @@ const sourceInterval = 2 * time.Second
 type source struct {
 	s *Server
 
-	deciding turn // taken while the expected ID is compared and replaced
+	progress atomic.Pointer[progress] // nil before the first reply
+	deciding turn                     // taken while the expected ID is compared and replaced
 
 	mu       sync.Mutex
 	unstored string // the expected ID, while some servers are too old to store it
@@ -84,12 +86,16 @@ func (p *source) Call(ctx context.Context, method string, in, out any) error {
 		return p.s.deps.Remote.Call(ctx, method, in, out)
 	}
 	rpc.ExpectData(in, p.expected())
+	var index uint64
+	before := p.progress.Load()
+	if before != nil {
+		index = before.index.Load()
+	}
 	err := p.s.deps.Remote.Call(ctx, method, in, out)
-	cluster, checked := rpc.DataChecked(out)
-	switch {
-	case err == nil && checked:
+	switch meta := rpc.DataChecked(out); {
+	case err == nil && meta != nil:
 		p.setStopped(false)
-		return p.s.noteCluster(ctx, cluster)
+		return p.noteReply(ctx, meta, before, index)
 	case err == nil, errors.Is(err, fault.Conflict): // the primary has not compared the ID, or may have refused it
 		return cmp.Or(p.verify(ctx), err)
 	}
@@ -148,7 +154,7 @@ func (p *source) accept(ctx context.Context) (bool, error) {
 	case err != nil: // drop the kind, which would make the caller try again at other servers
 		return false, fmt.Errorf("could not ask datacenter %s which data it holds; repeat the command when it answers: %v",
 			p.s.primary(), err)
-	case p.s.promotionsInForce() != nil && primary.Datacenter != p.s.primary() && primary.DataID != p.expected():
+	case p.s.promotionsInForce() != nil && primary.Datacenter != p.s.primary():
 		return false, fault.Newf(fault.Conflict, "%s", lostDataProblem(p.s.primary()).Text)
 	}
 	done, err := p.deciding.take(ctx)
@@ -175,7 +181,7 @@ func (p *source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 			return err
 		}
 	}
-	if err := p.s.noteCluster(ctx, primary.DataCluster); err != nil {
+	if err := p.noteCluster(ctx, primary.DataCluster); err != nil {
 		return err
 	}
 	stored := id == p.s.store.State().Cluster().Source

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -28,6 +31,7 @@ type primaryLink struct {
 	mu      sync.Mutex
 	to      site
 	earlier bool // behave like release 0.2.0
+	silent  bool // behave like release 0.3.0; it is set before the first call
 	lost    context.Context
 	lose    context.CancelFunc
 }
@@ -60,6 +64,9 @@ func (l *primaryLink) Call(ctx context.Context, method string, in, out any) erro
 	if reply, ok := out.(*rpc.PrimaryReply); ok && earlier {
 		reply.DataID = ""
 	}
+	if meta := rpc.DataChecked(out); meta != nil && l.silent {
+		meta.DataCluster, meta.DataIndex = "", 0
+	}
 	if reply, ok := out.(*rpc.RaftStatsReply); ok {
 		reply.ClusterID = to.st.ClusterID()
 	}
@@ -72,6 +79,7 @@ type federated struct {
 	link             primaryLink
 	first, secondary site
 	token            *acl.Token
+	dir              string // the secondary's data_dir
 	stop             func()
 }
 
@@ -87,8 +95,11 @@ func openPrimary(t *testing.T, secret string) site {
 	return site{s, st}
 }
 
-func federate(t *testing.T, earlier, copyTokens bool) *federated {
-	f := &federated{t: t, first: openPrimary(t, master)}
+func federate(t *testing.T, earlier, copyTokens bool, changes ...func(*federated)) *federated {
+	f := &federated{t: t, first: openPrimary(t, master), dir: t.TempDir()}
+	for _, change := range changes {
+		change(f)
+	}
 	f.link.connect(f.first, earlier)
 	p := policy(t, f.first, "kept", `operator = "read"`)
 	do(t, f.first, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: writing(master), Set: acl.Role{Name: "kept"}})
@@ -102,7 +113,7 @@ func federate(t *testing.T, earlier, copyTokens bool) *federated {
 	}
 	f.secondary.Server, f.secondary.st = openAs(t, true, time.Second, func(c *server.Config, d *server.Deps) {
 		c.ACL = server.ACL{Enabled: true, TokenReplication: copyTokens, ReplicationToken: func() string { return master }}
-		c.Datacenter, c.PrimaryDatacenter = "dc2", "dc1"
+		c.Datacenter, c.PrimaryDatacenter, c.DataDir = "dc2", "dc1", f.dir
 		d.Remote, d.Primary, d.Datacenters = &f.link, resolver, threeDatacenters{}
 	})
 	f.lead()
@@ -356,6 +367,72 @@ func TestSecondaryWithoutCopies(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if _, entry := st.State().ConfigEntries().Get(nil, "service-defaults", "kept"); entry == nil {
 			t.Error("the restored config entry is not copied")
+		}
+	})
+}
+
+func (f *federated) wantProblems(want ...string) {
+	f.t.Helper()
+	all := f.secondary.PromotionProblems()
+	if !slices.EqualFunc(all, want, func(p rpc.FederationProblem, text string) bool { return strings.Contains(p.Text, text) }) {
+		f.t.Errorf("the problems are %v, want %q", all, want)
+	}
+}
+
+// rebuildFromOlderSnapshot gives the secondary a policy that the primary lacks from then on.
+func (f *federated) rebuildFromOlderSnapshot() {
+	archive := f.link.to.save(f.t)
+	f.follows(f.link.to, "later")
+	rebuilt := openPrimary(f.t, master)
+	rebuilt.restore(f.t, archive)
+	f.link.connect(rebuilt, false)
+	time.Sleep(2 * time.Minute)
+}
+
+func TestRebuiltPrimaryOfEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true, func(f *federated) { f.link.silent = true })
+		f.wantProblems()
+		f.rebuildFromOlderSnapshot()
+		f.wantProblems("has replaced or deleted copies")
+	})
+}
+
+func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		if err := errors.Join(os.Remove(f.dir), os.WriteFile(f.dir, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		f.rebuildFromOlderSnapshot()
+		f.wantProblems("cannot save the objects")
+		if f.secondary.st.State().ACLs(nil).PolicyNamed("later") == nil {
+			t.Error("the last copy is gone")
+		}
+		if err := errors.Join(os.Remove(f.dir), os.Mkdir(f.dir, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		f.wantProblems("has replaced or deleted copies")
+
+		f.link.connect(openPrimary(t, master), false)
+		f.want("empty primary", true, true)
+		if _, err := f.accept(master, "dc1"); err != nil {
+			t.Fatal(err)
+		}
+		f.want("accepted", false, false)
+		f.wantProblems("has replaced or deleted copies", "has replaced or deleted copies")
+	})
+}
+
+// TestLaterIndexDoesNotBlock has a secondary that asks with the index of another cluster. Revocations would wait with it.
+func TestLaterIndexDoesNotBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary := openPrimary(t, master)
+		opts := asking(master)
+		opts.DataID, opts.MinIndex = primary.st.State().Cluster().DataID(), primary.st.Index()+1
+		if out := do(t, primary, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts}); out.NotModified {
+			t.Error("the read has waited for its time limit")
 		}
 	})
 }

@@ -31,9 +31,7 @@ func (s *Server) promotionBase(ctx context.Context, in *rpc.ReadOptions) (*rpc.P
 		if r := s.store.State().Promotion(ws); r != nil {
 			out.Base = r.Base
 		}
-		if r := s.replica(); r.HandedOver {
-			out.HandedOver = r.Cluster
-		}
+		out.HandedOver = s.replica().HandedOver
 		return 0, nil
 	})
 }
@@ -44,7 +42,7 @@ type uncopiedChange struct {
 	ID     string
 	Change string // "created", "changed" or "deleted", compared with the new primary
 	Object any    // as this datacenter had it; after a deletion, as the new primary has it
-	// Inherited is set if this datacenter has copied the object, and has not changed it. The new primary began with another
+	// Inherited is set if this datacenter has not changed the object, or may not have. The new primary began with another
 	// copy, which may be older or newer.
 	Inherited bool `json:",omitempty"`
 }
@@ -123,7 +121,7 @@ func (s *Server) findUncopied(ctx context.Context, kind promotion.Kind, primary 
 			return nil, err
 		}
 	}
-	if !asPrimary && base.HandedOver != "" && base.HandedOver == s.replica().Earlier { // these copies only lag
+	if !asPrimary && slices.Contains(base.HandedOver, s.replica().Earlier) { // these copies only lag
 		return nil, nil
 	}
 	var ourBase promotion.Digest
@@ -136,8 +134,10 @@ func (s *Server) findUncopied(ctx context.Context, kind promotion.Kind, primary 
 		}
 		return !sameData && s.isBuiltin(c)
 	})
+	// After several promotions the base has the changes of the primaries in between, which look like the reverse ones of ours.
+	uncertain := !asPrimary || len(r.History) > 1 && r.History[len(r.History)-2].Datacenter != s.cfg.Datacenter
 	for i := range changes {
-		changes[i].Inherited = changes[i].Inherited || !asPrimary
+		changes[i].Inherited = changes[i].Inherited || uncertain
 	}
 	return s.withUncopiedRecords(ctx, changes, base.Base)
 }

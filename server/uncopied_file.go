@@ -22,13 +22,14 @@ type uncopiedFile struct {
 	mu      sync.Mutex
 	path    string
 	changes []uncopiedChange
+	failure error // of the last write
 }
 
 // begin makes the next changes go to a new file.
 func (f *uncopiedFile) begin() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.path, f.changes = "", nil
+	f.path, f.changes, f.failure = "", nil, nil
 }
 
 // writeUncopied puts the changes of one kind into a private file. The caller has taken the turn of s.uncopied.
@@ -56,10 +57,22 @@ func (s *Server) writeUncopied(changes []uncopiedChange, asPrimary bool) (promot
 	if err == nil {
 		err = durable.WriteFile(f.path, append(text, '\n'))
 	}
-	if err == nil {
+	if f.failure = err; err == nil {
 		f.changes = all
 	}
 	return saved, err
+}
+
+// uncopiedFileProblem describes a file that cannot be written, or returns "".
+func (s *Server) uncopiedFileProblem() string {
+	f := &s.uncopied
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failure == nil {
+		return ""
+	}
+	return fmt.Sprintf("replication waits, also that of revocations, because server %s cannot save the objects that the primary lacks: "+
+		"%v; make its data_dir writable", s.cfg.Node, f.failure)
 }
 
 // newUncopiedPath returns the path of a file that does not exist.

@@ -48,22 +48,32 @@ type Replica struct {
 	// Unsaved has the kinds whose objects come from an earlier primary. Each is compared with the present primary's, and the
 	// differences are saved, before it is replaced.
 	Unsaved Kinds `cbor:",omitempty" level:"8"`
-	// Earlier is the cluster of that earlier primary, or "" if that is not known or there were several.
-	Earlier string `cbor:",omitempty" level:"8"`
+	// Earlier is the term of that earlier primary. It is zero if that is not known, or if there were several.
+	Earlier Term `cbor:",omitzero" level:"8"`
 	// Saved describes the files with differences, until an operator has accepted their loss.
 	Saved []Saved `cbor:",omitempty" level:"8"`
 
-	// HandedOver is set in a promoted datacenter that has got everything from Cluster.
-	HandedOver bool `cbor:",omitempty" level:"8"`
+	// HandedOver has the terms of which a promoted datacenter has got every change, through one planned switch or several in a row.
+	HandedOver []Term `cbor:",omitempty" level:"8"`
 }
 
-// Change notes that the primary is now another cluster, whose ID may be "". The datacenter holds objects of the given kinds.
-func (r *Replica) Change(cluster string, held Kinds) {
-	earlier := r.Cluster
-	if len(r.Unsaved) > 0 {
-		earlier = ""
+// Term is the time for which one cluster was the primary.
+type Term struct {
+	Cluster  string `cbor:",omitempty" level:"8"`
+	Promoted int64  `cbor:",omitempty" level:"8"` // the Time of the promotion that began it, or 0
+}
+
+// Change notes that the term which began with the promotion last has ended. The primary is now the given cluster, whose ID may
+// be "". The datacenter holds objects of the given kinds.
+func (r *Replica) Change(cluster string, held Kinds, last Promotion) {
+	switch {
+	case r.Cluster == "" && len(r.Unsaved) > 0: // nothing was copied in that term
+	case r.Cluster == "" || len(r.Unsaved) > 0:
+		r.Earlier = Term{}
+	default:
+		r.Earlier = Term{r.Cluster, last.Time}
 	}
-	r.Cluster, r.Unsaved, r.Earlier, r.HandedOver = cluster, held, earlier, false
+	r.Cluster, r.Unsaved, r.HandedOver = cluster, held, nil
 }
 
 // Report adds a file to Saved, or replaces its description.

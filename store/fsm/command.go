@@ -50,8 +50,8 @@ const (
 // (see Trim).
 const Level = 8
 
-// ContinuityLevel is the command level that introduced the jumps of zones' serials, the names that drains keep, and the field
-// Everywhere of traffic policies.
+// ContinuityLevel is the command level that introduced the jumps of zones' serials, the names that drains keep, the field
+// Everywhere of traffic policies, and a secondary's description of its copies.
 const ContinuityLevel = 8
 
 // ZoneLevel is the command level that introduced DNS zones and the ACL rule for them.
