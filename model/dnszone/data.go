@@ -155,8 +155,9 @@ func (f *fields) read(t uint16) {
 		f.gateway(f.take(3)[1])
 		f.some("key")
 	case dns.TypeAMTRELAY:
-		const discovery = 0x80
-		if kind := f.take(2)[1] &^ discovery; kind <= dns.AMTRELAYHost {
+		kind := f.take(2)[1]
+		f.require(!losesRelay(kind), lostRelay)
+		if kind &^= discovery; kind <= dns.AMTRELAYHost {
 			f.gateway(kind)
 		} else {
 			f.all()
@@ -242,6 +243,15 @@ func (f *fields) gateway(kind uint8) {
 		f.require(false, "the type of the gateway must be 0 to 3")
 	}
 }
+
+const (
+	discovery = 0x80 // the D bit, which shares a byte with the type of an AMTRELAY record's relay (RFC 8777)
+	lostRelay = "the servers cannot store a relay together with the D bit (discovery optional): set that bit to 0"
+)
+
+// losesRelay reports whether the library drops the relay of an AMTRELAY record with the given second byte. It takes the D bit for
+// a part of the relay's type, so it can neither pack such a record nor verify the signature of a message that has one.
+func losesRelay(kind uint8) bool { return kind > discovery && kind <= discovery|dns.AMTRELAYHost }
 
 // hip takes a host identity (RFC 8005).
 func (f *fields) hip() {

@@ -61,6 +61,38 @@ func TestDataThatStopsASecondary(t *testing.T) {
 	}
 }
 
+// TestRelayWithDiscoveryIsRefused covers valid records whose relay the DNS library drops.
+func TestRelayWithDiscoveryIsRefused(t *testing.T) {
+	const want = "cannot store a relay together with the D bit"
+	z := updatable(t)
+	for _, data := range []string{"10 1 1 203.0.113.15", "10 1 2 2001:db8::15", "128 1 3 relay.example.", `\# 6 0a81cb00710f`} {
+		if _, err := zones.Try(t, z, z.Edit(), "add sub.z AMTRELAY "+data); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v", data, err)
+		}
+	}
+	zones.Edit(t, z, "add sub.z AMTRELAY 10 1 0 .", "add sub.z AMTRELAY 10 0 1 203.0.113.15")
+
+	m := zones.Update(t, "z.", "absent sub.z. A", "add sub.z. 5 A 10.0.0.1")
+	m.Insert([]dns.RR{&dns.RFC3597{Hdr: dns.RR_Header{Name: "sub.z.", Rrtype: dns.TypeAMTRELAY}, Rdata: "0a81cb00710f"}})
+	wire, err := m.Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := range len(wire) + 1 {
+		_, refusal := dnszone.UnpackUpdate(new(dns.Msg), wire[:n:n])
+		if strings.Contains(refusal.Reason, want) != (n == len(wire)) {
+			t.Errorf("%d of %d bytes of an update: %v", n, len(wire), refusal)
+		}
+	}
+}
+
+func TestTypesOfCSYNCInAnyOrder(t *testing.T) {
+	const csync = dnszone.Type(dns.TypeCSYNC)
+	if d, err := csync.ParseData("66 3 A AAAA NS"); err != nil || csync.Text(d) != "66 3 A NS AAAA" {
+		t.Errorf("%x, %v", d, err)
+	}
+}
+
 func TestNothingIsBelowADNAME(t *testing.T) {
 	const below, above, beside = "is below the DNAME", "names below it", "both NS and DNAME"
 	for _, c := range []struct{ first, then, want string }{

@@ -159,6 +159,9 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	case p.Comment() != "":
 		return nil, bad("a semicolon would begin a comment; put the text into quotes")
 	}
+	if csync, ok := rr.(*dns.CSYNC); ok {
+		slices.Sort(csync.TypeBitMap) // the library packs the types only in their order
+	}
 	d, err := DataOf(rr)
 	if err != nil {
 		return nil, bad(err)

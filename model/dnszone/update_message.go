@@ -14,6 +14,9 @@ import (
 // It also accepts a query for an SOA record, and returns its name. nsupdate finds the zone that way, and needs a signed reply.
 func UnpackUpdate(m *dns.Msg, wire []byte) (zone string, _ *UpdateError) {
 	if err := m.Unpack(wire); err != nil {
+		if hasLostRelay(wire) {
+			return "", &UpdateError{dns.RcodeFormatError, "an AMTRELAY record is refused: " + lostRelay}
+		}
 		return "", &UpdateError{dns.RcodeFormatError, "the message is malformed, or too long for UDP: " + err.Error()}
 	}
 	isSignature := func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeTSIG }
@@ -28,6 +31,20 @@ func UnpackUpdate(m *dns.Msg, wire []byte) (zone string, _ *UpdateError) {
 		return "", &UpdateError{dns.RcodeRefused, `the update is not signed: give the client a key from "consul dns key create"`}
 	}
 	return catalog.Fold(m.Question[0].Name), nil
+}
+
+// hasLostRelay reports whether an update has an AMTRELAY record that the library cannot unpack; see losesRelay.
+func hasLostRelay(wire []byte) bool {
+	const header, typeAndClass = 12, 4
+	_, at, err := dns.UnpackDomainName(wire, header)
+	for at += typeAndClass; err == nil && at < len(wire); {
+		var rr dns.RR
+		rr, at, err = dns.UnpackRR(wire, at)
+		if h, bare := rr.(*dns.RR_Header); bare && h.Rrtype == dns.TypeAMTRELAY && h.Rdlength > 2 && at <= len(wire) {
+			return losesRelay(wire[at-int(h.Rdlength)+1])
+		}
+	}
+	return false
 }
 
 // UpdateReply returns the unsigned reply to a message that UnpackUpdate has read.
