@@ -23,6 +23,9 @@ const (
 	restoreTimeout = 60 * time.Second
 	// restoreBuffer is the buffer size, in bytes, for writing the restored state to a file.
 	restoreBuffer = 64 << 10
+	// restoreGap is the least by which a restore raises the index, which is the serial of the catalog's DNS zone. It exceeds the
+	// number of writes that the cluster can commit while the leader prepares the restore.
+	restoreGap = 1_000_000
 )
 
 // Save writes an archive of the state in snapfile format. It first calls begin with the archive's
@@ -128,7 +131,7 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if fresh.Cluster().ID != s.state.Cluster().ID {
 		index = jumpedIndex(index, saved.Meta)
 	}
-	index = max(index, n.LastIndex()) // raft uses a higher index for the restore
+	index = max(index, n.LastIndex()+restoreGap) // raft uses a higher index for the restore
 	out, size, err := s.writeImage(fresh, s.state.Cluster(), s.readSharedLevel(), index)
 	if err != nil {
 		return err

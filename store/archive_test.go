@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
+	"consul.internal/model/changefeed"
 )
 
 // TestSaveAndRestore checks that an archive restores the state of three servers in one step,
@@ -104,6 +105,27 @@ func save(t *testing.T, s *Store, to *bytes.Buffer) (index uint64) {
 }
 
 // TestRestoreRefuses checks that damaged archives are refused.
+// TestRestoreRaisesTheIndex checks the index that the restore feeds, which is the serial of the catalog's DNS zone.
+func TestRestoreRaisesTheIndex(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var fed sync.Map // the index of each server's last batch
+		l, s := formedLab(t, dir, func(id string, b changefeed.Batch) { fed.Store(id, b.Index) })
+		var saved bytes.Buffer
+		save(t, s, &saved)
+		before := register(t, s, 1000)
+		if err := s.Restore(t.Context(), &saved); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		for _, id := range l.ids() {
+			if index, _ := fed.Load(id); index.(uint64) <= before {
+				t.Errorf("server %s has the index %d, and had %d before the restore", id, index, before)
+			}
+		}
+	})
+}
+
 func TestRestoreRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, testConfig(""))
