@@ -14,8 +14,10 @@ func (s *Server) transferWarnings(list *warning.List, p *dnszone.Patch, old, z *
 	case !s.hasSecondaries(z):
 	case s.hasSecondaries(old):
 		s.warnOfWithheld(list, slices.Values(p.Sets))
+		s.warnOfExcesses(list, setsAtNames(old, p), slices.Values(setsAtNames(z, p)))
 	default:
 		s.warnOfWithheld(list, z.All())
+		s.warnOfExcesses(list, nil, z.All())
 	}
 	if old != nil && old.Settings.Same(z.Settings) {
 		return
@@ -48,6 +50,7 @@ func (s *Server) transferKeyWarnings(list *warning.List, k *dnszone.TSIGKey, z *
 			dnszone.Display(k.Name))
 	default:
 		s.warnOfWithheld(list, z.All())
+		s.warnOfExcesses(list, nil, z.All())
 	}
 }
 
@@ -73,4 +76,29 @@ func (s *Server) warnOfWithheld(list *warning.List, sets iter.Seq[*dnszone.Set])
 	case n > 1:
 		list.Addf("%s: secondaries do not get this record and %d more; %s", first.Key(), n-1, why)
 	}
+}
+
+// warnOfExcesses warns of the names that are above a limit of BIND after a write, and were not before it.
+func (s *Server) warnOfExcesses(list *warning.List, before []*dnszone.Set, after iter.Seq[*dnszone.Set]) {
+	known := map[dnszone.Key]bool{}
+	for _, e := range dnszone.Excesses(slices.Values(before), s.domain()) {
+		known[e.Key] = true
+	}
+	for _, e := range dnszone.Excesses(after, s.domain()) {
+		if !known[e.Key] {
+			list.Addf("%s: %s", e, dnszone.ExcessRemedy)
+		}
+	}
+}
+
+// setsAtNames returns all sets of a zone at the names that a patch changes.
+func setsAtNames(z *dnszone.Zone, p *dnszone.Patch) (sets []*dnszone.Set) {
+	seen := map[string]bool{}
+	for _, s := range p.Sets {
+		if !seen[s.Name] {
+			seen[s.Name] = true
+			sets = append(sets, z.At(s.Name)...)
+		}
+	}
+	return sets
 }

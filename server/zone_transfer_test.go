@@ -50,3 +50,36 @@ func TestTransferWarnings(t *testing.T) {
 		}
 	})
 }
+
+func TestWarningsAboutTheLimitsOfBIND(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := open(t, true, time.Second)
+		allow := &dnszone.Settings{Transfer: dnszone.Transfer{Allow: []string{"192.0.2.1"}}}
+		const addresses, types = "add %s A 10.0.0.%d", `add %s TYPE1%03d \# 1 00`
+		for i, step := range []struct {
+			settings     *dnszone.Settings
+			format, name string
+			from, to     int
+			want         string // of the only warning
+		}{
+			{nil, addresses, "a.z", 1, 101, ""},
+			{allow, "", "", 1, 0, "a.z A has 101 records"},
+			{nil, addresses, "b.z", 1, 100, ""},
+			{nil, addresses, "b.z", 101, 101, "max-records-per-type"},
+			{nil, addresses, "b.z", 102, 102, ""},
+			{nil, types, "c.z", 1, 100, ""},
+			{nil, types, "c.z", 101, 101, "max-types-per-name"},
+			{nil, types, "c.z", 102, 102, ""},
+			{nil, "add@dc1 %s A 10.0.0.%d", "d.z", 1, 101, "secondaries do not get"},
+		} {
+			in := &rpc.ZoneApplyRequest{Zone: "z.", Create: true, Settings: step.settings}
+			for n := step.from; n <= step.to; n++ {
+				in.Changes = append(in.Changes, zones.Change(t, fmt.Sprintf(step.format, step.name, n)))
+			}
+			got := do(t, s, rpc.ZoneApply, in).Warnings
+			if len(got) != min(len(step.want), 1) || !strings.Contains(fmt.Sprint(got), step.want) {
+				t.Errorf("step %d: %q, want %q", i, got, step.want)
+			}
+		}
+	})
+}

@@ -38,6 +38,16 @@ func (r record) unpack() dns.RR {
 	return rr
 }
 
+// sameSet reports whether two records have the same owner and type.
+func (r record) sameSet(o record) bool {
+	const rootAndType = 3
+	end := 0
+	for r[end] != 0 {
+		end += 1 + int(r[end])
+	}
+	return strings.HasPrefix(string(o), string(r[:end+rootAndType]))
+}
+
 // recordSet holds the sorted records for one name. It is immutable.
 type recordSet struct {
 	records []record

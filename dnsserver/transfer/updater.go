@@ -65,6 +65,8 @@ type updater struct {
 	journal    journal
 	rights     *rights
 	free       freeNames
+	// excessLogged is set once warnOfExcess has logged a name.
+	excessLogged bool
 }
 
 // update applies queued changes and publishes new zone versions until ctx is done.
@@ -197,6 +199,7 @@ func (f *updater) replace(changes []change, k kind, name string, next *recordSet
 	if next == nil {
 		next = &recordSet{}
 	}
+	f.warnOfExcess(next.records)
 	note := func(k kind, added bool, r record) {
 		changes = append(changes, change{k, added, r})
 		if added {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -11,7 +12,7 @@ import (
 // maxRejected limits the records that are named for one DNS zone.
 const maxRejected = 20
 
-// zones names the stored records at which a secondary stops. Release 0.3.0 has accepted them.
+// zones names the stored records at which a secondary stops.
 func (p *checker) zones(ctx context.Context) {
 	if !p.hasLeader {
 		return
@@ -25,7 +26,7 @@ func (p *checker) zones(ctx context.Context) {
 		var listing dnszone.Listing
 		_, err := p.client.Raw().Query("/v1/dns/zones/"+z.Name+"/records", &listing, q)
 		if err == nil {
-			err = p.rejectedRecords(z.Name, listing.Records)
+			err = p.zoneRecords(z, listing.Records)
 		}
 		if err != nil {
 			p.advise("zones", "run this command again", "could not check the records of DNS zone %s: %v", z.Name, err)
@@ -33,8 +34,8 @@ func (p *checker) zones(ctx context.Context) {
 	}
 }
 
-func (p *checker) rejectedRecords(zone string, records []dnszone.Record) error {
-	apex, err := dnszone.ParseName(zone)
+func (p *checker) zoneRecords(z dnszone.Description, records []dnszone.Record) error {
+	apex, err := dnszone.ParseName(z.Name)
 	if err != nil {
 		return err
 	}
@@ -44,6 +45,19 @@ func (p *checker) rejectedRecords(zone string, records []dnszone.Record) error {
 			return err
 		}
 	}
+	p.rejectedRecords(z.Name, apex, sets)
+	if len(z.Transfer.Allow)+len(z.Transfer.Notify) == 0 {
+		return nil
+	}
+	excesses := dnszone.Excesses(slices.Values(sets), "")
+	for _, e := range excesses[:min(len(excesses), maxRejected)] {
+		p.advise("zones", dnszone.ExcessRemedy, "in DNS zone %s, %s", z.Name, e)
+	}
+	return nil
+}
+
+// rejectedRecords names the records that are refused in new writes. Release 0.3.0 has accepted them.
+func (p *checker) rejectedRecords(zone, apex string, sets []*dnszone.Set) {
 	n := 0
 	for err := range dnszone.Rejected(apex, sets) {
 		if n++; n <= maxRejected {
@@ -54,5 +68,4 @@ func (p *checker) rejectedRecords(zone string, records []dnszone.Record) error {
 	if n > maxRejected {
 		p.fault("zones", "correct those above, and run this command again", "DNS zone %s has %d more such records", zone, n-maxRejected)
 	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -21,6 +22,27 @@ func TestZones(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "h.z SSHFP: a fingerprint of type 2 needs 64") {
+		t.Errorf("%v", p.found)
+	}
+}
+
+func TestZonesAboveTheLimitsOfBIND(t *testing.T) {
+	var data []string
+	for n := range 101 {
+		data = append(data, fmt.Sprintf(`"10.0.0.%d"`, n))
+	}
+	const records = `{"Records":[{"Name":"pool.%s","Type":"A","Data":[%s]}]}`
+	commandtest.Answering(t, map[string]string{
+		"/v1/dns/zones":           `[{"Name":"y"},{"Name":"z","Transfer":{"Allow":["192.0.2.1/32"]}}]`,
+		"/v1/dns/zones/y/records": fmt.Sprintf(records, "y", strings.Join(data, ",")),
+		"/v1/dns/zones/z/records": fmt.Sprintf(records, "z", strings.Join(data, ",")),
+	})
+	client, err := api.NewClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &checker{client: client, hasLeader: true}
+	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "pool.z A has 101 records") {
 		t.Errorf("%v", p.found)
 	}
 }

@@ -1,0 +1,25 @@
+package transfer
+
+import (
+	"github.com/miekg/dns"
+	"go.uber.org/zap"
+
+	"consul.internal/model/dnszone"
+)
+
+// warnOfExcess logs the first name of the agent's domain that has too many records for BIND. No write can carry that warning,
+// because agents register services by themselves, and a passing check adds records too.
+func (f *updater) warnOfExcess(sorted []record) {
+	for i := dnszone.BINDLimit; i < len(sorted) && !f.excessLogged; i++ {
+		if !sorted[i].sameSet(sorted[i-dnszone.BINDLimit]) {
+			continue
+		}
+		if rr := sorted[i].unpack(); rr != nil {
+			f.excessLogged = true
+			f.s.deps.Logger.Warn("a name has so many records of one type that a BIND secondary rejects the whole zone by default; "+
+				dnszone.ExcessRemedy, zap.String("zone", dnszone.Display(f.builder.names.domain)),
+				zap.String("name", dnszone.Display(rr.Header().Name)), zap.Stringer("type", dns.Type(rr.Header().Rrtype)),
+				zap.Int("limit", dnszone.BINDLimit))
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package dnszone
+
+import (
+	"fmt"
+	"iter"
+)
+
+// This file finds names with more data than BIND transfers by default. Such data is allowed, because other secondaries take it.
+
+// BINDLimit is the default of max-records-per-type and of max-types-per-name, since BIND 9.18.28.
+const BINDLimit = 100
+
+// ExcessRemedy says what to do about an Excess.
+const ExcessRemedy = "set max-records-per-type and max-types-per-name to 0 in the zone's block of named.conf"
+
+// Excess is a name that is above BINDLimit.
+type Excess struct {
+	Key       // without a type if the name has too many types
+	Count int // of records or types
+}
+
+func (e Excess) String() string {
+	what := fmt.Sprintf("%s has %d records", e.Key, e.Count)
+	if e.Type == 0 {
+		what = fmt.Sprintf("%s has %d record types", Display(e.Name), e.Count)
+	}
+	return fmt.Sprintf("%s, and by default a BIND secondary rejects the whole zone for more than %d", what, BINDLimit)
+}
+
+// Excesses returns what is above BINDLimit in the Transferable ones of the sets. They must include all sets of their names.
+func Excesses(sets iter.Seq[*Set], domain string) (all []Excess) {
+	types := map[string]int{}
+	var crowded []string
+	for s := range sets {
+		if !s.Transferable(domain) {
+			continue
+		}
+		if len(s.Data) > BINDLimit {
+			all = append(all, Excess{s.Key(), len(s.Data)})
+		}
+		if types[s.Name]++; types[s.Name] == BINDLimit+1 {
+			crowded = append(crowded, s.Name)
+		}
+	}
+	for _, name := range crowded {
+		all = append(all, Excess{Key{Name: name}, types[name]})
+	}
+	return all
+}
