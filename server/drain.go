@@ -74,6 +74,15 @@ func (s drainOps) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainRe
 
 // warnings names what keeps a drain from having an effect now.
 func (s drainOps) warnings(d *catalog.Drain) (list warning.List) {
+	if !s.store.State().InheritsNames(d) { // otherwise its instances were stopped under an earlier drain
+		list = s.unmatched(d)
+	}
+	s.outdatedWarning(&list, "drains")
+	return list
+}
+
+// unmatched names the parts of a drain's selection that match no instance.
+func (s drainOps) unmatched(d *catalog.Drain) (list warning.List) {
 	const later = "check the spelling; the drain applies to instances that match later"
 	st := s.store.State()
 	_, nodes := st.Nodes(nil)
@@ -90,7 +99,6 @@ func (s drainOps) warnings(d *catalog.Drain) (list warning.List) {
 	if list == nil && !s.coversInstance(d) {
 		list.Addf("drain: datacenter %s has no instance of %s: %s", s.cfg.Datacenter, d.Selection(), later)
 	}
-	s.outdatedWarning(&list, "drains")
 	return list
 }
 

@@ -76,7 +76,8 @@ func (s drainOps) warnOfVanishing(to *warning.List, effects []catalog.DrainEffec
 	case !slices.ContainsFunc(effects, vanishes):
 	case s.store.RequireLevel(fsm.ContinuityLevel) != nil:
 		to.Addf("drain: the names of services whose agents are stopped will vanish at once, because a server of %s runs an earlier "+
-			"release; upgrade it first, or give these services a traffic-policy of their own", s.cfg.Datacenter)
+			"release; upgrade it and start the drain again after the upgrade, before you stop agents, "+
+			"or give these services a traffic-policy of their own", s.cfg.Datacenter)
 	default:
 		to.Addf("drain: the names of services whose agents are stopped will vanish when the drain ends; " +
 			`to keep them, set Everywhere = true in the traffic-policy "*"`)

@@ -58,6 +58,33 @@ func placeInZones(t *testing.T, s rpc.Caller, service string, zones ...string) {
 	}
 }
 
+func TestDrainThatTakesOverNamesIsNotMisspelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := open(t, true, time.Second)
+		placeInZones(t, s, "web", "b")
+		rack := map[string]string{"rack": "b"}
+		do(t, s, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: "b", NodeMeta: rack, For: time.Hour}})
+		do(t, s, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "node-b"}})
+		for _, c := range []struct {
+			order catalog.DrainOrder
+			warns bool
+		}{
+			{catalog.DrainOrder{Zone: "b"}, false},
+			{catalog.DrainOrder{NodeMeta: rack}, false},
+			{catalog.DrainOrder{Zone: "b", Service: "web"}, false},
+			{catalog.DrainOrder{Zone: "b", Service: "wbe"}, true},
+			{catalog.DrainOrder{Zone: "c"}, true},
+		} {
+			c.order.For = time.Hour
+			in := &rpc.DrainRequest{Order: c.order}
+			preview, start := do(t, s, rpc.DrainPreview, in).Warnings, do(t, s, rpc.DrainStart, in).Warnings
+			if (len(preview) > 0) != c.warns || (len(start) > 0) != c.warns {
+				t.Errorf("%+v: the preview warns %q, and the start %q", c.order, preview, start)
+			}
+		}
+	})
+}
+
 func TestDrainEndsOrIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)

@@ -220,6 +220,7 @@ func TestDrainBesideOldServerWarns(t *testing.T) {
 			}
 		}
 		wantWarning(`"Failover":["dc2"]`, "will vanish at once")
+		wantWarning(`"Failover":["dc2"]`, "start the drain again after the upgrade")
 		upgrade()
 		wantWarning(`"Failover":["dc2"]`, "will vanish when the drain ends")
 		wantWarning(`"Failover":["dc2"],"Everywhere":true`, "[]")

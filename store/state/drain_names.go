@@ -38,6 +38,11 @@ func inheritedNames(d *catalog.Drain, others []*drainRow) (names []string) {
 	return slices.Clone(names[:min(len(names), maxKeptNames)])
 }
 
+// InheritsNames reports whether a drain takes over names that other drains keep.
+func (s *State) InheritsNames(d *catalog.Drain) bool {
+	return len(inheritedNames(d, drainRows(s.read(nil)))) > 0
+}
+
 // namesOf returns the case-folded names of an instance in DNS and in the mesh. The second may be "".
 func namesOf(row *serviceRow) [2]string {
 	return [2]string{catalog.Fold(row.Service.Name), catalog.Fold(row.Service.MeshService())}
