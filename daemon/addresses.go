@@ -150,6 +150,9 @@ func (w *addressWatcher) stepDown(ctx context.Context) {
 // tryMove ends the agent with a Move if its configuration has given the same new addresses for settleTime.
 func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved bool) {
 	to, err := w.settings.Relocate(w.opts.Host, lost, w.addresses.Interface)
+	if err == nil {
+		err = w.addresses.CheckMove(to.Advertised())
+	}
 	switch {
 	case err != nil:
 		w.target = nil

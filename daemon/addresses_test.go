@@ -16,13 +16,17 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// nic is the only address of a machine, with its interface.
+// nic is the only interface of a machine.
 type nic struct {
 	atomic.Pointer[configs.Interface]
 }
 
-func (n *nic) set(name, ip string) {
-	n.Store(&configs.Interface{Name: name, Addrs: []netip.Addr{netip.MustParseAddr(ip)}})
+func (n *nic) set(name string, ips ...string) {
+	iface := &configs.Interface{Name: name}
+	for _, ip := range ips {
+		iface.Addrs = append(iface.Addrs, netip.MustParseAddr(ip))
+	}
+	n.Store(iface)
 }
 
 func (n *nic) host(h configs.Host) configs.Host {
@@ -169,6 +173,43 @@ func TestShortChangeCausesNoMove(t *testing.T) {
 		client.nic.set("eth0", client.ip)
 		c.wantNode(client, "10.0.0.2")
 		c.wantLogged(client, "moving", 0)
+	})
+}
+
+func TestFloatingAddressIsNotTaken(t *testing.T) {
+	withAddressCluster(t, nil, func(c *cluster, _, client *labNode) {
+		client.nic.set("eth0", client.ip, "10.0.0.100")
+		time.Sleep(6 * time.Second)
+		c.lose(client, "eth0", "10.0.0.100")
+		c.wantNode(client, "10.0.0.2 _lost_address serfHealth")
+		c.wantLogged(client, "cannot move", 1)
+		client.nic.set("eth0", client.ip, "10.0.0.100")
+		c.net.HealAll()
+		c.wantNode(client, "10.0.0.2")
+		c.wantLogged(client, "moving", 0)
+	})
+}
+
+func TestClientMovesAfterShortOverlap(t *testing.T) {
+	withAddressCluster(t, nil, func(c *cluster, _, client *labNode) {
+		client.nic.set("eth0", client.ip, "10.0.0.77")
+		time.Sleep(3 * time.Second)
+		c.lose(client, "eth0", "10.0.0.77")
+		c.followMove(client)
+		c.wantNode(client, "10.0.0.77")
+	})
+}
+
+func TestClientReturnsToItsFirstAddress(t *testing.T) {
+	withAddressCluster(t, nil, func(c *cluster, _, client *labNode) {
+		c.lose(client, "eth0", "10.0.0.100")
+		c.followMove(client)
+		client.nic.set("eth0", "10.0.0.2", "10.0.0.100")
+		c.net.HealAll()
+		c.wantNode(client, "10.0.0.100")
+		c.lose(client, "eth0", "10.0.0.2")
+		c.followMove(client)
+		c.wantNode(client, "10.0.0.2")
 	})
 }
 

@@ -5,13 +5,20 @@
 package advertised
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 )
 
-// maxFormer is how many addresses from before its moves an agent remembers.
-const maxFormer = 16
+const (
+	// maxFormer is how many addresses from before its moves an agent remembers.
+	maxFormer = 16
+	// maxOverlap is how long the machine may hold a new address together with the one that it replaces. A DHCP client may add
+	// the new address before it removes the old one.
+	maxOverlap = 3 * time.Second
+)
 
 // Machine reads the addresses of this machine.
 type Machine interface {
@@ -23,21 +30,28 @@ type Machine interface {
 
 // Watch knows which of an agent's present and former addresses are lost. It is safe for concurrent use.
 type Watch struct {
-	machine Machine
-	watched []netip.Addr // the advertised addresses, then the former ones from the newest on
+	machine    Machine
+	advertised []netip.Addr
+	first      []netip.Addr // the advertised addresses before any move
+	watched    []netip.Addr // the advertised addresses, then the former ones from the newest on
 
-	mu   sync.Mutex
-	seen map[netip.Addr]string // the interface that has had each address last
-	lost []netip.Addr          // replaced, never modified
+	mu     sync.Mutex
+	seen   map[netip.Addr]string       // the interface that has had each address last
+	lost   []netip.Addr                // replaced, never modified
+	since  map[netip.Addr]time.Time    // when each address of the last look appeared; zero for those of the first look
+	beside map[netip.Addr][]netip.Addr // the addresses older than maxOverlap at the last look that found each watched one
 }
 
 // New returns a Watch of the advertised addresses. before is the Watch from before a move, or nil. Its lost addresses stay
 // watched, because a service may still name them.
 func New(machine Machine, advertised []netip.Addr, before *Watch) *Watch {
-	w := &Watch{machine: machine, seen: map[netip.Addr]string{}}
+	w := &Watch{
+		machine: machine, advertised: advertised, first: advertised,
+		seen: map[netip.Addr]string{}, beside: map[netip.Addr][]netip.Addr{},
+	}
 	var former []netip.Addr
 	if before != nil {
-		former = before.Lost()
+		w.first, former = before.first, before.Lost()
 		former = former[:min(len(former), maxFormer)]
 	}
 	for _, a := range former {
@@ -60,10 +74,15 @@ func (w *Watch) Look() ([]netip.Addr, error) {
 	if err != nil {
 		return w.lost, err
 	}
+	established := w.age(have)
 	var lost []netip.Addr
 	for _, a := range w.watched {
 		name, seen := w.seen[a]
-		switch present := slices.Contains(have, a); {
+		present := slices.Contains(have, a)
+		if present {
+			w.beside[a] = established
+		}
+		switch {
 		case present && (name == "" || slices.Contains(w.lost, a)):
 			w.seen[a] = w.machine.InterfaceOf(a)
 		case !present && seen:
@@ -72,6 +91,41 @@ func (w *Watch) Look() ([]netip.Addr, error) {
 	}
 	w.lost = lost
 	return lost, nil
+}
+
+// age records when the machine's addresses appeared, and returns those that are older than maxOverlap. mu must be held.
+func (w *Watch) age(have []netip.Addr) (established []netip.Addr) {
+	now, since := time.Now(), make(map[netip.Addr]time.Time, len(have))
+	for _, a := range have {
+		at, known := w.since[a]
+		if !known && w.since != nil {
+			at = now
+		}
+		since[a] = at
+		if now.Sub(at) > maxOverlap {
+			established = append(established, a)
+		}
+	}
+	w.since = since
+	return established
+}
+
+// CheckMove returns an error if a move would replace a lost address with one that the machine has held beside it. Such an
+// address has another purpose, as a floating one does. The agent may always return to its first address. to has the order of
+// the addresses given to New.
+func (w *Watch) CheckMove(to []netip.Addr) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i, old := range w.advertised {
+		if to[i] == old || to[i] == w.first[i] {
+			continue
+		}
+		if old = old.WithZone(""); slices.Contains(w.lost, old) && slices.Contains(w.beside[old], to[i].WithZone("")) {
+			return fmt.Errorf("the machine had %s already beside %s, so it may be a floating address; restart the agent to take it",
+				to[i], old)
+		}
+	}
+	return nil
 }
 
 // IsLost looks again, and reports whether a is lost.
