@@ -145,7 +145,7 @@ func (c *Config) Validate() error {
 	}
 	for _, p := range plan.checks {
 		if id := p.check.ServiceID; id != "" && !plan.hasService(id) && !(&files{dir: c.DataDir}).hasService(id) {
-			return fault.Newf(fault.Invalid, "check %q: ServiceID %q does not exist", p.id, id)
+			return fault.InKey("checks."+p.id, "check %q: ServiceID %q does not exist", p.id, id)
 		}
 	}
 	return nil

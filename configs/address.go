@@ -61,6 +61,13 @@ func (r *locator) expand(key, text string) string {
 		return strings.TrimSpace(text)
 	}
 	out, err := r.host.Expand(text)
+	out = strings.TrimSpace(out)
+	if out == "" {
+		if mistake := templateMistake(text); mistake != nil {
+			r.errorf(key, "%s: the template %q cannot work: %v", key, text, mistake)
+			return ""
+		}
+	}
 	if _, ran := errors.AsType[template.ExecError](err); ran { // such as GetDefaultInterfaces without a default route
 		r.passingf(key, "%s: %v", key, err)
 		return ""
@@ -69,7 +76,7 @@ func (r *locator) expand(key, text string) string {
 		r.errorf(key, "%s: %v", key, err)
 		return ""
 	}
-	if out = strings.TrimSpace(out); out == "" {
+	if out == "" {
 		r.network(key, "%s: the template %q matches no address on this machine; it has %s", key, text, choices(r.local()))
 	}
 	return out
@@ -343,7 +350,7 @@ func (r *locator) distinct(a *Addresses, server bool, p Ports) {
 		for _, u := range seen {
 			same := u.at.Addr() == at.Addr() || u.at.Addr().IsUnspecified() || at.Addr().IsUnspecified()
 			if same && u.at.Port() == at.Port() {
-				r.errorf(portKey(who), "%s address %s already configured for %s", who, at, u.who)
+				r.errorf(r.first(portKey(who), portKey(u.who)), "%s address %s already configured for %s", who, at, u.who)
 				return
 			}
 		}

@@ -129,11 +129,19 @@ func (l *loader) fail(format string, args ...any) {
 	l.errs = append(l.errs, fmt.Errorf(format, args...))
 }
 
+// failStat records an error of os.Stat. A missing path is no mistake, because a mount or another program may still provide it.
+func (l *loader) failStat(path string, err error) {
+	l.fail("config: Open failed on %s. %w", path, opened(err))
+	if errors.Is(err, os.ErrNotExist) {
+		l.passing++
+	}
+}
+
 // path loads a configuration file, or all configuration files in a directory.
 func (l *loader) path(path string) {
 	info, err := os.Stat(path)
 	if err != nil {
-		l.fail("config: Open failed on %s. %w", path, opened(err))
+		l.failStat(path, err)
 		return
 	}
 	if !info.IsDir() {
@@ -154,10 +162,7 @@ func (l *loader) path(path string) {
 		full := filepath.Join(path, e.Name())
 		info, err := os.Stat(full) // follows symlinks
 		if err != nil {
-			l.fail("config: Open failed on %s. %w", full, opened(err))
-			if errors.Is(err, os.ErrNotExist) {
-				l.passing++ // the target of a link may still appear
-			}
+			l.failStat(full, err)
 			continue
 		}
 		if info.IsDir() {

@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"os"
 	"regexp"
 	"strings"
@@ -224,6 +225,9 @@ func (r *resolver) nodeMeta() {
 // definitions validates services, checks and watches.
 func (r *resolver) definitions(scripts bool) Definitions {
 	d := Definitions{Set: definition.Set{Services: r.f.Services, Checks: r.f.Checks}, Watches: r.watches()}
+	for _, c := range d.Checks { // Examine clears the positions, and only the agent knows all services
+		r.where["checks."+cmp.Or(c.ID, c.Name)] = c.Pos
+	}
 	found := d.Examine(definition.Rules{Scripts: scripts, Elsewhere: r.checkOnly, Supports: r.host.Systemd.Supports})
 	r.errs = append(r.errs, found.Errors...)
 	for _, w := range found.Warnings {

@@ -47,7 +47,9 @@ func TestMistakeStopsTheUnit(t *testing.T) {
 		{config: `bind_addr = "{{ GetNothing }}"`, says: place},
 		{config: `bind_addr = "192.0.2.1", datacenter = "a b"`, says: place}, // the address alone would be tried again
 		{config: `check { name = "c", args = ["true"], interval = "1s" }`, says: place},
-		{config: `check { name = "c", ttl = "1s", service_id = "none" }`, says: `check "c"`},
+		{config: `check { name = "c", ttl = "1s", service_id = "none" }`, says: place + `7: check "c"`},
+		{config: `bind_addr = "{{ GetAllInterfaces | include \"nme\" \"lo\" | attr \"address\" }}"`, says: place},
+		{config: `tls { defaults { cert_file = "DIR/junk", key_file = "DIR/junk" } }`, says: place},
 		{config: `ports { dns_tls = 8853 }`, says: place},
 		{config: `tls { defaults { verify_incoming = true } }`, says: place},
 		{config: `tls { defaults { ca_file = "DIR/junk" } }`, says: place},
@@ -57,7 +59,6 @@ func TestMistakeStopsTheUnit(t *testing.T) {
 		{flag: "-no-such-flag", says: "-no-such-flag"},
 		{flag: "word", says: "word"},
 		{flag: "-config-format=yaml", says: "-config-format"},
-		{flag: "-config-file=/nonexistent.hcl", says: "/nonexistent.hcl"},
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			for unit, want := range map[bool]int{false: 1, true: 78} {
@@ -95,6 +96,9 @@ func TestPassingConditionIsTriedAgain(t *testing.T) {
 		{config: `log_file = "DIR/later/"`, says: "later"},
 		{flag: fmt.Sprint("-http-port=", l.Addr().(*net.TCPAddr).Port), says: "address already in use"},
 		{flag: "-config-dir=" + links, says: "secret.hcl"},
+		{flag: "-config-file=" + links + "/secret.hcl", says: "secret.hcl"},
+		{flag: "-config-dir=" + links + "/later.d", says: "later.d"},
+		{flag: "-config-file=" + links + "/later.hcl", says: "later.hcl"},
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			if code, out := startFailure(t, true, c.config, strings.Fields(c.flag)...); code != 1 || !strings.Contains(out, c.says) {

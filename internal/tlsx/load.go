@@ -211,7 +211,7 @@ func certificate(part Part) (*tls.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "could not load cert_file %s with key_file %s: %w", part.CertFile, part.KeyFile, err)
+		return nil, fault.InKey("cert_file", "could not load cert_file %s with key_file %s: %w", part.CertFile, part.KeyFile, err)
 	}
 	return &pair, nil
 }
