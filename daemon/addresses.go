@@ -121,7 +121,7 @@ func (w *addressWatcher) report(lost []netip.Addr) {
 	}
 	for _, a := range lost {
 		if !slices.Contains(w.reported, a) {
-			w.log.Error("this machine has lost an advertised address, which is withdrawn from DNS; "+remedy,
+			w.log.Error("this machine has lost an advertised address; "+advertised.Effect+"; "+remedy,
 				zap.Stringer("address", a), zap.String("interface", w.addresses.Interface(a)))
 		}
 	}

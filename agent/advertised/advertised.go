@@ -20,6 +20,9 @@ const (
 	maxOverlap = 3 * time.Second
 )
 
+// Effect says what the loss of an address means for DNS. The log and "consul doctor" both use it.
+const Effect = "services at that address leave DNS, but the node's name and a LastResort may still give it"
+
 // Machine reads the addresses of this machine.
 type Machine interface {
 	// Addresses returns the addresses of all interfaces. It is called often.

@@ -3,6 +3,8 @@ package doctor
 import (
 	"maps"
 	"slices"
+
+	"consul.internal/agent/advertised"
 )
 
 // lostAddresses returns the interface of each advertised address that the running agent has lost.
@@ -19,7 +21,8 @@ func (p *checker) reportLostAddresses() bool {
 		cure = "bring the address back, or restart this server with a new one"
 	}
 	for _, address := range slices.Sorted(maps.Keys(lost)) {
-		p.fault("addresses", cure, "the agent advertises %s, which has left the interface %v and is withdrawn from DNS", address, lost[address])
+		p.fault("addresses", cure, "the agent advertises %s, which has left the interface %v; %s",
+			address, lost[address], advertised.Effect)
 	}
 	return len(lost) > 0
 }

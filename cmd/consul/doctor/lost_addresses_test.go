@@ -19,6 +19,9 @@ func TestLostAddressIsNoFirewall(t *testing.T) {
 		if code != 1 || !strings.Contains(all, "addresses fault the agent advertises 10.0.0.4, which has left the interface eth0") {
 			t.Errorf("exit %d, and no word of the address:\n%s", code, all)
 		}
+		if !strings.Contains(all, "the node's name and a LastResort may still give it") {
+			t.Errorf("no word of the names that keep the address:\n%s", all)
+		}
 		for _, wrong := range []string{"addresses ok", "firewall", "allow TCP and UDP to the gossip port"} {
 			if strings.Contains(all, wrong) {
 				t.Errorf("%q is in\n%s", wrong, all)
