@@ -180,8 +180,8 @@ func (p *checker) configuration(warnings []string) {
 	for _, w := range warnings {
 		if text, network := strings.CutSuffix(w, checkedHere); network {
 			p.fault("addresses",
-				"add the address to an interface, or set the key to an address of this machine (a template such as {{ "+
-					"GetPrivateIP }} finds one)", "%s", text)
+				"set the key to one address of this machine (a template such as {{ GetPrivateIP }} finds one); "+
+					"if the right address is missing, add it to its interface", "%s", text)
 			continue
 		}
 		clean = false

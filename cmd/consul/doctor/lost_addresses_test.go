@@ -2,8 +2,12 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
+
+	"consul.internal/configs"
 )
 
 func TestLostAddressIsNoFirewall(t *testing.T) {
@@ -27,5 +31,17 @@ func TestLostAddressIsNoFirewall(t *testing.T) {
 				t.Errorf("%q is in\n%s", wrong, all)
 			}
 		}
+	}
+}
+
+func TestRemedyForSeveralAddresses(t *testing.T) {
+	w := newWard(t)
+	w.config = `bind_addr = "0.0.0.0"`
+	w.m.host.Interfaces = func() ([]configs.Interface, error) {
+		return append(slices.Clone(interfaces), configs.Interface{Name: "eth1", Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.5")}}), nil
+	}
+	_, found := w.run()
+	if all := fmt.Sprint(found); !strings.Contains(all, "eth1 10.1.0.5 set the key to one address of this machine") {
+		t.Errorf("the remedy does not begin with the choice of an address:\n%s", all)
 	}
 }
