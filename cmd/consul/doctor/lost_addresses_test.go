@@ -44,4 +44,7 @@ func TestRemedyForSeveralAddresses(t *testing.T) {
 	if all := fmt.Sprint(found); !strings.Contains(all, "eth1 10.1.0.5 set the key to one address of this machine") {
 		t.Errorf("the remedy does not begin with the choice of an address:\n%s", all)
 	}
+	if all := fmt.Sprint(found); strings.Contains(all, "addresses ok") {
+		t.Errorf("the addresses are also called good:\n%s", all)
+	}
 }
