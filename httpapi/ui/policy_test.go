@@ -34,7 +34,7 @@ func TestUnchangedFormKeepsThePolicy(t *testing.T) {
 		}
 		const inForm = 3
 		p := policyIn(stored)
-		p.Everywhere = new(true) // only the policy * can be stored with it
+		p.Everywhere = true // only the policy * can be stored with it
 		if others := otherFields(p); p.Weighted != nil && len(others) != reflect.TypeOf(p).NumField()-inForm {
 			t.Errorf("the form names only %v as kept", others)
 		}
