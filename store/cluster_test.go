@@ -529,7 +529,8 @@ func TestLeaderDies(t *testing.T) {
 			l.start(id)
 		}
 		var all []time.Duration
-		for range 20 {
+		const deaths = 200 // raft's timeouts are random, and the median of fewer varies by more than the margin
+		for range deaths {
 			old := l.settled(3, 15*time.Second)
 			time.Sleep(l.upTo(2 * time.Second))
 			began := time.Now()
@@ -542,10 +543,11 @@ func TestLeaderDies(t *testing.T) {
 			l.has(old.cfg.NodeID, 1)
 		}
 		slices.Sort(all)
-		if all[10] > time.Second || all[19] > 2500*time.Millisecond {
+		median, worst := all[deaths/2], all[deaths-1]
+		if median > time.Second || worst > 2500*time.Millisecond {
 			t.Errorf("writes again after %s", all)
 		}
-		t.Logf("writes again after %s", all)
+		t.Logf("writes again after %s, and %s at worst", median, worst)
 	})
 }
 
