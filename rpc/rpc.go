@@ -76,6 +76,8 @@ type ReadOptions struct {
 	// MinIndex > 0 makes the read a blocking query: it returns when the index of its result is
 	// greater, or after MaxWait.
 	MinIndex uint64
+	// IndexOf is the raft cluster that MinIndex comes from, if the caller knows it. Another cluster does not wait.
+	IndexOf string `cbor:",omitempty" json:"-"`
 	// MaxWait is how long a blocking query may wait. Zero means DefaultWait, and the value is
 	// capped at the MaxWait constant.
 	MaxWait time.Duration

@@ -95,7 +95,10 @@ func (s *Server) aclReplicationOf(kind promotion.Kind, pull func(context.Context
 // primaryReadOptions returns the options for a blocking query that waits for the primary to pass
 // the given index.
 func (s *Server) primaryReadOptions(index uint64) rpc.ReadOptions {
-	return rpc.ReadOptions{Target: rpc.Target{Datacenter: s.primary(), Token: s.replicationToken()}, MinIndex: index, MaxWait: primaryWait}
+	return rpc.ReadOptions{
+		Target:   rpc.Target{Datacenter: s.primary(), Token: s.replicationToken()},
+		MinIndex: index, IndexOf: s.replica().Cluster, MaxWait: primaryWait,
+	}
 }
 
 // replicationBatch is the maximum number of replicated objects per raft log entry.

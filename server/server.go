@@ -370,8 +370,9 @@ func (s *Server) watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 		}
 		confirmed = anyServer
 		meta.Index = max(index, restored, 1)
-		// A secondary that knows a later index has copied from another cluster, or from before a disk was put back.
-		setBack := opts.DataID != "" && !anyServer && opts.MinIndex > max(s.store.Index(), meta.Index)
+		// A secondary must not wait with an index of another cluster, or with one from before a disk was put back.
+		setBack := opts.DataID != "" && !anyServer && (opts.MinIndex > max(s.store.Index(), meta.Index) ||
+			opts.IndexOf != "" && opts.IndexOf != s.store.State().Cluster().ID)
 		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
 			break
 		}

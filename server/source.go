@@ -138,7 +138,7 @@ func (p *source) verify(ctx context.Context) error {
 	defer done()
 	if want := p.expected(); want != "" && primary.DataID != want && p.hasCopies() {
 		p.setStopped(true)
-		return errOtherData(p.s.primary())
+		return errors.Join(errOtherData(p.s.primary()), p.noteLoss(ctx))
 	}
 	return p.expect(ctx, primary)
 }

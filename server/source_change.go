@@ -83,6 +83,15 @@ func (p *source) noteCluster(ctx context.Context, cluster string) error {
 	})
 }
 
+// noteLoss marks the copies as unsaved if the primary has lost its data, and its former cluster is not known. A restore would
+// otherwise look like no change. A new leader does not know that cluster while some servers are too old to store it.
+func (p *source) noteLoss(ctx context.Context) error {
+	if r := p.s.replica(); r.Cluster != "" || len(r.Unsaved) > 0 || !p.s.store.IsLeader() {
+		return nil
+	}
+	return p.s.editReplica(ctx, func(r *promotion.Replica) { p.s.changePrimary(r, "") })
+}
+
 // changePrimary makes each replication save its differences from the given cluster before it replaces anything.
 func (s *Server) changePrimary(r *promotion.Replica, cluster string) {
 	held := s.heldKinds()

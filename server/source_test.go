@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/store"
@@ -398,6 +399,26 @@ func TestRebuiltPrimaryOfEarlierRelease(t *testing.T) {
 	})
 }
 
+// TestRestoreAfterLeaderForgotTheCluster has a leader that does not know the primary's former cluster, as during an upgrade.
+func TestRestoreAfterLeaderForgotTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, false, true)
+		archive := f.first.save(t)
+		f.follows(f.first, "later")
+		f.stop()
+		if _, err := f.secondary.st.RecordReplica(t.Context(), new(promotion.Replica)); err != nil {
+			t.Fatal(err)
+		}
+		empty := openPrimary(t, master)
+		f.link.connect(empty, false)
+		f.lead()
+		f.want("empty primary", true, true)
+		empty.restore(t, archive)
+		f.want("restored", true, false)
+		f.wantProblems("has replaced or deleted copies")
+	})
+}
+
 func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, false, true)
@@ -429,10 +450,12 @@ func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 func TestLaterIndexDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		primary := openPrimary(t, master)
-		opts := asking(master)
-		opts.DataID, opts.MinIndex = primary.st.State().Cluster().DataID(), primary.st.Index()+1
-		if out := do(t, primary, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts}); out.NotModified {
-			t.Error("the read has waited for its time limit")
+		for cluster, index := range map[string]uint64{"": primary.st.Index() + 1, "another": primary.st.Index()} {
+			opts := asking(master)
+			opts.DataID, opts.MinIndex, opts.IndexOf = primary.st.State().Cluster().DataID(), index, cluster
+			if out := do(t, primary, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: opts}); out.NotModified {
+				t.Errorf("the read with index %d of cluster %q has waited for its time limit", index, cluster)
+			}
 		}
 	})
 }

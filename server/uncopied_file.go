@@ -98,7 +98,8 @@ func (s *Server) savedFiles() []promotion.Saved {
 }
 
 func (s *Server) describeSaved(saved promotion.Saved) string {
-	const remedy = "server %[3]s has them in %[4]s; repeat those that you need, then run in %[1]s: consul federation accept %[5]s"
+	const remedy = "server %[3]s has them in %[4]s, where those marked Inherited may be outdated; " +
+		"repeat those that you need, then run in %[1]s: consul federation accept %[5]s"
 	text := "changes of the former primary %[1]s were never copied and are undone (%[2]s); " + remedy
 	count := fmt.Sprintf("%d, of which %d are deletions or revocations", saved.Changes, saved.Deletions)
 	if saved.Copies {
