@@ -9,7 +9,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// lostAddressType is the type of the checks that stand for a lost address.
+// lostAddressType is the type of the checks that report a lost address.
 const lostAddressType = "address"
 
 // SetLostAddresses tells the agent which of its addresses the machine has lost. The node, and each instance that names such an

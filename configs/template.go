@@ -30,7 +30,7 @@ func templateMistake(text string) error {
 	return run.mistake
 }
 
-// dryRun stands in for the functions of go-sockaddr, and checks their arguments.
+// dryRun replaces the functions of go-sockaddr, and checks their arguments.
 type dryRun struct {
 	samples sockaddr.IfAddrs
 	mistake error // the first one

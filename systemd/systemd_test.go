@@ -227,7 +227,7 @@ func TestUnitsKeepTrying(t *testing.T) {
 func TestRedirectRefusesWrongPort(t *testing.T) {
 	for _, port := range []string{"http", "0", "65536"} {
 		for variable, want := range map[string]int{"": 2, "1": 78} {
-			// The function stands in for nft, and its failure ends the script before it changes this machine.
+			// The function replaces nft, and its failure ends the script before it changes this machine.
 			cmd := exec.Command("sh", "-c", `nft() { exit 99; }; . ./mesh-redirect`, "mesh-redirect", "start", port)
 			cmd.Env = append(os.Environ(), "CONSUL_EX_CONFIG="+variable)
 			if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {

@@ -34,7 +34,7 @@ func nextSerial(old uint32, now time.Time, given ...uint32) uint32 {
 const (
 	minJump = 1_000_000
 	maxJump = 1 << 30 // half of what RFC 1982 allows, so that a secondary which is behind still sees an increase
-	// firstZones is a Unix time before the first release with DNS zones. It stands in for a time that release 0.3.0 has not stored.
+	// firstZones is a Unix time before the first release with DNS zones. It replaces a time that release 0.3.0 has not stored.
 	firstZones = 1796083200
 )
 
