@@ -33,9 +33,11 @@ func catalogDatacentersCommand(a *command.App) *command.Command {
 			c.Fail("Error listing datacenters: %s", err)
 			return 1
 		}
-		for _, n := range names {
-			c.Say("%s", n)
+		var rows [][]string
+		for _, name := range names {
+			rows = append(rows, []string{name})
 		}
+		c.Table(rows)
 		return 0
 	})
 }

@@ -1,9 +1,11 @@
 package catalog
 
 import (
+	"io"
 	"strings"
 	"testing"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/commandtest"
 )
 
@@ -48,5 +50,28 @@ func TestCatalogCommands(t *testing.T) {
 				t.Errorf("asked %q, want %q", *seen, tt.query)
 			}
 		})
+	}
+}
+
+// writes records each write.
+type writes []string
+
+func (w *writes) Write(p []byte) (int, error) {
+	*w = append(*w, string(p))
+	return len(p), nil
+}
+
+// A second write can meet a pipe that "grep -q" has closed, which fails a script with pipefail.
+func TestListIsOneWrite(t *testing.T) {
+	commandtest.Answering(t, map[string]string{
+		"/v1/catalog/datacenters": `["dc1","dc2","east"]`,
+		"/v1/catalog/services":    `{"web":[],"consul":[]}`,
+	})
+	for _, list := range []string{"datacenters", "services"} {
+		var out writes
+		code := Commands().Run(&command.App{Out: &out, Err: io.Discard}, "", []string{"catalog", list})
+		if code != 0 || len(out) != 1 {
+			t.Errorf("catalog %s: exit code %d after the writes %q", list, code, out)
+		}
 	}
 }

@@ -33,9 +33,11 @@ func (a *App) Data(format string, args ...any) {
 }
 
 // Table prints rows in aligned columns. The first row is the header. Cells are escaped as in Say.
+// The table is one write. Otherwise a reader that ends early, such as "grep -q", could end the command by SIGPIPE.
 func (a *App) Table(rows [][]string) {
+	var text strings.Builder
 	// Separate columns by two spaces, because cells may contain single spaces.
-	w := tabwriter.NewWriter(a.Out, 0, 8, 2, ' ', 0)
+	w := tabwriter.NewWriter(&text, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i, cell := range row {
@@ -43,7 +45,8 @@ func (a *App) Table(rows [][]string) {
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	_ = w.Flush() // write errors are ignored; see Say
+	_ = w.Flush()                               // a Builder does not fail
+	_, _ = io.WriteString(a.Out, text.String()) // write errors are ignored; see Say
 }
 
 // Records wraps w, whose content is destined for standard output. If standard output is a terminal,
