@@ -202,6 +202,11 @@ func TestDockerSwarm(t *testing.T) {
 		d, h := newDocker(t), newHostAt(t, dc, dockerSocket)
 		d.do("swarm", "init", "--advertise-addr=127.0.0.1", "--listen-addr=127.0.0.1")
 		defer d.do("swarm", "leave", "--force")
+		defer func() {
+			if t.Failed() {
+				t.Log(d.do("service", "ps", "--no-trunc", "mesh", "host", "overlay"))
+			}
+		}()
 		d.do("network", "create", "--driver=overlay", "app")
 		create := []string{"service", "create", "--detach", "--no-resolve-image", "--stop-grace-period=1s"}
 		for _, flags := range []string{
