@@ -33,3 +33,32 @@ func TestAgentWithTakenName(t *testing.T) {
 		}
 	})
 }
+
+// TestNameInOtherCase starts an agent whose name differs from that of a running one only in case, so both are in the pool.
+func TestNameInOtherCase(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		k := newSessionCluster(t)
+		must(k, k.nodes["c1"].register("web", 80))
+		st := k.elected().d.Store()
+		first, _ := st.State().Node("c1")
+		n := k.add(spec{key: "second", join: []string{"s1", "s2", "s3"}})
+		n.name = "C1"
+		must(k, k.start(n))
+		replaced := func() bool {
+			now, _ := st.State().Node("c1")
+			return now == nil || now.CreateIndex != first.CreateIndex || now.ID != first.ID
+		}
+		if k.await(time.Minute, replaced) {
+			t.Fatal("the node of the first agent was replaced")
+		}
+		must(k, k.stop(k.nodes["c1"]))
+		taken := func() bool {
+			now, _ := st.State().Node("c1")
+			return now != nil && now.Name == "C1"
+		}
+		if !k.await(time.Minute, taken) {
+			t.Error("the second agent has not got the name after the first has stopped")
+		}
+	})
+}

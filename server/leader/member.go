@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -108,6 +109,10 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	if err != nil {
 		return err
 	}
+	if r.isHeldByOther(m, node, check) {
+		r.recheckSoon(m.Name) // the member's agent logs the conflict
+		return nil
+	}
 	known := node != nil && node.ID == m.ID && check != nil
 	passing := known && check.Status == catalog.Passing
 	doubtful := known && !passing
@@ -149,8 +154,19 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	return err
 }
 
+// isHeldByOther reports whether the node of m's name, which may be nil, belongs to another member that has not failed. The pool
+// tells "web" from "WEB", and the catalog does not.
+func (r *Reconciler) isHeldByOther(m Member, node *catalog.Node, check *catalog.Check) bool {
+	if node == nil || node.ID == m.ID || check != nil && check.Status == catalog.Critical {
+		return false
+	}
+	return slices.ContainsFunc(r.Members(), func(o Member) bool {
+		return o.ID == node.ID && o.Status != Left && o.Name != m.Name && catalog.EqualFold(o.Name, m.Name)
+	})
+}
+
 // removeNamesake deregisters any earlier member with m's name but a different node ID. Names are
-// unique in the pool, so that member must be gone.
+// unique in the pool, so that member must be gone; see also isHeldByOther.
 func (r *Reconciler) removeNamesake(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil || node == nil || check == nil || node.ID == "" || node.ID == m.ID {
