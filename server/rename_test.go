@@ -1,7 +1,11 @@
 package server_test
 
 import (
+	"bytes"
+	"errors"
+	"io"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,4 +46,27 @@ func TestRenamedDatacenter(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestRestoreAfterRenaming checks that the nodes of an older archive get the new name under the same leader.
+func TestRestoreAfterRenaming(t *testing.T) {
+	former, st := open(t, true, time.Second)
+	do(t, former, rpc.CatalogRegister, register("web", 80))
+	var archive bytes.Buffer
+	if err := st.Save(t.Context(), func(uint64) (io.Writer, error) { return &archive, nil }); err != nil {
+		t.Fatal(err)
+	}
+	cfg := server.Config{Datacenter: "east", RPCHoldTimeout: time.Minute, MaxQueryTime: time.Minute}
+	renamed := server.New(cfg, server.Deps{Store: st, Log: zap.NewNop()})
+	near, far := rpc.Pipe(t.Context())
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	serving.Go(func() { far.End(renamed.ServeStream(t.Context(), rpc.SnapshotRestore.Name, far)) })
+	whole := &rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: archive.Bytes(), End: true}}
+	if err := errors.Join(near.Send(&rpc.SnapshotRequest{}), near.Send(whole), near.Recv(new(rpc.SnapshotPiece))); err != nil {
+		t.Fatal(err)
+	}
+	if _, nodes := st.State().Nodes(nil); len(nodes) != 1 || nodes[0].Datacenter != "east" {
+		t.Errorf("the nodes after the restore: %+v", nodes)
+	}
 }

@@ -99,7 +99,14 @@ func (s snapshotOps) read(ctx context.Context, target rpc.Target, r io.Reader) e
 	if err := s.Authorize(ctx, target, acl.ACL, "", acl.Write); err != nil {
 		return err
 	}
-	return s.store.Restore(ctx, r)
+	if err := s.store.Restore(ctx, r); err != nil {
+		return err
+	}
+	// The archive may be older than a renaming. If the leadership ends meanwhile, the next leader adopts the nodes.
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RPCHoldTimeout)
+	defer cancel()
+	s.AdoptNodes(ctx)
+	return nil
 }
 
 // pieceReader adapts a stream of snapshot pieces to an io.Reader.
