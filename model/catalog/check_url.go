@@ -4,7 +4,11 @@ import "strings"
 
 // WithoutCredentials masks the password of a check's URL in a text, or else its user, which is then a token.
 func WithoutCredentials(url, text string) string {
-	_, rest, _ := strings.Cut(url, "://")
+	scheme := "://"
+	_, rest, found := strings.Cut(url, scheme)
+	if !found { // an error quotes such a URL
+		scheme, rest = "", url
+	}
 	end := strings.LastIndex(rest[:strings.IndexAny(rest+"/", "/?#")], "@")
 	if end <= 0 {
 		return text
@@ -13,11 +17,15 @@ func WithoutCredentials(url, text string) string {
 	if user, password, _ := strings.Cut(rest[:end], ":"); password != "" {
 		mask = user + ":***"
 	}
-	return strings.ReplaceAll(text, "://"+rest[:end]+"@", "://"+mask+"@")
+	return strings.ReplaceAll(text, scheme+rest[:end]+"@", scheme+mask+"@")
 }
 
-// WithoutSecrets is like WithoutCredentials, but also removes the query of the URL.
+// WithoutSecrets is like WithoutCredentials, but also removes the query and the fragment of the URL.
 func WithoutSecrets(url, text string) string {
+	url, fragment, _ := strings.Cut(url, "#")
+	if fragment != "" {
+		text = strings.ReplaceAll(text, "#"+fragment, "")
+	}
 	if _, query, _ := strings.Cut(url, "?"); query != "" {
 		text = strings.ReplaceAll(text, "?"+query, "")
 	}
