@@ -221,6 +221,7 @@ func (m *Mirror) handleEnd(session *serverSession, e *entry, why Event) error {
 		e.seq = 0
 		if e.value.Load() != nil {
 			m.unsubscribe(e)
+			e.endRelayed(Event{End: EndLimit}) // heartbeats would go on confirming the last value
 			e.wake()
 			break
 		}

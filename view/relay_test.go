@@ -164,6 +164,26 @@ func TestRelayLastKnown(t *testing.T) {
 	})
 }
 
+// TestRelayPassesOnEnd checks that a relay does not go on confirming a name whose subscription the server before it has ended.
+func TestRelayPassesOnEnd(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		behind := func(m *view.Mirror) *view.Mirror {
+			time.Sleep(time.Second)
+			return newMirror(t, &relays{list: []*view.Relay{view.NewRelay(m, view.DefaultFeedConfig())}}, remote)
+		}
+		hub := newMirror(t, newNetwork(s), remote)
+		agent := behind(behind(hub))
+		time.Sleep(time.Second)
+		want(t, "at first", ask(t, agent, "web"), "web: a/w")
+		hub.SetSecret("new") // this ends all subscriptions at the hub
+		s.apply(6, set("b", "w", "web", ""))
+		time.Sleep(5 * time.Second)
+		want(t, "after the hub's new token", ask(t, agent, "web"), "web: a/w b/w")
+	})
+}
+
 // TestRelayMissedChange moves an agent to a relay that has missed a change and its reversal.
 func TestRelayMissedChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
