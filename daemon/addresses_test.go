@@ -180,7 +180,7 @@ func TestShortChangeCausesNoMove(t *testing.T) {
 func TestFloatingAddressIsNotTaken(t *testing.T) {
 	withAddressCluster(t, nil, func(c *cluster, _, client *labNode) {
 		client.nic.set("eth0", client.ip, "10.0.0.100")
-		time.Sleep(6 * time.Second)
+		time.Sleep(6*time.Second + time.Millisecond) // at exactly six seconds, both changes tie with a look at the addresses
 		c.lose(client, "eth0", "10.0.0.100")
 		c.wantNode(client, "10.0.0.2 _lost_address serfHealth")
 		c.wantLogged(client, "cannot move", 1)
