@@ -13,6 +13,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/upstream"
 )
 
 // dns resolves dns_config and the other DNS-related keys.
@@ -99,7 +100,7 @@ func (r *resolver) transfer() transfer.Config {
 		c.Allow = append(c.Allow, p)
 	}
 	for _, text := range f.Notify {
-		a, err := recurse.ParseUpstream(text)
+		a, err := upstream.ParseAddr(text, upstream.PlainPort)
 		if err != nil {
 			r.errorf(key+".notify", "%s.notify: %s: %v", key, text, err)
 			continue

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/dnsserver/recurse"
 	"consul.internal/model/catalog"
+	"consul.internal/model/upstream"
 )
 
 // recursors returns the recursor addresses, with templates expanded and duplicates removed.
@@ -15,7 +15,7 @@ func (r *resolver) recursors() []netip.AddrPort {
 	var out []netip.AddrPort
 	for _, text := range r.f.Recursors {
 		for f := range strings.FieldsSeq(r.loc.expand("recursors", text)) {
-			u, err := recurse.ParseUpstream(f)
+			u, err := upstream.ParseAddr(f, upstream.PlainPort)
 			if host, port, named := hostName(f); err != nil && named {
 				out = append(out, r.namedRecursor(f, host, port)...)
 				continue
@@ -59,7 +59,7 @@ func (r *resolver) namedRecursor(text, host string, port uint16) []netip.AddrPor
 		r.warnf("recursors", "recursors: %s is ignored because it could not be resolved: %v; %s", text, err, advice)
 		return nil
 	}
-	u, err := recurse.ParseUpstream(netip.AddrPortFrom(addrs[0].Unmap(), port).String())
+	u, err := upstream.ParseAddr(addrs[0].String(), port)
 	if err != nil {
 		r.errorf("recursors", "recursors: %s: %v", text, err)
 		return nil

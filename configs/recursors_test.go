@@ -40,7 +40,7 @@ func TestRecursorDefaults(t *testing.T) {
 func TestRecursorMistakes(t *testing.T) {
 	for _, tt := range []struct{ hcl, want string }{
 		{`recursors = ["10.0.0"]`, `flags-0.hcl:1:1: recursors: 10.0.0: "10.0.0" is not an IP address`},
-		{`recursors = ["0.0.0.0"]`, "recursors: 0.0.0.0: a recursor cannot be 0.0.0.0"},
+		{`recursors = ["0.0.0.0"]`, "recursors: 0.0.0.0: a DNS server cannot be 0.0.0.0"},
 		{`recursors = ["10.0.0.1:0"]`, "a port above 0"},
 		{`recursors = ["224.0.0.1"]`, "a multicast or broadcast address"},
 		{`recursors = ["127.0.0.1:8600"]`, "recursors: 127.0.0.1:8600 is this agent's own DNS address (127.0.0.1:8600)"},

@@ -74,7 +74,7 @@ func unknownAddress(name zone.Name, a *zone.Reply) bool {
 
 // queryTo returns the query that is sent to recursors.
 func queryTo(q dns.Question, m *dns.Msg, opt *dns.OPT, from client) recurse.Query {
-	out := recurse.Query{Question: q, RD: m.RecursionDesired, CD: m.CheckingDisabled, TCP: from.tcp, OnWait: from.onWait}
+	out := recurse.Query{Question: q, RD: m.RecursionDesired, CD: m.CheckingDisabled, TCP: from.tcp, Client: from.addr, OnWait: from.onWait}
 	if opt != nil {
 		out.DO = opt.Do()
 		out.Subnet = subnetOf(opt)
@@ -216,7 +216,7 @@ func (s *Server) resolveAliases(r, m *dns.Msg, name zone.Name, opt *dns.OPT, liv
 			return nil
 		}
 		q := queryTo(dns.Question{Name: target, Qtype: qtype, Qclass: dns.ClassINET}, m, nil, from)
-		q.RD, q.Alias = true, true // this lookup is the server's own, so always request recursion
+		q.RD = true // this lookup is the server's own, so always request recursion
 		a := s.recursor.Ask(ctx, q)
 		if a.Msg == nil || a.Msg.Rcode != dns.RcodeSuccess {
 			return nil

@@ -22,7 +22,7 @@ func (s *Server) continueOwn(r, m *dns.Msg, own *zone.Own, live *live, from clie
 		qtype = dns.TypeA
 	}
 	q := queryTo(dns.Question{Name: own.Continue, Qtype: qtype, Qclass: dns.ClassINET}, m, nil, from)
-	q.RD, q.Alias = true, true
+	q.RD = true
 	a := s.recursor.Ask(ctx, q)
 	if a.Msg == nil || a.Msg.Rcode != dns.RcodeSuccess && a.Msg.Rcode != dns.RcodeNameError {
 		r.Rcode, r.Answer = dns.RcodeServerFailure, nil

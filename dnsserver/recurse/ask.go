@@ -26,7 +26,7 @@ type Answer struct {
 func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	r.count.queries.Add(1)
 	set := r.settings.Load()
-	if len(set.upstreams) == 0 {
+	if len(set.upstreams) == 0 && q.Route.Zone == "" {
 		return Answer{Err: ErrOff}
 	}
 	q.Question.Name = canonical(q.Question.Name)

@@ -74,7 +74,7 @@ func TestCache(t *testing.T) {
 		}
 		sent(1, "all from the cache")
 		for i, change := range []func(*Query){
-			func(q *Query) { q.DO = true }, func(q *Query) { q.CD = true }, func(q *Query) { q.Alias = true },
+			func(q *Query) { q.DO = true }, func(q *Query) { q.CD = true }, func(q *Query) { q.Route.ID = 1 },
 			func(q *Query) { q.Question.Qtype = dns.TypeAAAA },
 			func(q *Query) {
 				q.Subnet = &dns.EDNS0_SUBNET{Family: 1, SourceNetmask: 24, Address: netip.MustParseAddr("192.0.2.0").AsSlice()}

@@ -2,13 +2,12 @@ package recurse
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/upstream"
 )
 
 // Config configures a Recursor. All fields except Limits can be reloaded.
@@ -84,7 +83,7 @@ func (c *Config) Validate() error {
 		errs = append(errs, fault.InKey(key, format, args...))
 	}
 	for i, u := range c.Upstreams {
-		if err := usable(u); err != nil {
+		if err := upstream.Usable(u); err != nil {
 			bad("recursors", "recursors: %s: %w", u, err)
 		}
 		if slices.Contains(c.Upstreams[:i], u) {
@@ -132,39 +131,6 @@ func (c *Config) CheckLoop(listening []netip.AddrPort, local func(netip.Addr) bo
 						"use the DNS server that resolves names outside the domain", u, l)
 			}
 		}
-	}
-	return nil
-}
-
-// dnsPort is the default port of DNS servers (RFC 1035, section 4.2).
-const dnsPort = 53
-
-// ParseUpstream parses an IP address with or without a port.
-func ParseUpstream(s string) (netip.AddrPort, error) {
-	u, err := netip.ParseAddrPort(s)
-	if err != nil {
-		host := strings.TrimSuffix(strings.TrimPrefix(s, "["), "]")
-		a, aerr := netip.ParseAddr(host)
-		if aerr != nil {
-			return netip.AddrPort{},
-				fmt.Errorf("%q is not an IP address with or without a port, such as 10.0.0.53 or [2001:db8::53]:5353", s)
-		}
-		u = netip.AddrPortFrom(a, dnsPort)
-	}
-	u = netip.AddrPortFrom(u.Addr().Unmap(), u.Port())
-	return u, usable(u)
-}
-
-// usable returns an error if u is not a valid address for a DNS server.
-func usable(u netip.AddrPort) error {
-	a := u.Addr()
-	switch {
-	case !u.IsValid() || u.Port() == 0:
-		return errors.New("a recursor must have an IP address and a port above 0")
-	case a.IsUnspecified():
-		return errors.New("a recursor cannot be 0.0.0.0 or ::, which mean every address of a machine; use the address of one DNS server")
-	case a.IsMulticast(), a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return errors.New("a recursor cannot be a multicast or broadcast address; use the address of one DNS server")
 	}
 	return nil
 }

@@ -9,23 +9,6 @@ import (
 	"consul.internal/internal/fault"
 )
 
-func TestParseUpstream(t *testing.T) {
-	for in, want := range map[string]string{
-		"10.0.0.1": "10.0.0.1:53", "10.0.0.1:5353": "10.0.0.1:5353", "2001:db8::1": "[2001:db8::1]:53",
-		"[2001:db8::1]": "[2001:db8::1]:53", "[2001:db8::1]:54": "[2001:db8::1]:54", "::ffff:10.0.0.1": "10.0.0.1:53",
-		"fe80::1%eth0": "[fe80::1%eth0]:53",
-	} {
-		if got, err := ParseUpstream(in); err != nil || got.String() != want {
-			t.Errorf("%s: got %v, %v", in, got, err)
-		}
-	}
-	for _, in := range []string{"", "dns", "10.0.0.1:x", "10.0.0.1:0", "10.0.0.1:65536", "0.0.0.0", "::", "224.0.0.251", "255.255.255.255", "10.0.0"} {
-		if got, err := ParseUpstream(in); err == nil {
-			t.Errorf("%q: got %v", in, got)
-		}
-	}
-}
-
 func TestValidate(t *testing.T) {
 	u := netip.MustParseAddrPort("10.0.0.1:53")
 	for want, change := range map[string]func(*Config){

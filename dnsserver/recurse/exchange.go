@@ -42,7 +42,7 @@ type reply struct {
 // exchange sends a query to an upstream over the same transport that the client used. It falls
 // back to UDP if TCP is unavailable, to TCP after a truncated reply, and to plain DNS if the
 // upstream does not support EDNS.
-func (r *Recursor) exchange(ctx context.Context, u *upstream, q *Query, spelled string) (*dns.Msg, reply, error) {
+func (r *Recursor) exchange(ctx context.Context, u *remote, q *Query, spelled string) (*dns.Msg, reply, error) {
 	m, rep, err := r.tryOnce(ctx, u, q, spelled, true)
 	if err == nil && badEDNS(m) || errors.Is(err, errUnreadable) {
 		m, rep, err = r.tryOnce(ctx, u, q, spelled, false)
@@ -50,7 +50,7 @@ func (r *Recursor) exchange(ctx context.Context, u *upstream, q *Query, spelled 
 	return m, rep, err
 }
 
-func (r *Recursor) tryOnce(ctx context.Context, u *upstream, q *Query, spelled string, edns bool) (*dns.Msg, reply, error) {
+func (r *Recursor) tryOnce(ctx context.Context, u *remote, q *Query, spelled string, edns bool) (*dns.Msg, reply, error) {
 	ask := q.message(r.deps.ID(), spelled, edns)
 	packed, err := ask.Pack()
 	if err != nil {
@@ -88,7 +88,7 @@ func (r *Recursor) tryOnce(ctx context.Context, u *upstream, q *Query, spelled s
 
 // dial connects to an upstream. Over UDP, each query has its own connection and therefore a
 // random port. The connection is aborted when ctx is done.
-func (r *Recursor) dial(ctx context.Context, network string, u *upstream) (net.Conn, func(), error) {
+func (r *Recursor) dial(ctx context.Context, network string, u *remote) (net.Conn, func(), error) {
 	c, err := r.deps.Dial(ctx, network, u.addr.String())
 	if err != nil {
 		return nil, nil, err
@@ -99,7 +99,7 @@ func (r *Recursor) dial(ctx context.Context, network string, u *upstream) (net.C
 
 // overUDP sends a query and returns the matching reply. It retransmits once, halfway to ctx's
 // deadline.
-func (r *Recursor) overUDP(ctx context.Context, u *upstream, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
+func (r *Recursor) overUDP(ctx context.Context, u *remote, ask *dns.Msg, packed []byte) (m *dns.Msg, wire []byte, exact bool, err error) {
 	c, done, err := r.dial(ctx, "udp", u)
 	if err != nil {
 		return nil, nil, false, err
@@ -174,7 +174,7 @@ func (r *Recursor) send(ctx context.Context, c net.Conn, packed []byte, until ti
 	return err
 }
 
-func (r *Recursor) overTCP(ctx context.Context, u *upstream, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
+func (r *Recursor) overTCP(ctx context.Context, u *remote, ask *dns.Msg, packed []byte) (*dns.Msg, []byte, error) {
 	c, done, err := r.dial(ctx, "tcp", u)
 	u.connected(err == nil, time.Now())
 	if err != nil {

@@ -118,20 +118,24 @@ func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
 
 // askUpstreams tries each upstream in turn until one gives a usable answer.
 func (r *Recursor) askUpstreams(set *settings, q *Query) (*dns.Msg, result) {
-	ctx, cancel := context.WithTimeout(r.ctx, min(r.limits.Total, set.cfg.Timeout*time.Duration(len(set.upstreams))))
+	servers := set.serversOf(&q.Route)
+	ctx, cancel := context.WithTimeout(r.ctx, min(r.limits.Total, set.cfg.Timeout*time.Duration(len(servers))))
 	defer cancel()
 	spelled, done := r.startLoopCheck(q.Question)
 	defer done()
 	var errs []error
+	if len(servers) == 0 {
+		errs = append(errs, fmt.Errorf("the forwarded zone %s has no server", q.Route.Zone))
+	}
 	var last *dns.Msg
 	silent, unreadable := false, false
-	for _, u := range order(set.upstreams, set.cfg.Strategy == Random, time.Now()) {
+	for _, u := range order(servers, set.cfg.Strategy == Random, time.Now()) {
 		m, rep, err := r.askOne(ctx, set, u, q, spelled)
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", u.addr, err))
 			silent, unreadable = silent || isTimeout(err), unreadable || errors.Is(err, errUnreadable)
-		case final(m), q.Alias:
+		case final(m):
 			return m, result{reply: rep}
 		default:
 			last = m
@@ -158,7 +162,7 @@ func (r *Recursor) askUpstreams(set *settings, q *Query) (*dns.Msg, result) {
 	return nil, res
 }
 
-func (r *Recursor) askOne(ctx context.Context, set *settings, u *upstream, q *Query, spelled string) (*dns.Msg, reply, error) {
+func (r *Recursor) askOne(ctx context.Context, set *settings, u *remote, q *Query, spelled string) (*dns.Msg, reply, error) {
 	if !u.acquire(r.limits.PerUpstream) {
 		r.count.busy.Add(1)
 		return nil, reply{}, ErrBusy

@@ -2,6 +2,7 @@ package recurse
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +20,8 @@ type Query struct {
 	DO       bool              // DNSSEC records are wanted
 	Subnet   *dns.EDNS0_SUBNET // EDNS client subnet; optional
 	TCP      bool              // try TCP first
-	Alias    bool              // resolving a CNAME or SRV target: accept the first reply, whatever its response code
+	Route    Route             // who is asked
+	Client   netip.Addr        // who asks
 	OnWait   func()            // optional; called before the query waits for an upstream, possibly concurrently
 }
 
@@ -31,13 +33,11 @@ const ednsSize = 1232
 const (
 	keyCD = 1 << iota
 	keyDO
-	keyAlias
 	keyTCP
 	keyNoRD
 )
 
-// key returns the query's cache key. Alias lookups are cached separately, because their answers
-// may come from a different upstream.
+// key returns the query's cache key.
 func (q *Query) key() string {
 	var b strings.Builder
 	name := catalog.Fold(q.Question.Name)
@@ -47,12 +47,13 @@ func (q *Query) key() string {
 	for _, f := range []struct {
 		on  bool
 		bit byte
-	}{{q.CD, keyCD}, {q.DO, keyDO}, {q.Alias, keyAlias}} {
+	}{{q.CD, keyCD}, {q.DO, keyDO}} {
 		if f.on {
 			bits |= f.bit
 		}
 	}
 	b.Write([]byte{0, byte(q.Question.Qtype >> 8), byte(q.Question.Qtype), byte(q.Question.Qclass >> 8), byte(q.Question.Qclass), bits})
+	b.Write(binary.BigEndian.AppendUint64(nil, q.Route.ID))
 	if s := q.Subnet; s != nil {
 		b.Write([]byte{byte(s.Family), s.SourceNetmask})
 		b.Write(s.Address)

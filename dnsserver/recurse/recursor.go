@@ -54,7 +54,7 @@ type Recursor struct {
 // settings holds the state that Reload replaces atomically.
 type settings struct {
 	cfg       Config
-	upstreams []*upstream
+	upstreams []*remote
 	epoch     uint64 // cache epoch; advances when Reload clears the cache
 }
 
@@ -108,9 +108,9 @@ func compile(cfg Config, old *settings) *settings {
 		s.epoch = old.epoch
 	}
 	for _, a := range cfg.Upstreams {
-		u := &upstream{addr: a}
+		u := &remote{addr: a}
 		if old != nil {
-			if i := slices.IndexFunc(old.upstreams, func(o *upstream) bool { return o.addr == a }); i >= 0 {
+			if i := slices.IndexFunc(old.upstreams, func(o *remote) bool { return o.addr == a }); i >= 0 {
 				u = old.upstreams[i]
 			}
 		}
@@ -149,11 +149,11 @@ func (r *Recursor) Close() error {
 }
 
 // Serves reports whether upstreams are configured and the client may use them.
-func (r *Recursor) Serves(asker netip.Addr) bool {
+func (r *Recursor) Serves(asker netip.Addr) bool { return r.On() && r.Allows(asker) }
+
+// Allows reports whether a client may use the recursors and the forwarded zones.
+func (r *Recursor) Allows(asker netip.Addr) bool {
 	s := r.settings.Load()
-	if len(s.upstreams) == 0 {
-		return false
-	}
 	asker = asker.Unmap().WithZone("")
 	return slices.ContainsFunc(s.cfg.Allow, func(p netip.Prefix) bool { return p.Contains(asker) })
 }

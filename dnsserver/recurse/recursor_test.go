@@ -26,32 +26,28 @@ func TestSearch(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		servers map[string]server
-		alias   bool
 		rcode   int // -1 means no answer
 		asked   string
 		info    uint16
 		after   time.Duration
 	}{
-		{"the first one", map[string]server{one: says(0, anA), two: says(0)}, false, 0, "1", 0, 0},
-		{"NXDOMAIN is final", map[string]server{one: says(dns.RcodeNameError, soa), two: says(0, anA)}, false, dns.RcodeNameError, "1", 0, 0},
-		{"NODATA is final", map[string]server{one: says(0, soa), two: says(0, anA)}, false, 0, "1", 0, 0},
-		{"SERVFAIL goes on", map[string]server{one: says(dns.RcodeServerFailure), two: says(0, anA)}, false, 0, "12", 0, 0},
-		{"REFUSED goes on", map[string]server{one: says(dns.RcodeRefused), two: says(0, anA)}, false, 0, "12", 0, 0},
-		{"connection refused goes on", map[string]server{two: says(0, anA)}, false, 0, "2", 0, 0},
-		{"silence goes on, asked twice", map[string]server{one: silent, two: says(0, anA)}, false, 0, "112", 0, 2 * time.Second},
-		{"all fail", map[string]server{one: says(dns.RcodeServerFailure), two: says(dns.RcodeRefused)}, false, -1, "12", 0, 0},
-		{"all refuse connections", nil, false, -1, "", dns.ExtendedErrorCodeNetworkError, 0},
-		{"all silent", map[string]server{one: silent, two: silent}, false, -1, "1122", dns.ExtendedErrorCodeNoReachableAuthority, 4 * time.Second},
-		{"silent and failing", map[string]server{one: silent, two: says(dns.RcodeServerFailure)}, false, -1, "112", 0, 2 * time.Second},
-		{"for an alias the first reply", map[string]server{one: says(dns.RcodeServerFailure), two: says(0, anA)}, true, dns.RcodeServerFailure, "1", 0, 0},
-		{"for an alias connection refused goes on", map[string]server{two: says(0, anA)}, true, 0, "2", 0, 0},
+		{"the first one", map[string]server{one: says(0, anA), two: says(0)}, 0, "1", 0, 0},
+		{"NXDOMAIN is final", map[string]server{one: says(dns.RcodeNameError, soa), two: says(0, anA)}, dns.RcodeNameError, "1", 0, 0},
+		{"NODATA is final", map[string]server{one: says(0, soa), two: says(0, anA)}, 0, "1", 0, 0},
+		{"SERVFAIL goes on", map[string]server{one: says(dns.RcodeServerFailure), two: says(0, anA)}, 0, "12", 0, 0},
+		{"REFUSED goes on", map[string]server{one: says(dns.RcodeRefused), two: says(0, anA)}, 0, "12", 0, 0},
+		{"connection refused goes on", map[string]server{two: says(0, anA)}, 0, "2", 0, 0},
+		{"silence goes on, asked twice", map[string]server{one: silent, two: says(0, anA)}, 0, "112", 0, 2 * time.Second},
+		{"all fail", map[string]server{one: says(dns.RcodeServerFailure), two: says(dns.RcodeRefused)}, -1, "12", 0, 0},
+		{"all refuse connections", nil, -1, "", dns.ExtendedErrorCodeNetworkError, 0},
+		{"all silent", map[string]server{one: silent, two: silent}, -1, "1122", dns.ExtendedErrorCodeNoReachableAuthority, 4 * time.Second},
+		{"silent and failing", map[string]server{one: silent, two: says(dns.RcodeServerFailure)}, -1, "112", 0, 2 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &network{servers: tt.servers}
 				r := newRecursor(t, w, nil, one, two)
 				q := query("x.example.com.", dns.TypeA)
-				q.Alias = tt.alias
 				start := time.Now()
 				a := r.Ask(t.Context(), q)
 				if got := since(start); got != tt.after {

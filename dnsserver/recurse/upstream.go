@@ -19,8 +19,8 @@ const (
 	udpFirstFor = time.Minute
 )
 
-// upstream tracks the load and health of one upstream server.
-type upstream struct {
+// remote tracks the load and health of one upstream server.
+type remote struct {
 	addr      netip.AddrPort
 	busy      atomic.Int32
 	silent    atomic.Int32 // consecutive queries without a reply
@@ -29,7 +29,7 @@ type upstream struct {
 }
 
 // connected records whether a TCP connection succeeded.
-func (u *upstream) connected(ok bool, now time.Time) {
+func (u *remote) connected(ok bool, now time.Time) {
 	if ok {
 		u.noTCP.Store(0)
 		return
@@ -38,10 +38,10 @@ func (u *upstream) connected(ok bool, now time.Time) {
 }
 
 // lacksTCP reports whether the last TCP connection failed less than udpFirstFor ago.
-func (u *upstream) lacksTCP(now time.Time) bool { return now.UnixNano() < u.noTCP.Load() }
+func (u *remote) lacksTCP(now time.Time) bool { return now.UnixNano() < u.noTCP.Load() }
 
 // acquire reserves a query slot. It reports false if the concurrency limit has been reached.
-func (u *upstream) acquire(limit int) bool {
+func (u *remote) acquire(limit int) bool {
 	if u.busy.Add(1) > int32(limit) {
 		u.busy.Add(-1)
 		return false
@@ -49,30 +49,30 @@ func (u *upstream) acquire(limit int) bool {
 	return true
 }
 
-func (u *upstream) release() { u.busy.Add(-1) }
+func (u *remote) release() { u.busy.Add(-1) }
 
 // replied marks the upstream as responsive, undoing the effect of timedOut.
-func (u *upstream) replied() { u.silent.Store(0); u.lastUntil.Store(0) }
+func (u *remote) replied() { u.silent.Store(0); u.lastUntil.Store(0) }
 
-func (u *upstream) timedOut(now time.Time) {
+func (u *remote) timedOut(now time.Time) {
 	if u.silent.Add(1) >= maxSilent {
 		u.lastUntil.Store(now.Add(silentFor).UnixNano())
 	}
 }
 
 // order returns the upstreams in the order to try them, with unresponsive upstreams last.
-func order(all []*upstream, random bool, now time.Time) []*upstream {
+func order(all []*remote, random bool, now time.Time) []*remote {
 	out := slices.Clone(all)
 	if random {
 		rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
 	}
-	slices.SortStableFunc(out, func(a, b *upstream) int {
+	slices.SortStableFunc(out, func(a, b *remote) int {
 		return rank(a, now) - rank(b, now)
 	})
 	return out
 }
 
-func rank(u *upstream, now time.Time) int {
+func rank(u *remote, now time.Time) int {
 	if now.UnixNano() < u.lastUntil.Load() {
 		return 1
 	}
