@@ -63,6 +63,24 @@ func (r *Recursor) Ask(ctx context.Context, q Query) Answer {
 	return a
 }
 
+// remember hands the outcome of a lookup to the cache. m is the decoded reply, or nil after a failure.
+func (r *Recursor) remember(set *settings, key string, q *Query, m *dns.Msg, res *result) {
+	switch {
+	case !q.RD:
+	case errors.Is(res.err, ErrBusy): // not a failure of the upstream
+	case res.err != nil:
+		r.cache.failed(key, time.Now().Add(r.limits.RecheckAfter))
+	case res.caseMismatch:
+	default:
+		now := time.Now()
+		if ttl := lifetime(m, &set.cfg); ttl > 0 {
+			r.cache.put(set.epoch, &entry{key: key, answer: res.reply, at: now, expires: now.Add(ttl)})
+		} else if final(m) && !m.Truncated {
+			r.cache.forget(set.epoch, key)
+		}
+	}
+}
+
 func (r *Recursor) fail(err error, info uint16) Answer {
 	r.count.failed.Add(1)
 	return Answer{Err: err, Info: info}

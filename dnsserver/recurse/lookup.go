@@ -99,20 +99,7 @@ func (r *Recursor) run(set *settings, key string, q *Query) (res result) {
 		}
 	}()
 	m, res := r.askUpstreams(set, q)
-	switch {
-	case !q.RD:
-	case errors.Is(res.err, ErrBusy): // not a failure of the upstream
-	case res.err != nil:
-		r.cache.failed(key, time.Now().Add(r.limits.RecheckAfter))
-	case res.caseMismatch:
-	default:
-		now := time.Now()
-		if ttl := lifetime(m, &set.cfg); ttl > 0 {
-			r.cache.put(set.epoch, &entry{key: key, answer: res.reply, at: now, expires: now.Add(ttl)})
-		} else if final(m) && !m.Truncated {
-			r.cache.forget(set.epoch, key)
-		}
-	}
+	r.remember(set, key, q, m, &res)
 	return res
 }
 
