@@ -8,6 +8,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/configentry"
+	"consul.internal/model/dnszone"
 	"consul.internal/server/authz"
 	"consul.internal/store/fsm"
 )
@@ -69,6 +70,11 @@ func firstOf(names []string, total int) string {
 // A server that is down counts with the level that it had last.
 func (s *Server) requireZoneLevel(what string) error {
 	return s.requireLevelOfAll(fsm.ZoneLevel, "0.3.0", what)
+}
+
+// requireEverywhere returns an error until the servers of all datacenters know forwarded and secondary zones.
+func (s *Server) requireEverywhere(t dnszone.ZoneType) error {
+	return s.requireLevelOfAll(fsm.ContinuityLevel, "0.4.0", string(t)+" zones")
 }
 
 // admitEverywhere returns an error if an entry, which may be nil, has Everywhere and a server of any datacenter would drop that field.

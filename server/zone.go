@@ -200,6 +200,9 @@ func (s zoneOps) beginEdit(v *authz.Filter, in *rpc.ZoneApplyRequest) (*dnszone.
 	if err == nil && z == nil {
 		err = s.admitZone(e.Name())
 	}
+	if err == nil && in.Settings != nil {
+		err = s.admitSettings(e.Name(), *in.Settings)
+	}
 	if err != nil {
 		return nil, err
 	}

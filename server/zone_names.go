@@ -159,6 +159,9 @@ func (s *Server) zoneWarnings(v *authz.Filter, p *dnszone.Patch, z *dnszone.Zone
 	for _, set := range z.NamingCNAMEs(p) {
 		warnOfFlaw(set)
 	}
+	if z.Settings.Type() == dnszone.Forwarded {
+		s.warnOfForward(&list, v, z)
+	}
 	if p.Base == 0 {
 		s.outdatedAgents(&list, v, "DNS zones")
 		warnHidden(&list, v, all, z.Name)

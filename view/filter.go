@@ -19,6 +19,8 @@ type Filter struct {
 	Intentions func(service string) bool
 	// Zone reports whether the DNS zone with a canonical name may be read; nil allows all.
 	Zone func(name string) bool
+	// HidesForwarded is set for a caller without a token that may read no service. It has an effect only with Zone.
+	HidesForwarded bool
 	// DefaultDeny is set if the default ACL policy is "deny".
 	DefaultDeny bool
 	// Rules identifies the rights: filters with equal Rules allow the same names.

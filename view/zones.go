@@ -37,18 +37,21 @@ func listOf(d *changefeed.Document) *dnszone.List {
 	return d.Zones
 }
 
-// zones returns the part of a list of zones that may be read, or nil.
+// zones returns the part of a list of zones that may be read, or nil. Forwarded zones need no right.
 func (f *Filter) zones(d *changefeed.Document) *changefeed.Document {
 	if f.Zone == nil {
 		return d
 	}
 	var list dnszone.List
+	if !f.HidesForwarded {
+		list.Forwarded = d.Zones.Forwarded
+	}
 	for _, z := range d.Zones.Zones {
 		if f.Zone(z.Name) {
 			list.Zones = append(list.Zones, z)
 		}
 	}
-	if list.Zones == nil {
+	if list.Zones == nil && list.Forwarded == nil {
 		return nil
 	}
 	return &changefeed.Document{Zones: &list}

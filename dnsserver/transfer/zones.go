@@ -15,11 +15,11 @@ import (
 
 // This file transfers the users' DNS zones.
 
-// ZoneAround returns the apex of the user's zone that has a name. It returns "" if there is none, or if the name belongs to the
-// agent's domain, whose transfer has the free names too.
+// ZoneAround returns the apex of the user's zone that has a name. It returns "" if there is none, if it is forwarded, or if the
+// name belongs to the agent's domain, whose transfer has the free names too.
 func ZoneAround(zones *dnszone.List, name, domain string) string {
 	z, _ := zones.Closest(name)
-	if dnszone.Within(name, domain) && len(z.Name) <= len(domain) {
+	if z.Forward != nil || dnszone.Within(name, domain) && len(z.Name) <= len(domain) {
 		return ""
 	}
 	return z.Name

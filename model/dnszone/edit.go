@@ -164,6 +164,9 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := e.checkForwarded(settings); err != nil {
+		return nil, nil, err
+	}
 	head := Head{Name: e.name, CreateIndex: at.Index, ModifyIndex: at.Index}
 	if e.base != nil {
 		head = e.base.Head

@@ -7,8 +7,10 @@ import (
 
 // List names the zones that exist, so that an agent knows which names are not for the recursors. It is immutable.
 type List struct {
-	Zones   []Listed // sorted by name
-	unknown bool
+	Zones []Listed // those with records, sorted by name
+	// Forwarded is sorted by name. It is a field of its own because release 0.3.0 would take these zones for empty ones.
+	Forwarded []Listed `cbor:",omitempty"`
+	unknown   bool
 }
 
 // UnknownList returns the list of a server that is still reading its data. Any name may be in a zone.
@@ -20,26 +22,46 @@ func (l *List) Unknown() bool { return l != nil && l.unknown }
 // Listed is what an agent knows of a zone before it has the zone.
 type Listed struct {
 	Name        string
-	FallThrough bool `cbor:",omitempty"`
-	Large       bool `cbor:",omitempty"` // client agents do not fetch it before they are asked for one of its names
+	FallThrough bool     `cbor:",omitempty"`
+	Large       bool     `cbor:",omitempty"` // client agents do not fetch it before they are asked for one of its names
+	Forward     *Forward `cbor:",omitempty"` // set for a forwarded zone
 }
 
 // smallZone is the number of records up to which a zone is not Large.
 const smallZone = 2000
 
 // Listed returns the zone's entry in a List.
-func (z *Zone) Listed() Listed { return Listed{z.Name, z.Settings.FallThrough, z.records > smallZone} }
+func (z *Zone) Listed() Listed {
+	l := Listed{Name: z.Name, FallThrough: z.Settings.FallThrough, Large: z.records > smallZone}
+	if z.Settings.Type() == Forwarded {
+		l.Forward = new(z.Settings.Forward)
+	}
+	return l
+}
 
 // ListOf returns the list of some zones, or nil if there are none.
 func ListOf(zones []*Zone) *List {
+	listed := make([]Listed, len(zones))
+	for i, z := range zones {
+		listed[i] = z.Listed()
+	}
+	return NewList(listed)
+}
+
+// NewList returns the list with some entries, or nil if there are none. It sorts its argument.
+func NewList(zones []Listed) *List {
 	if len(zones) == 0 {
 		return nil
 	}
-	l := &List{Zones: make([]Listed, len(zones))}
-	for i, z := range zones {
-		l.Zones[i] = z.Listed()
+	slices.SortFunc(zones, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) })
+	l := new(List)
+	for _, z := range zones {
+		if z.Forward != nil {
+			l.Forwarded = append(l.Forwarded, z)
+		} else {
+			l.Zones = append(l.Zones, z)
+		}
 	}
-	slices.SortFunc(l.Zones, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) })
 	return l
 }
 
@@ -48,9 +70,13 @@ func (l *List) Closest(name string) (Listed, bool) {
 	if l == nil {
 		return Listed{}, false
 	}
+	byName := func(z Listed, name string) int { return strings.Compare(z.Name, name) }
 	for above := range Upwards(name) {
-		if i, ok := slices.BinarySearchFunc(l.Zones, above, func(z Listed, name string) int { return strings.Compare(z.Name, name) }); ok {
+		if i, ok := slices.BinarySearchFunc(l.Zones, above, byName); ok {
 			return l.Zones[i], true
+		}
+		if i, ok := slices.BinarySearchFunc(l.Forwarded, above, byName); ok {
+			return l.Forwarded[i], true
 		}
 	}
 	return Listed{}, false

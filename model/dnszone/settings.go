@@ -13,6 +13,29 @@ type Settings struct {
 	// FallThrough sends the names that the zone lacks to the recursors.
 	FallThrough bool     `cbor:",omitempty"`
 	Transfer    Transfer `cbor:",omitzero"`
+	Forward     Forward  `cbor:",omitzero" json:",omitzero" level:"8"`
+	Source      Source   `cbor:",omitzero" json:",omitzero" level:"8"`
+}
+
+// ZoneType says where the answers of a zone come from.
+type ZoneType string
+
+// The types of zones.
+const (
+	Writable  ZoneType = "writable"  // from the records that users write
+	Forwarded ZoneType = "forwarded" // from other servers, at each query
+	Secondary ZoneType = "secondary" // from a copy of another server's records
+)
+
+// Type returns the type of a zone with these settings.
+func (s Settings) Type() ZoneType {
+	switch {
+	case len(s.Forward.Servers)+len(s.Forward.Datacenters) > 0:
+		return Forwarded
+	case len(s.Source.Primaries) > 0:
+		return Secondary
+	}
+	return Writable
 }
 
 // Transfer names the secondaries of a zone. A TSIG key may permit transfers too.
@@ -27,7 +50,11 @@ const maxSecondaries = 64
 
 // appendTo appends the settings for a fingerprint. A field that is added later must append nothing while it is zero.
 func (s Settings) appendTo(b []byte) []byte {
-	return fmt.Appendf(b, "%t %q %q %q", s.FallThrough, s.Transfer.Allow, s.Transfer.Notify, s.Transfer.NotifyKey)
+	b = fmt.Appendf(b, "%t %q %q %q", s.FallThrough, s.Transfer.Allow, s.Transfer.Notify, s.Transfer.NotifyKey)
+	if s.Type() == Forwarded {
+		b = fmt.Appendf(b, " forward %q", s.Forward)
+	}
+	return b
 }
 
 // Same reports whether two normalized settings are equal.
@@ -35,6 +62,13 @@ func (s Settings) Same(o Settings) bool { return slices.Equal(s.appendTo(nil), o
 
 // normalized checks the settings. A single address becomes a network, or gets port 53.
 func (s Settings) normalized() (out Settings, err error) {
+	if s.Type() == Forwarded {
+		if !(Settings{FallThrough: s.FallThrough, Transfer: s.Transfer}).Same(Settings{}) || len(s.Source.Primaries) > 0 {
+			return out, fault.Newf(fault.Invalid, "a forwarded zone has no records, so it cannot fall through, be transferred or have a primary")
+		}
+		out.Forward, err = s.Forward.normalized()
+		return out, err
+	}
 	out.FallThrough = s.FallThrough
 	if max(len(s.Transfer.Allow), len(s.Transfer.Notify)) > maxSecondaries {
 		return out, fault.Newf(fault.Invalid, "Transfer.Allow and Transfer.Notify may have %d entries each", maxSecondaries)

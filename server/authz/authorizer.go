@@ -284,7 +284,7 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 	if err := Unchecked(b.Auth, b.Rules); err != nil {
 		return view.Filter{}, err
 	}
-	return nameFilter(b.Auth, b.Rules), nil
+	return nameFilter(b.Auth, b.Rules, secret == "" || secret == acl.AnonymousSecret), nil
 }
 
 // WatchACLs runs two callbacks until ctx is done. The changed callback runs immediately and then

@@ -12,7 +12,7 @@ import (
 
 // nameFilter returns a filter for the services, nodes, intentions and DNS zones that the authorizer may read.
 // The rules argument is the authorizer's fingerprint.
-func nameFilter(a *acl.Authorizer, rules string) view.Filter {
+func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 	f := view.Filter{Rules: "all", DefaultDeny: !a.DefaultAllow()}
 	if !readsAll(a) {
 		f.Service = func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
@@ -28,6 +28,10 @@ func nameFilter(a *acl.Authorizer, rules string) view.Filter {
 	if !a.Under(acl.DNSZone, "", acl.Read) {
 		f.Rules = rules
 		f.Zone = func(name string) bool { return a.Allowed(acl.DNSZone, name, acl.Read) }
+		// Where the anonymous token may read services, agents answer DNS without a token.
+		if f.HidesForwarded = anonymous && !a.Any(acl.Service, "", acl.Read); f.HidesForwarded {
+			f.Rules += " anonymous"
+		}
 	}
 	if a.DefaultAllow() {
 		f.Rules += " allow"
@@ -58,7 +62,7 @@ func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
 	if err != nil || blocked || said.Ends != nil && !time.Now().Before(*said.Ends) {
 		return view.Filter{}, view.ErrNoToken
 	}
-	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter)), nil
+	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter), said.Accessor == acl.AnonymousID), nil
 }
 
 // MayShare reports whether names fetched from a remote datacenter with this server's token (own)

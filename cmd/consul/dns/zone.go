@@ -20,7 +20,7 @@ func settingFlags(c *command.Command) (apply func(*dnszone.Settings) bool) {
 	c.Flags.Var(&allow, "allow-transfer", "Address or network that may transfer the DNS zone without a key. May be repeated.")
 	c.Flags.Var(&notify, "notify", "Address of a secondary that gets a NOTIFY after each change. May be repeated.")
 	key := c.Flags.String("notify-key", "", "Name of the TSIG key that signs NOTIFY messages.")
-	items := func(l command.List) []string { return strings.Fields(strings.ReplaceAll(l.String(), ",", " ")) }
+	applyForward := forwardFlags(c)
 	return func(s *dnszone.Settings) (given bool) {
 		c.Flags.Visit(func(f *flag.Flag) {
 			switch f.Name {
@@ -37,9 +37,12 @@ func settingFlags(c *command.Command) (apply func(*dnszone.Settings) bool) {
 			}
 			given = true
 		})
-		return given
+		return applyForward(&s.Forward) || given
 	}
 }
+
+// items returns the values of a flag that may be repeated, or have commas.
+func items(l command.List) []string { return strings.Fields(strings.ReplaceAll(l.String(), ",", " ")) }
 
 func zoneCreateCommand(a *command.App) *command.Command {
 	c := a.New("consul dns zone create [options] ZONE", "Creates a DNS zone",
@@ -47,7 +50,12 @@ func zoneCreateCommand(a *command.App) *command.Command {
 ask the recursors. It needs operator:write. A zone that exists is left as it is.
 
     $ consul dns zone create corp.example
-    $ consul dns zone create -fall-through example.com`).WithClient(false)
+    $ consul dns zone create -fall-through example.com
+
+With -forward, the agents ask other servers for the zone's names.
+
+    $ consul dns zone create -forward=10.0.0.10,10.0.0.11 ad.corp.example
+    $ consul dns zone create -forward=resolver.service.aws.consul eu-west-1.compute.internal`).WithClient(false)
 	apply := settingFlags(c)
 	return withAgent(c, "creating the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
@@ -56,6 +64,9 @@ ask the recursors. It needs operator:write. A zone that exists is left as it is.
 		}
 		var settings dnszone.Settings
 		given := apply(&settings)
+		if isSet(c, "forward") && len(settings.Forward.Servers) == 0 { // a zone without records would hide the names
+			return errors.New("-forward names no server")
+		}
 		_, err = a.put(zonePath(zone), ifIndex(0), settings)
 		var old dnszone.Description
 		switch {
@@ -82,7 +93,7 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
 	apply := settingFlags(c)
 	return withAgent(c, "updating the DNS zone", 1, 1, func(a agent, args []string) error {
 		if !apply(new(dnszone.Settings)) {
-			return errors.New("no setting is given: use -fall-through, -allow-transfer, -notify or -notify-key")
+			return errors.New("no setting is given: \"consul dns zone update -help\" lists them")
 		}
 		z, err := a.describe(args[0])
 		if err != nil {
@@ -124,12 +135,12 @@ func zoneListCommand(a *command.App) *command.Command {
 			c.Say("No DNS zone was found.")
 			return nil
 		}
-		rows := [][]string{{"Zone", "Records", "Serial", "Fall through", "Allow transfer", "Notify"}}
+		rows := [][]string{{"Zone", "Records", "Serial", "Fall through", "Allow transfer", "Notify", "Type", "Servers"}}
 		list := func(items []string) string { return cmp.Or(strings.Join(items, ","), "-") }
 		for _, z := range all {
 			rows = append(rows, []string{
 				z.Name, strconv.Itoa(z.Records), fmt.Sprint(z.Serial), strconv.FormatBool(z.FallThrough), list(z.Transfer.Allow),
-				list(z.Transfer.Notify),
+				list(z.Transfer.Notify), string(z.Type()), cmp.Or(z.Forward.String(), list(z.Source.Primaries)),
 			})
 		}
 		c.Table(rows)
